@@ -17,7 +17,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "4") // those that are parallel wait; an argument has precedence
+	_ = flag.Set("test.parallel", "4") // the parallel tests mostly wait; a command-line flag overrides this
 	goleak.VerifyTestMain(m)
 }
 
@@ -25,14 +25,14 @@ func TestUsage(t *testing.T) {
 	for _, tt := range []struct {
 		args string
 		code int
-		want []string // in what is printed
+		want []string // substrings of the output
 	}{
 		{"--help", 0, []string{"load", "store", "failover", "proxy"}},
 		{"load --help", 0, []string{"--fault", "--clients=50"}},
 		{"", 2, []string{"hint:"}},
 		{"load", 2, []string{"either a URL", "hint:"}},
 		{"load --cluster http://127.0.0.1/", 2, []string{"either a URL"}},
-		{"load http://127.0.0.1/ --fault=kill-leader", 2, []string{"cluster of its own"}},
+		{"load http://127.0.0.1/ --fault=kill-leader", 2, []string{"requires --cluster"}},
 		{"load --cluster --fault=flood", 2, []string{"unknown fault \"flood\"", "pause-leader"}},
 		{"load --cluster --clients=0", 2, []string{"--clients=0"}},
 		{"load --cluster --proxies=0", 2, []string{"at least one"}},
@@ -51,7 +51,7 @@ func TestUsage(t *testing.T) {
 		{"path --rounds=0 --clients=0 --round=1ms", 2, []string{"--rounds", "--clients=0", "whole seconds"}},
 		{"proxy --only=squid", 2, []string{"--only=squid", "haproxy"}},
 		{"proxy --round=1500ms", 2, []string{"whole seconds"}},
-		{"proxy --bytes=0", 2, []string{"above 0"}},
+		{"proxy --bytes=0", 2, []string{"must be positive"}},
 		{"proxy --shapes=get", 2, []string{"shape \"get\"", "get:64"}},
 		{"proxy --shapes=idle:99999", 2, []string{"shape \"idle:99999\""}},
 		{"conformance --only=squid", 2, []string{"--only=squid", "haproxy"}},
@@ -69,12 +69,13 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// visited returns the URL of a counter. If loses is set it gives every hundredth number twice.
-func visited(t *testing.T, loses bool) string {
+// startCounter starts a visit counter and returns its URL. If duplicates is set, every hundredth
+// response repeats the previous number.
+func startCounter(t *testing.T, duplicates bool) string {
 	t.Helper()
 	var n, visits atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		if visits.Add(1)%100 == 0 && loses {
+		if visits.Add(1)%100 == 0 && duplicates {
 			fmt.Fprint(w, n.Load())
 			return
 		}
@@ -86,7 +87,7 @@ func visited(t *testing.T, loses bool) string {
 
 func TestLoad(t *testing.T) {
 	var out, errs bytes.Buffer
-	code := run(t.Context(), []string{"--json", "load", "--for=200ms", "--clients=3", visited(t, false)}, &out, &errs)
+	code := run(t.Context(), []string{"--json", "load", "--for=200ms", "--clients=3", startCounter(t, false)}, &out, &errs)
 	var report loadReport
 	if err := json.Unmarshal(out.Bytes(), &report); err != nil {
 		t.Fatalf("%v\n%s%s", err, out.String(), errs.String())
@@ -101,7 +102,7 @@ func TestLoad(t *testing.T) {
 
 func TestLoadReportsALoss(t *testing.T) {
 	var out, errs bytes.Buffer
-	code := run(t.Context(), []string{"load", "--for=200ms", "--clients=3", visited(t, true)}, &out, &errs)
+	code := run(t.Context(), []string{"load", "--for=200ms", "--clients=3", startCounter(t, true)}, &out, &errs)
 	if code != 1 || !strings.Contains(errs.String(), "acknowledged writes were lost") {
 		t.Errorf("exit status %d, errors %q, want 1 and the loss\n%s", code, errs.String(), out.String())
 	}
@@ -112,14 +113,14 @@ func TestLoadReportsALoss(t *testing.T) {
 
 func TestLoadWithoutVerify(t *testing.T) {
 	var out, errs bytes.Buffer
-	code := run(t.Context(), []string{"load", "--for=100ms", "--clients=2", "--no-verify", visited(t, false)}, &out, &errs)
+	code := run(t.Context(), []string{"load", "--for=100ms", "--clients=2", "--no-verify", startCounter(t, false)}, &out, &errs)
 	if code != 0 || !strings.Contains(out.String(), "not compared") || strings.Contains(out.String(), "unclaimed") {
 		t.Errorf("exit status %d\n%s%s", code, out.String(), errs.String())
 	}
 }
 
-// Visitors are safe from request smuggling and lost headers: pingd meets every demand of the RFCs
-// that the benchmark checks.
+// pingd meets every RFC requirement that the benchmark checks. These protect clients from request
+// smuggling and lost headers.
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	var out, errs bytes.Buffer
@@ -130,10 +131,10 @@ func TestConformance(t *testing.T) {
 	if err := json.Unmarshal(out.Bytes(), &report); err != nil {
 		t.Fatal(err)
 	}
-	if len(report.Demands) < 50 || len(report.Proxies) != 1 {
+	if len(report.Requirements) < 50 || len(report.Proxies) != 1 {
 		t.Fatalf("report %+v", report)
 	}
-	for _, d := range report.Demands {
+	for _, d := range report.Requirements {
 		if !d.Met["pingd"] {
 			t.Errorf("%s (%s) is not met", d.Name, d.Source)
 		}

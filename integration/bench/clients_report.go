@@ -13,36 +13,38 @@ import (
 	libraries "pingd/integration/clients"
 )
 
-// clientsCounts says what became of a library's increments.
+// clientsCounts counts the outcomes of one library's increments.
 type clientsCounts struct {
-	Acked   int64 `json:"acked"`   // acknowledged increments
-	Missing int64 `json:"missing"` // of those, not in the final value, or with another's number
-	Twice   int64 `json:"twice"`   // of those, with a number that another one has
-	// Untold are in the final value and were not acknowledged: increments that happened
-	// although the client saw an error, those that a library repeated by itself, and at
-	// most one that was under way at the end of a round.
-	Untold int64 `json:"untold"`
-	Errors int64 `json:"errors"` // that the application saw
+	Acked      int64 `json:"acked"`   // acknowledged increments
+	Missing    int64 `json:"missing"` // acknowledged, but not in the final value, or a duplicate
+	Duplicates int64 `json:"twice"`   // acknowledged with the same number as another increment
+	// Unacked counts increments that are in the final value but were not acknowledged. They were
+	// applied although the client saw an error, or the library retried them on its own. At most one
+	// more was in flight when the round ended.
+	Unacked int64 `json:"untold"`
+	Errors  int64 `json:"errors"` // errors that the library returned to the application
 }
 
-// libraryRun is what one library saw of one fault.
+// libraryRun is the result of one library in one round.
 type libraryRun struct {
 	clientsCounts
-	fault, end time.Duration // of its run
-	gap, again time.Duration
-	stuck      bool
+	faultAt, endAt time.Duration // measured from the start of the round
+	// see tally.recoveryTimes
+	gap, safeAfter time.Duration
+	stuck          bool // the library did not resume writing within --patience
 }
 
-// close compares the numbers that a library received with the final value.
-func (s *libraryRun) close(t *tally, final int64) {
+// finish computes the counts and times by comparing the numbers that the library received with the
+// final value of its counter.
+func (s *libraryRun) finish(t *tally, final int64) {
 	a := t.Account(final)
 	failed, _ := t.Errors()
-	s.clientsCounts = clientsCounts{Acked: a.Acked, Missing: a.Lost, Twice: a.Duplicates, Untold: a.Unclaimed, Errors: failed}
-	s.gap, s.again = t.around(s.fault, s.end, final)
+	s.clientsCounts = clientsCounts{Acked: a.Acked, Missing: a.Lost, Duplicates: a.Duplicates, Unacked: a.Unclaimed, Errors: failed}
+	s.gap, s.safeAfter = t.recoveryTimes(s.faultAt, s.endAt, final)
 }
 
-// clientsFigure is one library at one system under one fault, over all rounds.
-type clientsFigure struct {
+// clientsResult sums all rounds of one combination of fault, library and system.
+type clientsResult struct {
 	Fault   string `json:"fault"`
 	Library string `json:"library"`
 	Version string `json:"version"`
@@ -50,52 +52,51 @@ type clientsFigure struct {
 	clientsCounts
 	// Gaps are the longest times without an acknowledged write around the fault.
 	Gaps []float64 `json:"gaps_ms"`
-	// Agains are the times from the fault until writes were acknowledged again, and
-	// for good.
-	Agains []float64 `json:"again_ms"`
-	// Stuck is the number of rounds in which the library did not write again until the
-	// node was back, or at all.
+	// SafeAfter holds the times from the fault until writes resumed and no more were lost.
+	SafeAfter []float64 `json:"again_ms"`
+	// Stuck is the number of rounds in which the library did not resume writing until the node was
+	// restarted, or did not resume at all.
 	Stuck int `json:"rounds_stuck"`
 }
 
-func (f *clientsFigure) add(s libraryRun) {
+func (f *clientsResult) add(s libraryRun) {
 	f.Acked += s.Acked
 	f.Missing += s.Missing
-	f.Twice += s.Twice
-	f.Untold += s.Untold
+	f.Duplicates += s.Duplicates
+	f.Unacked += s.Unacked
 	f.Errors += s.Errors
 	f.Gaps = append(f.Gaps, loadgen.Millis(s.gap))
-	f.Agains = append(f.Agains, loadgen.Millis(s.again))
+	f.SafeAfter = append(f.SafeAfter, loadgen.Millis(s.safeAfter))
 	if s.stuck {
 		f.Stuck++
 	}
 }
 
-// clientsRatio compares the systems as one library saw them, in the median of the rounds'
-// own ratios.
+// clientsRatio compares Redis with pingd for one fault and library. Each value is the median of the
+// per-round ratios.
 type clientsRatio struct {
-	Fault   string  `json:"fault"`
-	Library string  `json:"library"`
-	Gap     float64 `json:"gap"`
-	Again   float64 `json:"again"`
+	Fault     string  `json:"fault"`
+	Library   string  `json:"library"`
+	Gap       float64 `json:"gap"`
+	SafeAfter float64 `json:"again"`
 }
 
-// figure returns the row of one library, and adds it if there is none.
-func (r *clientsReport) figure(fault string, l *libraries.Library, system string) *clientsFigure {
-	i := slices.IndexFunc(r.Figures, func(f *clientsFigure) bool {
+// resultFor returns the result for a fault, library and system, adding it if necessary.
+func (r *clientsReport) resultFor(fault string, l *libraries.Library, system string) *clientsResult {
+	i := slices.IndexFunc(r.Results, func(f *clientsResult) bool {
 		return f.Fault == fault && f.Library == l.Name && f.System == system
 	})
 	if i >= 0 {
-		return r.Figures[i]
+		return r.Results[i]
 	}
-	f := &clientsFigure{Fault: fault, Library: l.Name, Version: l.Version(), System: system}
-	r.Figures = append(r.Figures, f)
+	f := &clientsResult{Fault: fault, Library: l.Name, Version: l.Version(), System: system}
+	r.Results = append(r.Results, f)
 	return f
 }
 
-// missing sums what a system lost.
-func (r *clientsReport) missing(system string) (sum int64) {
-	for _, f := range r.Figures {
+// totalMissing returns the number of increments that a system lost in all rounds.
+func (r *clientsReport) totalMissing(system string) (sum int64) {
+	for _, f := range r.Results {
 		if f.System == system {
 			sum += f.Missing
 		}
@@ -103,10 +104,10 @@ func (r *clientsReport) missing(system string) (sum int64) {
 	return sum
 }
 
-// compare fills Ratios and sorts the rows of each library together.
-func (r *clientsReport) compare() {
+// computeRatios sorts the results by fault, library and system, and fills in Ratios.
+func (r *clientsReport) computeRatios() {
 	faults, names := []string{}, []string{} // in the order of the measurement
-	for _, f := range r.Figures {
+	for _, f := range r.Results {
 		if !slices.Contains(faults, f.Fault) {
 			faults = append(faults, f.Fault)
 		}
@@ -114,23 +115,23 @@ func (r *clientsReport) compare() {
 			names = append(names, f.Library)
 		}
 	}
-	rank := func(f *clientsFigure) []int {
+	rank := func(f *clientsResult) []int {
 		return []int{slices.Index(faults, f.Fault), slices.Index(names, f.Library), slices.Index(clientsSystems, f.System)}
 	}
-	slices.SortStableFunc(r.Figures, func(a, b *clientsFigure) int { return slices.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(r.Results, func(a, b *clientsResult) int { return slices.Compare(rank(a), rank(b)) })
 	r.Ratios = nil
-	for i := 1; i < len(r.Figures); i++ {
-		we, they := r.Figures[i-1], r.Figures[i]
-		if we.Fault != they.Fault || we.Library != they.Library {
+	for i := 1; i < len(r.Results); i++ {
+		pingd, redis := r.Results[i-1], r.Results[i]
+		if pingd.Fault != redis.Fault || pingd.Library != redis.Library {
 			continue
 		}
-		r.Ratios = append(r.Ratios, clientsRatio{we.Fault, we.Library, loadgen.Ratio(they.Gaps, we.Gaps), loadgen.Ratio(they.Agains, we.Agains)})
+		r.Ratios = append(r.Ratios, clientsRatio{pingd.Fault, pingd.Library, loadgen.Ratio(redis.Gaps, pingd.Gaps), loadgen.Ratio(redis.SafeAfter, pingd.SafeAfter)})
 	}
 }
 
 // versions lists each library once, with the version that its program reports.
 func (r *clientsReport) versions() (list []string) {
-	for _, f := range r.Figures {
+	for _, f := range r.Results {
 		if !slices.Contains(list, f.Version) {
 			list = append(list, f.Version)
 		}
@@ -147,13 +148,13 @@ func (r *clientsReport) print(env *session) error {
 		fmt.Fprintln(env.Stdout, note)
 	}
 	fmt.Fprintln(env.Stdout, "libraries:", strings.Join(r.versions(), ", "))
-	t := table{Head: []string{
-		"fault", "library", "system", "acked", "missing", "numbers twice", "untold", "errors",
-		"gap min", "median", "max ms", "again min", "median", "max ms", "stuck",
+	t := table{Header: []string{
+		"fault", "library", "system", "acked", "missing", "duplicates", "unacked", "errors",
+		"gap min", "median", "max ms", "safe after min", "median", "max ms", "stuck",
 	}}
-	for _, f := range r.Figures {
-		row := []string{f.Fault, f.Library, f.System, formatCount(f.Acked), formatCount(f.Missing), formatCount(f.Twice), formatCount(f.Untold), formatCount(f.Errors)}
-		for _, times := range [][]float64{f.Gaps, f.Agains} {
+	for _, f := range r.Results {
+		row := []string{f.Fault, f.Library, f.System, formatCount(f.Acked), formatCount(f.Missing), formatCount(f.Duplicates), formatCount(f.Unacked), formatCount(f.Errors)}
+		for _, times := range [][]float64{f.Gaps, f.SafeAfter} {
 			row = append(row, formatMillis(slices.Min(times)), formatMillis(loadgen.Median(times)), formatMillis(slices.Max(times)))
 		}
 		t.Add(append(row, formatCount(f.Stuck))...)
@@ -161,9 +162,9 @@ func (r *clientsReport) print(env *session) error {
 	if err := t.Write(env.Stdout); err != nil {
 		return err
 	}
-	ratios := table{Head: []string{"fault", "library", "gap: redis / pingd", "again: redis / pingd"}}
+	ratios := table{Header: []string{"fault", "library", "gap: redis / pingd", "safe after: redis / pingd"}}
 	for _, x := range r.Ratios {
-		ratios.Add(x.Fault, x.Library, fmt.Sprintf("%.1f", x.Gap), fmt.Sprintf("%.1f", x.Again))
+		ratios.Add(x.Fault, x.Library, fmt.Sprintf("%.1f", x.Gap), fmt.Sprintf("%.1f", x.SafeAfter))
 	}
 	return ratios.Write(env.Stdout)
 }

@@ -17,9 +17,9 @@ import (
 
 // clientsSystem is one of the two compared systems.
 type clientsSystem struct {
-	name   string
-	target libraries.Target
-	whole  func(ctx context.Context) error // waits until it has recovered from the last fault
+	name        string
+	target      libraries.Target
+	waitHealthy func(ctx context.Context) error // waits until it has recovered from the last fault
 	// leader returns the leader's Redis address and its process.
 	leader func(ctx context.Context) (addr string, p *procs.Process, err error)
 }
@@ -27,18 +27,18 @@ type clientsSystem struct {
 // clientsSystems are the systems in the order of the table.
 var clientsSystems = []string{"pingd", "redis-sentinel"}
 
-// start starts both systems, as fail-over benchmarks do: three stores, and a master
-// with two replicas and three Sentinels.
+// start starts the selected systems: three pingd stores, and a Redis master with two replicas and
+// three Sentinels.
 func (c *clientsCommand) start(ctx context.Context, env *session, lab *procs.Lab) (systems []*clientsSystem, err error) {
-	if c.wants(clientsSystems[0]) {
+	if c.isSelected(clientsSystems[0]) {
 		cluster, err := env.StartCluster(ctx, lab, procs.ClusterConfig{Stores: 3})
 		if err != nil {
 			return nil, err
 		}
-		systems = append(systems, clientsPingd(cluster))
+		systems = append(systems, newClientsPingd(cluster))
 	}
-	if c.wants(clientsSystems[1]) {
-		err = within(ctx, startWithin, func(ctx context.Context) error {
+	if c.isSelected(clientsSystems[1]) {
+		err = withTimeout(ctx, startTimeout, func(ctx context.Context) error {
 			group, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 2)
 			if err != nil {
 				return err
@@ -46,23 +46,23 @@ func (c *clientsCommand) start(ctx context.Context, env *session, lab *procs.Lab
 			if err := group.StartSentinels(ctx, lab, "sentinel", 3, c.DownAfter); err != nil {
 				return err
 			}
-			systems = append(systems, clientsRedis(group))
+			systems = append(systems, newClientsRedis(group))
 			return nil
 		})
 	}
 	return systems, err
 }
 
-func (c *clientsCommand) wants(system string) bool {
+func (c *clientsCommand) isSelected(system string) bool {
 	return len(c.Only) == 0 || slices.Contains(c.Only, system)
 }
 
-func clientsPingd(cluster *procs.Cluster) *clientsSystem {
+func newClientsPingd(cluster *procs.Cluster) *clientsSystem {
 	s := &clientsSystem{name: clientsSystems[0], target: libraries.Target{Master: "master"}}
 	for _, n := range cluster.Stores {
 		s.target.Sentinels = append(s.target.Sentinels, n.Sentinel)
 	}
-	s.whole = func(ctx context.Context) error {
+	s.waitHealthy = func(ctx context.Context) error {
 		_, err := cluster.WaitHealthy(ctx)
 		return err
 	}
@@ -76,8 +76,8 @@ func clientsPingd(cluster *procs.Cluster) *clientsSystem {
 	return s
 }
 
-func clientsRedis(group *thirdparty.RedisGroup) *clientsSystem {
-	s := &clientsSystem{name: clientsSystems[1], target: libraries.Target{Master: thirdparty.MasterName}, whole: group.WaitHealthy}
+func newClientsRedis(group *thirdparty.RedisGroup) *clientsSystem {
+	s := &clientsSystem{name: clientsSystems[1], target: libraries.Target{Master: thirdparty.MasterName}, waitHealthy: group.WaitHealthy}
 	for _, n := range group.Sentinels {
 		s.target.Sentinels = append(s.target.Sentinels, n.Addr)
 	}
@@ -95,7 +95,8 @@ func clientsRedis(group *thirdparty.RedisGroup) *clientsSystem {
 	return s
 }
 
-// inject injects a fault and returns the leader's process, which has ended after a kill.
+// inject injects a fault and returns the process of the old leader, which has exited if the fault
+// was a kill.
 func (s *clientsSystem) inject(ctx context.Context, fault string) (*procs.Process, error) {
 	_, leader, err := s.leader(ctx)
 	if err != nil {
@@ -104,8 +105,8 @@ func (s *clientsSystem) inject(ctx context.Context, fault string) (*procs.Proces
 	if fault == faultKill {
 		return leader, leader.Kill()
 	}
-	// Sentinel refuses as long as it considers an earlier fail-over unfinished.
-	return leader, within(ctx, clientsWholeWithin, func(ctx context.Context) error {
+	// Sentinel rejects the command until it considers the previous failover finished.
+	return leader, withTimeout(ctx, clientsRecoveryTimeout, func(ctx context.Context) error {
 		return testkit.Poll(ctx, func(ctx context.Context) error {
 			_, err := respclient.Ask(ctx, s.target.Sentinels[0], "SENTINEL", "FAILOVER", s.target.Master)
 			return err
@@ -113,9 +114,9 @@ func (s *clientsSystem) inject(ctx context.Context, fault string) (*procs.Proces
 	})
 }
 
-// value reads a counter from the present leader.
-func (s *clientsSystem) value(ctx context.Context, key string) (value int64, err error) {
-	err = within(ctx, clientsReadWithin, func(ctx context.Context) error {
+// readCounter reads a counter from the current leader.
+func (s *clientsSystem) readCounter(ctx context.Context, key string) (value int64, err error) {
+	err = withTimeout(ctx, clientsReadTimeout, func(ctx context.Context) error {
 		return testkit.Poll(ctx, func(ctx context.Context) error {
 			addr, _, err := s.leader(ctx)
 			if err != nil {
@@ -123,7 +124,7 @@ func (s *clientsSystem) value(ctx context.Context, key string) (value int64, err
 			}
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
-			// A write: a deposed leader cannot answer it.
+			// Read with a write command, because a deposed leader cannot complete a write.
 			reply, err := respclient.Ask(ctx, addr, "INCRBY", key, "0")
 			value = reply.Int
 			return err

@@ -15,8 +15,8 @@ type ack struct {
 	number int64
 }
 
-// tally records the numbers that one library receives in one round: a loadgen.Recorder
-// that keeps their order. Its methods may be called from any goroutine.
+// tally records the numbers that one library receives in one round. It extends loadgen.Recorder by
+// keeping the order of the acknowledgements. It is safe for concurrent use.
 type tally struct {
 	*loadgen.Recorder
 
@@ -34,55 +34,55 @@ func (t *tally) Ack(number int64) error {
 	return t.Recorder.Ack(number)
 }
 
-// around returns the longest time without an acknowledgement between a fault and end, and
-// how long after the fault writes were acknowledged again for good: the end of that
-// silence, or the first acknowledgement from which on none is missing in the final value,
-// whichever is later.
-func (t *tally) around(fault, end time.Duration, final int64) (gap, again time.Duration) {
+// recoveryTimes returns the longest time without an acknowledgement between fault and end. It also
+// returns how long after the fault writes were safe again, which is when the gap has ended and no
+// later acknowledgement is missing from the final value.
+func (t *tally) recoveryTimes(fault, end time.Duration, final int64) (gap, safeAfter time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	gap, over := longestSilence(t.acks, fault, end)
-	return gap, max(over, lastingFrom(t.acks, final), fault) - fault
+	gap, gapEnd := longestGap(t.acks, fault, end)
+	return gap, max(gapEnd, losslessSince(t.acks, final), fault) - fault
 }
 
-// longestSilence returns the longest time without an acknowledgement that overlaps the time
-// from start to end, and when the first one was over that was at least half as long:
-// on a busy machine later ones may by chance be a little longer than that of a fault.
-func longestSilence(acks []ack, start, end time.Duration) (longest, over time.Duration) {
-	var last time.Duration
+// longestGap returns the longest time without an acknowledgement that overlaps the interval from
+// start to end. It also returns the end of the first gap that is at least half as long. That gap is
+// taken to be the one caused by the fault, because on a busy machine a later gap may be slightly
+// longer by chance.
+func longestGap(acks []ack, start, end time.Duration) (longest, gapEnd time.Duration) {
 	times := make([]time.Duration, 0, len(acks)+1)
 	for _, a := range acks {
 		times = append(times, a.at)
 	}
 	times = append(times, end)
-	each := func(f func(long, until time.Duration)) {
-		last = 0
+	forEachGap := func(f func(length, until time.Duration)) {
+		var last time.Duration
 		for _, at := range times {
-			if at = min(at, end); at > start && last < end {
+			at = min(at, end)
+			if at > start && last < end {
 				f(at-last, at)
 			}
 			last = at
 		}
 	}
-	each(func(long, _ time.Duration) { longest = max(longest, long) })
-	each(func(long, until time.Duration) {
-		if over == 0 && long*2 >= longest {
-			over = until
+	forEachGap(func(length, _ time.Duration) { longest = max(longest, length) })
+	forEachGap(func(length, until time.Duration) {
+		if gapEnd == 0 && length*2 >= longest {
+			gapEnd = until
 		}
 	})
-	return longest, over
+	return longest, gapEnd
 }
 
-// lastingFrom returns when the first of those acknowledgements came that are all in the
-// final value, with every later one: 0 if none is missing. A number that was
-// acknowledged twice is that of the later one.
-func lastingFrom(acks []ack, final int64) time.Duration {
-	later := map[int64]bool{}
+// losslessSince returns the time of the first acknowledgement after the last lost increment, or 0
+// if no increment was lost. If a number was acknowledged twice, the earlier increment counts as
+// lost.
+func losslessSince(acks []ack, final int64) time.Duration {
+	seenLater := map[int64]bool{}
 	for i := len(acks) - 1; i >= 0; i-- {
-		if n := acks[i].number; n > final || later[n] {
+		if n := acks[i].number; n > final || seenLater[n] {
 			return acks[min(i+1, len(acks)-1)].at
 		}
-		later[acks[i].number] = true
+		seenLater[acks[i].number] = true
 	}
 	return 0
 }

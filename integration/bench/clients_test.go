@@ -18,15 +18,15 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// at makes acknowledgements of alternating milliseconds and numbers.
-func at(pairs ...int64) (acks []ack) {
+// acksAt builds acknowledgements from pairs of a time in milliseconds and a number.
+func acksAt(pairs ...int64) (acks []ack) {
 	for i := 0; i < len(pairs); i += 2 {
 		acks = append(acks, ack{time.Duration(pairs[i]) * time.Millisecond, pairs[i+1]})
 	}
 	return acks
 }
 
-func TestLasting(t *testing.T) {
+func TestLosslessSince(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		acks  []ack
@@ -34,83 +34,85 @@ func TestLasting(t *testing.T) {
 		want  int64 // ms
 	}{
 		{"none", nil, 0, 0},
-		{"all kept", at(20, 1, 40, 2, 60, 3), 3, 0},
-		{"all kept, and an unacknowledged increment", at(20, 1, 40, 3, 60, 4), 4, 0},
-		{"the value went back: numbers come again", at(20, 1, 40, 2, 60, 3, 500, 2, 520, 3), 3, 500},
-		{"the value went back and others got the numbers", at(20, 1, 40, 2, 60, 3, 500, 2), 2, 500},
-		{"the end is lost", at(20, 1, 40, 2, 60, 3), 2, 60},
-		{"lost twice", at(20, 1, 40, 2, 60, 2, 80, 3, 100, 3, 120, 4), 4, 100},
+		{"all kept", acksAt(20, 1, 40, 2, 60, 3), 3, 0},
+		{"all kept, and an unacknowledged increment", acksAt(20, 1, 40, 3, 60, 4), 4, 0},
+		{"the counter was rolled back and repeats numbers", acksAt(20, 1, 40, 2, 60, 3, 500, 2, 520, 3), 3, 500},
+		{"the counter was rolled back and ends below an acknowledged number", acksAt(20, 1, 40, 2, 60, 3, 500, 2), 2, 500},
+		{"the last increment is lost", acksAt(20, 1, 40, 2, 60, 3), 2, 60},
+		{"lost twice", acksAt(20, 1, 40, 2, 60, 2, 80, 3, 100, 3, 120, 4), 4, 100},
 	} {
-		if got := lastingFrom(tt.acks, tt.final).Milliseconds(); got != tt.want {
+		if got := losslessSince(tt.acks, tt.final).Milliseconds(); got != tt.want {
 			t.Errorf("%s: %d ms, want %d", tt.name, got, tt.want)
 		}
 	}
 }
 
-func TestSilence(t *testing.T) {
+func TestLongestGap(t *testing.T) {
 	for _, tt := range []struct {
-		name          string
-		acks          []ack
-		start, end    int64
-		longest, over int64
+		name            string
+		acks            []ack
+		start, end      int64
+		longest, gapEnd int64
 	}{
 		{"nothing was acknowledged", nil, 50, 200, 200, 200},
-		{"one silence", at(20, 1, 40, 2, 340, 3, 360, 4), 50, 370, 300, 340},
-		{"one that began before", at(20, 1, 340, 2, 360, 3), 100, 370, 320, 340},
-		{"one before the fault is none", at(20, 1, 900, 2, 920, 3, 960, 4, 980, 5), 930, 985, 40, 960},
-		{"the last one is not over", at(20, 1, 40, 2), 30, 500, 460, 500},
-		{"one after the end does not count", at(20, 1, 40, 2, 60, 3, 900, 4), 30, 70, 20, 40},
-		{"a later one, a little longer by chance", at(20, 1, 200, 2, 220, 3, 420, 4, 440, 5), 30, 445, 200, 200},
-		{"a short one before the long one", at(20, 1, 60, 2, 500, 3, 520, 4), 30, 525, 440, 500},
+		{"one gap", acksAt(20, 1, 40, 2, 340, 3, 360, 4), 50, 370, 300, 340},
+		{"a gap that began before the fault", acksAt(20, 1, 340, 2, 360, 3), 100, 370, 320, 340},
+		{"a gap that ended before the fault is ignored", acksAt(20, 1, 900, 2, 920, 3, 960, 4, 980, 5), 930, 985, 40, 960},
+		{"the last gap has not ended", acksAt(20, 1, 40, 2), 30, 500, 460, 500},
+		{"a gap after the end is ignored", acksAt(20, 1, 40, 2, 60, 3, 900, 4), 30, 70, 20, 40},
+		{"a later gap is slightly longer by chance", acksAt(20, 1, 200, 2, 220, 3, 420, 4, 440, 5), 30, 445, 200, 200},
+		{"a short gap precedes the long gap", acksAt(20, 1, 60, 2, 500, 3, 520, 4), 30, 525, 440, 500},
 	} {
 		ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
-		longest, over := longestSilence(tt.acks, ms(tt.start), ms(tt.end))
-		if longest != ms(tt.longest) || over != ms(tt.over) {
-			t.Errorf("%s: %v, over at %v; want %d and %d ms", tt.name, longest, over, tt.longest, tt.over)
+		longest, gapEnd := longestGap(tt.acks, ms(tt.start), ms(tt.end))
+		if longest != ms(tt.longest) || gapEnd != ms(tt.gapEnd) {
+			t.Errorf("%s: gap of %v that ends at %v, want %d ms and %d ms", tt.name, longest, gapEnd, tt.longest, tt.gapEnd)
 		}
 	}
 }
 
-// Writes that a library sends to the old master after a fail-over are counted as missing.
+// Writes that a library sends to the old master after a failover are counted as missing.
 func TestLibraryRun(t *testing.T) {
-	ta := newTally()
+	recorded := newTally()
 	for _, n := range []int64{1, 2, 3, 4, 5, 6, 3, 4} {
-		if err := ta.Ack(n); err != nil {
+		if err := recorded.Ack(n); err != nil {
 			t.Fatal(err)
 		}
 	}
-	ta.Fail("closed")
-	ta.acks = at(20, 1, 40, 2, 60, 3, 80, 4, 100, 5, 120, 6, 300, 3, 320, 4)
-	s := libraryRun{fault: 50 * time.Millisecond, end: 330 * time.Millisecond}
-	s.close(ta, 5)
-	want := clientsCounts{Acked: 8, Missing: 3, Twice: 2, Errors: 1}
+	recorded.Fail("closed")
+	recorded.acks = acksAt(20, 1, 40, 2, 60, 3, 80, 4, 100, 5, 120, 6, 300, 3, 320, 4)
+	s := libraryRun{faultAt: 50 * time.Millisecond, endAt: 330 * time.Millisecond}
+	s.finish(recorded, 5)
+	want := clientsCounts{Acked: 8, Missing: 3, Duplicates: 2, Errors: 1}
 	if s.clientsCounts != want {
 		t.Errorf("counted %+v, want %+v", s.clientsCounts, want)
 	}
-	if s.gap != 180*time.Millisecond || s.again != 250*time.Millisecond {
-		t.Errorf("silent for %v, again after %v; want 180 and 250 ms", s.gap, s.again)
+	if s.gap != 180*time.Millisecond || s.safeAfter != 250*time.Millisecond {
+		t.Errorf("gap %v, safe after %v; want 180 and 250 ms", s.gap, s.safeAfter)
 	}
 }
 
-// filled is a report of two rounds.
-func filled() *clientsReport {
+// sampleClientsReport returns a report of two rounds.
+func sampleClientsReport() *clientsReport {
 	r := &clientsReport{Notes: []string{"a note"}}
 	for _, system := range []string{"redis-sentinel", "pingd", "pingd", "redis-sentinel"} {
 		for _, name := range []string{"go-redis", "redis-py"} {
-			s := libraryRun{clientsCounts: clientsCounts{Acked: 1000, Untold: 1}, gap: 100 * time.Millisecond, again: 90 * time.Millisecond}
+			s := libraryRun{clientsCounts: clientsCounts{Acked: 1000, Unacked: 1}, gap: 100 * time.Millisecond, safeAfter: 90 * time.Millisecond}
 			if system == "redis-sentinel" {
-				s.Missing, s.Twice, s.gap, s.again, s.stuck = 40, 10, 2*time.Second, 9*time.Second, name == "redis-py"
+				s.Missing, s.Duplicates = 40, 10
+				s.gap, s.safeAfter = 2*time.Second, 9*time.Second
+				s.stuck = name == "redis-py"
 			}
-			r.figure(faultFailover, &libraries.Library{Name: name}, system).add(s)
+			r.resultFor(faultFailover, &libraries.Library{Name: name}, system).add(s)
 		}
 	}
-	r.compare()
+	r.computeRatios()
 	return r
 }
 
 func TestClientsReport(t *testing.T) {
 	var out bytes.Buffer
-	if err := filled().print(&session{Stdout: &out}); err != nil {
+	if err := sampleClientsReport().print(&session{Stdout: &out}); err != nil {
 		t.Fatal(err)
 	}
 	text := strings.Join(strings.Fields(out.String()), " ")
@@ -125,14 +127,14 @@ func TestClientsReport(t *testing.T) {
 		}
 	}
 	out.Reset()
-	if err := filled().print(&session{Stdout: &out, Flags: Flags{JSON: true}}); err != nil {
+	if err := sampleClientsReport().print(&session{Stdout: &out, Flags: Flags{JSON: true}}); err != nil {
 		t.Fatal(err)
 	}
-	var back clientsReport
-	if err := json.Unmarshal(out.Bytes(), &back); err != nil || len(back.Figures) != 4 || back.Figures[1].Missing != 80 || back.Ratios[1].Gap != 20 {
+	var decoded clientsReport
+	if err := json.Unmarshal(out.Bytes(), &decoded); err != nil || len(decoded.Results) != 4 || decoded.Results[1].Missing != 80 || decoded.Ratios[1].Gap != 20 {
 		t.Errorf("as JSON %s\n%v", out.String(), err)
 	}
-	if ours, theirs := back.missing("pingd"), back.missing("redis-sentinel"); ours != 0 || theirs != 160 {
+	if ours, theirs := decoded.totalMissing("pingd"), decoded.totalMissing("redis-sentinel"); ours != 0 || theirs != 160 {
 		t.Errorf("missing %d and %d, want 0 and 160", ours, theirs)
 	}
 }
@@ -151,7 +153,7 @@ func TestClientsValidate(t *testing.T) {
 	}
 }
 
-// The command measures one library in one orderly fail-over.
+// The command runs from start to finish with one library and one graceful failover.
 func TestClientsRun(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
@@ -165,23 +167,23 @@ func TestClientsRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	var r clientsReport
-	if err := json.Unmarshal(out.Bytes(), &r); err != nil || len(r.Figures) != 1 {
+	if err := json.Unmarshal(out.Bytes(), &r); err != nil || len(r.Results) != 1 {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
-	f := r.Figures[0]
+	f := r.Results[0]
 	if f.Acked < 20 || f.Missing != 0 || f.Stuck != 0 || len(f.Gaps) != 1 || f.Gaps[0] <= 0 || !strings.HasPrefix(f.Version, "redis-py ") {
 		t.Errorf("%+v", f)
 	}
 }
 
-// Where a library's program is missing, the error names the package to install; the
-// benchmark fails if there is no library at all.
-func TestFindSaysWhatIsMissing(t *testing.T) {
+// If a library's interpreter is missing, the error names the package to install. The benchmark
+// fails if no library can run.
+func TestMissingLibraryNamesItsPackage(t *testing.T) {
 	path, err := exec.LookPath("go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir() // with nothing but Go
+	dir := t.TempDir() // a PATH that contains only the go command
 	if err := os.Symlink(path, filepath.Join(dir, "go")); err != nil {
 		t.Fatal(err)
 	}
@@ -190,8 +192,8 @@ func TestFindSaysWhatIsMissing(t *testing.T) {
 	lab := procs.ForTest(t)
 	report := &clientsReport{Notes: []string{"a note"}}
 	c := clientsCommand{Libraries: []string{"ioredis"}}
-	_, err = c.find(t.Context(), env, lab, report)
+	_, err = c.prepareLibraries(t.Context(), env, lab, report)
 	if !errors.Is(err, errNoLibrary) || !strings.Contains(err.Error(), "nodejs and npm") {
-		t.Errorf("found %v", err)
+		t.Errorf("got %v, want errNoLibrary with an installation hint", err)
 	}
 }

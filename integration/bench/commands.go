@@ -14,17 +14,17 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// commandsCommand compares what the commands of each group cost.
+// commandsCommand compares the throughput and CPU cost of each group of commands.
 type commandsCommand struct {
-	Groups []string      `placeholder:"GROUP" help:"Measure only these: strings, hashes, lists, sets, sorted-sets, bits, scripts, hand-over."`
-	Nodes  []int         `default:"1,3" help:"Numbers of nodes. Redis has a master and replicas, and WAIT 1 after writes."`
-	Shapes []storeShape  `default:"50,50x16" help:"Loads: clients, or clients x pipeline."`
-	Rounds int           `default:"3" help:"Rounds of each system and load, in turn."`
-	Round  time.Duration `default:"300ms" help:"Time of a round."`
-	Beside string        `placeholder:"PATH" help:"Compare with this pingd, such as the last release, instead of Redis."`
+	Groups []string      `placeholder:"GROUP" help:"Measure only these groups: strings, hashes, lists, sets, sorted-sets, bits, scripts, hand-over."`
+	Nodes  []int         `default:"1,3" help:"Cluster sizes. With more than one node, Redis runs as a master with replicas, and each write is followed by WAIT 1."`
+	Shapes []storeShape  `default:"50,50x16" help:"Loads to measure, as CLIENTS or CLIENTSxPIPELINE."`
+	Rounds int           `default:"3" help:"Number of rounds for each system and load."`
+	Round  time.Duration `default:"300ms" help:"Duration of a round."`
+	Beside string        `placeholder:"PATH" help:"Compare with this pingd binary, such as the last release, instead of Redis."`
 }
 
-// Validate refuses unknown groups.
+// Validate rejects unknown groups and values that are out of range.
 func (c *commandsCommand) Validate() error {
 	var errs []error
 	for _, g := range c.Groups {
@@ -38,13 +38,13 @@ func (c *commandsCommand) Validate() error {
 		}
 	}
 	if c.Rounds < 1 || c.Round <= 0 {
-		errs = append(errs, fmt.Errorf("--rounds=%d and --round=%s must be above 0", c.Rounds, c.Round))
+		errs = append(errs, fmt.Errorf("--rounds=%d and --round=%s must be positive", c.Rounds, c.Round))
 	}
 	return errors.Join(errs...)
 }
 
-// commandFigure is one load on the two systems.
-type commandFigure struct {
+// commandResult compares the two systems under one load.
+type commandResult struct {
 	Group    string        `json:"group"`
 	Commands string        `json:"commands"`
 	Nodes    int           `json:"nodes"`
@@ -55,11 +55,11 @@ type commandFigure struct {
 	CPURatio float64 `json:"cpu_ratio"`
 }
 
-// commandCost is one load on one system.
+// commandCost is the result of one system under one load.
 type commandCost struct {
 	System string         `json:"system"`
-	Ops    float64        `json:"ops"`    // a second, median of the rounds
-	CPU    float64        `json:"cpu_us"` // of all nodes for an operation, all rounds together
+	Ops    float64        `json:"ops"`    // operations per second, median of the rounds
+	CPU    float64        `json:"cpu_us"` // per operation, summed over all nodes and averaged over all rounds
 	Rounds []commandRound `json:"rounds"`
 }
 
@@ -67,18 +67,18 @@ type commandCost struct {
 type commandsReport struct {
 	Machine machine         `json:"machine"`
 	Idle    []commandIdle   `json:"idle"`
-	Figures []commandFigure `json:"figures"`
+	Results []commandResult `json:"figures"`
 }
 
-// commandIdle is the processor time of a system without clients. It is not in the cost of operations,
-// which would otherwise depend on how many there are in a second.
+// commandIdle is the CPU use of a system without clients. It is subtracted from the cost of
+// operations, which would otherwise depend on the throughput.
 type commandIdle struct {
 	System string  `json:"system"`
 	Nodes  int     `json:"nodes"`
-	CPU    float64 `json:"cpu_ms"` // of all nodes in a second
+	CPU    float64 `json:"cpu_ms"` // per second, summed over all nodes
 }
 
-// Run starts both systems with each number of nodes, measures them in turn and reports.
+// Run starts and measures both systems at each cluster size, and prints the report.
 func (c *commandsCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) error {
 		_, m, err := env.Inspect(lab)
@@ -93,24 +93,26 @@ func (c *commandsCommand) Run(ctx context.Context, env *session) error {
 			}
 			for i := range systems {
 				s := &systems[i]
-				if err := s.watchIdle(ctx); err != nil {
+				if err := s.measureIdleCPU(ctx); err != nil {
 					return err
 				}
-				report.Idle = append(report.Idle, commandIdle{s.name, nodes, 1000 * s.idle})
+				report.Idle = append(report.Idle, commandIdle{s.name, nodes, 1000 * s.idleCPU})
 			}
 			for _, l := range commandLoads {
 				if len(c.Groups) > 0 && !slices.Contains(c.Groups, l.group) {
 					continue
 				}
 				for _, sh := range c.Shapes {
-					if sh, ok := l.shape(sh); ok {
-						f, err := c.measure(ctx, env, systems, l, sh)
-						if err != nil {
-							return err
-						}
-						f.Nodes = nodes
-						report.Figures = append(report.Figures, f)
+					shape, ok := l.adaptShape(sh)
+					if !ok {
+						continue
 					}
+					result, err := c.measure(ctx, env, systems, l, shape)
+					if err != nil {
+						return err
+					}
+					result.Nodes = nodes
+					report.Results = append(report.Results, result)
 				}
 			}
 			for _, s := range systems {
@@ -123,26 +125,27 @@ func (c *commandsCommand) Run(ctx context.Context, env *session) error {
 	})
 }
 
-// commandTries is how often a round is tried: on a busy machine another store may become the
-// leader in it.
-const commandTries = 5
+// commandAttempts is how many times a round is attempted. A round can fail on a busy machine,
+// because the leader may change while it runs.
+const commandAttempts = 5
 
-// measure runs a load on the systems in turn, round by round.
-func (c *commandsCommand) measure(ctx context.Context, env *session, systems []commandSystem, l commandLoad, sh storeShape) (commandFigure, error) {
-	f := commandFigure{Group: l.group, Commands: l.name, Shape: sh.String()}
+// measure runs a load on both systems, alternating between them in each round.
+func (c *commandsCommand) measure(ctx context.Context, env *session, systems []commandSystem, load commandLoad, shape storeShape) (commandResult, error) {
+	f := commandResult{Group: load.group, Commands: load.name, Shape: shape.String()}
 	rounds := make([][]commandRound, len(systems))
 	for n := range c.Rounds {
 		for i, s := range systems {
 			var r commandRound
 			var err error
-			for try := range commandTries {
-				if r, err = s.measure(ctx, l, sh, c.Round); err == nil || ctx.Err() != nil {
+			for try := range commandAttempts {
+				r, err = s.measure(ctx, load, shape, c.Round)
+				if err == nil || ctx.Err() != nil {
 					break
 				}
-				env.Log.Warn("round failed", "system", s.name, "commands", l.name, "clients", sh.String(), "try", try+1, "error", err)
+				env.Log.Warn("round failed", "system", s.name, "commands", load.name, "clients", shape.String(), "try", try+1, "error", err)
 			}
 			if err != nil {
-				return f, fmt.Errorf("%s, %s, %s clients, round %d: %w", s.name, l.name, sh, n+1, err)
+				return f, fmt.Errorf("%s, %s, %s clients, round %d: %w", s.name, load.name, shape, n+1, err)
 			}
 			rounds[i] = append(rounds[i], r)
 		}
@@ -150,17 +153,18 @@ func (c *commandsCommand) measure(ctx context.Context, env *session, systems []c
 	rates := make([][]float64, len(systems))
 	for i, s := range systems {
 		cost := commandCost{System: s.name, Rounds: rounds[i]}
-		var all commandRound
+		var total commandRound
 		for _, r := range rounds[i] {
 			rates[i] = append(rates[i], r.rate())
-			all.Ops += r.Ops
-			all.CPU += r.CPU
+			total.Ops += r.Ops
+			total.CPU += r.CPU
 		}
-		cost.Ops, cost.CPU = loadgen.Median(rates[i]), all.cost()
+		cost.Ops, cost.CPU = loadgen.Median(rates[i]), total.cpuPerOp()
 		f.Systems = append(f.Systems, cost)
 	}
 	f.OpsRatio = loadgen.Ratio(rates[0], rates[1])
-	f.CPURatio = loadgen.Ratio([]float64{f.Systems[0].CPU}, []float64{f.Systems[1].CPU}) // 0 if too little was measured
+	// 0 if no CPU time was measured
+	f.CPURatio = loadgen.Ratio([]float64{f.Systems[0].CPU}, []float64{f.Systems[1].CPU})
 	env.Log.Info("measured", "commands", f.Commands, "clients", f.Shape, "cpu_ratio", fmt.Sprintf("%.2f", f.CPURatio))
 	return f, nil
 }
@@ -171,14 +175,14 @@ func (r *commandsReport) print(env *session) error {
 	}
 	fmt.Fprintln(env.Stdout, r.Machine)
 	for _, s := range r.Idle {
-		fmt.Fprintf(env.Stdout, "%s without clients, %d nodes: %.1f ms of CPU a second, which are not counted below\n", s.System, s.Nodes, s.CPU)
+		fmt.Fprintf(env.Stdout, "%s without clients, %d nodes: %.1f ms of CPU per second, not included below\n", s.System, s.Nodes, s.CPU)
 	}
-	if len(r.Figures) == 0 {
+	if len(r.Results) == 0 {
 		return nil
 	}
-	own, other := r.Figures[0].Systems[0].System, r.Figures[0].Systems[1].System
-	t := table{Head: []string{"nodes", "clients", "commands", own + " op/s", other, own + " / it", "CPU us an op: " + own, other, own + " / it"}}
-	for _, f := range r.Figures {
+	pingd, other := r.Results[0].Systems[0].System, r.Results[0].Systems[1].System
+	t := table{Header: []string{"nodes", "clients", "commands", pingd + " op/s", other, "ratio", "CPU us/op: " + pingd, other, "ratio"}}
+	for _, f := range r.Results {
 		a, b := f.Systems[0], f.Systems[1]
 		t.Add(fmt.Sprint(f.Nodes), f.Shape, f.Commands, formatRate(a.Ops), formatRate(b.Ops), fmt.Sprintf("%.2f", f.OpsRatio),
 			fmt.Sprintf("%.2f", a.CPU), fmt.Sprintf("%.2f", b.CPU), fmt.Sprintf("%.2f", f.CPURatio))

@@ -15,25 +15,26 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// commandLoad is what the clients of a round do, each with a key of its own. In its commands KEY
-// stands for that key, and # for the numbers below commandElements in turn.
+// commandLoad describes the commands that the clients send in a round. Each client has its own key.
+// The commands are templates: KEY stands for the client's key, and # takes each value from 0 to
+// commandElements-1.
 type commandLoad struct {
 	group, name string
 	writes      bool
-	fill        []string // makes the key
-	commands    []string // none: clients hand elements over in pairs
+	setup       []string // commands that create the key
+	commands    []string // empty for pingPongGroup
 }
 
-// commandElements is the number of elements in a key of several.
+// commandElements is the number of elements in a hash, list, set or sorted set.
 const commandElements = 100
 
-// limiter is the script of a rate limiter that counts in fixed windows.
-const limiter = `local n = redis.call('INCR', KEYS[1])
+// limiterScript implements a fixed-window rate limiter.
+const limiterScript = `local n = redis.call('INCR', KEYS[1])
 if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return n`
 
-// handOver is the group of the load without commands.
-const handOver = "hand-over"
+// pingPongGroup is the group whose load is a pingPongRound instead of a list of commands.
+const pingPongGroup = "hand-over"
 
 var commandLoads = []commandLoad{
 	{"strings", "INCR", true, nil, []string{"INCR KEY"}},
@@ -49,13 +50,13 @@ var commandLoads = []commandLoad{
 	{"sorted-sets", "ZSCORE", false, []string{"ZADD KEY # member:#"}, []string{"ZSCORE KEY member:#"}},
 	{"bits", "SETBIT", true, nil, []string{"SETBIT KEY # 1", "SETBIT KEY # 0"}},
 	{"bits", "GETBIT", false, []string{"SETBIT KEY # 1"}, []string{"GETBIT KEY #"}},
-	{"scripts", "EVALSHA", true, nil, []string{"EVALSHA " + scriptName(limiter) + " 1 KEY 60000"}},
-	{handOver, "RPUSH, BLPOP", true, nil, nil},
+	{"scripts", "EVALSHA", true, nil, []string{"EVALSHA " + scriptSHA(limiterScript) + " 1 KEY 60000"}},
+	{pingPongGroup, "RPUSH, BLPOP", true, nil, nil},
 }
 
-// scriptName returns the name by which EVALSHA finds a script.
-func scriptName(script string) string {
-	sum := sha1.Sum([]byte(script)) //nolint:gosec // see above
+// scriptSHA returns the digest by which EVALSHA finds a script.
+func scriptSHA(script string) string {
+	sum := sha1.Sum([]byte(script)) //nolint:gosec // EVALSHA requires SHA-1
 	return hex.EncodeToString(sum[:])
 }
 
@@ -67,10 +68,10 @@ func commandGroups() (groups []string) {
 	return slices.Compact(groups)
 }
 
-// shape returns the shape in which the load runs under sh: elements are handed over by pairs of
-// clients, one at a time. It is false if there is none.
-func (l commandLoad) shape(sh storeShape) (storeShape, bool) {
-	if l.group == handOver {
+// adaptShape returns the shape to use for this load, and reports whether the load can run with sh
+// at all. The ping-pong load needs an even number of clients and cannot be pipelined.
+func (l commandLoad) adaptShape(sh storeShape) (storeShape, bool) {
+	if l.group == pingPongGroup {
 		return storeShape{clients: max(sh.clients/2, 1) * 2, pipeline: 1}, sh.pipeline == 1
 	}
 	return sh, true
@@ -79,7 +80,7 @@ func (l commandLoad) shape(sh storeShape) (storeShape, bool) {
 // key returns the key of a client.
 func (l commandLoad) key(client int) string { return fmt.Sprintf("bench:%s:%d", l.group, client) }
 
-// expand returns the commands of templates for a client.
+// expand expands command templates for a client.
 func (l commandLoad) expand(templates []string, client int) (commands [][]string) {
 	for i := range commandElements {
 		for _, t := range templates {
@@ -90,10 +91,10 @@ func (l commandLoad) expand(templates []string, client int) (commands [][]string
 	return commands
 }
 
-// prepare makes the keys of the clients. A pingd that has just started refuses some types
-// until it knows the versions of all members: prepare waits for that.
+// prepare creates the clients' keys. It retries, because a pingd that has just started rejects some
+// data types until it knows the versions of all members.
 func (l commandLoad) prepare(ctx context.Context, addr string, clients int) error {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return testkit.Poll(ctx, func(ctx context.Context) error {
 		conn, err := respclient.Dial(ctx, addr)
@@ -101,14 +102,14 @@ func (l commandLoad) prepare(ctx context.Context, addr string, clients int) erro
 			return fmt.Errorf("connect: %w", err)
 		}
 		defer conn.Close()
-		if _, err := conn.Call("SCRIPT", "LOAD", limiter); err != nil && l.group == "scripts" {
+		if _, err := conn.Call("SCRIPT", "LOAD", limiterScript); err != nil && l.group == "scripts" {
 			return fmt.Errorf("SCRIPT LOAD: %w", err)
 		}
 		var commands [][]string
 		for client := range clients {
-			commands = append(append(commands, []string{"DEL", l.key(client)}), l.expand(l.fill, client)...)
+			commands = append(append(commands, []string{"DEL", l.key(client)}), l.expand(l.setup, client)...)
 		}
-		var batch []byte // at once: the replies are short
+		var batch []byte // sent in one write, which cannot deadlock because the replies are short
 		for _, c := range commands {
 			batch = respclient.AppendCommand(batch, c...)
 		}

@@ -16,39 +16,39 @@ import (
 // commandSystem is one running pingd or Redis.
 type commandSystem struct {
 	name     string
-	leader   func(context.Context) (string, error) // address for the clients
-	replicas int                                   // WAIT for so many after writes
+	leader   func(context.Context) (string, error) // returns the address that clients connect to
+	replicas int                                   // the argument of the WAIT after each write
 	nodes    []*procs.Process
-	idle     float64 // processor time of all nodes without clients, as a part of the time
+	idleCPU  float64 // CPU use of all nodes without clients, as a fraction of a core
 }
 
-// idleFor is how long systems are watched without clients.
-const idleFor = 2 * time.Second
+// idleDuration is how long a system is measured without clients.
+const idleDuration = 2 * time.Second
 
-// watchIdle measures what the system takes without clients, such as for heartbeats.
-func (s *commandSystem) watchIdle(ctx context.Context) error {
+// measureIdleCPU measures the CPU that the system uses without clients, such as for heartbeats.
+func (s *commandSystem) measureIdleCPU(ctx context.Context) error {
 	before, err := cpuTime(s.nodes)
 	if err != nil {
 		return err
 	}
 	began := time.Now()
-	if err := sleep(ctx, idleFor); err != nil {
+	if err := sleep(ctx, idleDuration); err != nil {
 		return err
 	}
 	after, err := cpuTime(s.nodes)
-	s.idle = float64(after-before) / float64(time.Since(began))
+	s.idleCPU = float64(after-before) / float64(time.Since(began))
 	return err
 }
 
-// start starts the compared systems with so many nodes each, pingd first.
+// start starts both systems with the given number of nodes. It returns pingd first.
 func (c *commandsCommand) start(ctx context.Context, env *session, lab *procs.Lab, nodes int) ([]commandSystem, error) {
-	own, err := env.Binary(ctx, lab)
+	binary, err := env.Binary(ctx, lab)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	first, err := startCommandPingd(ctx, lab, "pingd", own, nodes)
+	first, err := startCommandPingd(ctx, lab, "pingd", binary, nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func startCommandRedis(ctx context.Context, lab *procs.Lab, nodes int) (s comman
 	return s, nil
 }
 
-// stop ends all nodes.
+// stop terminates all nodes.
 func (s commandSystem) stop(ctx context.Context) error {
 	var errs []error
 	for _, n := range s.nodes {
@@ -109,23 +109,23 @@ func (s commandSystem) stop(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// commandRound is what one round took.
+// commandRound is the result of one round.
 type commandRound struct {
 	Ops int64         `json:"ops"`
 	For time.Duration `json:"for_ns"`
-	CPU time.Duration `json:"cpu_ns"` // of all nodes, more than without clients
+	CPU time.Duration `json:"cpu_ns"` // summed over all nodes, minus their idle use
 }
 
 // rate returns the operations per second.
 func (r commandRound) rate() float64 { return float64(r.Ops) / r.For.Seconds() }
 
-// cost returns the processor time of an operation in microseconds.
-func (r commandRound) cost() float64 {
+// cpuPerOp returns the CPU time per operation in microseconds.
+func (r commandRound) cpuPerOp() float64 {
 	return float64(r.CPU.Nanoseconds()) / 1e3 / float64(max(r.Ops, 1))
 }
 
 // measure runs a load for one round.
-func (s commandSystem) measure(ctx context.Context, l commandLoad, sh storeShape, takes time.Duration) (r commandRound, err error) {
+func (s commandSystem) measure(ctx context.Context, l commandLoad, sh storeShape, duration time.Duration) (r commandRound, err error) {
 	addr, err := s.leader(ctx)
 	if err != nil {
 		return r, err
@@ -142,8 +142,8 @@ func (s commandSystem) measure(ctx context.Context, l commandLoad, sh storeShape
 		return r, err
 	}
 	began := time.Now()
-	if l.group == handOver {
-		h := handOvers{addr: addr, replicas: replicas, takes: takes}
+	if l.group == pingPongGroup {
+		h := pingPongRound{addr: addr, replicas: replicas, duration: duration}
 		for client := range sh.clients {
 			h.keys = append(h.keys, l.key(client))
 		}
@@ -151,7 +151,7 @@ func (s commandSystem) measure(ctx context.Context, l commandLoad, sh storeShape
 	} else {
 		var result loadgen.Result
 		result, err = loadgen.Round{
-			Addr: addr, Clients: sh.clients, Pipeline: sh.pipeline, Replicas: replicas, For: takes,
+			Addr: addr, Clients: sh.clients, Pipeline: sh.pipeline, Replicas: replicas, For: duration,
 			Commands: func(client int) [][]string { return l.expand(l.commands, client) },
 		}.Run(ctx)
 		r.Ops = int64(result.All)
@@ -161,6 +161,6 @@ func (s commandSystem) measure(ctx context.Context, l commandLoad, sh storeShape
 		return r, err
 	}
 	after, err := cpuTime(s.nodes)
-	r.CPU = max(after-before-time.Duration(s.idle*float64(r.For)), 0)
+	r.CPU = max(after-before-time.Duration(s.idleCPU*float64(r.For)), 0)
 	return r, err
 }

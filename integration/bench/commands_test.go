@@ -19,7 +19,7 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// Every load runs on pingd and on Redis with replicas: an error reply would end it.
+// Every load runs on pingd and on Redis with replicas without an error reply.
 func TestCommands(t *testing.T) {
 	t.Parallel()
 	testkit.Need(t, "redis-server", "redis-server")
@@ -32,13 +32,13 @@ func TestCommands(t *testing.T) {
 	if err := json.Unmarshal(out.Bytes(), &report); err != nil {
 		t.Fatal(err)
 	}
-	if len(report.Figures) != len(commandLoads) {
-		t.Errorf("%d figures of %d loads", len(report.Figures), len(commandLoads))
+	if len(report.Results) != len(commandLoads) {
+		t.Errorf("%d results for %d loads", len(report.Results), len(commandLoads))
 	}
 	if len(report.Idle) != 2 || report.Idle[0].CPU <= 0 {
 		t.Errorf("without clients: %+v", report.Idle)
 	}
-	for _, f := range report.Figures {
+	for _, f := range report.Results {
 		for _, s := range f.Systems {
 			if s.Ops <= 0 || s.CPU < 0 || s.Rounds[0].Ops <= 0 {
 				t.Errorf("%s, %s clients, %d nodes: %+v", f.Commands, f.Shape, f.Nodes, s)
@@ -53,7 +53,7 @@ func TestCommandLoad(t *testing.T) {
 	if len(got) != 2*commandElements || !slices.Equal(got[2], []string{"SET", "bench:g:7", "1"}) || !slices.Equal(got[3], []string{"GET", "bench:g:7"}) {
 		t.Errorf("%d commands: %q ...", len(got), got[:4])
 	}
-	pairs := commandLoad{group: handOver}
+	pairs := commandLoad{group: pingPongGroup}
 	for _, tt := range []struct {
 		l    commandLoad
 		in   storeShape
@@ -65,14 +65,14 @@ func TestCommandLoad(t *testing.T) {
 		{pairs, storeShape{51, 1}, storeShape{50, 1}, true},
 		{pairs, storeShape{50, 16}, storeShape{50, 1}, false},
 	} {
-		if got, ok := tt.l.shape(tt.in); got != tt.want || ok != tt.ok {
+		if got, ok := tt.l.adaptShape(tt.in); got != tt.want || ok != tt.ok {
 			t.Errorf("%s of %s: %s, %v", tt.l.group, tt.in, got, ok)
 		}
 	}
 }
 
-// An error ends the whole round: no client goes on waiting for elements that nobody pushes.
-func TestHandOverEnds(t *testing.T) {
+// An error ends the round for all clients, including the clients that are blocked in BLPOP.
+func TestPingPongStopsOnError(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func TestHandOverEnds(t *testing.T) {
 			if err != nil {
 				return
 			}
-			wg.Go(func() { // refuses to push, and never answers BLPOP
+			wg.Go(func() { // rejects RPUSH and never replies to BLPOP
 				defer conn.Close()
 				in := make([]byte, 1000)
 				for {
@@ -101,7 +101,7 @@ func TestHandOverEnds(t *testing.T) {
 			})
 		}
 	})
-	h := handOvers{addr: ln.Addr().String(), keys: []string{"a", "b", "c", "d"}, takes: time.Hour}
+	h := pingPongRound{addr: ln.Addr().String(), keys: []string{"a", "b", "c", "d"}, duration: time.Hour}
 	var refused respclient.Error
 	if n, err := h.run(t.Context()); !errors.As(err, &refused) || n != 0 {
 		t.Errorf("%d elements, error %v", n, err)
@@ -109,7 +109,7 @@ func TestHandOverEnds(t *testing.T) {
 }
 
 func TestCommandsPrint(t *testing.T) {
-	r := &commandsReport{Machine: machine{Cores: 2}, Idle: []commandIdle{{"pingd", 3, 12.34}}, Figures: []commandFigure{{
+	r := &commandsReport{Machine: machine{Cores: 2}, Idle: []commandIdle{{"pingd", 3, 12.34}}, Results: []commandResult{{
 		Group: "strings", Commands: "GET", Nodes: 3, Shape: "50x16", OpsRatio: 0.5, CPURatio: 3,
 		Systems: []commandCost{{System: "pingd", Ops: 12345, CPU: 4.5}, {System: "redis", Ops: 24690, CPU: 1.5}},
 	}}}
@@ -118,7 +118,7 @@ func TestCommandsPrint(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines := strings.Split(text.String(), "\n")
-	if !strings.HasPrefix(lines[1], "pingd without clients, 3 nodes: 12.3 ms of CPU a second") {
+	if !strings.HasPrefix(lines[1], "pingd without clients, 3 nodes: 12.3 ms of CPU per second") {
 		t.Errorf("printed %q", lines[1])
 	}
 	if got := strings.Join(strings.Fields(lines[3]), " "); got != "3 50x16 GET 12,345 24,690 0.50 4.50 1.50 3.00" {
@@ -127,8 +127,8 @@ func TestCommandsPrint(t *testing.T) {
 	if err := r.print(&session{Stdout: &object, Flags: Flags{JSON: true}}); err != nil {
 		t.Fatal(err)
 	}
-	var back commandsReport
-	if err := json.Unmarshal(object.Bytes(), &back); err != nil || !reflect.DeepEqual(&back, r) {
-		t.Errorf("%v, %+v", err, back)
+	var decoded commandsReport
+	if err := json.Unmarshal(object.Bytes(), &decoded); err != nil || !reflect.DeepEqual(&decoded, r) {
+		t.Errorf("%v, %+v", err, decoded)
 	}
 }

@@ -11,32 +11,31 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// commitCommand counts what one write costs.
+// commitCommand counts the disk syncs and the bytes written for each acknowledged write.
 type commitCommand struct {
-	Only   []string      `placeholder:"SYSTEM" help:"Count only these: pingd, etcd, redis-wait, redis-alone."`
-	Shapes []storeShape  `default:"1,50" help:"Loads: clients, or clients x pipeline."`
-	Round  time.Duration `default:"2s" help:"Time counted, of each system and shape."`
-	Log    []string      `name:"log-store" default:"wal,bolt" help:"pingd's --log-store; several are systems of their own."`
+	Only   []string      `placeholder:"SYSTEM" help:"Measure only these systems: pingd, etcd, redis-wait, redis-alone."`
+	Shapes []storeShape  `default:"1,50" help:"Loads to measure, as CLIENTS or CLIENTSxPIPELINE."`
+	Round  time.Duration `default:"2s" help:"How long to measure each system and load."`
+	Log    []string      `name:"log-store" default:"wal,bolt" help:"Values of pingd's --log-store. Each is measured as a separate system."`
 }
 
-// Validate refuses unknown systems.
-func (c *commitCommand) Validate() error { return c.stores().Validate() }
+// Validate rejects unknown systems.
+func (c *commitCommand) Validate() error { return c.storeCommand().Validate() }
 
-// stores returns the store benchmark that starts the same systems.
-func (c *commitCommand) stores() *storeCommand {
+// storeCommand returns an equivalent store benchmark, which is used to start the systems.
+func (c *commitCommand) storeCommand() *storeCommand {
 	return &storeCommand{Only: c.Only, Shapes: c.Shapes, Rounds: 1, Round: c.Round, Log: c.Log}
 }
 
-// commitFigure is one system under one load: syncs and bytes on each node's disk for each
-// acknowledged write.
-type commitFigure struct {
+// commitResult holds the disk cost of a write on each node of one system under one load.
+type commitResult struct {
 	Shape  string     `json:"shape"`
 	System string     `json:"system"`
 	Writes uint64     `json:"writes"`
-	Nodes  []diskCost `json:"nodes"` // the leader first, where it is known
+	Nodes  []diskCost `json:"nodes"` // the leader comes first, if it is known
 }
 
-// diskCost is what one write costs one node.
+// diskCost is the average cost of one write on one node.
 type diskCost struct {
 	Syncs float64 `json:"syncs"`
 	Bytes float64 `json:"bytes"`
@@ -46,10 +45,10 @@ type diskCost struct {
 type commitReport struct {
 	Machine machine        `json:"machine"`
 	Notes   []string       `json:"notes"`
-	Figures []commitFigure `json:"figures"`
+	Results []commitResult `json:"figures"`
 }
 
-// Run starts all systems, traces the disk calls of each under load, and reports.
+// Run starts all systems, traces their disk system calls under load, and prints the report.
 func (c *commitCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) error {
 		dir, m, err := env.Inspect(lab)
@@ -57,7 +56,7 @@ func (c *commitCommand) Run(ctx context.Context, env *session) error {
 			return err
 		}
 		report := &commitReport{Machine: m}
-		systems, err := c.stores().start(ctx, env, lab)
+		systems, err := c.storeCommand().start(ctx, env, lab)
 		if err != nil {
 			return err
 		}
@@ -66,34 +65,34 @@ func (c *commitCommand) Run(ctx context.Context, env *session) error {
 		}
 		for _, sh := range c.Shapes {
 			for _, s := range systems {
-				f, err := c.count(ctx, dir, s, sh)
+				f, err := c.measure(ctx, dir, s, sh)
 				if err != nil {
 					return fmt.Errorf("%s, %s clients: %w", s.name, sh, err)
 				}
-				report.Figures = append(report.Figures, f)
+				report.Results = append(report.Results, f)
 			}
 		}
 		return report.print(env)
 	})
 }
 
-// count runs one load with strace on each of the system's processes. That makes it slow:
-// only the numbers of calls are meaningful.
-func (c *commitCommand) count(ctx context.Context, dir string, s storeSystem, sh storeShape) (commitFigure, error) {
-	f := commitFigure{Shape: sh.String(), System: s.name}
+// measure runs one load with strace attached to each node. Tracing slows the system down, so only
+// the counts are meaningful, not the timing.
+func (c *commitCommand) measure(ctx context.Context, dir string, s storeSystem, sh storeShape) (commitResult, error) {
+	f := commitResult{Shape: sh.String(), System: s.name}
 	var tracers []*tracer
-	end := func() (costs []diskCalls, err error) {
+	stopTracers := func() (costs []diskCalls, err error) {
 		for _, t := range tracers {
-			calls, endErr := t.end()
+			calls, stopErr := t.stop()
 			costs = append(costs, calls)
 			if err == nil {
-				err = endErr
+				err = stopErr
 			}
 		}
 		tracers = nil
 		return costs, err
 	}
-	defer func() { _, _ = end() }() // on an error
+	defer func() { _, _ = stopTracers() }() // does nothing unless measure returns early
 	for _, node := range s.nodes {
 		t, err := traceDisk(ctx, dir, node.PID())
 		if err != nil {
@@ -105,7 +104,7 @@ func (c *commitCommand) count(ctx context.Context, dir string, s storeSystem, sh
 	if err != nil {
 		return f, err
 	}
-	costs, err := end()
+	costs, err := stopTracers()
 	if err != nil {
 		return f, err
 	}
@@ -124,8 +123,8 @@ func (r *commitReport) print(env *session) error {
 	for _, note := range r.Notes {
 		fmt.Fprintln(env.Stdout, note)
 	}
-	t := table{Head: []string{"clients", "system", "writes", "syncs a write, each node", "bytes a write, each node"}}
-	for _, f := range r.Figures {
+	t := table{Header: []string{"clients", "system", "writes", "syncs per write, by node", "bytes per write, by node"}}
+	for _, f := range r.Results {
 		var syncs, size []string
 		for _, n := range f.Nodes {
 			syncs = append(syncs, fmt.Sprintf("%.3f", n.Syncs))

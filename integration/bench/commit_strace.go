@@ -21,13 +21,13 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// diskCalls counts what a process did to its disk.
+// diskCalls counts the disk activity of a process.
 type diskCalls struct {
 	syncs uint64 // fsync, fdatasync, sync_file_range
 	bytes uint64 // written to files
 }
 
-// tracer is an strace of one process.
+// tracer is an strace process that is attached to one node.
 type tracer struct {
 	cmd    *exec.Cmd
 	stderr bytes.Buffer
@@ -47,9 +47,9 @@ func traceDisk(ctx context.Context, dir string, pid int) (*tracer, error) {
 	if err := t.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start strace: %w", err)
 	}
-	if err := testkit.Poll(ctx, func(context.Context) error { return traced(pid) }); err != nil {
-		_, endErr := t.end()
-		return nil, errors.Join(err, endErr)
+	if err := testkit.Poll(ctx, func(context.Context) error { return checkTraced(pid) }); err != nil {
+		_, stopErr := t.stop()
+		return nil, errors.Join(err, stopErr)
 	}
 	return t, nil
 }
@@ -57,27 +57,28 @@ func traceDisk(ctx context.Context, dir string, pid int) (*tracer, error) {
 // errUntraced means that a thread is not traced yet.
 var errUntraced = errors.New("not traced by strace; is tracing allowed here?")
 
-// traced reports whether every thread of a process has a tracer.
-func traced(pid int) error {
+// checkTraced returns an error unless every thread of a process is being traced.
+func checkTraced(pid int) error {
 	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
 	if err != nil {
 		return fmt.Errorf("list threads: %w", err)
 	}
 	for _, f := range files {
 		text, err := os.ReadFile(f)
-		if err == nil && bytes.Contains(text, []byte("TracerPid:\t0\n")) { // else: it has ended
+		// a read error means that the thread has exited
+		if err == nil && bytes.Contains(text, []byte("TracerPid:\t0\n")) {
 			return fmt.Errorf("%s: %w", f, errUntraced)
 		}
 	}
 	return nil
 }
 
-// end ends the trace and counts.
-func (t *tracer) end() (diskCalls, error) {
+// stop stops the trace and returns the counts.
+func (t *tracer) stop() (diskCalls, error) {
 	if err := t.cmd.Process.Signal(syscall.SIGINT); err != nil {
-		return diskCalls{}, fmt.Errorf("end strace: %w", err)
+		return diskCalls{}, fmt.Errorf("stop strace: %w", err)
 	}
-	_ = t.cmd.Wait() // the signal ends it
+	_ = t.cmd.Wait() // strace exits with an error because of the signal
 	f, err := os.Open(t.output)
 	if err != nil {
 		return diskCalls{}, fmt.Errorf("read trace: %w: %s", err, t.stderr.Bytes())
@@ -93,9 +94,9 @@ func (t *tracer) end() (diskCalls, error) {
 //	124 pwrite64(9</data/wal/1.wal>, ""..., 48, 0 <unfinished ...>
 //	124 <... pwrite64 resumed>) = 48
 //
-// Sockets, pipes and the process's own output do not count.
+// Writes to sockets, pipes, standard output and standard error are not counted.
 func parseTrace(r io.Reader) (c diskCalls, err error) {
-	open := map[string]bool{} // threads that are in the middle of a write to a file
+	unfinished := map[string]bool{} // threads that are in the middle of a write to a file
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
 		thread, call, ok := strings.Cut(strings.TrimLeft(lines.Text(), " "), " ")
@@ -104,14 +105,14 @@ func parseTrace(r io.Reader) (c diskCalls, err error) {
 			continue
 		}
 		if strings.HasPrefix(call, "<... ") {
-			if open[thread] {
-				c.bytes += returned(call)
+			if unfinished[thread] {
+				c.bytes += parseReturnValue(call)
 			}
-			delete(open, thread)
+			delete(unfinished, thread)
 			continue
 		}
 		name, args, ok := strings.Cut(call, "(")
-		if !ok || !onFile(args) {
+		if !ok || !isFileCall(args) {
 			continue
 		}
 		if strings.Contains(name, "sync") {
@@ -119,10 +120,10 @@ func parseTrace(r io.Reader) (c diskCalls, err error) {
 			continue
 		}
 		if strings.HasSuffix(call, "<unfinished ...>") {
-			open[thread] = true
+			unfinished[thread] = true
 			continue
 		}
-		c.bytes += returned(call)
+		c.bytes += parseReturnValue(call)
 	}
 	if err := lines.Err(); err != nil {
 		return c, fmt.Errorf("read trace: %w", err)
@@ -130,15 +131,15 @@ func parseTrace(r io.Reader) (c diskCalls, err error) {
 	return c, nil
 }
 
-// onFile reports whether the first of a call's arguments is a file other than the
-// process's output.
-func onFile(args string) bool {
+// isFileCall reports whether the first argument of a system call is a regular file other than
+// standard output or standard error.
+func isFileCall(args string) bool {
 	fd, path, ok := strings.Cut(args, "<")
 	return ok && fd != "1" && fd != "2" && strings.HasPrefix(path, "/") && !strings.HasPrefix(path, "/dev/")
 }
 
-// returned reads a call's return value, 0 if it failed.
-func returned(call string) uint64 {
+// parseReturnValue returns the result of a system call, or 0 if the call failed.
+func parseReturnValue(call string) uint64 {
 	at := strings.LastIndex(call, " = ")
 	if at < 0 {
 		return 0

@@ -13,12 +13,12 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// conformanceCommand checks the demands of the RFCs on every proxy.
+// conformanceCommand checks each proxy against requirements of the HTTP RFCs.
 type conformanceCommand struct {
-	Only []string `placeholder:"PROXY" help:"Ask only these: pingd, pingd-goroutines, haproxy, nginx, caddy."`
+	Only []string `placeholder:"PROXY" help:"Check only these proxies: pingd, pingd-goroutines, haproxy, nginx, caddy."`
 }
 
-// Validate refuses unknown proxies.
+// Validate rejects unknown proxies.
 func (c *conformanceCommand) Validate() error {
 	var errs []error
 	for _, name := range c.Only {
@@ -31,31 +31,31 @@ func (c *conformanceCommand) Validate() error {
 
 // conformanceReport is the result of conformance.
 type conformanceReport struct {
-	Proxies []string        `json:"proxies"`
-	Failed  map[string]int  `json:"failed"`
-	Demands []demandVerdict `json:"demands"`
+	Proxies      []string            `json:"proxies"`
+	Failed       map[string]int      `json:"failed"`
+	Requirements []requirementResult `json:"demands"`
 }
 
-// demandVerdict is one demand, and which of the proxies meet it.
-type demandVerdict struct {
+// requirementResult records which proxies meet one requirement.
+type requirementResult struct {
 	Name   string          `json:"name"`
 	Source string          `json:"source"`
 	Met    map[string]bool `json:"met"`
 }
 
-// Run starts each proxy with one server and checks every demand.
+// Run starts each proxy in front of one backend and checks every requirement.
 func (c *conformanceCommand) Run(ctx context.Context, env *session) error {
 	if len(c.Only) == 0 {
 		c.Only = []string{"pingd", "pingd-goroutines", "haproxy", "nginx", "caddy"}
 	}
 	return env.WithLab(func(lab *procs.Lab) error {
-		backend, err := newDemandBackend(ctx)
+		backend, err := newRecordingBackend(ctx)
 		if err != nil {
-			return fmt.Errorf("start server: %w", err)
+			return fmt.Errorf("start backend: %w", err)
 		}
 		defer backend.Close()
 		settings := &proxyCommand{Only: c.Only, Threads: 2}
-		proxies, err := settings.startBefore(ctx, env, lab, []string{backend.Addr()})
+		proxies, err := settings.startProxies(ctx, env, lab, []string{backend.Addr()})
 		if err != nil {
 			return err
 		}
@@ -63,49 +63,57 @@ func (c *conformanceCommand) Run(ctx context.Context, env *session) error {
 		for _, p := range proxies {
 			report.Proxies = append(report.Proxies, p.Name())
 		}
-		for _, d := range demands() {
-			v := demandVerdict{Name: d.Name, Source: d.Source, Met: map[string]bool{}}
+		for _, req := range allRequirements() {
+			v := requirementResult{Name: req.Name, Source: req.Source, Met: map[string]bool{}}
 			for _, p := range proxies {
-				if v.Met[p.Name()], err = askProxies(ctx, p, backend, &d); err != nil {
-					return fmt.Errorf("%s, %q: %w", p.Name(), d.Name, err)
+				met, err := checkRequirement(ctx, p, backend, &req)
+				if err != nil {
+					return fmt.Errorf("%s, %q: %w", p.Name(), req.Name, err)
 				}
-				if !v.Met[p.Name()] {
+				v.Met[p.Name()] = met
+				if !met {
 					report.Failed[p.Name()]++
 				}
 			}
-			report.Demands = append(report.Demands, v)
+			report.Requirements = append(report.Requirements, v)
 		}
 		return report.print(env)
 	})
 }
 
-// askProxies tries up to three times if the demand is not met: the proxy may use a kept
-// connection that the previous demand has ended.
-func askProxies(ctx context.Context, p *thirdparty.Proxy, b *demandBackend, d *demand) (bool, error) {
-	for try := 0; ; try++ {
-		seen, err := askDemand(ctx, p.Addr, b, d)
+// checkRequirement reports whether a proxy meets a requirement. It makes several attempts, because
+// the proxy may reuse a backend connection that the previous check has closed.
+func checkRequirement(ctx context.Context, p *thirdparty.Proxy, backend *recordingBackend, req *requirement) (bool, error) {
+	const attempts = 3
+	for range attempts {
+		seen, err := probeProxy(ctx, p.Addr, backend, req)
 		if err != nil {
 			return false, err
 		}
-		if d.Met(seen) || try == 2 {
-			return d.Met(seen), nil
+		if req.Met(seen) {
+			return true, nil
 		}
 	}
+	return false, nil
 }
 
 func (r *conformanceReport) print(env *session) error {
 	if env.JSON {
 		return writeJSON(env.Stdout, r)
 	}
-	t := table{Head: append([]string{"demand", "source"}, r.Proxies...)}
-	for _, v := range r.Demands {
+	t := table{Header: append([]string{"requirement", "source"}, r.Proxies...)}
+	for _, v := range r.Requirements {
 		row := []string{v.Name, v.Source}
 		for _, p := range r.Proxies {
-			row = append(row, map[bool]string{true: "yes", false: "NO"}[v.Met[p]])
+			cell := "NO"
+			if v.Met[p] {
+				cell = "yes"
+			}
+			row = append(row, cell)
 		}
 		t.Add(row...)
 	}
-	row := []string{"not met", fmt.Sprintf("of %d", len(r.Demands))}
+	row := []string{"not met", fmt.Sprintf("of %d", len(r.Requirements))}
 	for _, p := range r.Proxies {
 		row = append(row, formatCount(r.Failed[p]))
 	}

@@ -13,66 +13,67 @@ import (
 	"time"
 )
 
-// quietTime is how long an open connection must be silent before an answer counts as
-// complete: over loopback, data arrives within microseconds.
+// quietTime is how long an open connection must be silent before the response is considered
+// complete. Over loopback, data arrives within microseconds.
 const quietTime = 250 * time.Millisecond
 
-// seenRequest is what client and server received for one demand.
-type seenRequest struct {
-	Client string // all that the client received
-	Closed bool   // the proxy ended the client's connection
-	Server string // all that servers received, connection after connection
-	Heads  int    // requests that servers received
+// observation holds the data that the client and the backend received during one check.
+type observation struct {
+	Client   string // all bytes that the client received
+	Closed   bool   // the proxy closed the client's connection
+	Backend  string // all bytes that the backend received, on all connections
+	Requests int    // the number of requests that the backend received
 }
 
-// Status returns the status code of the last response, "" without any.
-func (s *seenRequest) Status() string {
-	i := strings.LastIndex(s.Client, "HTTP/1.1 ")
-	if i < 0 || len(s.Client) < i+12 {
+// Status returns the status code of the last response, or "" if there was no response.
+func (s *observation) Status() string {
+	const prefix = "HTTP/1.1 "
+	i := strings.LastIndex(s.Client, prefix)
+	start, end := i+len(prefix), i+len(prefix)+3
+	if i < 0 || len(s.Client) < end {
 		return ""
 	}
-	return s.Client[i+9 : i+12]
+	return s.Client[start:end]
 }
 
-// Refused reports whether the request was answered with an error, by the proxy,
-// which then ended the connection.
-func (s *seenRequest) Refused() bool {
+// Refused reports whether the proxy responded with an error and closed the connection.
+func (s *observation) Refused() bool {
 	st := s.Status()
 	return s.Closed && len(st) == 3 && (st[0] == '4' || st[0] == '5')
 }
 
-// demandBackend is a server that records what it receives and sends prepared answers.
-type demandBackend struct {
+// recordingBackend is a backend that records what it receives and sends a canned response.
+type recordingBackend struct {
 	ln net.Listener
 	wg sync.WaitGroup
 
-	mu     sync.Mutex
-	answer string // what each request gets
-	closes bool   // the connection ends with the answer
-	reset  bool   // with a reset
-	got    strings.Builder
-	heads  int
-	open   map[net.Conn]bool
+	mu       sync.Mutex
+	response string // sent for each request
+	closes   bool   // close the connection after the response
+	reset    bool   // close it with a TCP reset
+	received strings.Builder
+	requests int
+	open     map[net.Conn]bool
 }
 
-// newDemandBackend listens on a free loopback port.
-func newDemandBackend(ctx context.Context) (*demandBackend, error) {
+// newRecordingBackend listens on a free loopback port.
+func newRecordingBackend(ctx context.Context) (*recordingBackend, error) {
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	b := &demandBackend{ln: ln, answer: helloAnswer, open: map[net.Conn]bool{}}
+	b := &recordingBackend{ln: ln, response: helloResponse, open: map[net.Conn]bool{}}
 	b.wg.Go(b.accept)
 	return b, nil
 }
 
-const helloAnswer = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"
+const helloResponse = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"
 
-// Addr is where it listens.
-func (b *demandBackend) Addr() string { return b.ln.Addr().String() }
+// Addr returns the address that the backend listens on.
+func (b *recordingBackend) Addr() string { return b.ln.Addr().String() }
 
-// Close ends it and waits for its connections.
-func (b *demandBackend) Close() error {
+// Close closes the listener and all connections, and waits for their goroutines.
+func (b *recordingBackend) Close() error {
 	err := b.ln.Close()
 	b.mu.Lock()
 	for c := range b.open {
@@ -83,7 +84,7 @@ func (b *demandBackend) Close() error {
 	return err
 }
 
-func (b *demandBackend) accept() {
+func (b *recordingBackend) accept() {
 	for {
 		c, err := b.ln.Accept()
 		if err != nil {
@@ -102,26 +103,27 @@ func (b *demandBackend) accept() {
 	}
 }
 
-// serve answers each request head; it records bodies without parsing them.
-func (b *demandBackend) serve(c net.Conn) {
-	var tail string
+// serve responds as soon as it has received a request's headers. It records bodies without parsing
+// them.
+func (b *recordingBackend) serve(c net.Conn) {
+	var pending string
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := c.Read(buf)
 		if n > 0 {
-			tail += string(buf[:n])
+			pending += string(buf[:n])
 			b.mu.Lock()
-			b.got.Write(buf[:n])
-			heads := strings.Count(tail, " HTTP/1.1\r\n") + strings.Count(tail, " HTTP/1.0\r\n")
-			whole := strings.Contains(tail, "\r\n\r\n")
-			answer, closes, reset := b.answer, b.closes, b.reset
-			if whole {
-				b.heads += heads
+			b.received.Write(buf[:n])
+			requests := strings.Count(pending, " HTTP/1.1\r\n") + strings.Count(pending, " HTTP/1.0\r\n")
+			headerComplete := strings.Contains(pending, "\r\n\r\n")
+			response, closes, reset := b.response, b.closes, b.reset
+			if headerComplete {
+				b.requests += requests
 			}
 			b.mu.Unlock()
-			if whole {
-				tail = ""
-				_, _ = io.WriteString(c, answer)
+			if headerComplete {
+				pending = ""
+				_, _ = io.WriteString(c, response)
 				if reset {
 					_ = c.(*net.TCPConn).SetLinger(0)
 					return
@@ -140,35 +142,38 @@ func (b *demandBackend) serve(c net.Conn) {
 	}
 }
 
-func (b *demandBackend) prepare(d *demand) {
+// prepare sets the response for a requirement and discards the recorded data.
+func (b *recordingBackend) prepare(req *requirement) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.answer, b.closes, b.reset = d.Answer, d.Ends != 0, d.Ends == 'r'
-	if d.Answer == "" && d.Ends == 0 {
-		b.answer = helloAnswer
+	b.response = req.Response
+	b.closes = req.BackendClose != keepOpen
+	b.reset = req.BackendClose == closeWithReset
+	if req.Response == "" && req.BackendClose == keepOpen {
+		b.response = helloResponse
 	}
-	b.got.Reset()
-	b.heads = 0
+	b.received.Reset()
+	b.requests = 0
 }
 
-// askDemand sends the demand's request to the proxy at addr, whose only server is b, and
-// returns what both sides received.
-func askDemand(ctx context.Context, addr string, b *demandBackend, d *demand) (*seenRequest, error) {
-	b.prepare(d)
+// probeProxy sends a requirement's request to the proxy at addr, whose only backend is b. It
+// returns the data that the client and the backend received.
+func probeProxy(ctx context.Context, addr string, b *recordingBackend, req *requirement) (*observation, error) {
+	b.prepare(req)
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	if _, err := io.WriteString(conn, d.Request); err != nil {
+	if _, err := io.WriteString(conn, req.Request); err != nil {
 		return nil, err
 	}
-	if d.HalfClose {
+	if req.HalfClose {
 		if err := conn.(*net.TCPConn).CloseWrite(); err != nil {
 			return nil, err
 		}
 	}
-	s := &seenRequest{}
+	s := &observation{}
 	var got strings.Builder
 	buf := make([]byte, 64<<10)
 	for {
@@ -185,7 +190,7 @@ func askDemand(ctx context.Context, addr string, b *demandBackend, d *demand) (*
 	}
 	s.Client = got.String()
 	b.mu.Lock()
-	s.Server, s.Heads = b.got.String(), b.heads
+	s.Backend, s.Requests = b.received.String(), b.requests
 	b.mu.Unlock()
 	return s, nil
 }

@@ -10,73 +10,74 @@ import (
 	"testing"
 )
 
-// passThrough is a proxy that changes nothing: it relays bytes both ways.
-func passThrough(t *testing.T, to string) string {
+// startTCPRelay starts a proxy that relays bytes unchanged in both directions, and returns its
+// address.
+func startTCPRelay(t *testing.T, to string) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	ended := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(done)
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return
 			}
-			up, err := net.Dial("tcp", to)
+			upstream, err := net.Dial("tcp", to)
 			if err != nil {
 				_ = c.Close()
 				continue
 			}
-			back := make(chan struct{})
+			copied := make(chan struct{})
 			go func() {
-				_, _ = io.Copy(c, up)
+				_, _ = io.Copy(c, upstream)
 				_ = c.Close()
-				close(back)
+				close(copied)
 			}()
-			_, _ = io.Copy(up, c)
-			_ = up.Close()
-			<-back
+			_, _ = io.Copy(upstream, c)
+			_ = upstream.Close()
+			<-copied
 		}
 	}()
-	t.Cleanup(func() { _ = ln.Close(); <-ended })
+	t.Cleanup(func() { _ = ln.Close(); <-done })
 	return ln.Addr().String()
 }
 
-// A relay that forwards bytes unchanged must fail every demand that asks a proxy to do
-// something; otherwise the benchmark would praise proxies that do nothing.
-func TestJudgement(t *testing.T) {
+// A relay that forwards bytes unchanged must fail every requirement that asks a proxy to do
+// something. Otherwise the benchmark would reward proxies that do nothing.
+func TestRequirementsFailAPlainRelay(t *testing.T) {
 	t.Parallel()
-	b, err := newDemandBackend(t.Context())
+	b, err := newRecordingBackend(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer b.Close()
-	addr := passThrough(t, b.Addr())
+	addr := startTCPRelay(t, b.Addr())
 	for _, c := range []struct {
 		name string
 		met  bool
 	}{
-		{"CL and TE: refuse, or close after the answer", false},
+		{"CL and TE: refuse, or close after the response", false},
 		{"no Host: 400", false},
 		{"NUL in a value: refuse or replace", false},
 		{"leading CRLF: ignored", true},
 		{"path and query unchanged", true},
 		{"Upgrade: h2c does not pass", false},
-		{"Max-Forwards counted down", false},
-		{"Via sent to servers", false},
+		{"Max-Forwards decremented", false},
+		{"Via sent to backends", false},
 		{"spoofed Forwarded does not pass", false},
 		{"103 passes to HTTP/1.1", true},
 		{"103 does not pass to HTTP/1.0", false},
-		{"an unasked 101 is no tunnel", false},
+		{"an unrequested 101 opens no tunnel", false},
 		{"bad length: 502", false},
-		{"a cut length stays visible", true},
+		{"a truncated body is detectable", true},
 		{"Date added", false},
 	} {
-		d := find(t, c.name)
-		seen, err := askDemand(t.Context(), addr, b, d)
+		d := findRequirement(t, c.name)
+		seen, err := probeProxy(t.Context(), addr, b, d)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,46 +87,51 @@ func TestJudgement(t *testing.T) {
 	}
 }
 
-func find(t *testing.T, name string) *demand {
+func findRequirement(t *testing.T, name string) *requirement {
 	t.Helper()
-	for _, d := range demands() {
+	for _, d := range allRequirements() {
 		if d.Name == name {
 			return &d
 		}
 	}
-	t.Fatalf("no demand %q", name)
+	t.Fatalf("no requirement %q", name)
 	return nil
 }
 
-func TestDemandsAreWhole(t *testing.T) {
-	for _, d := range demands() {
+func TestRequirementsAreComplete(t *testing.T) {
+	for _, d := range allRequirements() {
 		if d.Name == "" || d.Source == "" || d.Request == "" || d.Met == nil {
 			t.Errorf("incomplete: %+v", d)
 		}
-		if d.Met(&seenRequest{}) && !strings.Contains(d.Name, "not") && !strings.Contains(d.Name, "replace") && !strings.Contains(d.Name, "removed") &&
-			!strings.Contains(d.Name, "no further") && !strings.Contains(d.Name, "no tunnel") && !strings.Contains(d.Name, "unfolded") {
-			t.Errorf("%s: met without an answer", d.Name)
+		// Only a requirement that forbids something can be met when nothing was received.
+		forbids := false
+		for _, word := range []string{"not", "replace", "removed", "no further", "no tunnel", "unfolded"} {
+			forbids = forbids || strings.Contains(d.Name, word)
+		}
+		if d.Met(&observation{}) && !forbids {
+			t.Errorf("%s: met without a response", d.Name)
 		}
 	}
 }
 
-func TestSeenRequest(t *testing.T) {
-	s := seenRequest{Client: "HTTP/1.1 103 E\r\n\r\nHTTP/1.1 400 Bad\r\n\r\n", Closed: true}
+func TestObservation(t *testing.T) {
+	s := observation{Client: "HTTP/1.1 103 E\r\n\r\nHTTP/1.1 400 Bad\r\n\r\n", Closed: true}
 	if s.Status() != "400" || !s.Refused() {
 		t.Errorf("%q, refused %v", s.Status(), s.Refused())
 	}
-	if s.Closed = false; s.Refused() {
+	s.Closed = false
+	if s.Refused() {
 		t.Error("refused with the connection open")
 	}
-	if (&seenRequest{Client: "HTTP/1.1 "}).Status() != "" {
-		t.Error("a status although there was no answer")
+	if (&observation{Client: "HTTP/1.1 "}).Status() != "" {
+		t.Error("got a status from an incomplete response")
 	}
 }
 
-func TestAskWithoutProxy(t *testing.T) {
+func TestProbeWithoutProxy(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := askDemand(ctx, "127.0.0.1:1", &demandBackend{}, find(t, "no Host: 400")); err == nil {
-		t.Error("an answer although nothing listens")
+	if _, err := probeProxy(ctx, "127.0.0.1:1", &recordingBackend{}, findRequirement(t, "no Host: 400")); err == nil {
+		t.Error("the probe succeeded without a proxy")
 	}
 }

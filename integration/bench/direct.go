@@ -22,14 +22,14 @@ import (
 
 // directCommand compares direct return with proxying.
 type directCommand struct {
-	Rounds int           `default:"5" help:"Rounds of each load and path, in turn."`
+	Rounds int           `default:"5" help:"Number of rounds for each load and path."`
 	For    time.Duration `default:"2s" help:"Duration of one measurement, in whole seconds."`
 }
 
-// Validate refuses measurements that wrk cannot make.
+// Validate rejects values that wrk does not accept.
 func (c *directCommand) Validate() error {
 	if c.Rounds < 1 || c.For < time.Second {
-		return fmt.Errorf("--rounds=%d must be above 0, and --for=%s at least 1s", c.Rounds, c.For)
+		return fmt.Errorf("--rounds=%d must be positive, and --for=%s at least 1s", c.Rounds, c.For)
 	}
 	return nil
 }
@@ -46,7 +46,7 @@ const (
 	directFileSize    = 4 << 20
 )
 
-// directPaths are the ways to the backend. The first is the baseline.
+// directPaths are the routes from the client to the backend. The first is the baseline.
 var directPaths = []struct{ name, addr string }{
 	{"no balancer", directBackendAddr},
 	{"direct return", vipAddress + ":80"},
@@ -66,8 +66,8 @@ var directLoads = []directLoad{
 	{wrkLoad{clients: 16, path: "/small", headers: []string{"Connection: close"}}, "connection", 1, time.Microsecond},
 }
 
-// directFigure holds the results of each round for one load and path. Costs are per unit of work.
-type directFigure struct {
+// directResult holds the results of each round for one load and path. Costs are per unit of work.
+type directResult struct {
 	Unit    string `json:"unit"`
 	CPUUnit string `json:"cpu_unit"`
 	Path    string `json:"path"`
@@ -86,7 +86,7 @@ type directSetup struct {
 	wrk     string // a script that runs wrk on the client
 }
 
-// Run measures the paths in turn and reports.
+// Run measures each path in each round and prints the report.
 func (c *directCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) (err error) {
 		binary, err := env.Binary(ctx, lab)
@@ -102,10 +102,10 @@ func (c *directCommand) Run(ctx context.Context, env *session) error {
 		if err := setup.start(ctx, lab, binary); err != nil {
 			return err
 		}
-		var figures []directFigure
+		var results []directResult
 		for _, load := range directLoads {
-			load.time = c.For
-			byPath := make([]directFigure, len(directPaths))
+			load.duration = c.For
+			byPath := make([]directResult, len(directPaths))
 			for round := range c.Rounds {
 				for i, path := range directPaths {
 					f := &byPath[i]
@@ -117,9 +117,9 @@ func (c *directCommand) Run(ctx context.Context, env *session) error {
 				}
 				env.Log.Info("round", "unit", load.unit, "round", round+1)
 			}
-			figures = append(figures, byPath...)
+			results = append(results, byPath...)
 		}
-		return printDirect(env, m, figures)
+		return printDirect(env, m, results)
 	})
 }
 
@@ -129,7 +129,7 @@ func (s *directSetup) start(ctx context.Context, lab *procs.Lab, binary string) 
 			return fmt.Errorf("%w\nhint: apt-get install %s", err, debianPackage)
 		}
 	}
-	if err := s.network.make(3); err != nil {
+	if err := s.network.create(3); err != nil {
 		return fmt.Errorf("%w\nhint: it needs root and network namespaces", err)
 	}
 	dir, err := lab.Dir("direct")
@@ -151,7 +151,7 @@ func (s *directSetup) start(ctx context.Context, lab *procs.Lab, binary string) 
 	start := func(machine int, name string, command ...string) (*procs.Process, error) {
 		return lab.Start(ctx, procs.Spec{Name: name, Path: "ip", Args: slices.Concat([]string{"netns", "exec", s.network.namespace(machine)}, command)})
 	}
-	err = sh("ip netns exec %s sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2; ip -n %[1]s address add %s/32 dev lo",
+	err = runShell("ip netns exec %s sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2; ip -n %[1]s address add %s/32 dev lo",
 		s.network.namespace(directBackend), vipAddress)
 	if err != nil {
 		return err
@@ -168,7 +168,7 @@ func (s *directSetup) start(ctx context.Context, lab *procs.Lab, binary string) 
 	defer cancel()
 	return s.pingd.WaitReady(ctx, func(context.Context) (err error) {
 		for _, path := range directPaths {
-			err = errors.Join(err, sh("ip netns exec %s curl -fsSm 1 --noproxy '*' http://%s/small", s.network.namespace(directClient), path.addr))
+			err = errors.Join(err, runShell("ip netns exec %s curl -fsSm 1 --noproxy '*' http://%s/small", s.network.namespace(directClient), path.addr))
 		}
 		return err
 	})
@@ -205,7 +205,7 @@ func (s *directSetup) readCounters() (c directCounters, err error) {
 	return c, err
 }
 
-// sumColumns adds some of the numbers that follow a label.
+// sumColumns adds up the given columns of the numbers that follow label in text.
 func sumColumns(text, label string, columns ...int) (sum int64, err error) {
 	_, rest, _ := strings.Cut(text, label)
 	fields := strings.Fields(rest)
@@ -223,7 +223,7 @@ func sumColumns(text, label string, columns ...int) (sum int64, err error) {
 }
 
 // measure runs a load once and appends the results to f.
-func (s *directSetup) measure(ctx context.Context, load directLoad, addr string, f *directFigure) error {
+func (s *directSetup) measure(ctx context.Context, load directLoad, addr string, f *directResult) error {
 	before, err := s.readCounters()
 	if err != nil {
 		return err
@@ -248,14 +248,14 @@ func (s *directSetup) measure(ctx context.Context, load directLoad, addr string,
 	return nil
 }
 
-func printDirect(env *session, m machine, figures []directFigure) error {
+func printDirect(env *session, m machine, results []directResult) error {
 	if env.JSON {
-		return writeJSON(env.Stdout, map[string]any{"machine": m, "figures": figures})
+		return writeJSON(env.Stdout, map[string]any{"machine": m, "figures": results})
 	}
 	fmt.Fprintln(env.Stdout, m)
 	fmt.Fprintln(env.Stdout, "medians per unit; system = all CPUs of this machine, so nothing else may run; added = system minus the round without a balancer")
-	t := table{Head: []string{"unit", "path", "units/s", "CPU in", "system", "added", "range", "pingd process", "bytes through the balancer"}}
-	for _, f := range figures {
+	t := table{Header: []string{"unit", "path", "units/s", "CPU unit", "system", "added", "range", "pingd process", "bytes through the balancer"}}
+	for _, f := range results {
 		t.Add(f.Unit, f.Path, formatMillis(loadgen.Median(f.Rate)), f.CPUUnit, formatMillis(loadgen.Median(f.SystemCPU)), fmt.Sprintf("%.1f", loadgen.Median(f.AddedCPU)),
 			fmt.Sprintf("%.1f to %.1f", slices.Min(f.AddedCPU), slices.Max(f.AddedCPU)), formatMillis(loadgen.Median(f.PingdCPU)), formatRate(loadgen.Median(f.Bytes)))
 	}

@@ -14,8 +14,8 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
-// Users can repeat the benchmarks of the documents: bench accepts every command in them, and
-// every flag exists.
+// Users can reproduce the documented benchmarks: bench accepts every command in the documentation,
+// and every flag that it mentions exists.
 func TestCommandsInDocuments(t *testing.T) {
 	flags, found := map[string]bool{"--help": true}, 0
 	read := func(name string) string {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"pingd/integration/loadgen"
@@ -17,14 +16,14 @@ import (
 
 // failoverCommand measures how long writes fail when the leader is lost.
 type failoverCommand struct {
-	Only      []string      `placeholder:"SYSTEM" help:"Measure only these: pingd, redis-sentinel."`
-	Faults    []string      `default:"kill,terminate,pause" help:"What happens to the leader: kill (SIGKILL), terminate (SIGTERM), pause (SIGSTOP, then SIGCONT)."`
-	Rounds    int           `default:"5" help:"Rounds of each fault and system, in turn."`
-	Every     time.Duration `default:"5ms" help:"Between the writes of the one client (0: the next at once)."`
-	Try       time.Duration `default:"100ms" help:"The client gives up an attempt after this and tries another node."`
+	Only      []string      `placeholder:"SYSTEM" help:"Measure only these systems: pingd, redis-sentinel."`
+	Faults    []string      `default:"kill,terminate,pause" help:"Faults to inject at the leader: kill (SIGKILL), terminate (SIGTERM), pause (SIGSTOP, then SIGCONT)."`
+	Rounds    int           `default:"5" help:"Number of rounds for each fault and system."`
+	Every     time.Duration `default:"5ms" help:"Interval between the writes of the single client (0 for no delay)."`
+	Try       time.Duration `default:"100ms" help:"Timeout of a write, after which the client tries another node."`
 	PauseFor  time.Duration `default:"4s" help:"How long a leader is paused."`
 	DownAfter time.Duration `default:"1s" help:"Sentinel's down-after-milliseconds."`
-	Election  time.Duration `name:"election-timeout" default:"0s" help:"pingd's --election-timeout (0: its default)."`
+	Election  time.Duration `name:"election-timeout" default:"0s" help:"pingd's --election-timeout (0 for pingd's default)."`
 }
 
 var (
@@ -32,50 +31,43 @@ var (
 	failoverFaults  = []string{"kill", "terminate", "pause"}
 )
 
-// Validate refuses unknown names.
+// Validate rejects unknown names and values that are out of range.
 func (c *failoverCommand) Validate() error {
-	var errs []error
-	for _, name := range c.Only {
-		if !slices.Contains(failoverSystems, name) {
-			errs = append(errs, fmt.Errorf("--only=%s: unknown system\nhint: one or more of %s", name, strings.Join(failoverSystems, ",")))
-		}
-	}
-	for _, name := range c.Faults {
-		if !slices.Contains(failoverFaults, name) {
-			errs = append(errs, fmt.Errorf("--faults=%s: unknown fault\nhint: one or more of %s", name, strings.Join(failoverFaults, ",")))
-		}
+	errs := []error{
+		checkNames("only", c.Only, failoverSystems, "system"),
+		checkNames("faults", c.Faults, failoverFaults, "fault"),
 	}
 	if c.Rounds < 1 || c.Try <= 0 {
-		errs = append(errs, fmt.Errorf("--rounds=%d and --try=%s must be above 0", c.Rounds, c.Try))
+		errs = append(errs, fmt.Errorf("--rounds=%d and --try=%s must be positive", c.Rounds, c.Try))
 	}
 	return errors.Join(errs...)
 }
 
-// failoverFigure is one system under one fault.
-type failoverFigure struct {
+// failoverResult sums all rounds of one system under one fault.
+type failoverResult struct {
 	Fault  string    `json:"fault"`
 	System string    `json:"system"`
-	Gaps   []float64 `json:"gaps_ms"` // of each round
-	// Over all rounds, as in loadgen.Account.
+	Gaps   []float64 `json:"gaps_ms"` // one value per round
+	// These counts are summed over all rounds. See loadgen.Account for their meaning.
 	Acked     int64 `json:"acked"`
 	Lost      int64 `json:"lost"`
 	Unclaimed int64 `json:"unclaimed"`
 	Errors    int64 `json:"errors"`
-	// Twice is the number of rounds in which the system replaced its leader more than once
-	// after one fault: writes that the first new leader acknowledged are then lost.
-	Twice   int     `json:"rounds_with_two_failovers"`
-	Restore float64 `json:"restore_s"` // median time from the node's return to full recovery
+	// DoubleFailovers is the number of rounds in which one fault made the system replace its leader
+	// more than once. Writes that the first new leader acknowledged are then lost.
+	DoubleFailovers int     `json:"rounds_with_two_failovers"`
+	Recovery        float64 `json:"restore_s"` // median time from the node's return to full recovery
 }
 
 // failoverReport is the result of failover.
 type failoverReport struct {
 	Machine machine          `json:"machine"`
 	Notes   []string         `json:"notes"`
-	Figures []failoverFigure `json:"figures"`
+	Results []failoverResult `json:"figures"`
 }
 
-// Run starts the systems, injects the faults in turn and reports. It returns errLost if
-// pingd lost a write.
+// Run starts the systems, injects the faults and prints the report. It returns errLost if pingd
+// lost a write.
 func (c *failoverCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) error {
 		_, m, err := env.Inspect(lab)
@@ -83,21 +75,21 @@ func (c *failoverCommand) Run(ctx context.Context, env *session) error {
 			return err
 		}
 		report := &failoverReport{Machine: m, Notes: []string{fmt.Sprintf(
-			"one client, INCR every %s, time-out %s; gap = longest time without an acknowledged write around the fault", c.Every, c.Try)}}
+			"one client, INCR every %s, timeout %s; gap = longest time without an acknowledged write around the fault", c.Every, c.Try)}}
 		groups, err := c.start(ctx, env, lab)
 		if err != nil {
 			return err
 		}
 		var lost int64
-		for _, f := range c.Faults {
-			figures, err := c.measure(ctx, env, groups, f)
+		for _, fault := range c.Faults {
+			results, err := c.measure(ctx, env, groups, fault)
 			if err != nil {
 				return err
 			}
-			report.Figures = append(report.Figures, figures...)
-			for _, figure := range figures {
-				if figure.System == "pingd" {
-					lost += figure.Lost
+			report.Results = append(report.Results, results...)
+			for _, result := range results {
+				if result.System == "pingd" {
+					lost += result.Lost
 				}
 			}
 		}
@@ -111,32 +103,33 @@ func (c *failoverCommand) Run(ctx context.Context, env *session) error {
 	})
 }
 
-func (c *failoverCommand) measure(ctx context.Context, env *session, groups []leaderGroup, f string) ([]failoverFigure, error) {
-	figures := make([]failoverFigure, len(groups))
-	restores := make([][]float64, len(groups))
+// measure runs all rounds of one fault and returns one result for each system.
+func (c *failoverCommand) measure(ctx context.Context, env *session, groups []leaderGroup, fault string) ([]failoverResult, error) {
+	results := make([]failoverResult, len(groups))
+	recoveries := make([][]float64, len(groups))
 	for r := range c.Rounds {
 		for i, g := range groups {
-			round, err := c.round(ctx, g, f)
+			round, err := c.runRound(ctx, g, fault)
 			if err != nil {
-				return nil, fmt.Errorf("%s of %s, round %d: %w", f, g.name, r+1, err)
+				return nil, fmt.Errorf("%s of %s, round %d: %w", fault, g.name, r+1, err)
 			}
-			env.Log.Info("round", "system", g.name, "fault", f, "round", r+1, "target", round.target,
+			env.Log.Info("round", "system", g.name, "fault", fault, "round", r+1, "target", round.target,
 				"gap", round.gap, "acked", round.account.Acked, "lost", round.account.Lost, "switches", round.switches)
-			restores[i] = append(restores[i], round.restore.Seconds())
-			figure := &figures[i]
-			figure.Fault, figure.System = f, g.name
-			figure.Gaps = append(figure.Gaps, loadgen.Millis(round.gap))
-			figure.Acked += round.account.Acked
-			figure.Lost += round.account.Lost
-			figure.Unclaimed += round.account.Unclaimed
-			figure.Errors += round.errors
+			recoveries[i] = append(recoveries[i], round.recovery.Seconds())
+			result := &results[i]
+			result.Fault, result.System = fault, g.name
+			result.Gaps = append(result.Gaps, loadgen.Millis(round.gap))
+			result.Acked += round.account.Acked
+			result.Lost += round.account.Lost
+			result.Unclaimed += round.account.Unclaimed
+			result.Errors += round.errors
 			if round.switches > 1 {
-				figure.Twice++
+				result.DoubleFailovers++
 			}
-			figure.Restore = loadgen.Median(restores[i])
+			result.Recovery = loadgen.Median(recoveries[i])
 		}
 	}
-	return figures, nil
+	return results, nil
 }
 
 func (r *failoverReport) print(env *session) error {
@@ -147,10 +140,10 @@ func (r *failoverReport) print(env *session) error {
 	for _, note := range r.Notes {
 		fmt.Fprintln(env.Stdout, note)
 	}
-	t := table{Head: []string{"fault", "system", "gap min", "median", "max ms", "acked", "lost", "two fail-overs", "unclaimed", "errors", "recovered after s"}}
-	for _, f := range r.Figures {
+	t := table{Header: []string{"fault", "system", "gap min", "median", "max ms", "acked", "lost", "double failovers", "unclaimed", "errors", "recovered after s"}}
+	for _, f := range r.Results {
 		t.Add(f.Fault, f.System, formatMillis(slices.Min(f.Gaps)), formatMillis(loadgen.Median(f.Gaps)), formatMillis(slices.Max(f.Gaps)),
-			formatCount(f.Acked), formatCount(f.Lost), formatCount(int64(f.Twice)), formatCount(f.Unclaimed), formatCount(f.Errors), fmt.Sprintf("%.1f", f.Restore))
+			formatCount(f.Acked), formatCount(f.Lost), formatCount(int64(f.DoubleFailovers)), formatCount(f.Unclaimed), formatCount(f.Errors), fmt.Sprintf("%.1f", f.Recovery))
 	}
 	return t.Write(env.Stdout)
 }

@@ -17,44 +17,45 @@ import (
 
 // failoverOutcome is the result of one fault.
 type failoverOutcome struct {
-	target  string
-	gap     time.Duration
-	restore time.Duration
-	account loadgen.Account
-	errors  int64
-	// switches is how often the system announced a new leader; 1 if it announces none.
+	target   string
+	gap      time.Duration
+	recovery time.Duration
+	account  loadgen.Account
+	errors   int64
+	// switches is the number of times that the system announced a new leader. It is 1 for a system
+	// that makes no announcements.
 	switches int
 }
 
-// Times of a round: enough writes before the fault to have one under way, and
-// enough after it to see a late loss.
+// The timing of a round. The client writes before the fault, so that a write is in flight when it
+// strikes. It keeps writing after the recovery, so that a late loss is detected.
 const (
-	failoverLead        = 500 * time.Millisecond
-	failoverSettle      = 500 * time.Millisecond
-	failoverBackWithin  = time.Minute     // until a write is acknowledged again
-	failoverWholeWithin = 2 * time.Minute // Sentinel is slow to make an old master a replica
-	failoverKey         = "bench:failover"
-	failoverReadWithin  = 10 * time.Second
-	stopWithin          = 20 * time.Second
+	failoverBeforeFault     = 500 * time.Millisecond
+	failoverAfterFault      = 500 * time.Millisecond
+	failoverResumeTimeout   = time.Minute     // until a write is acknowledged again
+	failoverRecoveryTimeout = 2 * time.Minute // Sentinel is slow to demote an old master
+	failoverKey             = "bench:failover"
+	failoverReadTimeout     = 10 * time.Second
+	stopTimeout             = 20 * time.Second
 )
 
-// round writes, injects the fault, waits until writes succeed, brings the node back, and
+// runRound injects a fault while a client writes, restores the node once writes succeed again, and
 // compares the acknowledged writes with the final value.
-func (c *failoverCommand) round(ctx context.Context, g leaderGroup, f string) (*failoverOutcome, error) {
-	if err := within(ctx, failoverWholeWithin, g.whole); err != nil {
+func (c *failoverCommand) runRound(ctx context.Context, g leaderGroup, fault string) (*failoverOutcome, error) {
+	if err := withTimeout(ctx, failoverRecoveryTimeout, g.waitHealthy); err != nil {
 		return nil, err
 	}
 	target, err := g.leader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	base, err := readValue(ctx, g)
+	base, err := readFailoverKey(ctx, g)
 	if err != nil {
 		return nil, err
 	}
 	rec := loadgen.NewRecorder(base)
-	writing, stop := context.WithCancel(ctx)
-	defer stop()
+	writing, stopWriting := context.WithCancel(ctx)
+	defer stopWriting()
 	var moved <-chan struct{}
 	switches := func() int { return 1 }
 	if g.follow != nil {
@@ -62,89 +63,89 @@ func (c *failoverCommand) round(ctx context.Context, g leaderGroup, f string) (*
 			return nil, err
 		}
 	}
-	written := make(chan error, 1)
+	writerDone := make(chan error, 1)
 	go func() {
-		written <- loadgen.Writer{Key: failoverKey, Every: c.Every, Try: c.Try, Locate: g.locate, Moved: moved}.Run(writing, rec)
+		writerDone <- loadgen.Writer{Key: failoverKey, Every: c.Every, Try: c.Try, Locate: g.locate, Moved: moved}.Run(writing, rec)
 	}()
-	restore, at, err := c.injectAndRecover(ctx, g, f, target, rec)
-	stop()
-	if err := errors.Join(err, <-written); err != nil {
+	recovery, faultAt, err := c.injectAndRecover(ctx, g, fault, target, rec)
+	stopWriting()
+	if err := errors.Join(err, <-writerDone); err != nil {
 		return nil, err
 	}
 	rec.End()
-	final, err := readValue(ctx, g)
+	final, err := readFailoverKey(ctx, g)
 	if err != nil {
 		return nil, err
 	}
 	failed, _ := rec.Errors()
 	return &failoverOutcome{
-		target: target.Name(), gap: rec.LongestWithin(at, rec.Since()).Length, restore: restore,
+		target: target.Name(), gap: rec.LongestWithin(faultAt, rec.Since()).Length, recovery: recovery,
 		account: rec.Account(final), errors: failed, switches: switches(),
 	}, nil
 }
 
-// injectAndRecover injects the fault and brings the node back. It returns once the system has
-// recovered, with the time of the fault and how long the recovery took.
-func (c *failoverCommand) injectAndRecover(ctx context.Context, g leaderGroup, f string, target *procs.Process, rec *loadgen.Recorder) (restore, at time.Duration, err error) {
-	if err := sleep(ctx, failoverLead); err != nil {
+// injectAndRecover injects the fault, restores the node, and waits until the system has recovered.
+// It returns the duration of the recovery and the time of the fault.
+func (c *failoverCommand) injectAndRecover(ctx context.Context, g leaderGroup, fault string, target *procs.Process, rec *loadgen.Recorder) (recovery, faultAt time.Duration, err error) {
+	if err := sleep(ctx, failoverBeforeFault); err != nil {
 		return 0, 0, err
 	}
-	at = rec.Since()
-	switch f {
+	faultAt = rec.Since()
+	switch fault {
 	case "pause":
 		err = target.Pause()
 	case "terminate":
-		err = within(ctx, stopWithin, target.Terminate)
+		err = withTimeout(ctx, stopTimeout, target.Terminate)
 	default:
 		err = target.Kill()
 	}
 	if err != nil {
-		return 0, at, err
+		return 0, faultAt, err
 	}
-	// From now and not from the fault: a leader that got SIGTERM may still answer for a
-	// while.
-	if err := within(ctx, failoverBackWithin, rec.AckedSince(rec.Since())); err != nil {
-		return 0, at, fmt.Errorf("no write is acknowledged again: %w", err)
+	// Wait for a write that starts after this point, not after the fault, because a leader that
+	// received SIGTERM may keep acknowledging writes for a while.
+	if err := withTimeout(ctx, failoverResumeTimeout, rec.AckedSince(rec.Since())); err != nil {
+		return 0, faultAt, fmt.Errorf("writes did not resume: %w", err)
 	}
-	if f == "pause" {
-		if err := sleep(ctx, c.PauseFor-(rec.Since()-at)); err != nil {
-			return 0, at, err
+	if fault == "pause" {
+		if err := sleep(ctx, c.PauseFor-(rec.Since()-faultAt)); err != nil {
+			return 0, faultAt, err
 		}
-	} else if err := sleep(ctx, failoverSettle); err != nil {
-		return 0, at, err
+	} else if err := sleep(ctx, failoverAfterFault); err != nil {
+		return 0, faultAt, err
 	}
 	restarted := time.Now()
-	if f == "pause" {
+	if fault == "pause" {
 		err = target.Resume()
 	} else {
 		err = target.Restart(ctx)
 	}
 	if err != nil {
-		return 0, at, err
+		return 0, faultAt, err
 	}
-	if err := within(ctx, failoverWholeWithin, g.whole); err != nil {
-		return 0, at, err
+	if err := withTimeout(ctx, failoverRecoveryTimeout, g.waitHealthy); err != nil {
+		return 0, faultAt, err
 	}
-	restore = time.Since(restarted)
-	return restore, at, sleep(ctx, failoverSettle)
+	recovery = time.Since(restarted)
+	return recovery, faultAt, sleep(ctx, failoverAfterFault)
 }
 
-// readValue reads the key from the node that serves it, 0 if absent.
-func readValue(ctx context.Context, g leaderGroup) (int64, error) {
+// readFailoverKey reads the benchmark's counter. It returns 0 if the key does not exist.
+func readFailoverKey(ctx context.Context, g leaderGroup) (int64, error) {
 	var value int64
-	var last string
-	ctx, cancel := context.WithTimeout(ctx, failoverReadWithin)
+	var lastAddr string
+	ctx, cancel := context.WithTimeout(ctx, failoverReadTimeout)
 	defer cancel()
 	err := testkit.Poll(ctx, func(ctx context.Context) error {
-		addr, err := g.locate(ctx, last)
+		addr, err := g.locate(ctx, lastAddr)
 		if err != nil {
 			return err
 		}
-		last = addr
+		lastAddr = addr
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		// INCRBY 0 and not GET: a write cannot be answered by a deposed leader
-		// of a system whose reads are not linearizable.
+		// Use INCRBY 0 instead of GET. In a system without linearizable reads, a deposed leader can
+		// reply to a read with a stale value.
 		reply, err := respclient.Ask(ctx, addr, "INCRBY", failoverKey, "0")
 		value = reply.Int
 		return err

@@ -12,23 +12,24 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// leaderGroup is a system with a leader.
+// leaderGroup is a running replicated system that has one leader.
 type leaderGroup struct {
-	name   string
-	leader func(ctx context.Context) (*procs.Process, error)
-	whole  func(ctx context.Context) error // waits until it has recovered from the last fault
+	name        string
+	leader      func(ctx context.Context) (*procs.Process, error)
+	waitHealthy func(ctx context.Context) error // waits until it has recovered from the last fault
+	// locate returns the address for the next write, given the address that was used last.
 	locate func(ctx context.Context, last string) (string, error)
-	// follow signals when a client has to locate the leader again, and counts fail-overs;
-	// nil if clients may write to any node.
+	// follow subscribes to leader changes. The channel signals that a client must locate the leader
+	// again, and switches counts the failovers. It is nil if clients may write to any node.
 	follow func(ctx context.Context) (moved <-chan struct{}, switches func() int, err error)
 }
 
-// start starts the systems asked for.
+// start starts the selected systems.
 func (c *failoverCommand) start(ctx context.Context, env *session, lab *procs.Lab) ([]leaderGroup, error) {
 	if _, err := env.Binary(ctx, lab); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	var groups []leaderGroup
 	if len(c.Only) == 0 || slices.Contains(c.Only, "pingd") {
@@ -65,7 +66,7 @@ func pingdGroup(cluster *procs.Cluster) leaderGroup {
 			}
 			return n.Process, nil
 		},
-		whole: func(ctx context.Context) error {
+		waitHealthy: func(ctx context.Context) error {
 			_, err := cluster.WaitHealthy(ctx)
 			return err
 		},
@@ -88,8 +89,8 @@ func redisGroup(g *thirdparty.RedisGroup) leaderGroup {
 			}
 			return r.Process, nil
 		},
-		whole:  g.WaitHealthy,
-		locate: func(ctx context.Context, _ string) (string, error) { return g.Master(ctx) },
-		follow: g.Follow,
+		waitHealthy: g.WaitHealthy,
+		locate:      func(ctx context.Context, _ string) (string, error) { return g.Master(ctx) },
+		follow:      g.Follow,
 	}
 }

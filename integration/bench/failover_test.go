@@ -16,32 +16,32 @@ func TestFailoverValidate(t *testing.T) {
 	if err := good.Validate(); err != nil {
 		t.Error(err)
 	}
-	for want, spoil := range map[string]func(*failoverCommand){
+	for want, invalidate := range map[string]func(*failoverCommand){
 		"--only=etcd: unknown system\nhint: one or more of pingd,redis-sentinel":        func(c *failoverCommand) { c.Only = []string{"pingd", "etcd"} },
 		"--faults=burn: unknown fault\nhint: one or more of kill,terminate,pause":       func(c *failoverCommand) { c.Faults = []string{"burn"} },
-		"--rounds=0 and --try=1ms must be above 0":                                      func(c *failoverCommand) { c.Rounds = 0 },
-		"--rounds=1 and --try=-1s must be above 0":                                      func(c *failoverCommand) { c.Try = -time.Second },
+		"--rounds=0 and --try=1ms must be positive":                                     func(c *failoverCommand) { c.Rounds = 0 },
+		"--rounds=1 and --try=-1s must be positive":                                     func(c *failoverCommand) { c.Try = -time.Second },
 		"--only=: unknown system\nhint: one or more of pingd,redis-sentinel":            func(c *failoverCommand) { c.Only = []string{""} },
 		"--faults=kill,pause: unknown fault\nhint: one or more of kill,terminate,pause": func(c *failoverCommand) { c.Faults = []string{"kill,pause"} },
 	} {
 		bad := good
-		spoil(&bad)
+		invalidate(&bad)
 		if err := bad.Validate(); err == nil || err.Error() != want {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
 	// All mistakes are reported at once.
 	if err := (&failoverCommand{Only: []string{"a"}, Faults: []string{"b"}}).Validate(); err == nil || strings.Count(err.Error(), "--") != 4 {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want errors that name four flags", err)
 	}
 }
 
 func TestFailoverPrints(t *testing.T) {
 	r := &failoverReport{
 		Machine: machine{Cores: 2}, Notes: []string{"a note"},
-		Figures: []failoverFigure{
-			{Fault: "kill", System: "pingd", Gaps: []float64{300, 100, 200}, Acked: 12345, Restore: 1.25},
-			{Fault: "kill", System: "redis-sentinel", Gaps: []float64{9000}, Lost: 3, Unclaimed: 4, Errors: 5, Twice: 1},
+		Results: []failoverResult{
+			{Fault: "kill", System: "pingd", Gaps: []float64{300, 100, 200}, Acked: 12345, Recovery: 1.25},
+			{Fault: "kill", System: "redis-sentinel", Gaps: []float64{9000}, Lost: 3, Unclaimed: 4, Errors: 5, DoubleFailovers: 1},
 		},
 	}
 	var text, object bytes.Buffer
@@ -53,7 +53,7 @@ func TestFailoverPrints(t *testing.T) {
 		t.Fatalf("%q", lines)
 	}
 	for i, want := range map[int]string{
-		2: "fault system gap min median max ms acked lost two fail-overs unclaimed errors recovered after s",
+		2: "fault system gap min median max ms acked lost double failovers unclaimed errors recovered after s",
 		3: "kill pingd 100 200 300 12,345 0 0 0 0 1.2",
 		4: "kill redis-sentinel 9000 9000 9000 0 3 1 4 5 0.0",
 	} {
@@ -64,8 +64,8 @@ func TestFailoverPrints(t *testing.T) {
 	if err := r.print(&session{Stdout: &object, Flags: Flags{JSON: true}}); err != nil {
 		t.Fatal(err)
 	}
-	var back failoverReport
-	if err := json.Unmarshal(object.Bytes(), &back); err != nil || !reflect.DeepEqual(&back, r) {
-		t.Errorf("%v, %+v", err, back)
+	var decoded failoverReport
+	if err := json.Unmarshal(object.Bytes(), &decoded); err != nil || !reflect.DeepEqual(&decoded, r) {
+		t.Errorf("%v, %+v", err, decoded)
 	}
 }

@@ -28,25 +28,25 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// growthCommand measures what pingd costs at ten and a hundred times the usual size.
+// growthCommand measures pingd's resource use at ten and a hundred times the usual scale.
 type growthCommand struct {
-	Of       []string      `default:"servers,certificates,nodes" enum:"servers,certificates,nodes" help:"What grows."`
-	Size     []int         `placeholder:"N" help:"Measure only these of its sizes."`
+	Of       []string      `default:"servers,certificates,nodes" enum:"servers,certificates,nodes" help:"What to scale up."`
+	Size     []int         `placeholder:"N" help:"Measure only these sizes."`
 	For      time.Duration `default:"10s" help:"How long an idle process is measured."`
-	Requests int           `default:"30000" help:"How many requests are sent to each number of servers."`
+	Requests int           `default:"30000" help:"Number of requests for each number of backends."`
 }
 
-// grown is a measurement of one size. Zero values were not measured.
-type grown struct {
-	Of      string  `json:"of"`
-	Size    int     `json:"size"`
-	Request float64 `json:"cpu_us_per_request"`
-	Idle    float64 `json:"idle_percent_of_a_core"`
-	RSS     float64 `json:"rss_mib"`
-	Page    int     `json:"page_begins_with_bytes"` // compressed
+// growthResult is the measurement at one size. A zero value means that it was not measured.
+type growthResult struct {
+	Of         string  `json:"of"`
+	Size       int     `json:"size"`
+	RequestCPU float64 `json:"cpu_us_per_request"`
+	IdleCPU    float64 `json:"idle_percent_of_a_core"`
+	RSS        float64 `json:"rss_mib"`
+	PageBytes  int     `json:"page_begins_with_bytes"` // compressed
 }
 
-// Run measures one size after the other.
+// Run measures each size and prints the report.
 func (c *growthCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) error {
 		_, m, err := env.Inspect(lab)
@@ -57,15 +57,15 @@ func (c *growthCommand) Run(ctx context.Context, env *session) error {
 		if err != nil {
 			return err
 		}
-		var all []grown
+		var results []growthResult
 		for _, kind := range []struct {
 			of      string
 			sizes   []int
-			measure func(context.Context, *growthRun, *grown) error
+			measure func(context.Context, *growthRun, *growthResult) error
 		}{
-			{"servers", []int{10, 100, 1000}, c.servers},
-			{"certificates", []int{100, 1000, 10_000}, c.certificates},
-			{"nodes", []int{3, 30, 100}, c.nodes},
+			{"servers", []int{10, 100, 1000}, c.measureBackends},
+			{"certificates", []int{100, 1000, 10_000}, c.measureCertificates},
+			{"nodes", []int{3, 30, 100}, c.measureNodes},
 		} {
 			if !slices.Contains(c.Of, kind.of) {
 				continue
@@ -75,22 +75,23 @@ func (c *growthCommand) Run(ctx context.Context, env *session) error {
 					continue
 				}
 				env.Log.Info("measuring", "of", kind.of, "size", n)
-				g := grown{Of: kind.of, Size: n}
+				g := growthResult{Of: kind.of, Size: n}
 				r := &growthRun{lab: lab, binary: binary}
 				err := kind.measure(ctx, r, &g)
-				if r.close(); err != nil {
+				r.close()
+				if err != nil {
 					return fmt.Errorf("%d %s: %w", n, kind.of, err)
 				}
-				all = append(all, g)
+				results = append(results, g)
 			}
 		}
 		if env.JSON {
-			return writeJSON(env.Stdout, all)
+			return writeJSON(env.Stdout, results)
 		}
 		fmt.Fprintln(env.Stdout, m)
-		t := &table{Head: []string{"", "CPU a request us", "idle % of a core", "RSS MiB", "page KiB"}}
-		for _, g := range all {
-			t.Add(fmt.Sprintf("%s %s", formatCount(g.Size), g.Of), dashIfZero(g.Request), dashIfZero(g.Idle), dashIfZero(g.RSS), dashIfZero(float64(g.Page)/1024))
+		t := &table{Header: []string{"", "CPU us/request", "idle % of a core", "RSS MiB", "page KiB"}}
+		for _, g := range results {
+			t.Add(fmt.Sprintf("%s %s", formatCount(g.Size), g.Of), dashIfZero(g.RequestCPU), dashIfZero(g.IdleCPU), dashIfZero(g.RSS), dashIfZero(float64(g.PageBytes)/1024))
 		}
 		return t.Write(env.Stdout)
 	})
@@ -103,16 +104,16 @@ func dashIfZero(v float64) string {
 	return fmt.Sprintf("%.1f", v)
 }
 
-// growthRun has the processes and listeners of one size.
+// growthRun owns the processes and listeners of one measurement.
 type growthRun struct {
-	lab    *procs.Lab
-	binary string
-	ends   []func()
+	lab      *procs.Lab
+	binary   string
+	cleanups []func()
 }
 
 func (r *growthRun) close() {
-	for _, end := range r.ends {
-		end()
+	for _, cleanup := range r.cleanups {
+		cleanup()
 	}
 }
 
@@ -130,34 +131,34 @@ func (r *growthRun) start(ctx context.Context, name string, args ...string) (*pr
 	if err != nil {
 		return nil, "", err
 	}
-	r.ends = append(r.ends, func() { _ = p.Kill() })
+	r.cleanups = append(r.cleanups, func() { _ = p.Kill() })
 	return p, admin, p.WaitReady(ctx, procs.RespondsOK("http://"+admin+"/healthz"))
 }
 
-// listeners serves h on n addresses of this machine.
-func (r *growthRun) listeners(n int, h http.Handler) (addrs []string, err error) {
+// startListeners serves h on n loopback addresses and returns the addresses.
+func (r *growthRun) startListeners(n int, h http.Handler) (addrs []string, err error) {
 	srv := &http.Server{Handler: h, ReadHeaderTimeout: time.Minute}
-	r.ends = append(r.ends, func() { _ = srv.Close() })
+	r.cleanups = append(r.cleanups, func() { _ = srv.Close() })
 	for range n {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return nil, fmt.Errorf("%w\nhint: ulimit -n", err)
 		}
-		go func() { _ = srv.Serve(ln) }() // ends with srv
+		go func() { _ = srv.Serve(ln) }() // returns when srv is closed
 		addrs = append(addrs, ln.Addr().String())
 	}
 	return addrs, nil
 }
 
-// idle measures a process that is left alone.
-func (c *growthCommand) idle(ctx context.Context, p *procs.Process, g *grown) error {
-	wait := func(d time.Duration) { // a signal ends the benchmark with the next step
+// measureIdle records the CPU and memory use of an idle process in g.
+func (c *growthCommand) measureIdle(ctx context.Context, p *procs.Process, g *growthResult) error {
+	wait := func(d time.Duration) { // cancellation is reported at the end of the function
 		select {
 		case <-ctx.Done():
 		case <-time.After(d):
 		}
 	}
-	wait(3 * time.Second) // the start is over
+	wait(3 * time.Second) // let the process finish starting
 	before, err := p.CPUTime()
 	if err != nil {
 		return err
@@ -168,16 +169,16 @@ func (c *growthCommand) idle(ctx context.Context, p *procs.Process, g *grown) er
 	if err != nil {
 		return err
 	}
-	g.Idle = 100 * (after - before).Seconds() / time.Since(began).Seconds()
+	g.IdleCPU = 100 * (after - before).Seconds() / time.Since(began).Seconds()
 	u, err := p.Usage()
 	g.RSS = float64(u.RSS) / (1 << 20)
 	return errors.Join(err, ctx.Err())
 }
 
-// proxy starts a proxy with n servers and sends it requests, each of which takes perRequest
-// microseconds of a processor.
-func (c *growthCommand) proxy(ctx context.Context, r *growthRun, n int, args ...string) (p *procs.Process, admin string, perRequest float64, err error) {
-	addrs, err := r.listeners(n, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }))
+// startAndLoadProxy starts a proxy with n backends and sends requests through it. perRequest is the
+// proxy's CPU time per request in microseconds.
+func (c *growthCommand) startAndLoadProxy(ctx context.Context, r *growthRun, n int, args ...string) (p *procs.Process, admin string, perRequest float64, err error) {
+	addrs, err := r.startListeners(n, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }))
 	if err != nil {
 		return nil, "", 0, err
 	}
@@ -185,29 +186,30 @@ func (c *growthCommand) proxy(ctx context.Context, r *growthRun, n int, args ...
 	if err != nil {
 		return nil, "", 0, err
 	}
-	args = append(args, "--access-log=off", "--proxy-addr="+address, "--proxy-maxconn=1000") // so that descriptors for kept connections remain
+	// The connection limit leaves file descriptors for idle backend connections.
+	args = append(args, "--access-log=off", "--proxy-addr="+address, "--proxy-maxconn=1000")
 	for _, a := range addrs {
 		args = append(args, "--backend="+a)
 	}
-	if p, admin, err = r.start(ctx, fmt.Sprintf("proxy-%d-%d", n, len(r.ends)), args...); err != nil {
+	if p, admin, err = r.start(ctx, fmt.Sprintf("proxy-%d-%d", n, len(r.cleanups)), args...); err != nil {
 		return nil, "", 0, err
 	}
-	if err := c.visit(address, 4*n); err != nil { // a connection to each server
+	if err := c.sendRequests(address, 4*n); err != nil { // warm-up: opens a connection to each backend
 		return nil, "", 0, err
 	}
 	before, err := p.CPUTime()
 	if err != nil {
 		return nil, "", 0, err
 	}
-	if err := c.visit(address, c.Requests); err != nil {
+	if err := c.sendRequests(address, c.Requests); err != nil {
 		return nil, "", 0, err
 	}
 	after, err := p.CPUTime()
 	return p, admin, float64((after - before).Microseconds()) / float64(c.Requests), err
 }
 
-// visit sends n requests, 16 at the same time.
-func (c *growthCommand) visit(address string, n int) error {
+// sendRequests sends n requests from 16 concurrent clients.
+func (c *growthCommand) sendRequests(address string, n int) error {
 	const clients = 16
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}, Timeout: time.Minute}
 	defer client.CloseIdleConnections()
@@ -230,27 +232,29 @@ func (c *growthCommand) visit(address string, n int) error {
 	return errors.Join(errs...)
 }
 
-func (c *growthCommand) servers(ctx context.Context, r *growthRun, g *grown) error {
-	// Without health checks, which are part of what an idle process does.
-	p, _, perRequest, err := c.proxy(ctx, r, g.Size, "--role=proxy", "--check-interval=1h")
+// measureBackends measures a proxy with many backends.
+func (c *growthCommand) measureBackends(ctx context.Context, r *growthRun, g *growthResult) error {
+	// Measure requests without health checks, whose cost is part of the idle measurement.
+	p, _, perRequest, err := c.startAndLoadProxy(ctx, r, g.Size, "--role=proxy", "--check-interval=1h")
 	if err != nil {
 		return err
 	}
-	g.Request = perRequest
+	g.RequestCPU = perRequest
 	_ = p.Kill()
-	p, admin, _, err := c.proxy(ctx, r, g.Size, "--role=proxy,monitor")
+	p, admin, _, err := c.startAndLoadProxy(ctx, r, g.Size, "--role=proxy,monitor")
 	if err != nil {
 		return err
 	}
-	if err := c.idle(ctx, p, g); err != nil {
+	if err := c.measureIdle(ctx, p, g); err != nil {
 		return err
 	}
-	g.Page, err = pageBegins(ctx, admin)
+	g.PageBytes, err = initialPageBytes(ctx, admin)
 	return err
 }
 
-// pageBegins returns how many bytes the page gets before it can draw.
-func pageBegins(ctx context.Context, admin string) (int, error) {
+// initialPageBytes returns how many bytes the monitoring page must receive before it can render,
+// which is the compressed size of the first event in its stream.
+func initialPageBytes(ctx context.Context, admin string) (int, error) {
 	query := "?range=300&fill=requests.*,latency.*,backend.*.requests,raft.*,cpu.*,mem.*,net.*,disk.*"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+admin+"/api/v1/stream"+query, nil)
 	if err != nil {
@@ -262,43 +266,44 @@ func pageBegins(ctx context.Context, admin string) (int, error) {
 		return 0, err
 	}
 	defer resp.Body.Close()
-	got := &counted{Reader: resp.Body}
-	text := io.Reader(got)
+	onWire := &countingReader{Reader: resp.Body}
+	text := io.Reader(onWire)
 	if resp.Header.Get("Content-Encoding") == "gzip" {
-		if text, err = gzip.NewReader(got); err != nil {
+		if text, err = gzip.NewReader(onWire); err != nil {
 			return 0, err
 		}
 	}
-	last := ""
-	for buf := make([]byte, 64<<10); !strings.Contains(last, "\n\n"); {
+	tail := ""
+	for buf := make([]byte, 64<<10); !strings.Contains(tail, "\n\n"); {
 		n, err := text.Read(buf)
 		if err != nil {
 			return 0, err
 		}
-		last = last[max(0, len(last)-1):] + string(buf[:n])
+		tail = tail[max(0, len(tail)-1):] + string(buf[:n])
 	}
-	return got.n, nil
+	return onWire.n, nil
 }
 
-// counted counts the bytes that are read.
-type counted struct {
+// countingReader counts the bytes that are read.
+type countingReader struct {
 	io.Reader
 	n int
 }
 
-func (c *counted) Read(b []byte) (int, error) {
+func (c *countingReader) Read(b []byte) (int, error) {
 	n, err := c.Reader.Read(b)
 	c.n += n
 	return n, err
 }
 
-func (c *growthCommand) certificates(ctx context.Context, r *growthRun, g *grown) error {
+// measureCertificates measures an idle proxy with many certificates.
+func (c *growthCommand) measureCertificates(ctx context.Context, r *growthRun, g *growthResult) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
 	}
-	t := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"bench.example"}, NotAfter: time.Now().Add(time.Hour)}
-	cert, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"bench.example"}, NotAfter: time.Now().Add(time.Hour)}
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
 		return err
 	}
@@ -320,27 +325,28 @@ func (c *growthCommand) certificates(ctx context.Context, r *growthRun, g *grown
 	if err != nil {
 		return err
 	}
-	return c.idle(ctx, p, g)
+	return c.measureIdle(ctx, p, g)
 }
 
-// nodes measures a monitor that watches other nodes, each of which has a proxy with all of them as servers.
-func (c *growthCommand) nodes(ctx context.Context, r *growthRun, g *grown) error {
-	_, peer, _, err := c.proxy(ctx, r, g.Size, "--role=proxy")
+// measureNodes measures a monitor that watches many nodes. The nodes are simulated: each replays
+// the status of a real proxy that has one backend per node.
+func (c *growthCommand) measureNodes(ctx context.Context, r *growthRun, g *growthResult) error {
+	_, peer, _, err := c.startAndLoadProxy(ctx, r, g.Size, "--role=proxy")
 	if err != nil {
 		return err
 	}
-	answers := map[string][]byte{}
+	responses := map[string][]byte{}
 	for _, path := range []string{"/status", "/status?brief=1"} {
 		resp, err := http.Get("http://" + peer + path)
 		if err != nil {
 			return err
 		}
-		if answers[path], err = io.ReadAll(resp.Body); err != nil {
+		if responses[path], err = io.ReadAll(resp.Body); err != nil {
 			return err
 		}
 		_ = resp.Body.Close()
 	}
-	others, err := r.listeners(g.Size-1, http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) { _, _ = w.Write(answers[req.URL.String()]) }))
+	others, err := r.startListeners(g.Size-1, http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) { _, _ = w.Write(responses[req.URL.String()]) }))
 	if err != nil {
 		return err
 	}
@@ -365,5 +371,5 @@ func (c *growthCommand) nodes(ctx context.Context, r *growthRun, g *grown) error
 			return err
 		}
 	}
-	return c.idle(ctx, p, g)
+	return c.measureIdle(ctx, p, g)
 }

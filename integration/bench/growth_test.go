@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// The size of the page's start is that on the line, up to the end of its first message.
-func TestPageBegins(t *testing.T) {
+// initialPageBytes counts compressed bytes, and stops at the end of the first event.
+func TestInitialPageBytes(t *testing.T) {
 	text := "event: hello\ndata: " + strings.Repeat("x", 300_000) + "\n\n"
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Accept-Encoding") != "gzip" {
@@ -23,10 +23,10 @@ func TestPageBegins(t *testing.T) {
 		_, _ = io.WriteString(z, text)
 		_ = z.Flush()
 		_ = http.NewResponseController(w).Flush()
-		<-r.Context().Done() // a stream goes on
+		<-r.Context().Done() // the stream stays open
 	}))
 	defer srv.Close()
-	if n, err := pageBegins(t.Context(), strings.TrimPrefix(srv.URL, "http://")); err != nil || n < 100 || n > 5000 {
+	if n, err := initialPageBytes(t.Context(), strings.TrimPrefix(srv.URL, "http://")); err != nil || n < 100 || n > 5000 {
 		t.Errorf("%d bytes, %v", n, err)
 	}
 }

@@ -18,15 +18,15 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// idleCommand compares what idle systems cost.
+// idleCommand compares the CPU use of idle systems.
 type idleCommand struct {
-	Only   []string      `placeholder:"SYSTEM" help:"Measure only these: stores, stack, etcd, redis."`
-	Rounds int           `default:"5" help:"Rounds of each system, in turn."`
-	Round  time.Duration `default:"3s" help:"Time measured in a round."`
+	Only   []string      `placeholder:"SYSTEM" help:"Measure only these systems: stores, stack, etcd, redis."`
+	Rounds int           `default:"5" help:"Number of rounds for each system."`
+	Round  time.Duration `default:"3s" help:"Duration of a round."`
 	Settle time.Duration `default:"10s" help:"Time between the start of the systems and the first round."`
 }
 
-// idleSystems lists what idle compares, in the order of the table.
+// idleSystems lists the compared systems in the order of the table.
 var idleSystems = []struct {
 	name, note string
 	start      func(ctx context.Context, env *session, lab *procs.Lab) ([]*procs.Process, error)
@@ -37,26 +37,21 @@ var idleSystems = []struct {
 	{"redis", "master, 2 replicas and 3 Sentinels", startIdleRedis},
 }
 
-// Validate refuses unknown systems and empty rounds.
+// Validate rejects unknown systems and values that are out of range.
 func (c *idleCommand) Validate() error {
-	var errs []error
 	var names []string
 	for _, s := range idleSystems {
 		names = append(names, s.name)
 	}
-	for _, name := range c.Only {
-		if !slices.Contains(names, name) {
-			errs = append(errs, fmt.Errorf("--only=%s: unknown system\nhint: one or more of %s", name, strings.Join(names, ",")))
-		}
-	}
+	errs := []error{checkNames("only", c.Only, names, "system")}
 	if c.Rounds < 1 || c.Round <= 0 || c.Settle < 0 {
-		errs = append(errs, fmt.Errorf("--rounds=%d and --round=%s must be above 0, --settle=%s not below", c.Rounds, c.Round, c.Settle))
+		errs = append(errs, fmt.Errorf("--rounds=%d and --round=%s must be positive, and --settle=%s must not be negative", c.Rounds, c.Round, c.Settle))
 	}
 	return errors.Join(errs...)
 }
 
-// idleFigure is what one system costs, medians over the rounds.
-type idleFigure struct {
+// idleResult holds the medians of all rounds for one system.
+type idleResult struct {
 	System   string    `json:"system"`
 	CPU      float64   `json:"cpu_percent"` // of a core, all processes together
 	Switches float64   `json:"context_switches_per_s"`
@@ -67,7 +62,7 @@ type idleFigure struct {
 	processes []*procs.Process
 }
 
-// Run starts all systems, measures them in turn and reports.
+// Run starts all systems, measures each of them in each round, and prints the report.
 func (c *idleCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) error {
 		_, m, err := env.Inspect(lab)
@@ -78,7 +73,7 @@ func (c *idleCommand) Run(ctx context.Context, env *session) error {
 			return err
 		}
 		var notes []string
-		var figures []*idleFigure
+		var results []*idleResult
 		for _, s := range idleSystems {
 			if len(c.Only) > 0 && !slices.Contains(c.Only, s.name) {
 				continue
@@ -89,51 +84,53 @@ func (c *idleCommand) Run(ctx context.Context, env *session) error {
 				return fmt.Errorf("start %s: %w", s.name, err)
 			}
 			notes = append(notes, s.name+": "+s.note)
-			figures = append(figures, &idleFigure{System: s.name, processes: processes})
+			results = append(results, &idleResult{System: s.name, processes: processes})
 		}
 		if err := sleep(ctx, c.Settle); err != nil {
 			return err
 		}
 		for range c.Rounds {
-			for _, f := range figures {
+			for _, f := range results {
 				if err := f.measure(ctx, c.Round); err != nil {
 					return fmt.Errorf("measure %s: %w", f.System, err)
 				}
 			}
 		}
-		for _, f := range figures {
-			f.CPU, f.Switches, f.Ratio = loadgen.Median(f.Rounds), loadgen.Median(f.switches), loadgen.Ratio(figures[0].Rounds, f.Rounds)
+		for _, f := range results {
+			f.CPU = loadgen.Median(f.Rounds)
+			f.Switches = loadgen.Median(f.switches)
+			f.Ratio = loadgen.Ratio(results[0].Rounds, f.Rounds)
 		}
 		if env.JSON {
 			return writeJSON(env.Stdout, struct {
 				Machine machine       `json:"machine"`
 				Notes   []string      `json:"notes"`
-				Figures []*idleFigure `json:"figures"`
-			}{m, notes, figures})
+				Results []*idleResult `json:"figures"`
+			}{m, notes, results})
 		}
 		fmt.Fprintln(env.Stdout, m)
 		for _, note := range notes {
 			fmt.Fprintln(env.Stdout, note)
 		}
-		t := table{Head: []string{"system", "CPU, % of a core", "spread", "context switches/s", figures[0].System + " / it"}}
-		for _, f := range figures {
+		t := table{Header: []string{"system", "CPU, % of a core", "spread", "context switches/s", results[0].System + " / this"}}
+		for _, f := range results {
 			t.Add(f.System, fmt.Sprintf("%.2f", f.CPU), fmt.Sprintf("%.0f %%", 100*loadgen.Spread(f.Rounds)), formatRate(f.Switches), fmt.Sprintf("%.2f", f.Ratio))
 		}
 		return t.Write(env.Stdout)
 	})
 }
 
-// measure adds a round.
-func (f *idleFigure) measure(ctx context.Context, takes time.Duration) error {
+// measure measures one round and appends its results to f.
+func (f *idleResult) measure(ctx context.Context, duration time.Duration) error {
 	began := time.Now()
-	cpu, switches, err := f.used()
+	cpu, switches, err := f.readUsage()
 	if err != nil {
 		return err
 	}
-	if err := sleep(ctx, takes); err != nil {
+	if err := sleep(ctx, duration); err != nil {
 		return err
 	}
-	cpuAfter, switchesAfter, err := f.used()
+	cpuAfter, switchesAfter, err := f.readUsage()
 	if err != nil {
 		return err
 	}
@@ -143,8 +140,8 @@ func (f *idleFigure) measure(ctx context.Context, takes time.Duration) error {
 	return nil
 }
 
-// used returns the processor time and the context switches since the start.
-func (f *idleFigure) used() (cpu time.Duration, switches int64, err error) {
+// readUsage returns the CPU time and the context switches of all processes since they started.
+func (f *idleResult) readUsage() (cpu time.Duration, switches int64, err error) {
 	for _, p := range f.processes {
 		t, err := p.CPUTime()
 		if err != nil {
@@ -155,7 +152,7 @@ func (f *idleFigure) used() (cpu time.Duration, switches int64, err error) {
 		for _, thread := range threads {
 			text, err := os.ReadFile(thread)
 			if err != nil {
-				continue // the thread ended
+				continue // the thread has exited
 			}
 			switches += contextSwitches(string(text))
 		}
@@ -163,11 +160,12 @@ func (f *idleFigure) used() (cpu time.Duration, switches int64, err error) {
 	return cpu, switches, nil
 }
 
-// contextSwitches returns those of a thread, from its status in /proc.
+// contextSwitches returns the number of context switches in a thread's status file in /proc.
 func contextSwitches(status string) (sum int64) {
 	for line := range strings.Lines(status) {
-		if name, value, _ := strings.Cut(line, ":"); strings.HasSuffix(name, "voluntary_ctxt_switches") { // and nonvoluntary_
-			n, _ := strconv.ParseInt(strings.TrimSpace(value), 10, 64) // the kernel's own number
+		// also matches nonvoluntary_ctxt_switches
+		if name, value, _ := strings.Cut(line, ":"); strings.HasSuffix(name, "voluntary_ctxt_switches") {
+			n, _ := strconv.ParseInt(strings.TrimSpace(value), 10, 64) // the kernel always writes a valid number
 			sum += n
 		}
 	}
@@ -182,7 +180,7 @@ func startIdleStores(ctx context.Context, env *session, lab *procs.Lab) (all []*
 	for _, n := range cluster.Stores {
 		all = append(all, n.Process)
 	}
-	return all, within(ctx, startWithin, func(ctx context.Context) error { _, err := cluster.WaitHealthy(ctx); return err })
+	return all, withTimeout(ctx, startTimeout, func(ctx context.Context) error { _, err := cluster.WaitHealthy(ctx); return err })
 }
 
 func startIdleStack(ctx context.Context, env *session, lab *procs.Lab) ([]*procs.Process, error) {
@@ -194,23 +192,24 @@ func startIdleStack(ctx context.Context, env *session, lab *procs.Lab) ([]*procs
 	if err != nil {
 		return nil, err
 	}
-	args, site := []string{"--data=" + dir}, ""
+	args, proxyAddr := []string{"--data=" + dir}, ""
 	for _, listener := range []string{"redis", "raft", "sentinel", "counter", "admin", "proxy"} {
 		addr, err := lab.Addr()
 		if err != nil {
 			return nil, err
 		}
-		args, site = append(args, "--"+listener+"-addr="+addr), addr // the last is the proxy's
+		args = append(args, "--"+listener+"-addr="+addr)
+		proxyAddr = addr // the proxy is the last listener
 	}
 	p, err := lab.Start(ctx, procs.Spec{Name: "stack", Path: binary, Args: args})
 	if err != nil {
 		return nil, err
 	}
-	return []*procs.Process{p}, within(ctx, startWithin, func(ctx context.Context) error { return p.WaitReady(ctx, procs.RespondsOK("http://"+site+"/")) })
+	return []*procs.Process{p}, withTimeout(ctx, startTimeout, func(ctx context.Context) error { return p.WaitReady(ctx, procs.RespondsOK("http://"+proxyAddr+"/")) })
 }
 
 func startIdleEtcd(ctx context.Context, _ *session, lab *procs.Lab) ([]*procs.Process, error) {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	e, err := thirdparty.StartEtcd(ctx, lab, "etcd", 3)
 	if err != nil {
@@ -220,7 +219,7 @@ func startIdleEtcd(ctx context.Context, _ *session, lab *procs.Lab) ([]*procs.Pr
 }
 
 func startIdleRedis(ctx context.Context, _ *session, lab *procs.Lab) (all []*procs.Process, err error) {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	g, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 2)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 func TestContextSwitches(t *testing.T) {
 	const status = "Name:\tpingd\nThreads:\t9\nvoluntary_ctxt_switches:\t120\nnonvoluntary_ctxt_switches:\t7\n"
 	if n := contextSwitches(status); n != 127 {
-		t.Errorf("%d", n)
+		t.Errorf("got %d context switches, want 127", n)
 	}
 	own, err := os.ReadFile("/proc/self/status")
 	if err != nil {

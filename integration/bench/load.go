@@ -15,35 +15,36 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// loadCommand makes visits, against URLs or a cluster of its own, with faults.
+// loadCommand sends visits to the given URLs, or to a cluster that it starts and injects faults
+// into.
 type loadCommand struct {
-	URLs    []string      `arg:"" optional:"" name:"url" help:"Where to visit; several share the clients."`
+	URLs    []string      `arg:"" optional:"" name:"url" help:"URLs of the counter. The clients are spread over them."`
 	Clients int           `default:"50" help:"Concurrent keep-alive clients."`
-	For     time.Duration `default:"10s" help:"How long to visit."`
-	Pause   time.Duration `default:"0s" help:"Pause of each client after an answer."`
-	Timeout time.Duration `default:"5s" help:"A visit without an answer for so long is an error."`
-	Verify  bool          `default:"true" negatable:"" help:"Compare with the counter's value before and after; turn off when others visit too."`
+	For     time.Duration `default:"10s" help:"Duration of the load."`
+	Pause   time.Duration `default:"0s" help:"Pause of each client after a response."`
+	Timeout time.Duration `default:"5s" help:"Timeout of a visit."`
+	Verify  bool          `default:"true" negatable:"" help:"Check the visits against the counter's final value. Turn this off if the counter has other clients."`
 
 	Cluster      bool          `help:"Start a cluster, visit its proxies, and stop it."`
-	Stores       int           `default:"3" help:"With --cluster: stores."`
-	Counters     int           `default:"3" help:"With --cluster: counters."`
-	Proxies      int           `default:"2" help:"With --cluster: proxies."`
-	Fault        []loadFault   `placeholder:"FAULT" help:"With --cluster, evenly spread over the time: kill-leader, pause-leader, stop-leader (SIGTERM), kill-counter, stop-counter, none."`
+	Stores       int           `default:"3" help:"With --cluster: number of stores."`
+	Counters     int           `default:"3" help:"With --cluster: number of counters."`
+	Proxies      int           `default:"2" help:"With --cluster: number of proxies."`
+	Fault        []loadFault   `placeholder:"FAULT" help:"With --cluster: faults to inject at even intervals. Choose from kill-leader, pause-leader, stop-leader (SIGTERM), kill-counter, stop-counter, none."`
 	PauseFor     time.Duration `default:"4s" help:"How long pause-leader lasts."`
-	RestartAfter time.Duration `default:"2s" help:"How long after a fault a process that it ended is started again."`
+	RestartAfter time.Duration `default:"2s" help:"Delay before a killed or stopped process is restarted."`
 }
 
-// Validate refuses contradictory flags.
+// Validate rejects contradictory flags.
 func (c *loadCommand) Validate() error {
 	var errs []error
 	if c.Cluster == (len(c.URLs) > 0) {
 		errs = append(errs, errors.New("give either a URL to visit or --cluster\nhint: bench load http://127.0.0.1:8080/"))
 	}
 	if len(c.Fault) > 0 && !c.Cluster {
-		errs = append(errs, errors.New("--fault works on a cluster of its own\nhint: bench load --cluster --fault=kill-leader"))
+		errs = append(errs, errors.New("--fault requires --cluster\nhint: bench load --cluster --fault=kill-leader"))
 	}
 	if c.Clients < 1 || c.For <= 0 {
-		errs = append(errs, fmt.Errorf("--clients=%d and --for=%s must be above 0", c.Clients, c.For))
+		errs = append(errs, fmt.Errorf("--clients=%d and --for=%s must be positive", c.Clients, c.For))
 	}
 	if c.Cluster && (c.Stores < 1 || c.Counters < 1 || c.Proxies < 1) {
 		errs = append(errs, errors.New("a cluster needs at least one store, counter and proxy"))
@@ -66,7 +67,7 @@ type loadReport struct {
 	Faults []loadFaultReport `json:"faults,omitempty"`
 }
 
-// Run visits and reports. It returns errLost if a visit was lost.
+// Run generates the load and prints the report. It returns errLost if a visit was lost.
 func (c *loadCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) error {
 		_, m, err := env.Inspect(lab)
@@ -114,31 +115,36 @@ func (c *loadCommand) measure(ctx context.Context, env *session, lab *procs.Lab)
 	faults := newFaultInjector(c, env.Log, cluster, rec)
 	faultsDone := make(chan error, 1)
 	go func() { faultsDone <- faults.run(ctx) }()
-	h, loadErr := loadgen.Visits{URLs: urls, Clients: c.Clients, For: c.For, Pause: c.Pause, Timeout: c.Timeout}.Run(ctx, rec)
-	during := rec.Since()
+	latencies, loadErr := loadgen.Visits{URLs: urls, Clients: c.Clients, For: c.For, Pause: c.Pause, Timeout: c.Timeout}.Run(ctx, rec)
+	elapsed := rec.Since()
 	if err := errors.Join(loadErr, <-faultsDone); err != nil {
 		return nil, err
 	}
-	perVisit, err := cpu.perVisit(int64(h.Count()))
+	perVisit, err := cpu.perVisit(int64(latencies.Count()))
 	if err != nil {
 		return nil, err
 	}
-	account, err := c.settle(ctx, urls[0], rec)
+	account, err := c.verifyCounter(ctx, urls[0], rec)
 	if err != nil {
 		return nil, err
 	}
 	errs, kinds := rec.Errors()
 	return &loadReport{
-		Clients: c.Clients, Seconds: during.Seconds(), Account: account, Verified: c.Verify,
+		Clients: c.Clients, Seconds: elapsed.Seconds(), Account: account, Verified: c.Verify,
 		Errors: errs, ErrorKinds: kinds, LongestGap: loadgen.Millis(rec.Longest().Length),
-		Result: loadgen.NewResult(h, during), Faults: faults.reports(), CPU: perVisit,
+		Result: loadgen.NewResult(latencies, elapsed), Faults: faults.reports(), CPU: perVisit,
 	}, nil
 }
 
-// settle visits once more to learn the counter's final value.
-func (c *loadCommand) settle(ctx context.Context, url string, rec *loadgen.Recorder) (loadgen.Account, error) {
+// unknownFinalValue is passed to Recorder.Account when the counter's final value was not read. It
+// exceeds every acknowledged number, so that only duplicates count as lost.
+const unknownFinalValue = 1 << 62
+
+// verifyCounter makes one more visit to read the counter's final value, and compares the value with
+// the recorded visits.
+func (c *loadCommand) verifyCounter(ctx context.Context, url string, rec *loadgen.Recorder) (loadgen.Account, error) {
 	if !c.Verify {
-		return rec.Account(1 << 62), nil // only numbers given twice can be found
+		return rec.Account(unknownFinalValue), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -147,7 +153,7 @@ func (c *loadCommand) settle(ctx context.Context, url string, rec *loadgen.Recor
 		return loadgen.Account{}, fmt.Errorf("read the final value: %w", err)
 	}
 	account := rec.Account(last - 1)
-	account.Unclaimed = max(0, account.Unclaimed-int64(failed)) // may be failed attempts of VisitOnce
+	account.Unclaimed = max(0, account.Unclaimed-int64(failed)) // VisitOnce's failed attempts may have been counted
 	return account, nil
 }
 
@@ -163,9 +169,9 @@ func (r *loadReport) print(env *session) error {
 	fmt.Fprintf(w, "%d clients for %.1f s\n", r.Clients, r.Seconds)
 	fmt.Fprintf(w, "  acked       %s\n  lost        %s\n  duplicates  %s\n", formatCount(r.Acked), formatCount(r.Lost), formatCount(r.Duplicates))
 	if r.Verified {
-		fmt.Fprintf(w, "  unclaimed   %s (counted, and no client got the number)\n", formatCount(r.Unclaimed))
+		fmt.Fprintf(w, "  unclaimed   %s (counted, but no client received the number)\n", formatCount(r.Unclaimed))
 	} else {
-		fmt.Fprintln(w, "  not compared with the counter's value: only numbers given twice are lost ones")
+		fmt.Fprintln(w, "  not compared with the counter's value: only duplicates count as lost")
 	}
 	fmt.Fprintf(w, "  errors      %s\n", formatCount(r.Errors))
 	for _, k := range slices.Sorted(maps.Keys(r.ErrorKinds)) {

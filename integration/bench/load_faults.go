@@ -16,14 +16,14 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// loadFault is something done to a process under load.
+// loadFault is a fault that is injected into a process under load.
 type loadFault string
 
-// The faults.
+// The values of --fault.
 const (
-	killLeader  loadFault = "kill-leader"  // SIGKILL, started again later
-	stopLeader  loadFault = "stop-leader"  // SIGTERM, started again later
-	pauseLeader loadFault = "pause-leader" // SIGSTOP, continued later
+	killLeader  loadFault = "kill-leader"  // SIGKILL, restarted later
+	stopLeader  loadFault = "stop-leader"  // SIGTERM, restarted later
+	pauseLeader loadFault = "pause-leader" // SIGSTOP, resumed later
 	killCounter loadFault = "kill-counter"
 	stopCounter loadFault = "stop-counter"
 	noFault     loadFault = "none"
@@ -48,12 +48,12 @@ func asStrings[T ~string](all []T) []string {
 	return texts
 }
 
-// loadFaultReport says what happened around one fault.
+// loadFaultReport is the effect of one fault.
 type loadFaultReport struct {
 	Fault  loadFault `json:"fault"`
 	Target string    `json:"target"`
 	At     float64   `json:"at_s"`
-	Gap    float64   `json:"longest_gap_ms"` // from the fault to the next one or the end
+	Gap    float64   `json:"longest_gap_ms"` // between this fault and the next fault, or the end of the run
 }
 
 // injectedFault is a fault that was injected.
@@ -65,34 +65,35 @@ type injectedFault struct {
 
 // faultInjector injects a run's faults one after the other.
 type faultInjector struct {
-	faults  []loadFault
-	every   time.Duration
-	pause   time.Duration
-	restart time.Duration
-	log     *slog.Logger
-	cluster *procs.Cluster
-	rec     *loadgen.Recorder
+	faults       []loadFault
+	interval     time.Duration
+	pauseFor     time.Duration
+	restartAfter time.Duration
+	log          *slog.Logger
+	cluster      *procs.Cluster
+	rec          *loadgen.Recorder
 
-	mu   sync.Mutex
-	done []injectedFault
+	mu       sync.Mutex
+	injected []injectedFault
 }
 
-// newFaultInjector spreads the faults evenly: n faults cut the time into n+1 parts.
+// newFaultInjector returns an injector that spreads the faults evenly: n faults divide the run into
+// n+1 equal parts.
 func newFaultInjector(c *loadCommand, log *slog.Logger, cluster *procs.Cluster, rec *loadgen.Recorder) *faultInjector {
 	faults := slices.DeleteFunc(slices.Clone(c.Fault), func(f loadFault) bool { return f == noFault })
 	return &faultInjector{
-		faults: faults, every: c.For / time.Duration(len(faults)+1), pause: c.PauseFor, restart: c.RestartAfter,
+		faults: faults, interval: c.For / time.Duration(len(faults)+1), pauseFor: c.PauseFor, restartAfter: c.RestartAfter,
 		log: log, cluster: cluster, rec: rec,
 	}
 }
 
-// run injects the faults and returns when every process runs again.
+// run injects the faults and returns when all processes are running again.
 func (in *faultInjector) run(ctx context.Context) error {
 	var recoveries sync.WaitGroup
 	defer recoveries.Wait()
 	failed := make(chan error, len(in.faults))
 	for i, f := range in.faults {
-		due := in.every*time.Duration(i+1) - in.rec.Since()
+		due := in.interval*time.Duration(i+1) - in.rec.Since()
 		select {
 		case <-time.After(max(0, due)):
 		case <-ctx.Done():
@@ -134,9 +135,11 @@ func (in *faultInjector) inject(ctx context.Context, f loadFault) (undo func() e
 	restart := func() error { return target.Restart(ctx) }
 	switch f {
 	case pauseLeader:
-		undo, after, err = target.Resume, in.pause, target.Pause()
+		undo, after = target.Resume, in.pauseFor
+		err = target.Pause()
 	case killLeader, killCounter:
-		undo, after, err = restart, in.restart, target.Kill()
+		undo, after = restart, in.restartAfter
+		err = target.Kill()
 	default: // a graceful stop takes time; undo waits for it
 		undo = func() error {
 			if err := target.Terminated(ctx); err != nil {
@@ -144,23 +147,24 @@ func (in *faultInjector) inject(ctx context.Context, f loadFault) (undo func() e
 			}
 			return target.Restart(ctx)
 		}
-		after, err = in.restart, target.BeginTerminate()
+		after = in.restartAfter
+		err = target.BeginTerminate()
 	}
 	in.mu.Lock()
-	in.done = append(in.done, injectedFault{f, target.Name(), at})
+	in.injected = append(in.injected, injectedFault{f, target.Name(), at})
 	in.mu.Unlock()
 	return undo, after, err
 }
 
-// reports gives each fault the longest gap up to the next one.
+// reports returns, for each fault, the longest gap before the next fault.
 func (in *faultInjector) reports() []loadFaultReport {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	var reports []loadFaultReport
-	for i, d := range in.done {
+	for i, d := range in.injected {
 		end := in.rec.Since()
-		if i+1 < len(in.done) {
-			end = in.done[i+1].at
+		if i+1 < len(in.injected) {
+			end = in.injected[i+1].at
 		}
 		gap := in.rec.LongestWithin(d.at, end)
 		reports = append(reports, loadFaultReport{d.fault, d.target, d.at.Seconds(), loadgen.Millis(gap.Length)})

@@ -27,7 +27,7 @@ func TestFaultsByName(t *testing.T) {
 	}
 }
 
-// Faults are spread evenly, so that the gap of each is measured apart.
+// Faults are spread evenly, so that the gap of each fault is measured separately.
 func TestFaultsAreSpread(t *testing.T) {
 	for _, test := range []struct {
 		faults []loadFault
@@ -41,12 +41,12 @@ func TestFaultsAreSpread(t *testing.T) {
 	} {
 		c := &loadCommand{Fault: test.faults, For: 12 * time.Second}
 		in := newFaultInjector(c, slog.New(slog.DiscardHandler), nil, loadgen.NewRecorder(0))
-		if len(in.faults) != test.n || in.every != test.every || len(c.Fault) != len(test.faults) {
-			t.Errorf("%v: %v each %s, the command's own are %v", test.faults, in.faults, in.every, c.Fault)
+		if len(in.faults) != test.n || in.interval != test.every || len(c.Fault) != len(test.faults) {
+			t.Errorf("%v: injects %v every %s, and the command's list is now %v", test.faults, in.faults, in.interval, c.Fault)
 		}
 		if test.n == 0 {
 			if err := in.run(t.Context()); err != nil || in.reports() != nil {
-				t.Errorf("nothing to do: %v, %v", err, in.reports())
+				t.Errorf("without faults: %v, %v", err, in.reports())
 			}
 		}
 	}
@@ -82,7 +82,7 @@ func TestLoadPrints(t *testing.T) {
 			}
 		}
 		if !r.Verified && (r.Unclaimed != 0 || r.Final != 0) {
-			t.Errorf("%s: reports what was not compared: %+v", name, r.Account)
+			t.Errorf("%s: the report has unverified values: %+v", name, r.Account)
 		}
 	}
 }

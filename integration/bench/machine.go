@@ -14,46 +14,46 @@ import (
 	"pingd/integration/loadgen"
 )
 
-// machine describes the machine that the figures were measured on.
+// machine describes the machine that the benchmark runs on.
 type machine struct {
 	Cores  int     `json:"cores"`
 	Kernel string  `json:"kernel"`
 	Go     string  `json:"go"`
-	Load   string  `json:"load"`    // of the last minute, before the benchmark
-	SyncMS float64 `json:"sync_ms"` // median of a 4 KiB write with O_DSYNC
-	Jitter float64 `json:"jitter"`  // 90th percentile of equal pieces of work, to the shortest
+	Load   string  `json:"load"`    // one-minute load average before the benchmark
+	SyncMS float64 `json:"sync_ms"` // median time of a 4 KiB write with O_DSYNC
+	Jitter float64 `json:"jitter"`  // see measureJitter
 	Noisy  bool    `json:"noisy"`
 }
 
-// noisyFrom is the jitter above which only ratios are meaningful.
-const noisyFrom = 1.25
+// noisyJitter is the jitter above which only ratios are meaningful.
+const noisyJitter = 1.25
 
-// inspectMachine measures the machine; dir lies on the disk that the stores use.
+// inspectMachine measures the machine. dir must be on the disk that the stores use.
 func inspectMachine(dir string) (machine, error) {
-	sync, err := syncTime(dir)
+	sync, err := measureSyncTime(dir)
 	if err != nil {
 		return machine{}, err
 	}
 	m := machine{
-		Cores: runtime.NumCPU(), Kernel: readWord("/proc/sys/kernel/osrelease"), Go: runtime.Version(),
-		Load: readWord("/proc/loadavg"), SyncMS: float64(sync) / float64(time.Millisecond), Jitter: jitter(),
+		Cores: runtime.NumCPU(), Kernel: readFirstWord("/proc/sys/kernel/osrelease"), Go: runtime.Version(),
+		Load: readFirstWord("/proc/loadavg"), SyncMS: float64(sync) / float64(time.Millisecond), Jitter: measureJitter(),
 	}
-	m.Noisy = m.Jitter > noisyFrom
+	m.Noisy = m.Jitter > noisyJitter
 	return m, nil
 }
 
-// String is the line above every table.
+// String returns the line that is printed above every table.
 func (m machine) String() string {
-	calm := "calm"
+	noise := "calm"
 	if m.Noisy {
-		calm = "noisy: trust the ratios"
+		noise = "noisy: trust the ratios"
 	}
 	return fmt.Sprintf("machine: %d cores, Linux %s, %s, load %s, 4 KiB synced write %.2f ms, jitter %.2f (%s)",
-		m.Cores, m.Kernel, m.Go, m.Load, m.SyncMS, m.Jitter, calm)
+		m.Cores, m.Kernel, m.Go, m.Load, m.SyncMS, m.Jitter, noise)
 }
 
-// readWord returns the first word of a file, "unknown" if it cannot be read.
-func readWord(path string) string {
+// readFirstWord returns the first word of a file, or "unknown" if the file cannot be read.
+func readFirstWord(path string) string {
 	text, err := os.ReadFile(path)
 	words := strings.Fields(string(text))
 	if err != nil || len(words) == 0 {
@@ -62,8 +62,8 @@ func readWord(path string) string {
 	return words[0]
 }
 
-// syncTime returns the median time of a synced write of 4 KiB.
-func syncTime(dir string) (time.Duration, error) {
+// measureSyncTime returns the median time of a synced write of 4 KiB.
+func measureSyncTime(dir string) (time.Duration, error) {
 	path := filepath.Join(dir, "sync-time")
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|syscall.O_DSYNC, 0o600)
 	if err != nil {
@@ -83,8 +83,9 @@ func syncTime(dir string) (time.Duration, error) {
 	return loadgen.Median(times), nil
 }
 
-// jitter repeats the same work and compares how long it took.
-func jitter() float64 {
+// measureJitter times the same computation repeatedly and returns the ratio of the 90th percentile
+// to the shortest time. The ratio is close to 1 unless other programs compete for the CPU.
+func measureJitter() float64 {
 	var h loadgen.Histogram
 	shortest := time.Hour
 	x := uint64(1)

@@ -18,26 +18,26 @@ import (
 type commandLine struct {
 	Flags
 
-	Load     loadCommand     `cmd:"" help:"Make HTTP visits; report acked, lost, duplicates, errors and the longest gap. Exit status 1 if a visit was lost."`
+	Load     loadCommand     `cmd:"" help:"Send HTTP visits and report acknowledged, lost and duplicate visits, errors and the longest gap. Exits with status 1 if a visit was lost."`
 	Store    storeCommand    `cmd:"" help:"Compare writes per second: pingd, etcd, Redis with WAIT, Redis alone."`
-	Idle     idleCommand     `cmd:"" help:"Compare the CPU and context switches of systems that nobody uses: pingd, etcd, Redis."`
-	Commands commandsCommand `cmd:"" help:"Compare operations per second and CPU per operation of each group of commands: pingd, Redis."`
-	Memory   memoryCommand   `cmd:"" help:"Compare how many bytes a key of each type takes: pingd, Redis."`
-	Commit   commitCommand   `cmd:"" help:"Count what a write costs in the same systems: syncs and bytes on each node's disk."`
-	Failover failoverCommand `cmd:"" help:"Kill, terminate and pause the leader; compare the gap with Redis Sentinel."`
-	Starved  starvedCommand  `cmd:"" help:"Kill and pause the leader of pingd; then count needless elections beside busy loops: pingd, etcd."`
-	Clients  clientsCommand  `cmd:"" help:"Compare what client libraries see of a fail-over: increments acknowledged and missing, gaps; pingd, Redis Sentinel. Exit status 1 if pingd lost one."`
-	VIP      vipCommand      `cmd:"" name:"vip" help:"Compare how an address moves between machines: silence, and two holders; pingd, keepalived. Exit status 1 if two machines had pingd's."`
+	Idle     idleCommand     `cmd:"" help:"Compare the CPU and context switches of idle systems: pingd, etcd, Redis."`
+	Commands commandsCommand `cmd:"" help:"Compare operations per second and CPU per operation for each group of commands: pingd, Redis."`
+	Memory   memoryCommand   `cmd:"" help:"Compare the memory per key for each data type: pingd, Redis."`
+	Commit   commitCommand   `cmd:"" help:"Compare disk syncs and bytes per write on each node: pingd, etcd, Redis."`
+	Failover failoverCommand `cmd:"" help:"Kill, terminate and pause the leader, and compare the pause in writes with Redis Sentinel."`
+	Starved  starvedCommand  `cmd:"" help:"Kill and pause pingd's leader, then count spurious elections while busy loops overload the CPU: pingd, etcd."`
+	Clients  clientsCommand  `cmd:"" help:"Compare lost increments and gaps that client libraries see in a failover: pingd, Redis Sentinel. Exits with status 1 if pingd lost an increment."`
+	VIP      vipCommand      `cmd:"" name:"vip" help:"Compare the failover of a virtual address: pingd, keepalived. Exits with status 1 if two pingd machines held the address at once."`
 	Direct   directCommand   `cmd:"" help:"Compare the balancer's CPU per GB and per connection: direct return, proxying."`
-	Tutorial tutorialCommand `cmd:"" help:"Compare whole stacks: pingd and HAProxy, gunicorn, Redis, Sentinel, etcd; speed, memory, start, faults."`
-	Soak     soakCommand     `cmd:"" help:"A cluster under load and one fault after the other, for a long time: does anything grow? Exit status 1 if so, or if a visit was lost."`
-	Path     pathCommand     `cmd:"" help:"Compare visits per second through proxy, counter and stores with HAProxy before an nginx that answers a constant."`
+	Tutorial tutorialCommand `cmd:"" help:"Compare pingd with a stack of HAProxy, gunicorn, Redis, Sentinel and etcd: throughput, memory, startup time and faults."`
+	Soak     soakCommand     `cmd:"" help:"Run a cluster under load and repeated faults for a long time. Exits with status 1 if its resource use grows or a visit is lost."`
+	Path     pathCommand     `cmd:"" help:"Compare visits per second through proxy, counter and stores with HAProxy in front of an nginx that serves a static response."`
 	Proxy    proxyCommand    `cmd:"" help:"Compare CPU per request, latency and memory: pingd, HAProxy, nginx, Caddy."`
 
-	Growth  growthCommand  `cmd:"" help:"Measure pingd with ten and a hundred times the usual number of servers, certificates and nodes."`
-	Monitor monitorCommand `cmd:"" help:"Compare what watching this machine costs: pingd, netdata, node_exporter."`
+	Growth  growthCommand  `cmd:"" help:"Measure pingd with ten and a hundred times the usual number of backends, certificates and nodes."`
+	Monitor monitorCommand `cmd:"" help:"Compare the cost of monitoring this machine: pingd, netdata, node_exporter."`
 
-	Conformance conformanceCommand `cmd:"" help:"Check the same proxies against the demands of RFC 9110 and 9112."`
+	Conformance conformanceCommand `cmd:"" help:"Check pingd, HAProxy, nginx and Caddy against the requirements of RFC 9110 and 9112."`
 }
 
 func main() {
@@ -47,12 +47,13 @@ func main() {
 	os.Exit(code)
 }
 
-// run returns the exit status: 0, 1 failed, 2 usage.
+// run runs the command and returns its exit status: 0 for success, 1 for failure, and 2 for a usage
+// error.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	var line commandLine
 	code := -1
 	parser, err := kong.New(&line, kong.Name("bench"),
-		kong.Description("Measures pingd, and the systems that it is compared with, as real processes on this machine."),
+		kong.Description("Measures pingd and comparable systems as real processes on this machine."),
 		kong.Writers(stdout, stderr), kong.Exit(func(c int) { code = c }), kong.UsageOnError(),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true}))
 	if err != nil {
@@ -60,7 +61,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 2
 	}
 	selected, err := parser.Parse(args)
-	if code >= 0 { // --help printed
+	if code >= 0 { // the parser has printed the help
 		return code
 	}
 	if err != nil {

@@ -15,12 +15,12 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// memoryCommand compares how much memory a key takes.
+// memoryCommand compares the memory use per key.
 type memoryCommand struct {
-	Scale int `default:"100" help:"Number of keys, in percent of a million strings, 100,000 hashes and 20,000 keys of the other types."`
+	Scale int `default:"100" help:"Number of keys, as a percentage of a million strings, 100,000 hashes and 20,000 keys of the other types."`
 }
 
-// Validate refuses a scale that leaves no keys.
+// Validate rejects a scale that is out of range.
 func (c *memoryCommand) Validate() error {
 	if c.Scale < 1 || c.Scale > 1000 {
 		return fmt.Errorf("--scale=%d must be from 1 to 1000", c.Scale)
@@ -28,13 +28,13 @@ func (c *memoryCommand) Validate() error {
 	return nil
 }
 
-// memoryShape is a kind of key.
+// memoryShape describes the type, size and number of the keys in one measurement.
 type memoryShape struct {
 	name     string
 	keys     int
 	elements int
 	command  string
-	formats  []string // of the arguments behind the key, for each element
+	formats  []string // formats of the arguments that add one element
 }
 
 var memoryShapes = []memoryShape{
@@ -45,22 +45,22 @@ var memoryShapes = []memoryShape{
 	{"sorted set of 100", 20_000, 100, "ZADD", []string{"%d", "element%d"}},
 }
 
-// memoryFigure is one kind of key in one system, in bytes a key.
-type memoryFigure struct {
+// memoryResult is the memory use of one shape in one system, in bytes per key.
+type memoryResult struct {
 	Type     string  `json:"type"`
 	System   string  `json:"system"`
 	Keys     int     `json:"keys"`
 	Used     float64 `json:"used"`     // live data
-	Resident float64 `json:"resident"` // memory of the process right after the writes
+	Resident float64 `json:"resident"` // resident memory of the process right after the writes
 }
 
 // memoryReport is the result of memory.
 type memoryReport struct {
 	Machine machine        `json:"machine"`
-	Figures []memoryFigure `json:"figures"`
+	Results []memoryResult `json:"figures"`
 }
 
-// Run fills a new process with each kind of key and reports how it grows.
+// Run fills a new process with the keys of each shape and reports the growth of its memory.
 func (c *memoryCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) error {
 		_, m, err := env.Inspect(lab)
@@ -75,15 +75,15 @@ func (c *memoryCommand) Run(ctx context.Context, env *session) error {
 				if err != nil {
 					return fmt.Errorf("%s, %s: %w", system, shape.name, err)
 				}
-				report.Figures = append(report.Figures, f)
+				report.Results = append(report.Results, f)
 			}
 		}
 		return report.print(env)
 	})
 }
 
-// measure starts one store node or one Redis, fills it and ends it.
-func (s memoryShape) measure(ctx context.Context, env *session, lab *procs.Lab, system, name string) (f memoryFigure, err error) {
+// measure starts one pingd store or one Redis, fills it and terminates it.
+func (s memoryShape) measure(ctx context.Context, env *session, lab *procs.Lab, system, name string) (f memoryResult, err error) {
 	var process *procs.Process
 	var addr string
 	if system == "pingd" {
@@ -100,13 +100,13 @@ func (s memoryShape) measure(ctx context.Context, env *session, lab *procs.Lab, 
 		process, addr = redis.Process, redis.Addr
 	}
 	defer func() { err = errors.Join(err, process.Terminate(ctx)) }()
-	if err := s.accepted(ctx, addr); err != nil {
+	if err := s.waitUntilAccepted(ctx, addr); err != nil {
 		return f, err
 	}
 	if _, err := respclient.Ask(ctx, addr, "FLUSHALL"); err != nil {
 		return f, fmt.Errorf("FLUSHALL: %w", err)
 	}
-	used, err := usedMemory(ctx, system, addr)
+	usedBefore, err := usedMemory(ctx, system, addr)
 	if err != nil {
 		return f, err
 	}
@@ -121,22 +121,22 @@ func (s memoryShape) measure(ctx context.Context, env *session, lab *procs.Lab, 
 	if err != nil {
 		return f, err
 	}
-	full, err := usedMemory(ctx, system, addr)
+	usedAfter, err := usedMemory(ctx, system, addr)
 	if err != nil {
 		return f, err
 	}
-	f = memoryFigure{
+	f = memoryResult{
 		Type: s.name, System: system, Keys: s.keys,
-		Used: (full - used) / float64(s.keys), Resident: float64(after.RSS-before.RSS) / float64(s.keys),
+		Used: (usedAfter - usedBefore) / float64(s.keys), Resident: float64(after.RSS-before.RSS) / float64(s.keys),
 	}
 	env.Log.Info("measured", "type", f.Type, "system", f.System, "used", int(f.Used), "resident", int(f.Resident))
 	return f, nil
 }
 
-// usedMemory returns the bytes that a server uses, garbage not included.
+// usedMemory returns the bytes that a system has allocated, excluding garbage.
 func usedMemory(ctx context.Context, system, addr string) (float64, error) {
 	field := "used_memory"
-	if system == "pingd" { // whose used_memory is an estimate, of the data alone
+	if system == "pingd" { // pingd's used_memory is only an estimate of the size of the data
 		field = "allocator_allocated"
 	}
 	if _, err := respclient.Ask(ctx, addr, "MEMORY", "PURGE"); err != nil {
@@ -146,17 +146,17 @@ func usedMemory(ctx context.Context, system, addr string) (float64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("INFO memory: %w", err)
 	}
-	_, figure, _ := strings.Cut(info.Text, "\r\n"+field+":")
-	figure, _, _ = strings.Cut(figure, "\r\n")
-	used, err := strconv.ParseFloat(figure, 64)
+	_, value, _ := strings.Cut(info.Text, "\r\n"+field+":")
+	value, _, _ = strings.Cut(value, "\r\n")
+	used, err := strconv.ParseFloat(value, 64)
 	if err != nil {
 		return 0, fmt.Errorf("read %s: %w", field, err)
 	}
 	return used, nil
 }
 
-// write returns the command that makes a key.
-func (s memoryShape) write(key int) []string {
+// commandFor returns the command that creates the key with the given number.
+func (s memoryShape) commandFor(key int) []string {
 	args := []string{s.command, fmt.Sprintf("key:%07d", key)}
 	for i := range s.elements {
 		if s.elements == 1 {
@@ -169,18 +169,18 @@ func (s memoryShape) write(key int) []string {
 	return args
 }
 
-// accepted waits until the server takes the command: a pingd that has just started refuses
-// some types until it knows the versions of all members.
-func (s memoryShape) accepted(ctx context.Context, addr string) error {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+// waitUntilAccepted waits until the system accepts the shape's command. A pingd that has just
+// started rejects some data types until it knows the versions of all members.
+func (s memoryShape) waitUntilAccepted(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return testkit.Poll(ctx, func(ctx context.Context) error {
-		_, err := respclient.Ask(ctx, addr, s.write(0)...)
+		_, err := respclient.Ask(ctx, addr, s.commandFor(0)...)
 		return err
 	})
 }
 
-// fill writes the keys, as many in one packet as make about 1,000 elements.
+// fill writes the keys, in pipelined batches of about 1,000 elements.
 func (s memoryShape) fill(ctx context.Context, addr string) error {
 	conn, err := respclient.Dial(ctx, addr)
 	if err != nil {
@@ -188,16 +188,17 @@ func (s memoryShape) fill(ctx context.Context, addr string) error {
 	}
 	defer conn.Close()
 	var batch []byte
-	waiting := 0
+	pending := 0
 	for key := range s.keys {
-		batch = respclient.AppendCommand(batch, s.write(key)...)
-		if waiting++; waiting*s.elements < 1000 && key < s.keys-1 {
+		batch = respclient.AppendCommand(batch, s.commandFor(key)...)
+		pending++
+		if pending*s.elements < 1000 && key < s.keys-1 {
 			continue
 		}
 		if err := conn.Send(batch); err != nil {
 			return fmt.Errorf("send: %w", err)
 		}
-		for ; waiting > 0; waiting-- {
+		for ; pending > 0; pending-- {
 			if reply, err := conn.Read(); err != nil {
 				return fmt.Errorf("write keys: %w", err)
 			} else if reply.Kind == '-' {
@@ -214,11 +215,11 @@ func (r *memoryReport) print(env *session) error {
 		return writeJSON(env.Stdout, r)
 	}
 	fmt.Fprintln(env.Stdout, r.Machine)
-	t := table{Head: []string{"bytes a key", "keys", "pingd", "Redis", "pingd / Redis", "resident: pingd", "Redis"}}
-	for i := 0; i+1 < len(r.Figures); i += 2 {
-		own, redis := r.Figures[i], r.Figures[i+1]
-		t.Add(own.Type, formatCount(own.Keys), formatRate(own.Used), formatRate(redis.Used),
-			fmt.Sprintf("%.2f", own.Used/redis.Used), formatRate(own.Resident), formatRate(redis.Resident))
+	t := table{Header: []string{"bytes per key", "keys", "pingd", "Redis", "pingd / Redis", "resident: pingd", "Redis"}}
+	for i := 0; i+1 < len(r.Results); i += 2 {
+		pingd, redis := r.Results[i], r.Results[i+1]
+		t.Add(pingd.Type, formatCount(pingd.Keys), formatRate(pingd.Used), formatRate(redis.Used),
+			fmt.Sprintf("%.2f", pingd.Used/redis.Used), formatRate(pingd.Resident), formatRate(redis.Resident))
 	}
 	return t.Write(env.Stdout)
 }

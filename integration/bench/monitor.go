@@ -13,34 +13,34 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// monitorCommand compares what monitoring this machine costs.
+// monitorCommand compares the cost of monitoring this machine.
 type monitorCommand struct {
-	For time.Duration `default:"60s" help:"How long each phase is measured: idle, and with metrics fetched each second."`
+	For time.Duration `default:"60s" help:"Duration of each phase: first idle, then with metrics scraped every second."`
 }
 
 // hostMonitor is a monitor and its measurements.
 type hostMonitor struct {
 	*thirdparty.Monitor
-	page    bool
-	metrics string // path of the metrics
-	first   string // path of the newest value of the CPU's use
+	hasPage     bool
+	metricsPath string // URL path of the metrics
+	cpuPath     string // URL path of the latest CPU usage
 
-	Name      string  `json:"name"`
-	StartMS   float64 `json:"first_answer_ms"`     // from the start of the process
-	DataMS    float64 `json:"first_data_ms"`       // until it reports the CPU's use
-	IdleCPU   float64 `json:"idle_cpu_s_per_min"`  // without any request
-	AskedCPU  float64 `json:"asked_cpu_s_per_min"` // metrics fetched each second
-	RSS       float64 `json:"rss_mib"`
-	Page      int     `json:"page_bytes"` // compressed
-	Requests  int     `json:"page_requests"`
-	Metrics   int     `json:"metrics_bytes"`
-	MetricsMS float64 `json:"metrics_ms"` // median
-	WorstMS   float64 `json:"metrics_worst_ms"`
+	Name       string  `json:"name"`
+	StartMS    float64 `json:"first_answer_ms"`     // from the start of the process to its first response
+	DataMS     float64 `json:"first_data_ms"`       // from the start until it reports CPU usage
+	IdleCPU    float64 `json:"idle_cpu_s_per_min"`  // without any request
+	ScrapedCPU float64 `json:"asked_cpu_s_per_min"` // with metrics scraped every second
+	RSS        float64 `json:"rss_mib"`
+	Page       int     `json:"page_bytes"` // compressed
+	Requests   int     `json:"page_requests"`
+	Metrics    int     `json:"metrics_bytes"`
+	MetricsMS  float64 `json:"metrics_ms"` // median
+	WorstMS    float64 `json:"metrics_worst_ms"`
 
-	cpu time.Duration // at the start of a phase
+	cpuBefore time.Duration // at the start of a phase
 }
 
-// Run measures.
+// Run starts and measures the monitors and prints the report.
 func (c *monitorCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) error {
 		_, m, err := env.Inspect(lab)
@@ -65,13 +65,13 @@ func (c *monitorCommand) Run(ctx context.Context, env *session) error {
 	})
 }
 
-// start starts the monitors one after the other, each when the one before has data.
+// start starts the monitors one at a time, waiting for each to have data.
 func (c *monitorCommand) start(ctx context.Context, env *session, lab *procs.Lab) ([]*hostMonitor, error) {
 	binary, err := env.Binary(ctx, lab)
 	if err != nil {
 		return nil, err
 	}
-	pingd := func(ctx context.Context, lab *procs.Lab, name string) (*thirdparty.Monitor, error) {
+	startPingd := func(ctx context.Context, lab *procs.Lab, name string) (*thirdparty.Monitor, error) {
 		addr, err := lab.Addr()
 		if err != nil {
 			return nil, err
@@ -88,19 +88,19 @@ func (c *monitorCommand) start(ctx context.Context, env *session, lab *procs.Lab
 		w     hostMonitor
 		start func(context.Context, *procs.Lab, string) (*thirdparty.Monitor, error)
 	}{
-		{hostMonitor{Name: "pingd", page: true, metrics: "/metrics", first: "/api/v1/series?name=cpu.busy"}, pingd},
+		{hostMonitor{Name: "pingd", hasPage: true, metricsPath: "/metrics", cpuPath: "/api/v1/series?name=cpu.busy"}, startPingd},
 		{hostMonitor{
-			Name: "netdata", page: true, metrics: "/api/v1/allmetrics?format=prometheus",
-			first: "/api/v1/data?chart=system.cpu&after=-2&points=1&format=json",
+			Name: "netdata", hasPage: true, metricsPath: "/api/v1/allmetrics?format=prometheus",
+			cpuPath: "/api/v1/data?chart=system.cpu&after=-2&points=1&format=json",
 		}, thirdparty.StartNetdata},
-		{hostMonitor{Name: "node_exporter", metrics: "/metrics", first: "/metrics"}, thirdparty.StartNodeExporter},
+		{hostMonitor{Name: "node_exporter", metricsPath: "/metrics", cpuPath: "/metrics"}, thirdparty.StartNodeExporter},
 	} {
 		w := s.w
 		began := time.Now()
 		if w.Monitor, err = s.start(ctx, lab, w.Name); err != nil {
 			var missing *thirdparty.MissingError
 			if errors.As(err, &missing) {
-				env.Log.Warn("left out", "monitor", w.Name, "why", err)
+				env.Log.Warn("skipped", "monitor", w.Name, "why", err)
 				continue
 			}
 			return nil, fmt.Errorf("start %s: %w", w.Name, err)
@@ -121,17 +121,17 @@ func (c *monitorCommand) measure(ctx context.Context, env *session, all []*hostM
 		return err
 	}
 	env.Log.Info("idle", "for", c.For)
-	if err := c.phase(all, func() error { return sleep(ctx, c.For) }, func(w *hostMonitor, cpu float64) { w.IdleCPU = cpu }); err != nil {
+	if err := c.measurePhase(all, func() error { return sleep(ctx, c.For) }, func(w *hostMonitor, cpu float64) { w.IdleCPU = cpu }); err != nil {
 		return err
 	}
 	env.Log.Info("fetching metrics each second", "for", c.For)
-	err := c.phase(all, func() error { return scrapeMetrics(ctx, all, c.For) }, func(w *hostMonitor, cpu float64) { w.AskedCPU = cpu })
+	err := c.measurePhase(all, func() error { return scrapeMetrics(ctx, all, c.For) }, func(w *hostMonitor, cpu float64) { w.ScrapedCPU = cpu })
 	if err != nil {
 		return err
 	}
 	for _, w := range all {
-		if w.page {
-			if w.Page, w.Requests, err = weighPage(ctx, "http://"+w.Addr+"/"); err != nil {
+		if w.hasPage {
+			if w.Page, w.Requests, err = measurePageSize(ctx, "http://"+w.Addr+"/"); err != nil {
 				return fmt.Errorf("page of %s: %w", w.Name, err)
 			}
 		}
@@ -139,15 +139,16 @@ func (c *monitorCommand) measure(ctx context.Context, env *session, all []*hostM
 	return nil
 }
 
-// phase computes the CPU seconds per minute that each used while fn ran.
-func (c *monitorCommand) phase(all []*hostMonitor, fn func() error, note func(*hostMonitor, float64)) error {
+// measurePhase runs fn and passes each monitor's CPU use during the call, in seconds per minute, to
+// record.
+func (c *monitorCommand) measurePhase(all []*hostMonitor, fn func() error, record func(*hostMonitor, float64)) error {
 	began := time.Now()
 	for _, w := range all {
 		u, err := monitorUsage(w.Monitor)
 		if err != nil {
 			return err
 		}
-		w.cpu = u.CPU()
+		w.cpuBefore = u.CPU()
 	}
 	if err := fn(); err != nil {
 		return err
@@ -158,16 +159,18 @@ func (c *monitorCommand) phase(all []*hostMonitor, fn func() error, note func(*h
 		if err != nil {
 			return err
 		}
-		note(w, (u.CPU()-w.cpu).Seconds()/minutes)
+		record(w, (u.CPU()-w.cpuBefore).Seconds()/minutes)
 		w.RSS = float64(u.RSS) / (1 << 20)
 	}
 	return nil
 }
 
-// monitorUsage tries again if a child process ended while its figures were read.
+// monitorUsage returns a monitor's resource use. It retries, because the reading fails if a child
+// process exits meanwhile.
 func monitorUsage(m *thirdparty.Monitor) (u procs.Usage, err error) {
 	for range 20 {
-		if u, err = m.Usage(); err == nil || !m.Running() {
+		u, err = m.Usage()
+		if err == nil || !m.Running() {
 			break
 		}
 	}
@@ -175,8 +178,8 @@ func monitorUsage(m *thirdparty.Monitor) (u procs.Usage, err error) {
 }
 
 func monitorTable(all []*hostMonitor) *table {
-	t := &table{Head: []string{
-		"", "first answer ms", "first data ms", "CPU s/min", "asked each s", "RSS MiB", "page KiB", "requests", "metrics KiB", "ms", "worst ms",
+	t := &table{Header: []string{
+		"", "first response ms", "first data ms", "CPU s/min", "when scraped", "RSS MiB", "page KiB", "requests", "metrics KiB", "median ms", "worst ms",
 	}}
 	kib := func(n int) string {
 		if n == 0 {
@@ -185,15 +188,15 @@ func monitorTable(all []*hostMonitor) *table {
 		return fmt.Sprintf("%.0f", float64(n)/1024)
 	}
 	for _, w := range all {
-		t.Add(w.Name, formatMillis(w.StartMS), formatMillis(w.DataMS), formatMillis(w.IdleCPU), formatMillis(w.AskedCPU), fmt.Sprintf("%.1f", w.RSS),
+		t.Add(w.Name, formatMillis(w.StartMS), formatMillis(w.DataMS), formatMillis(w.IdleCPU), formatMillis(w.ScrapedCPU), fmt.Sprintf("%.1f", w.RSS),
 			kib(w.Page), fmt.Sprint(w.Requests), kib(w.Metrics), formatMillis(w.MetricsMS), formatMillis(w.WorstMS))
 	}
-	ours := all[0]
+	pingd := all[0]
 	for _, w := range all[1:] {
 		ratio := func(theirs, ours float64) string { return fmt.Sprintf("%.2f", theirs/cmp.Or(ours, 0.01)) }
-		t.Add(w.Name+" / pingd", ratio(w.StartMS, ours.StartMS), ratio(w.DataMS, ours.DataMS), ratio(w.IdleCPU, ours.IdleCPU), ratio(w.AskedCPU, ours.AskedCPU),
-			ratio(w.RSS, ours.RSS), ratio(float64(w.Page), float64(ours.Page)), "", ratio(float64(w.Metrics), float64(ours.Metrics)),
-			ratio(w.MetricsMS, ours.MetricsMS), ratio(w.WorstMS, ours.WorstMS))
+		t.Add(w.Name+" / pingd", ratio(w.StartMS, pingd.StartMS), ratio(w.DataMS, pingd.DataMS), ratio(w.IdleCPU, pingd.IdleCPU), ratio(w.ScrapedCPU, pingd.ScrapedCPU),
+			ratio(w.RSS, pingd.RSS), ratio(float64(w.Page), float64(pingd.Page)), "", ratio(float64(w.Metrics), float64(pingd.Metrics)),
+			ratio(w.MetricsMS, pingd.MetricsMS), ratio(w.WorstMS, pingd.WorstMS))
 	}
 	return t
 }

@@ -21,10 +21,10 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// awaitData waits for a monitor's first answer and its first data, counted from
-// when it was started.
+// awaitData waits for a monitor's first response and first data, and records both times relative to
+// began.
 func (w *hostMonitor) awaitData(ctx context.Context, began time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	home := "http://" + w.Addr + "/"
 	if err := w.WaitReady(ctx, procs.RespondsOK(home)); err != nil {
@@ -32,7 +32,7 @@ func (w *hostMonitor) awaitData(ctx context.Context, began time.Time) error {
 	}
 	w.StartMS = loadgen.Millis(time.Since(began))
 	err := w.WaitReady(ctx, func(ctx context.Context) error {
-		body, err := fetchOK(ctx, "http://"+w.Addr+w.first, "")
+		body, err := fetchOK(ctx, "http://"+w.Addr+w.cpuPath, "")
 		if err == nil && !hasData(body) {
 			err = errors.New("no data yet")
 		}
@@ -42,25 +42,29 @@ func (w *hostMonitor) awaitData(ctx context.Context, began time.Time) error {
 	return err
 }
 
-// hasData reports whether an answer holds a value of the CPU's use: node_exporter's
-// metrics, pingd's series, or a row of netdata's.
+// hasData reports whether a response contains a value for CPU usage. It recognizes node_exporter's
+// metrics, pingd's series and netdata's rows.
 func hasData(body []byte) bool {
 	if bytes.Contains(body, []byte("node_cpu_seconds_total{")) {
 		return true
 	}
-	var a struct {
+	var response struct {
 		Avg  map[string][]*float64
 		Data [][]*float64
 	}
-	if json.Unmarshal(body, &a) != nil {
+	if json.Unmarshal(body, &response) != nil {
 		return false
 	}
-	some := func(v *float64) bool { return v != nil }
-	return slices.ContainsFunc(a.Avg["cpu.busy"], some) ||
-		len(a.Data) > 0 && len(a.Data[0]) > 1 && slices.ContainsFunc(a.Data[0][1:], some)
+	isSet := func(v *float64) bool { return v != nil }
+	if slices.ContainsFunc(response.Avg["cpu.busy"], isSet) {
+		return true
+	}
+	// The first column of a netdata row is the time.
+	return len(response.Data) > 0 && len(response.Data[0]) > 1 && slices.ContainsFunc(response.Data[0][1:], isSet)
 }
 
-// fetchOK gets an address. With an encoding, the body stays compressed.
+// fetchOK returns the body at a URL, or an error unless the status is 200. If encoding is not
+// empty, it is sent as Accept-Encoding and the body is not decompressed.
 func fetchOK(ctx context.Context, address, encoding string) ([]byte, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
@@ -82,20 +86,19 @@ func fetchOK(ctx context.Context, address, encoding string) ([]byte, error) {
 	return body, err
 }
 
-// scrapeMetrics fetches the metrics of each monitor once a second and records how long
-// the answers took.
+// scrapeMetrics fetches the metrics of each monitor once a second and records the response times.
 func scrapeMetrics(ctx context.Context, all []*hostMonitor, d time.Duration) error {
-	took := make([][]time.Duration, len(all))
+	latencies := make([][]time.Duration, len(all))
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for end := time.Now().Add(d); time.Now().Before(end); {
 		for i, w := range all {
 			began := time.Now()
-			body, err := fetchOK(ctx, "http://"+w.Addr+w.metrics, "identity")
+			body, err := fetchOK(ctx, "http://"+w.Addr+w.metricsPath, "identity")
 			if err != nil {
 				return fmt.Errorf("metrics of %s: %w", w.Name, err)
 			}
-			took[i] = append(took[i], time.Since(began))
+			latencies[i] = append(latencies[i], time.Since(began))
 			w.Metrics = len(body)
 		}
 		select {
@@ -105,17 +108,17 @@ func scrapeMetrics(ctx context.Context, all []*hostMonitor, d time.Duration) err
 		}
 	}
 	for i, w := range all {
-		w.WorstMS = loadgen.Millis(slices.Max(took[i]))
-		w.MetricsMS = loadgen.Millis(loadgen.Median(took[i]))
+		w.WorstMS = loadgen.Millis(slices.Max(latencies[i]))
+		w.MetricsMS = loadgen.Millis(loadgen.Median(latencies[i]))
 	}
 	return nil
 }
 
-var pageParts = regexp.MustCompile(`(?:src|href)="([^"]+\.(?:js|css)[^"]*)"`)
+var assetPattern = regexp.MustCompile(`(?:src|href)="([^"]+\.(?:js|css)[^"]*)"`)
 
-// weighPage returns the compressed size of a page with the scripts and styles that its
-// HTML names. Scripts may load more.
-func weighPage(ctx context.Context, home string) (size, requests int, err error) {
+// measurePageSize returns the compressed size of a page and of the scripts and style sheets that
+// its HTML references. Anything that the scripts load is not counted.
+func measurePageSize(ctx context.Context, home string) (size, requests int, err error) {
 	html, err := fetchOK(ctx, home, "")
 	if err != nil {
 		return 0, 0, err
@@ -125,7 +128,7 @@ func weighPage(ctx context.Context, home string) (size, requests int, err error)
 		return 0, 0, err
 	}
 	addresses := []string{home}
-	for _, m := range pageParts.FindAllStringSubmatch(string(html), -1) {
+	for _, m := range assetPattern.FindAllStringSubmatch(string(html), -1) {
 		u, err := base.Parse(m[1])
 		if err == nil && u.Host == base.Host && !slices.Contains(addresses, u.String()) {
 			addresses = append(addresses, u.String())
@@ -135,7 +138,7 @@ func weighPage(ctx context.Context, home string) (size, requests int, err error)
 		body, err := fetchOK(ctx, a, "gzip")
 		if err != nil {
 			if strings.Contains(err.Error(), "404") {
-				continue // netdata's page names files that Debian leaves out
+				continue // netdata's page references files that Debian's package omits
 			}
 			return 0, 0, err
 		}

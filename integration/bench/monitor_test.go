@@ -31,8 +31,9 @@ func TestHasData(t *testing.T) {
 	}
 }
 
-// The size of a page is that of its compressed parts, without those of other hosts.
-func TestWeigh(t *testing.T) {
+// The size of a page is the compressed size of its HTML and assets, excluding assets on other
+// hosts.
+func TestMeasurePageSize(t *testing.T) {
 	sent := 0
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body := map[string]string{
@@ -55,20 +56,20 @@ func TestWeigh(t *testing.T) {
 	}))
 	defer srv.Close()
 	defer http.DefaultClient.CloseIdleConnections()
-	size, requests, err := weighPage(t.Context(), srv.URL+"/")
-	if err != nil || requests != 3 || size >= sent || size > 1000 { // the page itself was read once more, to find the parts
+	size, requests, err := measurePageSize(t.Context(), srv.URL+"/")
+	if err != nil || requests != 3 || size >= sent || size > 1000 { // the HTML was sent twice, but counts once
 		t.Errorf("%d bytes in %d requests, %v; %d sent", size, requests, err, sent)
 	}
-	if _, _, err := weighPage(t.Context(), srv.URL+"/none"); err == nil || !strings.Contains(err.Error(), "404") {
-		t.Errorf("no page: %v", err)
+	if _, _, err := measurePageSize(t.Context(), srv.URL+"/none"); err == nil || !strings.Contains(err.Error(), "404") {
+		t.Errorf("missing page: got %v, want a 404 error", err)
 	}
 }
 
 func TestMonitorTable(t *testing.T) {
 	var out bytes.Buffer
 	err := monitorTable([]*hostMonitor{
-		{Name: "pingd", StartMS: 20, DataMS: 300, IdleCPU: 0.5, AskedCPU: 0.6, RSS: 30, Page: 20 << 10, Requests: 3, Metrics: 50 << 10, MetricsMS: 2, WorstMS: 4},
-		{Name: "netdata", StartMS: 200, DataMS: 3000, IdleCPU: 1.5, AskedCPU: 1.8, RSS: 90, Page: 2 << 20, Requests: 9, Metrics: 200 << 10, MetricsMS: 6, WorstMS: 18},
+		{Name: "pingd", StartMS: 20, DataMS: 300, IdleCPU: 0.5, ScrapedCPU: 0.6, RSS: 30, Page: 20 << 10, Requests: 3, Metrics: 50 << 10, MetricsMS: 2, WorstMS: 4},
+		{Name: "netdata", StartMS: 200, DataMS: 3000, IdleCPU: 1.5, ScrapedCPU: 1.8, RSS: 90, Page: 2 << 20, Requests: 9, Metrics: 200 << 10, MetricsMS: 6, WorstMS: 18},
 		{Name: "node_exporter"},
 	}).Write(&out)
 	if err != nil {

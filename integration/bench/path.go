@@ -14,35 +14,36 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// pathCommand compares the whole path of a visit with a proxy before a server that has nothing to
-// do.
+// pathCommand compares the complete path of a visit (proxy, counter and stores) with a proxy in
+// front of a backend that serves a static response.
 type pathCommand struct {
-	Clients  []int         `default:"50,200" help:"Concurrent keep-alive clients, one load after the other."`
-	Rounds   int           `default:"5" help:"Rounds of each, in turn."`
-	Round    time.Duration `default:"3s" help:"Time measured in a round, whole seconds."`
-	Stores   int           `default:"3" help:"Stores of pingd."`
-	Counters int           `default:"1" help:"Counters of pingd."`
+	Clients  []int         `default:"50,200" help:"Numbers of concurrent keep-alive clients to measure."`
+	Rounds   int           `default:"5" help:"Number of rounds for each system."`
+	Round    time.Duration `default:"3s" help:"Duration of a round, in whole seconds."`
+	Stores   int           `default:"3" help:"Number of pingd stores."`
+	Counters int           `default:"1" help:"Number of pingd counters."`
 }
 
-// Validate refuses values that wrk does not accept.
+// Validate rejects values that wrk does not accept.
 func (c *pathCommand) Validate() error {
 	var errs []error
 	if c.Round < time.Second || c.Round%time.Second != 0 {
 		errs = append(errs, fmt.Errorf("--round=%s: want whole seconds\nhint: --round=3s", c.Round))
 	}
 	if c.Rounds < 1 || c.Stores < 1 || c.Counters < 1 {
-		errs = append(errs, errors.New("--rounds, --stores and --counters must be above 0"))
+		errs = append(errs, errors.New("--rounds, --stores and --counters must be positive"))
 	}
 	for _, n := range c.Clients {
 		if n < 1 {
-			errs = append(errs, fmt.Errorf("--clients=%d must be above 0", n))
+			errs = append(errs, fmt.Errorf("--clients=%d must be positive", n))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// pathFigure is one number of clients: medians over the rounds, and of the rounds' own ratios.
-type pathFigure struct {
+// pathResult is the result for one number of clients. Values are medians of the rounds, and ratios
+// are medians of the per-round ratios.
+type pathResult struct {
 	Clients  int     `json:"clients"`
 	Rate     float64 `json:"visits_per_s"`
 	Constant float64 `json:"constants_per_s"`
@@ -55,7 +56,8 @@ type pathFigure struct {
 	Failed   int64   `json:"failed"`
 }
 
-// pathSystem is one of the two, and its rounds under the present load.
+// pathSystem is one of the two compared systems, with the results of its rounds under the current
+// load.
 type pathSystem struct {
 	addr      string
 	processes []*procs.Process
@@ -64,7 +66,7 @@ type pathSystem struct {
 	failed              int64
 }
 
-// Run starts both, measures them in turn and reports.
+// Run starts both systems, alternates between them, and prints the report.
 func (c *pathCommand) Run(ctx context.Context, env *session) error {
 	wrk, err := exec.LookPath("wrk")
 	if err != nil {
@@ -75,35 +77,35 @@ func (c *pathCommand) Run(ctx context.Context, env *session) error {
 		if err != nil {
 			return err
 		}
-		visits, constants, err := c.start(ctx, env, lab)
+		visits, static, err := c.start(ctx, env, lab)
 		if err != nil {
 			return err
 		}
-		var figures []pathFigure
+		var results []pathResult
 		for _, clients := range c.Clients {
-			both := []*pathSystem{visits, constants}
+			both := []*pathSystem{visits, static}
 			for _, s := range both {
 				*s = pathSystem{addr: s.addr, processes: s.processes}
 			}
 			for range c.Rounds {
 				for _, s := range both {
-					if err := s.measure(ctx, wrk, wrkLoad{clients: clients, time: c.Round, path: "/"}); err != nil {
+					if err := s.measure(ctx, wrk, wrkLoad{clients: clients, duration: c.Round, path: "/"}); err != nil {
 						return err
 					}
 				}
 			}
-			figures = append(figures, pathFigure{
-				Clients: clients, Rate: loadgen.Median(visits.rate), Constant: loadgen.Median(constants.rate), Ratio: loadgen.Ratio(visits.rate, constants.rate),
-				P50: loadgen.Median(visits.p50), P99: loadgen.Median(visits.p99), P99Ratio: loadgen.Ratio(visits.p99, constants.p99),
-				CPU: loadgen.Median(visits.cpu), CPURatio: loadgen.Ratio(visits.cpu, constants.cpu), Failed: visits.failed + constants.failed,
+			results = append(results, pathResult{
+				Clients: clients, Rate: loadgen.Median(visits.rate), Constant: loadgen.Median(static.rate), Ratio: loadgen.Ratio(visits.rate, static.rate),
+				P50: loadgen.Median(visits.p50), P99: loadgen.Median(visits.p99), P99Ratio: loadgen.Ratio(visits.p99, static.p99),
+				CPU: loadgen.Median(visits.cpu), CPURatio: loadgen.Ratio(visits.cpu, static.cpu), Failed: visits.failed + static.failed,
 			})
 		}
-		return printPath(env, m, figures)
+		return printPath(env, m, results)
 	})
 }
 
-// start starts a cluster of pingd, and HAProxy before an nginx that answers a constant.
-func (c *pathCommand) start(ctx context.Context, env *session, lab *procs.Lab) (visits, constants *pathSystem, err error) {
+// start starts a pingd cluster, and HAProxy in front of an nginx that serves a static response.
+func (c *pathCommand) start(ctx context.Context, env *session, lab *procs.Lab) (visits, static *pathSystem, err error) {
 	cluster, err := env.StartCluster(ctx, lab, procs.ClusterConfig{Stores: c.Stores, Counters: c.Counters, Proxies: 1})
 	if err != nil {
 		return nil, nil, err
@@ -112,7 +114,7 @@ func (c *pathCommand) start(ctx context.Context, env *session, lab *procs.Lab) (
 	for _, n := range cluster.Nodes() {
 		visits.processes = append(visits.processes, n.Process)
 	}
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	app, err := thirdparty.StartBackend(ctx, lab, "constant", "1234567\n")
 	if err != nil {
@@ -122,13 +124,13 @@ func (c *pathCommand) start(ctx context.Context, env *session, lab *procs.Lab) (
 	if err != nil {
 		return nil, nil, err
 	}
-	constants = &pathSystem{addr: proxy.Addr, processes: []*procs.Process{app.Process, proxy.Process}}
-	return visits, constants, proxy.WaitReady(ctx, procs.RespondsOK("http://"+proxy.Addr+"/"))
+	static = &pathSystem{addr: proxy.Addr, processes: []*procs.Process{app.Process, proxy.Process}}
+	return visits, static, proxy.WaitReady(ctx, procs.RespondsOK("http://"+proxy.Addr+"/"))
 }
 
-// measure adds a round.
+// measure measures one round and appends its results to s.
 func (s *pathSystem) measure(ctx context.Context, wrk string, load wrkLoad) error {
-	before, err := s.used()
+	before, err := s.cpuTime()
 	if err != nil {
 		return err
 	}
@@ -136,18 +138,20 @@ func (s *pathSystem) measure(ctx context.Context, wrk string, load wrkLoad) erro
 	if err != nil {
 		return err
 	}
-	after, err := s.used()
+	after, err := s.cpuTime()
 	if err != nil {
 		return err
 	}
-	s.rate, s.p50, s.p99 = append(s.rate, r.rate), append(s.p50, loadgen.Millis(r.p50)), append(s.p99, loadgen.Millis(r.p99))
+	s.rate = append(s.rate, r.rate)
+	s.p50 = append(s.p50, loadgen.Millis(r.p50))
+	s.p99 = append(s.p99, loadgen.Millis(r.p99))
 	s.cpu = append(s.cpu, float64((after-before).Microseconds())/float64(r.requests))
 	s.failed += r.failed
 	return nil
 }
 
-// used returns the processor time since the start.
-func (s *pathSystem) used() (sum time.Duration, err error) {
+// cpuTime returns the CPU time of all processes since they started.
+func (s *pathSystem) cpuTime() (sum time.Duration, err error) {
 	for _, p := range s.processes {
 		u, err := p.Usage()
 		if err != nil {
@@ -158,17 +162,17 @@ func (s *pathSystem) used() (sum time.Duration, err error) {
 	return sum, nil
 }
 
-func printPath(env *session, m machine, figures []pathFigure) error {
+func printPath(env *session, m machine, results []pathResult) error {
 	if env.JSON {
 		return writeJSON(env.Stdout, struct {
 			Machine machine      `json:"machine"`
-			Figures []pathFigure `json:"figures"`
-		}{m, figures})
+			Results []pathResult `json:"figures"`
+		}{m, results})
 	}
 	fmt.Fprintln(env.Stdout, m)
-	fmt.Fprintln(env.Stdout, "visits: proxy, counter and stores of pingd; constants: HAProxy before nginx")
-	t := table{Head: []string{"clients", "visits/s", "constants/s", "ratio", "p50 ms", "p99 ms", "ratio", "CPU us/visit", "ratio", "failed"}}
-	for _, f := range figures {
+	fmt.Fprintln(env.Stdout, "visits: proxy, counter and stores of pingd; static: HAProxy in front of nginx")
+	t := table{Header: []string{"clients", "visits/s", "static/s", "ratio", "p50 ms", "p99 ms", "ratio", "CPU us/visit", "ratio", "failed"}}
+	for _, f := range results {
 		t.Add(formatCount(f.Clients), formatRate(f.Rate), formatRate(f.Constant), fmt.Sprintf("%.2f", f.Ratio), formatMillis(f.P50), formatMillis(f.P99),
 			fmt.Sprintf("%.2f", f.P99Ratio), fmt.Sprintf("%.1f", f.CPU), fmt.Sprintf("%.2f", f.CPURatio), formatCount(f.Failed))
 	}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os/exec"
 	"slices"
-	"strings"
 	"time"
 
 	"pingd/integration/loadgen"
@@ -18,40 +17,35 @@ import (
 
 // proxyCommand compares proxies that serve the same backends.
 type proxyCommand struct {
-	Only     []string      `placeholder:"PROXY" help:"Measure only these: pingd, pingd-log, pingd-full (log, rate limit, cookie and routes), pingd-goroutines, haproxy, nginx, caddy."`
-	Shapes   []proxyShape  `default:"idle:10000,get:1,get:8,get:64,get:512,large:64,post:64,new:64,tls:64,h2:64,shake:8,again:8,join:50,slow:5000" placeholder:"KIND:CLIENTS,..." help:"Loads, one after the other: get (small answers), large (64 KiB), post (15 KiB up), new (a connection each), tls (small answers over TLS), h2 (over HTTP/2), shake and again (a TLS connection each; again: resumed), join (64 clients over TLS beside so many new ones a second), idle, slow (quick clients beside slow ones)."`
-	Beside   string        `placeholder:"PATH" help:"Measure this pingd, too, such as the last release."`
+	Only     []string      `placeholder:"PROXY" help:"Measure only these proxies: pingd, pingd-log, pingd-full (log, rate limit, cookie and routes), pingd-goroutines, haproxy, nginx, caddy."`
+	Shapes   []proxyShape  `default:"idle:10000,get:1,get:8,get:64,get:512,large:64,post:64,new:64,tls:64,h2:64,shake:8,again:8,join:50,slow:5000" placeholder:"KIND:CLIENTS,..." help:"Loads to measure: get (small responses), large (64 KiB responses), post (15 KiB uploads), new (a new connection per request), tls (small responses over TLS), h2 (the same over HTTP/2), shake (a full TLS handshake per request), again (a resumed TLS session per request), join (64 TLS clients while CLIENTS new ones connect each second), idle (memory of idle connections), slow (64 fast clients while CLIENTS slow ones are connected)."`
+	Beside   string        `placeholder:"PATH" help:"Also measure this pingd binary, such as the last release."`
 	PHP      bool          `help:"Compare pingd and nginx in front of php-fpm, whose script prints a line, for example with --shapes=get:16,get:64."`
-	Backends int           `default:"3" help:"nginx processes that answer at once."`
-	Bytes    int           `default:"5" help:"Size of a small answer's body."`
-	Rounds   int           `default:"5" help:"Rounds of each proxy, in turn."`
-	Round    time.Duration `default:"2s" help:"Time measured in a round, whole seconds."`
+	Backends int           `default:"3" help:"Number of backends (nginx serving a static response)."`
+	Bytes    int           `default:"5" help:"Body size of a small response."`
+	Rounds   int           `default:"5" help:"Number of rounds for each proxy."`
+	Round    time.Duration `default:"2s" help:"Duration of a round, in whole seconds."`
 	Threads  int           `default:"2" help:"HAProxy's threads, nginx's workers and the GOMAXPROCS of pingd and Caddy."`
 
 	php *thirdparty.PHP // nil without --php
 }
 
-// Validate refuses values that wrk or the proxies do not accept.
+// Validate rejects values that wrk or the proxies do not accept.
 func (c *proxyCommand) Validate() error {
-	var errs []error
-	for _, name := range c.Only {
-		if !slices.Contains(contenderNames(), name) {
-			errs = append(errs, fmt.Errorf("--only=%s: unknown proxy\nhint: one or more of %s", name, strings.Join(contenderNames(), ",")))
-		}
-	}
+	errs := []error{checkNames("only", c.Only, contenderNames(), "proxy")}
 	if c.PHP && (slices.Contains(c.Only, "haproxy") || slices.Contains(c.Only, "caddy")) {
-		errs = append(errs, errors.New("--php is for pingd and nginx\nhint: --only=pingd,nginx"))
+		errs = append(errs, errors.New("--php works only with pingd and nginx\nhint: --only=pingd,nginx"))
 	}
 	if c.Round < time.Second || c.Round%time.Second != 0 {
 		errs = append(errs, fmt.Errorf("--round=%s: want whole seconds\nhint: --round=2s", c.Round))
 	}
 	if c.Rounds < 1 || c.Backends < 1 || c.Threads < 1 || c.Bytes < 1 || c.Bytes > 4000 {
-		errs = append(errs, errors.New("--rounds, --backends, --threads and --bytes (to 4000) must be above 0"))
+		errs = append(errs, errors.New("--rounds, --backends, --threads and --bytes (at most 4000) must be positive"))
 	}
 	return errors.Join(errs...)
 }
 
-// Run starts backends and proxies, measures in turn and reports.
+// Run starts the backends and proxies, measures each shape, and prints the report.
 func (c *proxyCommand) Run(ctx context.Context, env *session) error {
 	wrk, err := exec.LookPath("wrk")
 	if err != nil {
@@ -71,58 +65,58 @@ func (c *proxyCommand) Run(ctx context.Context, env *session) error {
 			report.Proxies = append(report.Proxies, p.Name())
 		}
 		for _, shape := range c.Shapes {
-			m := &measureProxy{cmd: c, env: env, wrk: wrk, dir: dir, proxies: proxies, shape: shape}
-			figures, err := m.run(ctx)
+			comparison := &proxyComparison{cmd: c, env: env, wrk: wrk, dir: dir, proxies: proxies, shape: shape}
+			results, err := comparison.run(ctx)
 			if err != nil {
 				return fmt.Errorf("%s: %w", shape, err)
 			}
-			report.Figures = append(report.Figures, figures...)
+			report.Results = append(report.Results, results...)
 		}
 		return report.print(env)
 	})
 }
 
-// measureProxy compares the proxies under one load.
-type measureProxy struct {
+// proxyComparison compares the proxies under one load.
+type proxyComparison struct {
 	cmd     *proxyCommand
 	env     *session
 	wrk     string
 	dir     string
 	proxies []*thirdparty.Proxy
 	shape   proxyShape
-	rounds  [][]measuredRound // of each proxy
+	rounds  [][]proxyRound // indexed like proxies
 }
 
-// measuredRound is the result of one round of one proxy.
-type measuredRound struct {
+// proxyRound is the result of one round of one proxy.
+type proxyRound struct {
 	wrkResult
-	cpu, user float64       // µs per request
-	rss       float64       // MiB
-	idle      float64       // KiB per idle client
-	calm      time.Duration // p99 without slow clients
+	cpu, user     float64       // µs per request
+	rss           float64       // MiB
+	perIdleClient float64       // KiB per idle client
+	baselineP99   time.Duration // p99 without slow clients
 }
 
-func (m *measureProxy) run(ctx context.Context) ([]proxyFigure, error) {
-	m.rounds = make([][]measuredRound, len(m.proxies))
-	special := map[string]func(context.Context, *thirdparty.Proxy) (*measuredRound, error){shapeIdle: m.idle, shapeSlow: m.slow}
-	if one := special[m.shape.kind]; one != nil {
+func (m *proxyComparison) run(ctx context.Context) ([]proxyResult, error) {
+	m.rounds = make([][]proxyRound, len(m.proxies))
+	singleRound := map[string]func(context.Context, *thirdparty.Proxy) (*proxyRound, error){shapeIdle: m.measureIdleClients, shapeSlow: m.measureSlowClients}
+	if measure := singleRound[m.shape.kind]; measure != nil {
 		for i, p := range m.proxies {
-			round, err := one(ctx, p)
+			round, err := measure(ctx, p)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", p.Name(), err)
 			}
-			m.rounds[i] = []measuredRound{*round}
+			m.rounds[i] = []proxyRound{*round}
 		}
-		return m.figures(), nil
+		return m.results(), nil
 	}
-	for _, p := range m.proxies { // warm: connections, pools, heaps
-		if _, err := m.round(ctx, p, time.Second); err != nil {
+	for _, p := range m.proxies { // warm up connections, pools and heaps
+		if _, err := m.measureRound(ctx, p, time.Second); err != nil {
 			return nil, err
 		}
 	}
 	for r := range m.cmd.Rounds {
 		for i, p := range m.proxies {
-			round, err := m.round(ctx, p, m.cmd.Round)
+			round, err := m.measureRound(ctx, p, m.cmd.Round)
 			if err != nil {
 				return nil, fmt.Errorf("%s, round %d: %w", p.Name(), r+1, err)
 			}
@@ -130,40 +124,41 @@ func (m *measureProxy) run(ctx context.Context) ([]proxyFigure, error) {
 			m.rounds[i] = append(m.rounds[i], *round)
 		}
 	}
-	return m.figures(), nil
+	return m.results(), nil
 }
 
-func (m *measureProxy) round(ctx context.Context, p *thirdparty.Proxy, d time.Duration) (*measuredRound, error) {
+func (m *proxyComparison) measureRound(ctx context.Context, p *thirdparty.Proxy, d time.Duration) (*proxyRound, error) {
 	load, err := m.shape.load(m.dir, d)
 	if err != nil {
 		return nil, err
 	}
-	used := span{proxy: p}
-	result, err := m.drive(ctx, p, load, &used)
+	usage := usageSpan{proxy: p}
+	result, err := m.generateLoad(ctx, p, load, &usage)
 	if err != nil {
 		return nil, err
 	}
-	before, after := used.before, used.after
+	before, after := usage.before, usage.after
 	perRequest := func(d time.Duration) float64 {
 		return float64(d) / float64(time.Microsecond) / float64(max(1, result.requests))
 	}
-	return &measuredRound{
+	return &proxyRound{
 		wrkResult: result, cpu: perRequest(after.CPU() - before.CPU()), user: perRequest(after.User - before.User),
 		rss: float64(after.RSS) / (1 << 20),
 	}, nil
 }
 
-// span is what a proxy uses in the measured time.
-type span struct {
+// usageSpan holds a proxy's resource use at the start and the end of the measured time.
+type usageSpan struct {
 	proxy         *thirdparty.Proxy
 	before, after procs.Usage
 }
 
-func (s *span) begin() (err error) { s.before, err = s.proxy.Usage(); return err }
-func (s *span) end() (err error)   { s.after, err = s.proxy.Usage(); return err }
+func (s *usageSpan) begin() (err error) { s.before, err = s.proxy.Usage(); return err }
+func (s *usageSpan) end() (err error)   { s.after, err = s.proxy.Usage(); return err }
 
-// drive loads p and measures.
-func (m *measureProxy) drive(ctx context.Context, p *thirdparty.Proxy, l wrkLoad, used *span) (r wrkResult, err error) {
+// generateLoad runs the load generator that suits the shape against p, and takes the two readings
+// of usage.
+func (m *proxyComparison) generateLoad(ctx context.Context, p *thirdparty.Proxy, l wrkLoad, usage *usageSpan) (r wrkResult, err error) {
 	switch m.shape.kind {
 	case shapeTLS, shapeH2, shapeJoin:
 		program, err := exec.LookPath("h2load")
@@ -171,37 +166,37 @@ func (m *measureProxy) drive(ctx context.Context, p *thirdparty.Proxy, l wrkLoad
 			return r, &thirdparty.MissingError{Program: "h2load", Debian: "nghttp2-client"}
 		}
 		if m.shape.kind != shapeJoin {
-			return runH2load(ctx, program, p.Secure, l, used.begin, used.end)
+			return runH2load(ctx, program, p.Secure, l, usage.begin, usage.end)
 		}
 		joining, stop := context.WithCancel(ctx)
-		ended := make(chan error, 1)
+		done := make(chan error, 1)
 		go func() {
-			others := visitors{addr: p.Secure, clients: m.shape.clients, pause: time.Second}
-			_, err := others.run(joining)
-			ended <- err
+			background := handshakeLoad{addr: p.Secure, clients: m.shape.clients, pause: time.Second}
+			_, err := background.run(joining)
+			done <- err
 		}()
-		r, err = runH2load(ctx, program, p.Secure, l, used.begin, used.end)
+		r, err = runH2load(ctx, program, p.Secure, l, usage.begin, usage.end)
 		stop()
-		return r, errors.Join(err, <-ended)
-	case shapeShake, shapeAgain:
-		limited, stop := context.WithTimeout(ctx, l.time)
+		return r, errors.Join(err, <-done)
+	case shapeHandshake, shapeResume:
+		limited, stop := context.WithTimeout(ctx, l.duration)
 		defer stop()
-		if err := used.begin(); err != nil {
+		if err := usage.begin(); err != nil {
 			return r, err
 		}
-		all := visitors{addr: p.Secure, clients: l.clients, resume: m.shape.kind == shapeAgain}
-		r, err = all.run(limited)
+		clients := handshakeLoad{addr: p.Secure, clients: l.clients, resume: m.shape.kind == shapeResume}
+		r, err = clients.run(limited)
 	default:
-		if err := used.begin(); err != nil {
+		if err := usage.begin(); err != nil {
 			return r, err
 		}
 		r, err = runWrk(ctx, m.wrk, p.Addr, l)
 	}
-	return r, errors.Join(err, used.end())
+	return r, errors.Join(err, usage.end())
 }
 
-// of returns one value of each round of the i-th proxy.
-func (m *measureProxy) of(i int, f func(measuredRound) float64) []float64 {
+// column returns the value that f selects from each round of proxy i.
+func (m *proxyComparison) column(i int, f func(proxyRound) float64) []float64 {
 	var values []float64
 	for _, r := range m.rounds[i] {
 		values = append(values, f(r))
@@ -209,12 +204,12 @@ func (m *measureProxy) of(i int, f func(measuredRound) float64) []float64 {
 	return values
 }
 
-// ratio returns the median of the rounds' own ratios to another proxy, 0 if that
-// was not measured.
-func (m *measureProxy) ratio(i int, to string, f func(measuredRound) float64) float64 {
+// ratio returns the median of the per-round ratios of proxy i to the named proxy, or 0 if the named
+// proxy was not measured.
+func (m *proxyComparison) ratio(i int, to string, f func(proxyRound) float64) float64 {
 	at := slices.IndexFunc(m.proxies, func(p *thirdparty.Proxy) bool { return p.Name() == to })
 	if at < 0 {
 		return 0
 	}
-	return loadgen.Ratio(m.of(i, f), m.of(at, f))
+	return loadgen.Ratio(m.column(i, f), m.column(at, f))
 }

@@ -18,13 +18,13 @@ import (
 var contenders = []struct {
 	name  string
 	start func(c *proxyCommand, ctx context.Context, env *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error)
-	extra bool // measured only if named
+	extra bool // measured only if it is selected explicitly
 }{
-	{"pingd", pingdWith("pingd"), false},
-	{besidePingd, pingdWith(besidePingd), true},
-	{"pingd-log", pingdWith("pingd-log", "--access-log="), false},
-	{"pingd-full", pingdWith("pingd-full", "--access-log=", "--rate-limit=1000000/s", "--sticky=SERVER", "--route=shop.example.org/cart=127.0.0.1:9"), true},
-	{"pingd-goroutines", pingdWith("pingd-goroutines", "--proxy-loops=-1"), true},
+	{"pingd", pingdStarter("pingd"), false},
+	{otherPingd, pingdStarter(otherPingd), true},
+	{"pingd-log", pingdStarter("pingd-log", "--access-log="), false},
+	{"pingd-full", pingdStarter("pingd-full", "--access-log=", "--rate-limit=1000000/s", "--sticky=SERVER", "--route=shop.example.org/cart=127.0.0.1:9"), true},
+	{"pingd-goroutines", pingdStarter("pingd-goroutines", "--proxy-loops=-1"), true},
 	{"haproxy", func(c *proxyCommand, ctx context.Context, _ *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error) {
 		return thirdparty.StartHAProxy(ctx, lab, "haproxy", c.Threads, backends)
 	}, false},
@@ -39,8 +39,8 @@ var contenders = []struct {
 	}, false},
 }
 
-// besidePingd is the name of another pingd.
-const besidePingd = "pingd-beside"
+// otherPingd is the name of the pingd binary that --beside selects.
+const otherPingd = "pingd-beside"
 
 func contenderNames() []string {
 	var names []string
@@ -52,7 +52,7 @@ func contenderNames() []string {
 
 // start starts the backends, then the proxies.
 func (c *proxyCommand) start(ctx context.Context, env *session, lab *procs.Lab) ([]*thirdparty.Proxy, error) {
-	starting, cancel := context.WithTimeout(ctx, startWithin)
+	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	var backends []string
 	if c.PHP {
@@ -63,7 +63,7 @@ func (c *proxyCommand) start(ctx context.Context, env *session, lab *procs.Lab) 
 		if len(c.Only) == 0 {
 			c.Only = []string{"pingd", "nginx"}
 		}
-		return c.startBefore(ctx, env, lab, nil)
+		return c.startProxies(ctx, env, lab, nil)
 	}
 	for i := range c.Backends {
 		b, err := thirdparty.StartBackend(starting, lab, "app"+strconv.Itoa(i+1), strings.Repeat("x", c.Bytes))
@@ -72,27 +72,27 @@ func (c *proxyCommand) start(ctx context.Context, env *session, lab *procs.Lab) 
 		}
 		backends = append(backends, b.Addr)
 	}
-	return c.startBefore(ctx, env, lab, backends)
+	return c.startProxies(ctx, env, lab, backends)
 }
 
-// startBefore starts the proxies with the given backends and waits until each forwards a
-// request. Caddy is left out if it is not installed.
-func (c *proxyCommand) startBefore(ctx context.Context, env *session, lab *procs.Lab, backends []string) ([]*thirdparty.Proxy, error) {
+// startProxies starts the proxies with the given backends and waits until each forwards a request.
+// Caddy is skipped if it is not installed.
+func (c *proxyCommand) startProxies(ctx context.Context, env *session, lab *procs.Lab, backends []string) ([]*thirdparty.Proxy, error) {
 	if _, err := env.Binary(ctx, lab); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	var proxies []*thirdparty.Proxy
 	for _, contender := range contenders {
-		named := slices.Contains(c.Only, contender.name) || contender.name == besidePingd && c.Beside != ""
+		named := slices.Contains(c.Only, contender.name) || (contender.name == otherPingd && c.Beside != "")
 		if !named && (len(c.Only) > 0 || contender.extra) {
 			continue
 		}
 		p, err := contender.start(c, ctx, env, lab, backends)
 		var missing *thirdparty.MissingError
 		if errors.As(err, &missing) && contender.name == "caddy" {
-			env.Log.Info("left out", "proxy", contender.name, "why", "not on PATH")
+			env.Log.Info("skipped", "proxy", contender.name, "why", "not on PATH")
 			continue
 		}
 		if err != nil {
@@ -106,15 +106,15 @@ func (c *proxyCommand) startBefore(ctx context.Context, env *session, lab *procs
 	return proxies, nil
 }
 
-// pingdWith returns a starter of pingd by that name, with further flags. A flag
-// that ends in = gets a file of its own.
-func pingdWith(name string, flags ...string) func(c *proxyCommand, ctx context.Context, env *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error) {
+// pingdStarter returns a function that starts a pingd with the given name and extra flags. If a
+// flag ends in "=", the path of a file in the process's directory is appended to it.
+func pingdStarter(name string, flags ...string) func(c *proxyCommand, ctx context.Context, env *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error) {
 	return func(c *proxyCommand, ctx context.Context, env *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error) {
 		binary, err := env.Binary(ctx, lab)
 		if err != nil {
 			return nil, err
 		}
-		if name == besidePingd {
+		if name == otherPingd {
 			binary = c.Beside
 		}
 		admin, err := lab.Addr()
@@ -125,7 +125,7 @@ func pingdWith(name string, flags ...string) func(c *proxyCommand, ctx context.C
 		if err != nil {
 			return nil, err
 		}
-		secure, err := lab.Addr()
+		tlsAddr, err := lab.Addr()
 		if err != nil {
 			return nil, err
 		}
@@ -139,7 +139,7 @@ func pingdWith(name string, flags ...string) func(c *proxyCommand, ctx context.C
 		}
 		args := []string{
 			"--role=proxy", "--name=bench", "--data=" + dir, "--admin-addr=" + admin, "--proxy-addr=" + addr, "--proxy-maxconn=12000",
-			"--proxy-tls-addr=" + secure, "--proxy-cert=" + cert,
+			"--proxy-tls-addr=" + tlsAddr, "--proxy-cert=" + cert,
 		}
 		for _, f := range flags {
 			if strings.HasSuffix(f, "=") {
@@ -159,6 +159,6 @@ func pingdWith(name string, flags ...string) func(c *proxyCommand, ctx context.C
 		if err != nil {
 			return nil, err
 		}
-		return &thirdparty.Proxy{Process: p, Addr: addr, Secure: secure}, nil
+		return &thirdparty.Proxy{Process: p, Addr: addr, Secure: tlsAddr}, nil
 	}
 }

@@ -17,13 +17,13 @@ import (
 	"time"
 )
 
-// errH2load means that h2load printed something else than expected.
+// errH2load means that the output of h2load could not be parsed.
 var errH2load = errors.New("unexpected output of h2load")
 
-// runH2load loads a server over TLS from one thread. It measures after a second in which all clients make their
-// handshakes: wrk would count the time in which it makes those of other clients as
-// waiting for a response, and that would be its p99. begin and end are called around the measured
-// time.
+// runH2load loads a proxy over TLS from one thread. The measurement starts after a warm-up of one
+// second, in which all clients complete their handshakes. wrk is unsuitable here: it counts the
+// time that it spends on other clients' handshakes as response time, which would dominate its p99.
+// begin and end are called at the start and the end of the measured time.
 func runH2load(ctx context.Context, program, addr string, l wrkLoad, begin, end func() error) (r wrkResult, err error) {
 	dir, err := os.MkdirTemp("", "pingd-h2load-")
 	if err != nil {
@@ -32,7 +32,7 @@ func runH2load(ctx context.Context, program, addr string, l wrkLoad, begin, end 
 	defer os.RemoveAll(dir)
 	file := filepath.Join(dir, "requests")
 	args := []string{
-		"-t1", "-m1", "-c" + strconv.Itoa(l.clients), "-D" + strconv.Itoa(int(l.time.Seconds())), "--warm-up-time=1", "--log-file=" + file,
+		"-t1", "-m1", "-c" + strconv.Itoa(l.clients), "-D" + strconv.Itoa(int(l.duration.Seconds())), "--warm-up-time=1", "--log-file=" + file,
 	}
 	if !l.http2 {
 		args = append(args, "--h1")
@@ -47,7 +47,7 @@ func runH2load(ctx context.Context, program, addr string, l wrkLoad, begin, end 
 	if err := cmd.Start(); err != nil {
 		return r, fmt.Errorf("run h2load: %w", err)
 	}
-	text, err := follow(out, map[string]func() error{"Main benchmark duration is started": begin, "Main benchmark duration is over": end})
+	text, err := watchOutput(out, map[string]func() error{"Main benchmark duration is started": begin, "Main benchmark duration is over": end})
 	if err != nil {
 		stop()
 	}
@@ -59,34 +59,36 @@ func runH2load(ctx context.Context, program, addr string, l wrkLoad, begin, end 
 		return r, fmt.Errorf("read h2load's log: %w", err)
 	}
 	defer f.Close()
-	if r, err = parseRequests(f); err != nil {
+	if r, err = parseH2loadLog(f); err != nil {
 		return r, fmt.Errorf("%w\n%s", err, text)
 	}
-	r.rate = float64(r.requests) / l.time.Seconds()
+	r.rate = float64(r.requests) / l.duration.Seconds()
 	return r, nil
 }
 
-// follow reads lines to the end, and calls the function of each prefix when a line begins with it. All have to come.
-func follow(out io.Reader, when map[string]func() error) (text string, err error) {
+// watchOutput reads out until EOF and returns the text. When a line begins with a key of callbacks,
+// it calls that key's function. It returns an error if a key never appears.
+func watchOutput(out io.Reader, callbacks map[string]func() error) (text string, err error) {
 	var all strings.Builder
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		fmt.Fprintln(&all, lines.Text())
-		for prefix, do := range when {
+		for prefix, callback := range callbacks {
 			if strings.HasPrefix(lines.Text(), prefix) {
-				delete(when, prefix)
-				err = errors.Join(err, do())
+				delete(callbacks, prefix)
+				err = errors.Join(err, callback())
 			}
 		}
 	}
-	if len(when) > 0 {
+	if len(callbacks) > 0 {
 		err = errors.Join(err, errH2load)
 	}
 	return all.String(), err
 }
 
-// parseRequests reads h2load's log: start in µs, status (-1: failed) and duration in µs of each request.
-func parseRequests(log io.Reader) (r wrkResult, err error) {
-	var took []time.Duration
+// parseH2loadLog parses h2load's log. Each line holds a request's start time in µs, its status (-1
+// if it failed) and its duration in µs.
+func parseH2loadLog(log io.Reader) (r wrkResult, err error) {
+	var latencies []time.Duration
 	for lines := bufio.NewScanner(log); lines.Scan(); {
 		words := strings.Split(lines.Text(), "\t")
 		if len(words) < 3 {
@@ -101,21 +103,21 @@ func parseRequests(log io.Reader) (r wrkResult, err error) {
 			r.failed++
 			continue
 		}
-		took = append(took, time.Duration(us)*time.Microsecond)
+		latencies = append(latencies, time.Duration(us)*time.Microsecond)
 	}
-	r.setTimes(took)
+	r.setLatencies(latencies)
 	if r.requests == 0 {
 		return r, fmt.Errorf("%w: no request succeeded", errH2load)
 	}
 	return r, nil
 }
 
-// setTimes sets the number of requests and the percentiles from the time of each, and sorts them.
-func (r *wrkResult) setTimes(took []time.Duration) {
-	r.requests = int64(len(took))
-	if len(took) == 0 {
+// setLatencies sets the number of requests and the percentiles. It sorts latencies in place.
+func (r *wrkResult) setLatencies(latencies []time.Duration) {
+	r.requests = int64(len(latencies))
+	if len(latencies) == 0 {
 		return
 	}
-	slices.Sort(took)
-	r.p50, r.p99 = took[len(took)/2], took[len(took)*99/100]
+	slices.Sort(latencies)
+	r.p50, r.p99 = latencies[len(latencies)/2], latencies[len(latencies)*99/100]
 }

@@ -12,72 +12,73 @@ import (
 	"time"
 )
 
-// visitors make a TLS connection for each request.
-type visitors struct {
+// handshakeLoad is a set of clients that open a new TLS connection for each request.
+type handshakeLoad struct {
 	addr    string
 	clients int
 	resume  bool
 	pause   time.Duration // of each client after a request
 }
 
-// run lets them visit until ctx ends. A request counts with its handshake.
-func (v *visitors) run(ctx context.Context) (wrkResult, error) {
+// run sends requests until ctx is done. The latency of a request includes its handshake.
+func (v *handshakeLoad) run(ctx context.Context) (wrkResult, error) {
 	var mu sync.Mutex
-	var took []time.Duration
+	var latencies []time.Duration
 	var errs error
 	var wg sync.WaitGroup
 	begin := time.Now()
 	for range v.clients {
 		wg.Go(func() {
-			own, err := v.visit(ctx)
+			clientLatencies, err := v.runClient(ctx)
 			mu.Lock()
 			defer mu.Unlock()
-			took, errs = append(took, own...), errors.Join(errs, err)
+			latencies = append(latencies, clientLatencies...)
+			errs = errors.Join(errs, err)
 		})
 	}
 	wg.Wait()
 	r := wrkResult{}
-	r.setTimes(took)
+	r.setLatencies(latencies)
 	r.rate = float64(r.requests) / time.Since(begin).Seconds()
 	return r, errs
 }
 
-// errResumed means that sessions are resumed when they should not, or the reverse.
+// errResumed means that a session was resumed when a full handshake was expected, or the reverse.
 var errResumed = errors.New("unexpected kind of TLS handshake")
 
-// visit is one client. It returns the time that each request took.
-func (v *visitors) visit(ctx context.Context) (took []time.Duration, err error) {
-	// Without post-quantum keys, which OpenSSL has from 3.5 on.
+// runClient runs one client and returns the latency of each request.
+func (v *handshakeLoad) runClient(ctx context.Context) (latencies []time.Duration, err error) {
+	// Offer no post-quantum key exchange, because OpenSSL supports it only from version 3.5.
 	cfg := &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519, tls.CurveP256}} //nolint:gosec // the proxy's own certificate
 	if v.resume {
 		cfg.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 	}
 	for ctx.Err() == nil {
 		start := time.Now()
-		resumed, err := v.request(cfg)
+		resumed, err := v.sendRequest(cfg)
 		if err != nil {
-			return took, fmt.Errorf("request %d over a new TLS connection: %w", len(took)+1, err)
+			return latencies, fmt.Errorf("request %d over a new TLS connection: %w", len(latencies)+1, err)
 		}
-		if resumed != (v.resume && len(took) > 0) {
-			return took, fmt.Errorf("request %d: %w: resumed: %t", len(took)+1, errResumed, resumed)
+		if resumed != (v.resume && len(latencies) > 0) {
+			return latencies, fmt.Errorf("request %d: %w: resumed: %t", len(latencies)+1, errResumed, resumed)
 		}
-		took = append(took, time.Since(start))
+		latencies = append(latencies, time.Since(start))
 		select {
 		case <-time.After(v.pause):
 		case <-ctx.Done():
 		}
 	}
-	return took, nil
+	return latencies, nil
 }
 
-// request sends one over a connection of its own.
-func (v *visitors) request(cfg *tls.Config) (resumed bool, err error) {
+// sendRequest sends one request over a new connection.
+func (v *handshakeLoad) sendRequest(cfg *tls.Config) (resumed bool, err error) {
 	conn, err := tls.Dial("tcp", v.addr, cfg)
 	if err != nil {
 		return false, err
 	}
 	defer conn.Close()
-	_ = conn.SetDeadline(time.Now().Add(startWithin))
+	_ = conn.SetDeadline(time.Now().Add(startTimeout))
 	if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: bench\r\nConnection: close\r\n\r\n"); err != nil {
 		return false, err
 	}

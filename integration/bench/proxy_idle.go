@@ -12,9 +12,9 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// idle opens connections, sends one request on each, keeps them open, and divides the
+// measureIdleClients opens connections, sends one request on each, keeps them open, and divides the
 // growth of the proxy's memory by their number.
-func (m *measureProxy) idle(ctx context.Context, p *thirdparty.Proxy) (*measuredRound, error) {
+func (m *proxyComparison) measureIdleClients(ctx context.Context, p *thirdparty.Proxy) (*proxyRound, error) {
 	before, err := p.Usage()
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func (m *measureProxy) idle(ctx context.Context, p *thirdparty.Proxy) (*measured
 			return nil, fmt.Errorf("after %d connections: %w\nhint: ulimit -n", len(conns), err)
 		}
 		conns = append(conns, c)
-		_ = c.SetDeadline(time.Now().Add(startWithin))
+		_ = c.SetDeadline(time.Now().Add(startTimeout))
 		if _, err := c.Write([]byte("GET / HTTP/1.1\r\nHost: bench\r\n\r\n")); err != nil {
 			return nil, fmt.Errorf("connection %d: %w", len(conns), err)
 		}
@@ -45,11 +45,11 @@ func (m *measureProxy) idle(ctx context.Context, p *thirdparty.Proxy) (*measured
 	if err != nil {
 		return nil, err
 	}
-	// New clients are still served.
+	// Check that the proxy still serves new clients.
 	if err := procs.RespondsOK("http://" + p.Addr + "/")(ctx); err != nil {
-		return nil, fmt.Errorf("beside %d idle clients: %w", len(conns), err)
+		return nil, fmt.Errorf("with %d idle clients: %w", len(conns), err)
 	}
-	return &measuredRound{
-		rss: float64(after.RSS) / (1 << 20), idle: float64(after.RSS-before.RSS) / 1024 / float64(len(conns)),
+	return &proxyRound{
+		rss: float64(after.RSS) / (1 << 20), perIdleClient: float64(after.RSS-before.RSS) / 1024 / float64(len(conns)),
 	}, nil
 }

@@ -8,9 +8,9 @@ import (
 	"pingd/integration/loadgen"
 )
 
-// proxyFigure is one proxy under one shape; medians over rounds, ratios medians
-// of the rounds' own ratios, 0 where there is nothing to compare.
-type proxyFigure struct {
+// proxyResult is the result of one proxy under one shape. Values are medians of the rounds, and
+// ratios are medians of the per-round ratios. A ratio is 0 if the other proxy was not measured.
+type proxyResult struct {
 	Shape   string  `json:"shape"`
 	Proxy   string  `json:"proxy"`
 	CPU     float64 `json:"cpu_us"` // per request, user and system
@@ -31,45 +31,45 @@ type proxyFigure struct {
 	P99ToNginx    float64 `json:"p99_to_nginx"`
 	P99ToPingd    float64 `json:"p99_to_pingd"`
 
-	P99Calm   float64 `json:"p99_calm_ms"` // before slow clients came
-	P99ToCalm float64 `json:"p99_to_calm"`
+	BaselineP99   float64 `json:"p99_calm_ms"` // before the slow clients connected
+	P99ToBaseline float64 `json:"p99_to_calm"`
 }
 
 // proxyReport is the result of proxy.
 type proxyReport struct {
 	Machine machine       `json:"machine"`
 	Proxies []string      `json:"proxies"`
-	Figures []proxyFigure `json:"figures"`
+	Results []proxyResult `json:"figures"`
 }
 
-func (m *measureProxy) figures() []proxyFigure {
-	cpu := func(r measuredRound) float64 { return r.cpu }
-	rate := func(r measuredRound) float64 { return r.rate }
-	p99 := func(r measuredRound) float64 { return loadgen.Millis(r.p99) }
-	var figures []proxyFigure
+func (m *proxyComparison) results() []proxyResult {
+	cpu := func(r proxyRound) float64 { return r.cpu }
+	rate := func(r proxyRound) float64 { return r.rate }
+	p99 := func(r proxyRound) float64 { return loadgen.Millis(r.p99) }
+	var results []proxyResult
 	for i, p := range m.proxies {
-		f := proxyFigure{
+		f := proxyResult{
 			Shape: m.shape.String(), Proxy: p.Name(),
-			CPU: loadgen.Median(m.of(i, cpu)), Rate: loadgen.Median(m.of(i, rate)), P99: loadgen.Median(m.of(i, p99)),
-			User:    loadgen.Median(m.of(i, func(r measuredRound) float64 { return r.user })),
-			P50:     loadgen.Median(m.of(i, func(r measuredRound) float64 { return loadgen.Millis(r.p50) })),
-			RSS:     loadgen.Median(m.of(i, func(r measuredRound) float64 { return r.rss })),
-			PerIdle: loadgen.Median(m.of(i, func(r measuredRound) float64 { return r.idle })),
+			CPU: loadgen.Median(m.column(i, cpu)), Rate: loadgen.Median(m.column(i, rate)), P99: loadgen.Median(m.column(i, p99)),
+			User:    loadgen.Median(m.column(i, func(r proxyRound) float64 { return r.user })),
+			P50:     loadgen.Median(m.column(i, func(r proxyRound) float64 { return loadgen.Millis(r.p50) })),
+			RSS:     loadgen.Median(m.column(i, func(r proxyRound) float64 { return r.rss })),
+			PerIdle: loadgen.Median(m.column(i, func(r proxyRound) float64 { return r.perIdleClient })),
 
 			CPUToHAProxy: m.ratio(i, "haproxy", cpu), CPUToNginx: m.ratio(i, "nginx", cpu), CPUToPingd: m.ratio(i, "pingd", cpu),
 			RateToHAProxy: m.ratio(i, "haproxy", rate), P99ToHAProxy: m.ratio(i, "haproxy", p99),
 			RateToNginx: m.ratio(i, "nginx", rate), P99ToNginx: m.ratio(i, "nginx", p99), P99ToPingd: m.ratio(i, "pingd", p99),
 		}
 		if m.shape.kind == shapeSlow {
-			f.P99Calm = loadgen.Median(m.of(i, calmMillis))
-			f.P99ToCalm = loadgen.Ratio(m.of(i, p99), m.of(i, calmMillis))
+			f.BaselineP99 = loadgen.Median(m.column(i, baselineMillis))
+			f.P99ToBaseline = loadgen.Ratio(m.column(i, p99), m.column(i, baselineMillis))
 		}
 		for _, r := range m.rounds[i] {
 			f.Failed += r.failed
 		}
-		figures = append(figures, f)
+		results = append(results, f)
 	}
-	return figures
+	return results
 }
 
 func (r *proxyReport) print(env *session) error {
@@ -77,21 +77,21 @@ func (r *proxyReport) print(env *session) error {
 		return writeJSON(env.Stdout, r)
 	}
 	fmt.Fprintln(env.Stdout, r.Machine)
-	t := table{Head: []string{
+	t := table{Header: []string{
 		"shape", "proxy", "CPU us/req", "(user)", "req/s", "p50 ms", "p99 ms", "RSS MiB", "failed",
 		"CPU/haproxy", "CPU/nginx", "CPU/pingd", "req/s / haproxy", "req/s / nginx", "p99/haproxy", "p99/nginx", "p99/pingd",
 	}}
-	idle := table{Head: []string{"shape", "proxy", "KiB per client", "RSS MiB"}}
-	slow := table{Head: []string{"shape", "proxy", "p99 ms before", "p99 ms beside slow clients", "ratio", "failed"}}
+	idle := table{Header: []string{"shape", "proxy", "KiB per client", "RSS MiB"}}
+	slow := table{Header: []string{"shape", "proxy", "p99 ms before", "p99 ms with slow clients", "ratio", "failed"}}
 	ratio := func(v float64) string {
 		if v == 0 {
 			return "-"
 		}
 		return fmt.Sprintf("%.2f", v)
 	}
-	for _, f := range r.Figures {
-		if f.P99Calm > 0 {
-			slowRow(&slow, f)
+	for _, f := range r.Results {
+		if f.BaselineP99 > 0 {
+			addSlowRow(&slow, f)
 			continue
 		}
 		if f.CPU == 0 {

@@ -14,7 +14,7 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// proxyShape is one way to load a proxy: a kind, and how many clients.
+// proxyShape is a kind of load and its number of clients.
 type proxyShape struct {
 	kind    string
 	clients int
@@ -22,59 +22,59 @@ type proxyShape struct {
 
 // The kinds of shapes.
 const (
-	shapeGet   = "get"   // small answers over kept connections
-	shapeLarge = "large" // answers of 64 KiB
-	shapePost  = "post"  // requests of 16 KiB
-	shapeNew   = "new"   // a connection for each request
-	shapeTLS   = "tls"   // small answers over kept connections, in TLS
-	shapeH2    = "h2"    // the same over HTTP/2, one request at a time
-	shapeJoin  = "join"  // 64 clients over TLS, beside this many new ones a second
-	shapeShake = "shake" // a TLS connection for each request, with a full handshake
-	shapeAgain = "again" // the same with resumed sessions
-	shapeIdle  = "idle"  // clients that keep an idle connection
-	shapeSlow  = "slow"  // 64 quick clients beside clients that never finish a request head
+	shapeGet       = "get"   // small responses over keep-alive connections
+	shapeLarge     = "large" // responses of 64 KiB
+	shapePost      = "post"  // request bodies of postSize
+	shapeNew       = "new"   // a new connection for each request
+	shapeTLS       = "tls"   // small responses over keep-alive TLS connections
+	shapeH2        = "h2"    // the same over HTTP/2, one request at a time
+	shapeJoin      = "join"  // 64 TLS clients, while the given number of new clients connect each second
+	shapeHandshake = "shake" // a TLS connection for each request, with a full handshake
+	shapeResume    = "again" // the same with resumed sessions
+	shapeIdle      = "idle"  // clients that keep an idle connection
+	shapeSlow      = "slow"  // 64 fast clients, while other clients never finish their request headers
 )
 
-var proxyShapes = []string{shapeGet, shapeLarge, shapePost, shapeNew, shapeTLS, shapeH2, shapeJoin, shapeShake, shapeAgain, shapeIdle, shapeSlow}
+var proxyShapes = []string{shapeGet, shapeLarge, shapePost, shapeNew, shapeTLS, shapeH2, shapeJoin, shapeHandshake, shapeResume, shapeIdle, shapeSlow}
 
-// mostIdle keeps the number of connections within the limits of most machines.
-const mostIdle = 15_000
+// maxIdleClients keeps the number of connections within the limits of most machines.
+const maxIdleClients = 15_000
 
-// UnmarshalText reads "get:64".
+// UnmarshalText parses a shape such as "get:64".
 func (s *proxyShape) UnmarshalText(text []byte) error {
 	kind, number, ok := strings.Cut(string(text), ":")
 	n, err := strconv.Atoi(number)
-	most := 2_000
+	maxClients := 2_000
 	if kind == shapeIdle || kind == shapeSlow {
-		most = mostIdle
+		maxClients = maxIdleClients
 	}
-	if !ok || err != nil || n < 1 || n > most || !slices.Contains(proxyShapes, kind) {
+	if !ok || err != nil || n < 1 || n > maxClients || !slices.Contains(proxyShapes, kind) {
 		return fmt.Errorf("shape %q: want KIND:CLIENTS with a kind of %s, such as get:64", text, strings.Join(proxyShapes, ", "))
 	}
 	s.kind, s.clients = kind, n
 	return nil
 }
 
-// String is the text that UnmarshalText reads.
+// String returns the shape in the form that UnmarshalText parses.
 func (s proxyShape) String() string { return s.kind + ":" + strconv.Itoa(s.clients) }
 
-// postSize fits into the buffers of every proxy here.
+// postSize is the size of a request body. It fits into the buffers of every compared proxy.
 const postSize = 15 << 10
 
-// load returns what wrk sends for s; dir is where its script may lie.
+// load returns the load for this shape. It writes wrk's script, if one is needed, to dir.
 func (s proxyShape) load(dir string, d time.Duration) (wrkLoad, error) {
-	l := wrkLoad{clients: s.clients, time: d, path: "/"}
+	l := wrkLoad{clients: s.clients, duration: d, path: "/"}
 	switch s.kind {
 	case shapeLarge:
 		l.path = thirdparty.LargePath
 	case shapeNew:
 		l.headers = []string{"Connection: close"}
-	case shapeTLS, shapeShake, shapeAgain:
+	case shapeTLS, shapeHandshake, shapeResume:
 		l.secure = true
 	case shapeH2:
 		l.secure, l.http2 = true, true
 	case shapeJoin:
-		l.secure, l.clients = true, quickClients
+		l.secure, l.clients = true, fastClients
 	case shapePost:
 		l.script = filepath.Join(dir, "post.lua")
 		text := fmt.Sprintf("wrk.method = %q\nwrk.body = string.rep(\"x\", %d)\n", "POST", postSize)

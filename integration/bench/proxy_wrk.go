@@ -14,31 +14,31 @@ import (
 	"time"
 )
 
-// wrkResult is what wrk reports, or another program measures.
+// wrkResult is the result of a run of wrk or of another load generator.
 type wrkResult struct {
 	requests int64
 	rate     float64 // per second
 	p50, p99 time.Duration
-	failed   int64 // socket errors and answers other than 2xx and 3xx
+	failed   int64 // socket errors and responses other than 2xx and 3xx
 }
 
-// errWrk means that wrk printed something else than expected.
+// errWrk means that the output of wrk could not be parsed.
 var errWrk = errors.New("unexpected output of wrk")
 
-// wrkLoad is what clients send.
+// wrkLoad describes the requests that a load generator sends.
 type wrkLoad struct {
-	clients int
-	time    time.Duration
-	path    string
-	secure  bool // over TLS, which wrk does not measure: see runH2load
-	http2   bool
-	headers []string
-	script  string // file with a Lua script, empty for none
+	clients  int
+	duration time.Duration
+	path     string
+	secure   bool // use TLS, which is not measured with wrk (see runH2load)
+	http2    bool
+	headers  []string
+	script   string // file with a Lua script, empty for none
 }
 
-// runWrk loads a server from one thread, which leaves the other core to it.
+// runWrk loads addr from one thread, which leaves the second core to the measured system.
 func runWrk(ctx context.Context, program, addr string, l wrkLoad) (wrkResult, error) {
-	args := []string{"-t1", "-c" + strconv.Itoa(l.clients), "-d" + strconv.Itoa(int(l.time.Seconds())), "--latency", "--timeout", "10s"}
+	args := []string{"-t1", "-c" + strconv.Itoa(l.clients), "-d" + strconv.Itoa(int(l.duration.Seconds())), "--latency", "--timeout", "10s"}
 	for _, h := range l.headers {
 		args = append(args, "-H", h)
 	}
@@ -56,7 +56,7 @@ func runWrk(ctx context.Context, program, addr string, l wrkLoad) (wrkResult, er
 func parseWrk(out []byte) (wrkResult, error) {
 	var r wrkResult
 	var err error
-	seen := 0
+	valuesFound := 0
 	for lines := bufio.NewScanner(bytes.NewReader(out)); lines.Scan(); {
 		words := strings.Fields(lines.Text())
 		if len(words) < 2 {
@@ -72,7 +72,7 @@ func parseWrk(out []byte) (wrkResult, error) {
 		case words[1] == "requests" && len(words) > 2 && words[2] == "in":
 			r.requests, err = strconv.ParseInt(words[0], 10, 64)
 		case words[0] == "Non-2xx", words[0] == "Socket":
-			r.failed += numbers(words)
+			r.failed += sumCounts(words)
 			continue
 		default:
 			continue
@@ -80,16 +80,17 @@ func parseWrk(out []byte) (wrkResult, error) {
 		if err != nil {
 			return wrkResult{}, fmt.Errorf("%w: %q: %w", errWrk, lines.Text(), err)
 		}
-		seen++
+		valuesFound++
 	}
-	if seen != 4 || r.requests == 0 {
+	const valuesWanted = 4 // p50, p99, rate and requests
+	if valuesFound != valuesWanted || r.requests == 0 {
 		return wrkResult{}, fmt.Errorf("%w:\n%s", errWrk, out)
 	}
 	return r, nil
 }
 
-// numbers adds the counts in "Socket errors: connect 0, read 12, write 0, ...".
-func numbers(words []string) int64 {
+// sumCounts adds up the numbers in a line such as "Socket errors: connect 0, read 12, write 0".
+func sumCounts(words []string) int64 {
 	var sum int64
 	for _, w := range words {
 		if n, err := strconv.ParseInt(strings.TrimSuffix(w, ","), 10, 64); err == nil {

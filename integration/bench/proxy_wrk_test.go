@@ -36,7 +36,7 @@ func TestParseWrk(t *testing.T) {
 	}
 	for _, text := range []string{"", "unable to connect", strings.Replace(wrkText, "99%", "98%", 1), strings.Replace(wrkText, "845.00us", "x", 1)} {
 		if _, err := parseWrk([]byte(text)); err == nil {
-			t.Errorf("%.30q is taken for a report", text)
+			t.Errorf("%.30q was accepted as a report", text)
 		}
 	}
 }
@@ -50,17 +50,17 @@ const h2loadLog = "1766550000000001\t200\t300\n1766550000000002\t-1\t5\n17665500
 
 func TestParseH2load(t *testing.T) {
 	want := wrkResult{requests: 3, p50: 200 * time.Microsecond, p99: 300 * time.Microsecond, failed: 2}
-	if got, err := parseRequests(strings.NewReader(h2loadLog)); err != nil || got != want {
+	if got, err := parseH2loadLog(strings.NewReader(h2loadLog)); err != nil || got != want {
 		t.Errorf("result %+v, %v; want %+v", got, err, want)
 	}
 	for _, text := range []string{"", "1\t200\n", "1\tx\t2\n", "1\t200\tx\n", "1\t500\t2\n"} {
-		if _, err := parseRequests(strings.NewReader(text)); err == nil {
-			t.Errorf("%q is taken for a log", text)
+		if _, err := parseH2loadLog(strings.NewReader(text)); err == nil {
+			t.Errorf("%q was accepted as a log", text)
 		}
 	}
 }
 
 func FuzzParseH2load(f *testing.F) {
 	f.Add(h2loadLog)
-	f.Fuzz(func(_ *testing.T, text string) { _, _ = parseRequests(strings.NewReader(text)) })
+	f.Fuzz(func(_ *testing.T, text string) { _, _ = parseH2loadLog(strings.NewReader(text)) })
 }

@@ -17,16 +17,16 @@ import (
 type Flags struct {
 	JSON  bool   `name:"json" help:"Print one JSON object instead of tables."`
 	Pingd string `name:"pingd" placeholder:"PATH" help:"The pingd binary to measure (default: build it)."`
-	Dir   string `name:"dir" placeholder:"DIR" help:"Keep data and logs below this directory; its disk is what is measured (default: a temporary directory, removed at the end)."`
+	Dir   string `name:"dir" placeholder:"DIR" help:"Keep data and logs in this directory, whose disk is the one measured (default: a temporary directory, removed at the end)."`
 }
 
-// session is what a subcommand works with.
+// session holds the flags and output streams that every subcommand uses.
 type session struct {
 	Flags
 	Stdout io.Writer    // for the report, and nothing else
 	Log    *slog.Logger // for progress
 
-	built string // path of the binary after the first build
+	builtBinary string // path of the binary after the first build
 }
 
 // errLost makes the exit status 1 although the benchmark itself worked.
@@ -51,7 +51,7 @@ func (s *session) WithLab(f func(lab *procs.Lab) error) (err error) {
 	return f(lab)
 }
 
-// Inspect measures the machine, with a directory of the lab that f can use too.
+// Inspect measures the machine. It also returns a directory in the lab that the caller can use.
 func (s *session) Inspect(lab *procs.Lab) (dir string, m machine, err error) {
 	if dir, err = lab.Dir("machine"); err != nil {
 		return "", m, err
@@ -60,9 +60,9 @@ func (s *session) Inspect(lab *procs.Lab) (dir string, m machine, err error) {
 	return dir, m, err
 }
 
-// Binary returns the pingd to measure, built once from this tree unless the flag names
-// one. Call it before a start with a time limit: a build may take a minute on a busy
-// machine.
+// Binary returns the path of the pingd binary to measure. Unless --pingd is set, the first call
+// builds it from this source tree. Call Binary before starting a timeout, because a build can take
+// a minute on a busy machine.
 func (s *session) Binary(ctx context.Context, lab *procs.Lab) (string, error) {
 	if s.Pingd != "" {
 		if _, err := os.Stat(s.Pingd); err != nil {
@@ -70,14 +70,14 @@ func (s *session) Binary(ctx context.Context, lab *procs.Lab) (string, error) {
 		}
 		return s.Pingd, nil
 	}
-	if s.built != "" {
-		return s.built, nil
+	if s.builtBinary != "" {
+		return s.builtBinary, nil
 	}
 	dir, err := lab.Dir("bin")
 	if err != nil {
 		return "", err
 	}
 	s.Log.Info("building", "package", "cmd/pingd")
-	s.built, err = procs.Build(ctx, dir, "cmd/pingd")
-	return s.built, err
+	s.builtBinary, err = procs.Build(ctx, dir, "cmd/pingd")
+	return s.builtBinary, err
 }

@@ -9,17 +9,17 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// startWithin bounds the start of any system; a healthy one takes less than a tenth.
-const startWithin = time.Minute
+// startTimeout limits the startup of any system. A healthy system needs less than a tenth of it.
+const startTimeout = time.Minute
 
-// StartCluster builds pingd and starts a cluster within startWithin.
+// StartCluster builds pingd and starts a cluster within startTimeout.
 func (s *session) StartCluster(ctx context.Context, lab *procs.Lab, config procs.ClusterConfig) (*procs.Cluster, error) {
 	binary, err := s.Binary(ctx, lab)
 	if err != nil {
 		return nil, err
 	}
 	config.Binary = binary
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return procs.StartCluster(ctx, lab, config)
 }

@@ -18,7 +18,7 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-func made(dir string) *session {
+func newTestSession(dir string) *session {
 	return &session{Flags: Flags{Dir: dir}, Stdout: io.Discard, Log: slog.New(slog.DiscardHandler)}
 }
 
@@ -28,7 +28,7 @@ func TestSleep(t *testing.T) {
 		if err := sleep(t.Context(), time.Hour); err != nil || time.Since(began) != time.Hour {
 			t.Errorf("%v after %s", err, time.Since(began))
 		}
-		for _, d := range []time.Duration{0, -time.Second} { // no time to wait
+		for _, d := range []time.Duration{0, -time.Second} { // these return at once
 			if err := sleep(t.Context(), d); err != nil || time.Since(began) != time.Hour {
 				t.Errorf("%s: %v after %s", d, err, time.Since(began))
 			}
@@ -41,31 +41,31 @@ func TestSleep(t *testing.T) {
 	})
 }
 
-func TestWithin(t *testing.T) {
+func TestWithTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		hang := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
-		if err := within(t.Context(), time.Minute, hang); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Minute {
+		if err := withTimeout(t.Context(), time.Minute, hang); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Minute {
 			t.Errorf("%v after %s", err, time.Since(began))
 		}
-		own := errors.New("its own")
-		if err := within(t.Context(), time.Minute, func(context.Context) error { return own }); !errors.Is(err, own) {
+		errWait := errors.New("wait failed")
+		if err := withTimeout(t.Context(), time.Minute, func(context.Context) error { return errWait }); !errors.Is(err, errWait) {
 			t.Error(err)
 		}
 	})
 }
 
-// The data below --dir stays for inspection, and a temporary directory is removed, also
-// if the benchmark fails.
+// The data in --dir is kept for inspection, whereas a temporary directory is removed, even if the
+// benchmark fails.
 func TestWithLab(t *testing.T) {
 	failed := errors.New("failed")
 	for _, dir := range []string{"", filepath.Join(t.TempDir(), "new", "one")} {
-		var in string
-		err := made(dir).WithLab(func(lab *procs.Lab) (err error) {
-			if in, err = lab.Dir("d"); err != nil {
+		var labDir string
+		err := newTestSession(dir).WithLab(func(lab *procs.Lab) (err error) {
+			if labDir, err = lab.Dir("d"); err != nil {
 				t.Fatal(err)
 			}
-			if err := os.WriteFile(filepath.Join(in, "file"), nil, 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(labDir, "file"), nil, 0o600); err != nil {
 				t.Fatal(err)
 			}
 			return failed
@@ -73,7 +73,7 @@ func TestWithLab(t *testing.T) {
 		if !errors.Is(err, failed) {
 			t.Error(err)
 		}
-		if _, err := os.Stat(in); (err == nil) != (dir != "") {
+		if _, err := os.Stat(labDir); (err == nil) != (dir != "") {
 			t.Errorf("--dir=%q: afterwards %v", dir, err)
 		}
 	}
@@ -81,14 +81,14 @@ func TestWithLab(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := made(filepath.Join(file, "below")).WithLab(func(*procs.Lab) error { t.Error("it began"); return nil }); err == nil {
-		t.Error("a directory below a file")
+	if err := newTestSession(filepath.Join(file, "below")).WithLab(func(*procs.Lab) error { t.Error("the benchmark ran"); return nil }); err == nil {
+		t.Error("no error for a --dir below a regular file")
 	}
 }
 
 func TestInspect(t *testing.T) {
-	err := made("").WithLab(func(lab *procs.Lab) error {
-		dir, m, err := made("").Inspect(lab)
+	err := newTestSession("").WithLab(func(lab *procs.Lab) error {
+		dir, m, err := newTestSession("").Inspect(lab)
 		if info, statErr := os.Stat(dir); err != nil || statErr != nil || !info.IsDir() || m.Cores < 1 || m.SyncMS <= 0 {
 			t.Errorf("%s, %+v, %v, %v", dir, m, err, statErr)
 		}
@@ -99,10 +99,10 @@ func TestInspect(t *testing.T) {
 	}
 }
 
-// The binary given by --pingd is measured; if it is missing, the error has the command
+// The binary given by --pingd is the one measured. If it is missing, the error shows the command
 // that builds it.
 func TestBinary(t *testing.T) {
-	s := made("")
+	s := newTestSession("")
 	err := s.WithLab(func(lab *procs.Lab) error {
 		s.Pingd = os.Args[0]
 		if got, err := s.Binary(t.Context(), lab); got != os.Args[0] || err != nil {
@@ -113,8 +113,8 @@ func TestBinary(t *testing.T) {
 		if !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "hint: go build -o "+s.Pingd) {
 			t.Error(err)
 		}
-		s.Pingd, s.built = "", "built before"
-		if got, err := s.Binary(t.Context(), lab); got != s.built || err != nil {
+		s.Pingd, s.builtBinary = "", "built before"
+		if got, err := s.Binary(t.Context(), lab); got != s.builtBinary || err != nil {
 			t.Errorf("built again: %s, %v", got, err)
 		}
 		return nil
@@ -125,6 +125,6 @@ func TestBinary(t *testing.T) {
 	var out bytes.Buffer
 	s = &session{Stdout: &out, Log: slog.New(slog.DiscardHandler)}
 	if err := s.WithLab(func(*procs.Lab) error { return nil }); err != nil || out.Len() > 0 {
-		t.Errorf("%v; the output is for the report alone: %q", err, &out)
+		t.Errorf("%v; standard output must hold only the report, got: %q", err, &out)
 	}
 }

@@ -19,16 +19,16 @@ import (
 // soakCommand runs a cluster for a long time under load and faults, and reports whether
 // its use of resources grows.
 type soakCommand struct {
-	For     time.Duration `default:"1h" help:"How long."`
+	For     time.Duration `default:"1h" help:"Duration of the run."`
 	Clients int           `default:"20" help:"Concurrent keep-alive clients."`
-	Pause   time.Duration `default:"5ms" help:"Pause of each client after an answer."`
-	Every   time.Duration `default:"10s" help:"Time between two faults; the use of resources is read at its end."`
+	Pause   time.Duration `default:"5ms" help:"Pause of each client after a response."`
+	Every   time.Duration `default:"10s" help:"Time between two faults. Resource use is sampled before each fault."`
 }
 
-// Validate refuses runs that are too short to show growth.
+// Validate rejects runs that are too short to show growth.
 func (c *soakCommand) Validate() error {
 	if c.Clients < 1 || c.Every <= 0 || c.For < 4*c.Every {
-		return errors.New("--clients and --every must be above 0, --for at least four times --every")
+		return errors.New("--clients and --every must be positive, and --for at least four times --every")
 	}
 	return nil
 }
@@ -44,15 +44,15 @@ type soakReport struct {
 	ErrorKinds map[string]int64   `json:"error_kinds,omitempty"`
 	Faults     map[string]int     `json:"faults"`
 	Gaps       map[string]float64 `json:"longest_gap_s"` // of each kind of fault
-	Held       []resourceUse      `json:"held"`
-	Grown      []string           `json:"grown,omitempty"`
+	Samples    []resourceUse      `json:"held"`
+	Leaks      []string           `json:"grown,omitempty"`
 }
 
-// errGrown makes the exit status 1 if the use of a resource grows.
-var errGrown = errors.New("something grows")
+// errLeak makes the exit status 1 if the use of a resource grows.
+var errLeak = errors.New("resource use grows")
 
-// Run runs the cluster and reports. It returns errLost if a visit was lost, errGrown if the
-// use of a resource grew.
+// Run runs the cluster and prints the report. It returns errLost if a visit was lost, and errLeak
+// if the use of a resource grew.
 func (c *soakCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) error {
 		dir, m, err := env.Inspect(lab)
@@ -64,24 +64,25 @@ func (c *soakCommand) Run(ctx context.Context, env *session) error {
 		if err != nil {
 			return err
 		}
-		if err := c.soak(ctx, env, cluster, filepath.Dir(dir), report); err != nil {
+		if err := c.runLoad(ctx, env, cluster, filepath.Dir(dir), report); err != nil {
 			return err
 		}
-		report.Grown = hasGrown(report.Held)
+		report.Leaks = findLeaks(report.Samples)
 		if err := report.print(env); err != nil {
 			return err
 		}
 		switch {
 		case report.Lost > 0:
 			return fmt.Errorf("%w: %d of %d", errLost, report.Lost, report.Acked)
-		case len(report.Grown) > 0:
-			return fmt.Errorf("%w: %v", errGrown, report.Grown)
+		case len(report.Leaks) > 0:
+			return fmt.Errorf("%w: %v", errLeak, report.Leaks)
 		}
 		return nil
 	})
 }
 
-func (c *soakCommand) soak(ctx context.Context, env *session, cluster *procs.Cluster, dir string, report *soakReport) error {
+// runLoad sends visits while injectFaults runs, and then accounts for every visit.
+func (c *soakCommand) runLoad(ctx context.Context, env *session, cluster *procs.Cluster, dir string, report *soakReport) error {
 	var urls []string
 	for _, p := range cluster.Proxies {
 		urls = append(urls, "http://"+p.HTTP+"/")
@@ -93,14 +94,14 @@ func (c *soakCommand) soak(ctx context.Context, env *session, cluster *procs.Clu
 	rec := loadgen.NewRecorder(base)
 	visiting, stop := context.WithCancel(ctx)
 	defer stop()
-	visited := make(chan error, 1)
+	loadDone := make(chan error, 1)
 	go func() {
 		_, err := loadgen.Visits{URLs: urls, Clients: c.Clients, Pause: c.Pause, For: 2*c.For + time.Hour, Timeout: visitTimeout}.Run(visiting, rec)
-		visited <- err
+		loadDone <- err
 	}()
-	err = c.roll(ctx, env, cluster, dir, rec, report)
+	err = c.injectFaults(ctx, env, cluster, dir, rec, report)
 	stop()
-	if err := errors.Join(err, <-visited); err != nil {
+	if err := errors.Join(err, <-loadDone); err != nil {
 		return err
 	}
 	report.Seconds = rec.Since().Seconds()
@@ -114,29 +115,29 @@ func (c *soakCommand) soak(ctx context.Context, env *session, cluster *procs.Clu
 	return nil
 }
 
-// roll injects one fault after the other and records the use of resources in between.
-func (c *soakCommand) roll(ctx context.Context, env *session, cluster *procs.Cluster, dir string, rec *loadgen.Recorder, report *soakReport) error {
+// injectFaults injects one fault after another, and samples the resource use between them.
+func (c *soakCommand) injectFaults(ctx context.Context, env *session, cluster *procs.Cluster, dir string, rec *loadgen.Recorder, report *soakReport) error {
 	s := pingdStack(cluster)
 	for i := 0; rec.Since() < c.For; i++ {
 		if err := sleep(ctx, c.Every); err != nil {
 			return err
 		}
-		held, err := measureResources(ctx, cluster, dir)
+		usage, err := measureResources(ctx, cluster, dir)
 		if err != nil {
 			return err
 		}
-		held.At = rec.Since().Seconds()
-		report.Held = append(report.Held, held)
+		usage.At = rec.Since().Seconds()
+		report.Samples = append(report.Samples, usage)
 		fault := soakFaults[i%len(soakFaults)]
-		at, err := s.Do(ctx, fault, rec, &stackFault{})
+		at, err := s.InjectAndRecover(ctx, fault, rec, &stackFault{})
 		if err != nil {
-			return fmt.Errorf("%s at %.0f s: %w", fault, held.At, err)
+			return fmt.Errorf("%s at %.0f s: %w", fault, usage.At, err)
 		}
 		gap := rec.LongestWithin(at, rec.Since()).Length.Seconds()
 		report.Faults[fault]++
 		report.Gaps[fault] = max(report.Gaps[fault], gap)
-		env.Log.Info("soak", "at_s", int(held.At), "fault", fault, "gap_s", gap, "memory_mib", int(held.Memory),
-			"files", held.Files, "goroutines", held.Goroutines, "disk_mib", int(held.Disk))
+		env.Log.Info("soak", "at_s", int(usage.At), "fault", fault, "gap_s", gap, "memory_mib", int(usage.Memory),
+			"files", usage.Files, "goroutines", usage.Goroutines, "disk_mib", int(usage.Disk))
 	}
 	return nil
 }
@@ -147,25 +148,26 @@ func (r *soakReport) print(env *session) error {
 	}
 	w := env.Stdout
 	fmt.Fprintln(w, r.Machine)
-	fmt.Fprintf(w, "%.0f s: acked %s, lost %s, twice %s, errors %s\n", r.Seconds, formatCount(r.Acked), formatCount(r.Lost), formatCount(r.Duplicates), formatCount(r.Errors))
+	fmt.Fprintf(w, "%.0f s: acked %s, lost %s, duplicates %s, errors %s\n", r.Seconds, formatCount(r.Acked), formatCount(r.Lost), formatCount(r.Duplicates), formatCount(r.Errors))
 	for _, k := range slices.Sorted(maps.Keys(r.ErrorKinds)) {
 		fmt.Fprintf(w, "  %s x %s\n", formatCount(r.ErrorKinds[k]), k)
 	}
 	for _, f := range slices.Sorted(maps.Keys(r.Faults)) {
 		fmt.Fprintf(w, "%-15s %d times, longest gap %.2f s\n", f, r.Faults[f], r.Gaps[f])
 	}
-	t := table{Head: []string{"at s", "memory MiB", "open files", "goroutines", "disk MiB"}}
-	for i := range 9 {
-		if n := len(r.Held); n > 0 {
-			h := r.Held[i*(n-1)/8]
+	t := table{Header: []string{"at s", "memory MiB", "open files", "goroutines", "disk MiB"}}
+	const rows = 9 // evenly spaced samples, including the first and the last
+	for i := range rows {
+		if n := len(r.Samples); n > 0 {
+			h := r.Samples[i*(n-1)/(rows-1)]
 			t.Add(formatRate(h.At), formatRate(h.Memory), formatRate(h.Files), formatRate(h.Goroutines), formatRate(h.Disk))
 		}
 	}
 	if err := t.Write(w); err != nil {
 		return err
 	}
-	if len(r.Grown) == 0 {
-		fmt.Fprintln(w, "nothing grows: the last quarter uses as much as the second")
+	if len(r.Leaks) == 0 {
+		fmt.Fprintln(w, "no growth: resource use in the last quarter of the run is about the same as in the second")
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// resourceUse is what all processes together use at one time.
+// resourceUse is a sample of the total resource use of all processes.
 type resourceUse struct {
 	At         float64 `json:"at_s"`
 	Memory     float64 `json:"memory_mib"` // proportional set size
@@ -26,47 +26,49 @@ type resourceUse struct {
 	Disk       float64 `json:"disk_mib"`
 }
 
-// measureResources reads the use of all processes and the size of their directories.
-func measureResources(ctx context.Context, cluster *procs.Cluster, dir string) (h resourceUse, err error) {
+// measureResources samples the resource use of all processes and the size of their data
+// directories.
+func measureResources(ctx context.Context, cluster *procs.Cluster, dir string) (usage resourceUse, err error) {
 	for _, n := range cluster.Nodes() {
 		f, err := n.Footprint()
 		if err != nil {
-			return h, err
+			return usage, err
 		}
-		h.Memory += mebibytes(f.Memory)
+		usage.Memory += mebibytes(f.Memory)
 		text, _, err := fetch(ctx, "http://"+n.Admin+"/metrics")
 		if err != nil {
-			return h, err
+			return usage, err
 		}
-		h.Files += readMetric(text, "process_open_fds")
-		h.Goroutines += readMetric(text, "go_goroutines")
+		usage.Files += readMetric(text, "process_open_fds")
+		usage.Goroutines += readMetric(text, "go_goroutines")
 	}
-	size, err := sizeBelow(dir)
-	h.Disk = mebibytes(size)
-	return h, err
+	size, err := dataDirSize(dir)
+	usage.Disk = mebibytes(size)
+	return usage, err
 }
 
-// readMetric reads a metric without labels, 0 if there is none.
+// readMetric returns the value of a metric without labels, or 0 if the metric is missing.
 func readMetric(text []byte, name string) float64 {
 	for lines := bufio.NewScanner(bytes.NewReader(text)); lines.Scan(); {
 		if value, ok := bytes.CutPrefix(lines.Bytes(), []byte(name+" ")); ok {
-			v, _ := strconv.ParseFloat(string(value), 64) // 0 if it is no number
+			v, _ := strconv.ParseFloat(string(value), 64) // 0 if the value is not a number
 			return v
 		}
 	}
 	return 0
 }
 
-// sizeBelow sums the files of the data directories; logs of processes do not count.
-func sizeBelow(dir string) (sum int64, err error) {
+// dataDirSize returns the disk space of the files below dir, except for the processes' log files
+// and the binary.
+func dataDirSize(dir string) (sum int64, err error) {
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrNotExist) || err == nil && (d.IsDir() || filepath.Ext(path) == ".log") {
+		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		if d.Name() == "pingd" { // the binary
+		if d.IsDir() || filepath.Ext(path) == ".log" || d.Name() == "pingd" {
 			return nil
 		}
 		info, err := d.Info()
@@ -74,24 +76,26 @@ func sizeBelow(dir string) (sum int64, err error) {
 			return nil
 		}
 		if err == nil {
-			sum += onDisk(info)
+			sum += allocatedSize(info)
 		}
 		return err
 	})
 	return sum, err
 }
 
-// onDisk returns the space that a file takes, which is less than its size if it has holes.
-func onDisk(info fs.FileInfo) int64 {
+// allocatedSize returns the disk space of a file, which is less than its size if the file is
+// sparse.
+func allocatedSize(info fs.FileInfo) int64 {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		return st.Blocks * 512
 	}
 	return info.Size()
 }
 
-// hasGrown compares the second quarter of the run, after the warm-up, with the last.
-func hasGrown(held []resourceUse) (what []string) {
-	quarter := len(held) / 4
+// findLeaks describes each resource whose use grew. It compares the last quarter of the samples
+// with the second quarter, because the first quarter is the warm-up.
+func findLeaks(samples []resourceUse) (leaks []string) {
+	quarter := len(samples) / 4
 	if quarter == 0 {
 		return nil
 	}
@@ -104,7 +108,7 @@ func hasGrown(held []resourceUse) (what []string) {
 		{"memory", func(h resourceUse) float64 { return h.Memory }, 1.25, 16},
 		{"open files", func(h resourceUse) float64 { return h.Files }, 1.1, 16},
 		{"goroutines", func(h resourceUse) float64 { return h.Goroutines }, 1.1, 40},
-		{"disk", func(h resourceUse) float64 { return h.Disk }, 1.25, 200}, // logs are cut in steps
+		{"disk", func(h resourceUse) float64 { return h.Disk }, 1.25, 200}, // Raft logs are truncated in large steps
 	} {
 		median := func(part []resourceUse) float64 {
 			var values []float64
@@ -113,10 +117,10 @@ func hasGrown(held []resourceUse) (what []string) {
 			}
 			return loadgen.Median(values)
 		}
-		early, late := median(held[quarter:2*quarter]), median(held[len(held)-quarter:])
+		early, late := median(samples[quarter:2*quarter]), median(samples[len(samples)-quarter:])
 		if late > early*m.factor+m.slack {
-			what = append(what, fmt.Sprintf("%s %.0f to %.0f", m.name, early, late))
+			leaks = append(leaks, fmt.Sprintf("%s %.0f to %.0f", m.name, early, late))
 		}
 	}
-	return what
+	return leaks
 }

@@ -20,19 +20,22 @@ func TestSoakReportsGrowth(t *testing.T) {
 		"goroutines": func(h *resourceUse, part float64) { h.Goroutines += 300 * part },
 		"disk":       func(h *resourceUse, part float64) { h.Disk += 2000 * part },
 	} {
-		var held []resourceUse
+		var samples []resourceUse
 		for i := range 40 {
 			h := flat
 			change(&h, float64(i)/40)
-			held = append(held, h)
+			samples = append(samples, h)
 		}
-		got := hasGrown(held)
-		if want == "" && got != nil || want != "" && (len(got) != 1 || !strings.HasPrefix(got[0], want)) {
-			t.Errorf("%q: %q", want, got)
+		got := findLeaks(samples)
+		if want == "" && got != nil {
+			t.Errorf("constant use was reported as a leak: %q", got)
+		}
+		if want != "" && (len(got) != 1 || !strings.HasPrefix(got[0], want)) {
+			t.Errorf("got leaks %q, want only %q", got, want)
 		}
 	}
-	// Growth in the first quarter is the warm-up, and one high value is no growth.
-	var held []resourceUse
+	// Neither growth during the warm-up nor a single spike is a leak.
+	var samples []resourceUse
 	for i := range 40 {
 		h := flat
 		if i < 10 {
@@ -41,17 +44,17 @@ func TestSoakReportsGrowth(t *testing.T) {
 		if i == 38 {
 			h.Memory, h.Disk = 1000, 10000
 		}
-		held = append(held, h)
+		samples = append(samples, h)
 	}
-	if got := hasGrown(held); got != nil {
-		t.Errorf("%q", got)
+	if got := findLeaks(samples); got != nil {
+		t.Errorf("got leaks %q, want none", got)
 	}
-	if got := hasGrown(held[:3]); got != nil {
+	if got := findLeaks(samples[:3]); got != nil {
 		t.Errorf("too few values to compare: %q", got)
 	}
 }
 
-func TestSoakReads(t *testing.T) {
+func TestSoakReadsMetricsAndDiskUse(t *testing.T) {
 	text := []byte("# HELP go_goroutines x\ngo_goroutines 42\ngo_goroutines_other 7\nprocess_open_fds 1.5e+01\nbad x\n")
 	for name, want := range map[string]float64{"go_goroutines": 42, "process_open_fds": 15, "go": 0, "bad": 0} {
 		if got := readMetric(text, name); got != want {
@@ -75,10 +78,10 @@ func TestSoakReads(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want += onDisk(info)
+		want += allocatedSize(info)
 	}
-	if got, err := sizeBelow(dir); got != want || got == 0 || err != nil {
-		t.Errorf("%d bytes, %v; want %d, those of the data", got, err, want)
+	if got, err := dataDirSize(dir); got != want || got == 0 || err != nil {
+		t.Errorf("%d bytes, %v; want %d for the data files", got, err, want)
 	}
 }
 
@@ -95,12 +98,12 @@ func TestSoakValidatesAndPrints(t *testing.T) {
 	var text bytes.Buffer
 	r := &soakReport{
 		Faults: map[string]int{"kill-app": 3}, Gaps: map[string]float64{"kill-app": 0.25},
-		Held: []resourceUse{{At: 1, Memory: 9}, {At: 2, Memory: 11}}, ErrorKinds: map[string]int64{"timeout": 2},
+		Samples: []resourceUse{{At: 1, Memory: 9}, {At: 2, Memory: 11}}, ErrorKinds: map[string]int64{"timeout": 2},
 	}
 	if err := r.print(&session{Stdout: &text}); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"kill-app        3 times, longest gap 0.25 s", "2 x timeout", "nothing grows"} {
+	for _, want := range []string{"kill-app        3 times, longest gap 0.25 s", "2 x timeout", "no growth"} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("no %q in:\n%s", want, &text)
 		}

@@ -16,44 +16,46 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// visitTimeout is how long a visitor waits.
+// visitTimeout is how long a client waits for the response to a visit.
 const visitTimeout = 5 * time.Second
 
 // errNoVisitYet means that a new application has not served a visit.
 var errNoVisitYet = errors.New("no visit yet")
 
-// stack is a whole stack that counts visits.
+// stack is a complete web stack that counts visits: a proxy, applications and a replicated store.
+// It is either pingd or the separate programs that the usual tutorials combine.
 type stack struct {
-	Name      string        // as in the tables
-	Calm      time.Duration // time after a pause until it reacts to faults normally
-	url       string        // of the tutorial's view
-	own       string        // answers with the number of the visit itself
-	processes func() []*procs.Process
-	leader    func(ctx context.Context) (*procs.Process, error)
-	app       func() *procs.Process
-	whole     func(ctx context.Context) error // waits until it has recovered from the last fault
-	// addApp starts an application and registers it; answered returns nil once it has
+	Name        string        // the name in the report
+	ResumeDelay time.Duration // how long after being resumed the stack reacts to faults normally
+	url         string        // the view as the tutorial writes it (INCR, then GET)
+	exactURL    string        // a view that responds with the result of the visit's own INCR
+	processes   func() []*procs.Process
+	leader      func(ctx context.Context) (*procs.Process, error)
+	app         func() *procs.Process
+	waitHealthy func(ctx context.Context) error // waits until it has recovered from the last fault
+	// addApp starts an application and registers it. hasServed returns nil once the application has
 	// served a visit.
-	addApp func(ctx context.Context) (registered time.Time, answered func(context.Context) error, err error)
+	addApp func(ctx context.Context) (registered time.Time, hasServed func(context.Context) error, err error)
 
 	paused bool
 }
 
-// sentinelTilt is how long a Sentinel does nothing after it was paused, with a margin.
+// sentinelTilt is the duration of the TILT mode, in which a Sentinel takes no action after it was
+// paused, plus a margin.
 const sentinelTilt = 32 * time.Second
 
 // tutorialStack is the tutorial's stack of separate programs.
 func tutorialStack(t *thirdparty.Tutorial) *stack {
 	url := "http://" + t.Addr + "/"
 	return &stack{
-		Name: "tutorial", url: url, own: url + "own", processes: t.Processes, leader: t.Master,
-		app:   func() *procs.Process { return t.Apps[0] },
-		whole: t.Redis.WaitHealthy, Calm: sentinelTilt,
+		Name: "tutorial", url: url, exactURL: url + "own", processes: t.Processes, leader: t.Master,
+		app:         func() *procs.Process { return t.Apps[0] },
+		waitHealthy: t.Redis.WaitHealthy, ResumeDelay: sentinelTilt,
 		addApp: func(ctx context.Context) (time.Time, func(context.Context) error, error) {
 			name, at, err := t.AddApp(ctx)
 			return at, func(ctx context.Context) error {
-				_, head, err := fetch(ctx, url+"own")
-				if err == nil && head.Get("X-Server") != name {
+				_, header, err := fetch(ctx, url+"own")
+				if err == nil && header.Get("X-Server") != name {
 					err = errNoVisitYet
 				}
 				return err
@@ -62,11 +64,11 @@ func tutorialStack(t *thirdparty.Tutorial) *stack {
 	}
 }
 
-// pingdStack is a cluster behind its first proxy.
+// pingdStack is a pingd cluster that is reached through its first proxy.
 func pingdStack(c *procs.Cluster) *stack {
 	url := "http://" + c.Proxies[0].HTTP + "/"
 	return &stack{
-		Name: "pingd", url: url, own: url,
+		Name: "pingd", url: url, exactURL: url,
 		processes: func() (all []*procs.Process) {
 			for _, n := range c.Nodes() {
 				all = append(all, n.Process)
@@ -81,16 +83,16 @@ func pingdStack(c *procs.Cluster) *stack {
 			return n.Process, nil
 		},
 		app: func() *procs.Process { return c.Counters[0].Process },
-		whole: func(ctx context.Context) error {
+		waitHealthy: func(ctx context.Context) error {
 			_, err := c.WaitHealthy(ctx)
 			return err
 		},
-		addApp: func(ctx context.Context) (at time.Time, answered func(context.Context) error, err error) {
+		addApp: func(ctx context.Context) (at time.Time, hasServed func(context.Context) error, err error) {
 			n, err := c.AddCounter(ctx)
 			if err != nil {
 				return at, nil, err
 			}
-			// It registers itself once it listens.
+			// The counter registers itself as soon as it listens.
 			if err := n.WaitReady(ctx, procs.Listens(n.HTTP)); err != nil {
 				return at, nil, err
 			}
@@ -114,11 +116,11 @@ func pingdStack(c *procs.Cluster) *stack {
 	}
 }
 
-// fetch gets a URL over a connection of its own.
+// fetch sends a GET request over a new connection.
 func fetch(ctx context.Context, url string) ([]byte, http.Header, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return nil, nil, fmt.Errorf("ask %s: %w", url, err)
+		return nil, nil, fmt.Errorf("fetch %s: %w", url, err)
 	}
 	req.Close = true
 	res, err := http.DefaultClient.Do(req)
@@ -130,9 +132,9 @@ func fetch(ctx context.Context, url string) ([]byte, http.Header, error) {
 	return body, res.Header, err
 }
 
-// Alone resumes this stack and pauses the others, because an idle stack takes processor
-// time too. It reacts to faults normally only after Calm.
-func (s *stack) Alone(all []*stack) error {
+// RunAlone resumes this stack and pauses the others, because even an idle stack uses CPU time. The
+// stack reacts to faults normally only after ResumeDelay.
+func (s *stack) RunAlone(all []*stack) error {
 	for _, other := range all {
 		if other == s || other.paused {
 			continue
@@ -156,7 +158,7 @@ func (s *stack) Alone(all []*stack) error {
 	return nil
 }
 
-func (s *stack) cpu() (sum time.Duration, err error) {
+func (s *stack) cpuTime() (sum time.Duration, err error) {
 	for _, p := range s.processes() {
 		u, err := p.Usage()
 		if err != nil {
@@ -180,7 +182,8 @@ func (s *stack) Footprint() (sum procs.Footprint, err error) {
 	return sum, nil
 }
 
-// ColdStart ends every process, starts all at once and waits for an answer.
+// ColdStart kills all processes, restarts them at once, and measures the time to the first response
+// and the memory use.
 func (s *stack) ColdStart(ctx context.Context) (size stackSize, err error) {
 	all := s.processes()
 	for _, p := range all {
@@ -194,19 +197,19 @@ func (s *stack) ColdStart(ctx context.Context) (size stackSize, err error) {
 			return size, err
 		}
 	}
-	err = within(ctx, startWithin, func(ctx context.Context) error {
+	err = withTimeout(ctx, startTimeout, func(ctx context.Context) error {
 		_, _, err := loadgen.VisitOnce(ctx, s.url, visitTimeout)
 		return err
 	})
 	if err != nil {
 		return size, err
 	}
-	first := time.Since(began).Seconds()
-	if err := within(ctx, stackWholeWithin, s.whole); err != nil {
+	firstResponse := time.Since(began).Seconds()
+	if err := withTimeout(ctx, stackRecoveryTimeout, s.waitHealthy); err != nil {
 		return size, err
 	}
 	f, err := s.Footprint()
-	return stackSize{Stack: s.Name, Processes: f.Processes, Memory: mebibytes(f.Memory), First: first}, err
+	return stackSize{Stack: s.Name, Processes: f.Processes, Memory: mebibytes(f.Memory), FirstResponse: firstResponse}, err
 }
 
 // mebibytes converts bytes to MiB.

@@ -13,46 +13,46 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// Times of the faults.
+// The load and timing of the faults.
 const (
-	faultClients     = 20
-	faultPause       = 10 * time.Millisecond  // of each client after an answer
-	masterPause      = 4 * time.Second        // pause-master
-	masterRestart    = 500 * time.Millisecond // restart-master
-	appRestart       = 2 * time.Second        // kill-app
-	recoverWithin    = 90 * time.Second       // Sentinel's 30 s and more
-	stackLead        = 500 * time.Millisecond // before a fault, so that visits are under way
-	stackSettle      = 500 * time.Millisecond // after it, to see a late loss
-	stackWholeWithin = 2 * time.Minute        // Sentinel is slow to make an old master a replica
+	faultClients         = 20
+	faultPause           = 10 * time.Millisecond  // of each client after a response
+	masterPause          = 4 * time.Second        // pause-master
+	masterRestart        = 500 * time.Millisecond // restart-master
+	appRestart           = 2 * time.Second        // kill-app
+	resumeTimeout        = 90 * time.Second       // well above Sentinel's down-after of 30 s
+	stackBeforeFault     = 500 * time.Millisecond // so that visits are in flight when the fault strikes
+	stackAfterFault      = 500 * time.Millisecond // so that a late loss is detected
+	stackRecoveryTimeout = 2 * time.Minute        // Sentinel is slow to demote an old master
 )
 
-// InjectFault injects one fault under load, waits until visits are answered and the stack has
-// recovered, and accounts for every visit.
-func (s *stack) InjectFault(ctx context.Context, fault string) (f stackFault, err error) {
-	if err := within(ctx, recoverWithin, s.whole); err != nil {
+// MeasureFault injects one fault under load, waits until the stack has recovered, and accounts for
+// every visit.
+func (s *stack) MeasureFault(ctx context.Context, fault string) (f stackFault, err error) {
+	if err := withTimeout(ctx, resumeTimeout, s.waitHealthy); err != nil {
 		return f, err
 	}
-	base, _, err := loadgen.VisitOnce(ctx, s.own, visitTimeout)
+	base, _, err := loadgen.VisitOnce(ctx, s.exactURL, visitTimeout)
 	if err != nil {
 		return f, err
 	}
 	rec := loadgen.NewRecorder(base)
 	visiting, stop := context.WithCancel(ctx)
 	defer stop()
-	visited := make(chan error, 1)
+	loadDone := make(chan error, 1)
 	go func() {
-		_, err := loadgen.Visits{URLs: []string{s.own}, Clients: faultClients, Pause: faultPause, For: time.Hour, Timeout: visitTimeout}.Run(visiting, rec)
-		visited <- err
+		_, err := loadgen.Visits{URLs: []string{s.exactURL}, Clients: faultClients, Pause: faultPause, For: time.Hour, Timeout: visitTimeout}.Run(visiting, rec)
+		loadDone <- err
 	}()
 	f = stackFault{Fault: fault, Stack: s.Name}
-	at, err := s.Do(ctx, fault, rec, &f)
+	at, err := s.InjectAndRecover(ctx, fault, rec, &f)
 	stop()
-	if err := errors.Join(err, <-visited); err != nil {
+	if err := errors.Join(err, <-loadDone); err != nil {
 		return f, err
 	}
 	var final int64
-	err = within(ctx, recoverWithin, func(ctx context.Context) (err error) {
-		final, _, err = loadgen.VisitOnce(ctx, s.own, visitTimeout)
+	err = withTimeout(ctx, resumeTimeout, func(ctx context.Context) (err error) {
+		final, _, err = loadgen.VisitOnce(ctx, s.exactURL, visitTimeout)
 		return err
 	})
 	if err != nil {
@@ -65,10 +65,10 @@ func (s *stack) InjectFault(ctx context.Context, fault string) (f stackFault, er
 	return f, nil
 }
 
-// Do injects one fault under the load that rec records. It returns the time of the fault
-// once the stack has recovered. For add-app it sets f.Joined.
-func (s *stack) Do(ctx context.Context, fault string, rec *loadgen.Recorder, f *stackFault) (at time.Duration, err error) {
-	if err := sleep(ctx, stackLead); err != nil {
+// InjectAndRecover injects one fault while rec records the load, and waits until the stack has
+// recovered. It returns the time of the fault. For add-app it sets f.Joined.
+func (s *stack) InjectAndRecover(ctx context.Context, fault string, rec *loadgen.Recorder, f *stackFault) (at time.Duration, err error) {
+	if err := sleep(ctx, stackBeforeFault); err != nil {
 		return 0, err
 	}
 	target := s.app()
@@ -79,10 +79,10 @@ func (s *stack) Do(ctx context.Context, fault string, rec *loadgen.Recorder, f *
 		}
 	}
 	at = rec.Since()
-	back := rec.AckedSince
+	ackedSince := rec.AckedSince
 	switch fault {
 	case "add-app":
-		err = s.add(ctx, f)
+		err = s.measureAddApp(ctx, f)
 	case "kill-app":
 		err = errors.Join(target.Kill(), sleep(ctx, appRestart), target.Restart(ctx))
 		if err == nil {
@@ -91,11 +91,12 @@ func (s *stack) Do(ctx context.Context, fault string, rec *loadgen.Recorder, f *
 	case "restart-master":
 		err = errors.Join(target.Kill(), sleep(ctx, masterRestart), target.Restart(ctx))
 	case "kill-master":
-		if err = target.Kill(); err == nil {
-			err = s.another(ctx, target)
+		err = target.Kill()
+		if err == nil {
+			err = s.waitForNewLeader(ctx, target)
 		}
 		if err == nil {
-			err = errors.Join(within(ctx, recoverWithin, back(rec.Since())), sleep(ctx, stackSettle), target.Restart(ctx))
+			err = errors.Join(withTimeout(ctx, resumeTimeout, ackedSince(rec.Since())), sleep(ctx, stackAfterFault), target.Restart(ctx))
 		}
 	case "pause-master":
 		err = pauseProcess(ctx, target, masterPause)
@@ -103,22 +104,22 @@ func (s *stack) Do(ctx context.Context, fault string, rec *loadgen.Recorder, f *
 	if err != nil {
 		return at, err
 	}
-	if err := within(ctx, recoverWithin, back(rec.Since())); err != nil {
-		return at, fmt.Errorf("no visit is answered again: %w", err)
+	if err := withTimeout(ctx, resumeTimeout, ackedSince(rec.Since())); err != nil {
+		return at, fmt.Errorf("visits did not resume: %w", err)
 	}
-	if err := within(ctx, stackWholeWithin, s.whole); err != nil {
+	if err := withTimeout(ctx, stackRecoveryTimeout, s.waitHealthy); err != nil {
 		return at, err
 	}
-	return at, sleep(ctx, 2*stackSettle)
+	return at, sleep(ctx, 2*stackAfterFault)
 }
 
-// another waits until a process other than target leads.
-func (s *stack) another(ctx context.Context, target *procs.Process) error {
-	return within(ctx, recoverWithin, func(ctx context.Context) error {
+// waitForNewLeader waits until a process other than oldLeader is the leader.
+func (s *stack) waitForNewLeader(ctx context.Context, oldLeader *procs.Process) error {
+	return withTimeout(ctx, resumeTimeout, func(ctx context.Context) error {
 		return testkit.Poll(ctx, func(ctx context.Context) error {
-			now, err := s.leader(ctx)
-			if err == nil && now == target {
-				err = fmt.Errorf("%s still leads", target.Name())
+			leader, err := s.leader(ctx)
+			if err == nil && leader == oldLeader {
+				err = fmt.Errorf("%s is still the leader", oldLeader.Name())
 			}
 			return err
 		})
@@ -132,14 +133,14 @@ func pauseProcess(ctx context.Context, p *procs.Process, d time.Duration) error 
 	return errors.Join(sleep(ctx, d), p.Resume())
 }
 
-// add adds an application and records how long it took to serve its first visit.
-func (s *stack) add(ctx context.Context, f *stackFault) error {
-	return within(ctx, recoverWithin, func(ctx context.Context) error {
-		registered, answered, err := s.addApp(ctx)
+// measureAddApp adds an application and records how long it took to serve its first visit.
+func (s *stack) measureAddApp(ctx context.Context, f *stackFault) error {
+	return withTimeout(ctx, resumeTimeout, func(ctx context.Context) error {
+		registered, hasServed, err := s.addApp(ctx)
 		if err != nil {
 			return err
 		}
-		if err := testkit.Poll(ctx, answered); err != nil {
+		if err := testkit.Poll(ctx, hasServed); err != nil {
 			return err
 		}
 		f.Joined = time.Since(registered).Seconds()

@@ -9,7 +9,8 @@ import (
 	"pingd/integration/loadgen"
 )
 
-// stackVisits is one stack under a number of clients, medians of the rounds.
+// stackVisits is the result of one stack with one number of clients. Rates and times are medians of
+// the rounds.
 type stackVisits struct {
 	Stack      string  `json:"stack"`
 	Clients    int     `json:"clients"`
@@ -22,13 +23,13 @@ type stackVisits struct {
 	Errors     int64   `json:"errors"`
 }
 
-// stackSize is the memory of an idle stack, and how soon it answers.
+// stackSize holds the memory use and the startup time of a stack.
 type stackSize struct {
-	Stack     string  `json:"stack"`
-	Processes int     `json:"processes"`
-	Memory    float64 `json:"memory_mib"`   // proportional set size of all
-	Loaded    float64 `json:"loaded_mib"`   // the same after the rounds
-	First     float64 `json:"first_answer"` // seconds after all processes are started at once
+	Stack           string  `json:"stack"`
+	Processes       int     `json:"processes"`
+	Memory          float64 `json:"memory_mib"`   // proportional set size of all processes when idle
+	MemoryAfterLoad float64 `json:"loaded_mib"`   // the same after the rounds
+	FirstResponse   float64 `json:"first_answer"` // seconds after all processes are started at once
 }
 
 // stackFault is the result of one fault.
@@ -40,31 +41,31 @@ type stackFault struct {
 	Lost       int64   `json:"lost"`
 	Duplicates int64   `json:"duplicates"`
 	Errors     int64   `json:"errors"`
-	Joined     float64 `json:"joined_s,omitempty"` // of add-app: from registered to its first answer
+	Joined     float64 `json:"joined_s,omitempty"` // for add-app: seconds from registration to first response
 }
 
-// Visit runs one round of visits to the tutorial's view.
-func (s *stack) Visit(ctx context.Context, clients int, takes time.Duration) (f stackVisits, err error) {
+// MeasureVisits runs one round of visits to the stack's default view.
+func (s *stack) MeasureVisits(ctx context.Context, clients int, duration time.Duration) (f stackVisits, err error) {
 	base, _, err := loadgen.VisitOnce(ctx, s.url, visitTimeout)
 	if err != nil {
 		return f, err
 	}
-	before, err := s.cpu()
+	before, err := s.cpuTime()
 	if err != nil {
 		return f, err
 	}
 	rec := loadgen.NewRecorder(base)
-	h, err := loadgen.Visits{URLs: []string{s.url}, Clients: clients, For: takes, Timeout: visitTimeout}.Run(ctx, rec)
+	latencies, err := loadgen.Visits{URLs: []string{s.url}, Clients: clients, For: duration, Timeout: visitTimeout}.Run(ctx, rec)
 	if err != nil {
 		return f, err
 	}
-	during := rec.Since()
-	after, err := s.cpu()
+	elapsed := rec.Since()
+	after, err := s.cpuTime()
 	if err != nil {
 		return f, err
 	}
-	a := rec.Account(1 << 62)
-	result := loadgen.NewResult(h, during)
+	a := rec.Account(unknownFinalValue)
+	result := loadgen.NewResult(latencies, elapsed)
 	errs, _ := rec.Errors()
 	return stackVisits{
 		Stack: s.Name, Clients: clients, Rate: result.Ops, P50: result.P50, P99: result.P99,

@@ -19,16 +19,16 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// starvedCommand measures how soon a lost leader is replaced, and then counts elections that
-// no fault has caused, while other programs keep the machine busy.
+// starvedCommand first measures how soon a lost leader is replaced. It then overloads the CPU and
+// counts spurious elections, which no fault has caused.
 type starvedCommand struct {
-	Loops  int           `default:"24" help:"Busy loops beside the clusters."`
+	Loops  int           `default:"24" help:"Number of busy loops that compete with the clusters for the CPU."`
 	Nice   int           `default:"0" help:"Niceness of the loops."`
 	For    time.Duration `default:"20s" help:"How long the loops run."`
-	Rounds int           `default:"4" help:"Rounds of each fault before that (0: none)."`
+	Rounds int           `default:"4" help:"Number of rounds of each fault before the loops start (0 for none)."`
 }
 
-// Validate refuses values that measure nothing.
+// Validate rejects values that are out of range.
 func (c *starvedCommand) Validate() error {
 	if c.Loops < 0 || c.For <= 0 || c.Rounds < 0 {
 		return fmt.Errorf("--loops=%d, --for=%s and --rounds=%d must not be negative", c.Loops, c.For, c.Rounds)
@@ -36,14 +36,14 @@ func (c *starvedCommand) Validate() error {
 	return nil
 }
 
-// starvedGroup is a cluster whose terms are counted: each election begins one.
+// starvedGroup is a cluster whose elections are counted. Each election increments the Raft term.
 type starvedGroup struct {
 	name  string
-	terms []func(ctx context.Context) (uint64, error) // of each node
+	terms []func(ctx context.Context) (uint64, error) // one function per node
 }
 
-// starvedFigure is one cluster beside the loops.
-type starvedFigure struct {
+// starvedResult is the number of elections in one cluster while the loops ran.
+type starvedResult struct {
 	System    string `json:"system"`
 	Elections uint64 `json:"elections"`
 }
@@ -52,48 +52,49 @@ type starvedFigure struct {
 type starvedReport struct {
 	Machine machine          `json:"machine"`
 	Note    string           `json:"note"`
-	Starved []starvedFigure  `json:"starved"`
-	Faults  []failoverFigure `json:"calm"`
+	Starved []starvedResult  `json:"starved"`
+	Faults  []failoverResult `json:"calm"`
 }
 
-// Run starts the clusters, then the loops, and reports.
+// Run measures failovers, then runs the loops, and prints the report.
 func (c *starvedCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) error {
 		_, m, err := env.Inspect(lab)
 		if err != nil {
 			return err
 		}
-		report := &starvedReport{Machine: m, Note: fmt.Sprintf("three nodes each, beside %d busy loops of niceness %d for %s", c.Loops, c.Nice, c.For)}
+		report := &starvedReport{Machine: m, Note: fmt.Sprintf("three nodes each, with %d busy loops of niceness %d for %s", c.Loops, c.Nice, c.For)}
 		idle, err := env.StartCluster(ctx, lab, procs.ClusterConfig{Stores: 3, Prefix: "idle-"})
 		if err != nil {
 			return err
 		}
-		// Before the loops, which make the election timeout longer for a while.
+		// Measure failovers first, because pingd raises its election timeout for a while after the
+		// CPU was overloaded.
 		faults := failoverCommand{Every: 5 * time.Millisecond, Try: 100 * time.Millisecond, PauseFor: 2 * time.Second, Rounds: c.Rounds}
 		for _, fault := range []string{"kill", "pause"} {
 			if c.Rounds == 0 {
 				break
 			}
-			figures, err := faults.measure(ctx, env, []leaderGroup{pingdGroup(idle)}, fault)
+			results, err := faults.measure(ctx, env, []leaderGroup{pingdGroup(idle)}, fault)
 			if err != nil {
 				return err
 			}
-			report.Faults = append(report.Faults, figures...)
+			report.Faults = append(report.Faults, results...)
 		}
-		if err := c.starved(ctx, env, lab, idle, report); err != nil {
+		if err := c.countElections(ctx, env, lab, idle, report); err != nil {
 			return err
 		}
 		return report.print(env)
 	})
 }
 
-// starved counts elections beside the loops.
-func (c *starvedCommand) starved(ctx context.Context, env *session, lab *procs.Lab, idle *procs.Cluster, report *starvedReport) error {
+// countElections counts the elections in each cluster while the loops run.
+func (c *starvedCommand) countElections(ctx context.Context, env *session, lab *procs.Lab, idle *procs.Cluster, report *starvedReport) error {
 	busy, err := env.StartCluster(ctx, lab, procs.ClusterConfig{Stores: 3, Prefix: "busy-"})
 	if err != nil {
 		return err
 	}
-	starting, cancel := context.WithTimeout(ctx, startWithin)
+	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	etcd, err := thirdparty.StartEtcd(starting, lab, "etcd", 3)
 	if err != nil {
@@ -103,7 +104,7 @@ func (c *starvedCommand) starved(ctx context.Context, env *session, lab *procs.L
 		return err
 	}
 	groups := []starvedGroup{pingdTerms("pingd, idle", idle), pingdTerms(fmt.Sprintf("pingd, %d clients write", starvedWriters), busy), etcdTerms("etcd, idle", etcd)}
-	before, err := termsOf(ctx, groups)
+	before, err := readTerms(ctx, groups)
 	if err != nil {
 		return err
 	}
@@ -111,7 +112,7 @@ func (c *starvedCommand) starved(ctx context.Context, env *session, lab *procs.L
 	if err != nil {
 		return err
 	}
-	env.Log.Info("loops run", "loops", c.Loops, "for", c.For)
+	env.Log.Info("running busy loops", "loops", c.Loops, "for", c.For)
 	if err := writeFor(ctx, busy, c.For); err != nil {
 		return err
 	}
@@ -120,12 +121,12 @@ func (c *starvedCommand) starved(ctx context.Context, env *session, lab *procs.L
 			return err
 		}
 	}
-	after, err := termsOf(ctx, groups)
+	after, err := readTerms(ctx, groups)
 	if err != nil {
 		return err
 	}
 	for i, g := range groups {
-		report.Starved = append(report.Starved, starvedFigure{g.name, after[i] - before[i]})
+		report.Starved = append(report.Starved, starvedResult{g.name, after[i] - before[i]})
 	}
 	return nil
 }
@@ -133,13 +134,13 @@ func (c *starvedCommand) starved(ctx context.Context, env *session, lab *procs.L
 // starvedWriters is the number of clients of the busy cluster.
 const starvedWriters = 4
 
-// writeFor lets clients write, each its own key, one write after the other.
-func writeFor(ctx context.Context, to *procs.Cluster, d time.Duration) error {
+// writeFor runs starvedWriters clients for d. Each client writes to its own key without pipelining.
+func writeFor(ctx context.Context, cluster *procs.Cluster, d time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	results := make(chan error, starvedWriters)
 	for i := range starvedWriters {
-		w := loadgen.Writer{Key: fmt.Sprint("bench:starved", i), Try: time.Second, Locate: loadgen.InTurn(to.RedisAddrs())}
+		w := loadgen.Writer{Key: fmt.Sprint("bench:starved", i), Try: time.Second, Locate: loadgen.InTurn(cluster.RedisAddrs())}
 		go func() { results <- w.Run(ctx, loadgen.NewRecorder(0)) }()
 	}
 	var errs []error
@@ -160,24 +161,24 @@ func startLoops(ctx context.Context, lab *procs.Lab, n, nice int) (loops []*proc
 	return loops, nil
 }
 
-// termsOf returns the newest term of each group.
-func termsOf(ctx context.Context, groups []starvedGroup) ([]uint64, error) {
-	list := make([]uint64, len(groups))
+// readTerms returns the highest Raft term of each group.
+func readTerms(ctx context.Context, groups []starvedGroup) ([]uint64, error) {
+	terms := make([]uint64, len(groups))
 	for i, g := range groups {
 		for _, term := range g.terms {
 			if err := testkit.Poll(ctx, func(ctx context.Context) error {
 				n, err := term(ctx)
-				list[i] = max(list[i], n)
+				terms[i] = max(terms[i], n)
 				return err
 			}); err != nil {
 				return nil, fmt.Errorf("term of %s: %w", g.name, err)
 			}
 		}
 	}
-	return list, nil
+	return terms, nil
 }
 
-var errNoTerm = errors.New("no term in the answer")
+var errNoTerm = errors.New("no term in the response")
 
 func pingdTerms(name string, c *procs.Cluster) starvedGroup {
 	g := starvedGroup{name: name}
@@ -230,7 +231,7 @@ func (r *starvedReport) print(env *session) error {
 	fmt.Fprintln(env.Stdout, r.Machine)
 	if len(r.Faults) > 0 {
 		fmt.Fprintln(env.Stdout, "without loops, pingd, one client, INCR every 5ms; gap = longest time without an acknowledged write")
-		t := table{Head: []string{"leader is lost by", "gap min", "median", "max ms", "lost writes"}}
+		t := table{Header: []string{"fault", "gap min", "median", "max ms", "lost writes"}}
 		for _, f := range r.Faults {
 			t.Add(f.Fault, formatMillis(slices.Min(f.Gaps)), formatMillis(loadgen.Median(f.Gaps)), formatMillis(slices.Max(f.Gaps)), formatCount(f.Lost))
 		}
@@ -239,7 +240,7 @@ func (r *starvedReport) print(env *session) error {
 		}
 	}
 	fmt.Fprintln(env.Stdout, r.Note)
-	t := table{Head: []string{"system", "elections"}}
+	t := table{Header: []string{"system", "elections"}}
 	for _, f := range r.Starved {
 		t.Add(f.System, formatCount(f.Elections))
 	}

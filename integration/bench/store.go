@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"pingd/integration/loadgen"
@@ -17,31 +15,27 @@ import (
 
 // storeCommand compares how many writes per second the systems commit.
 type storeCommand struct {
-	Only   []string      `placeholder:"SYSTEM" help:"Measure only these: pingd, etcd, redis-wait, redis-alone."`
-	Shapes []storeShape  `default:"1,50,200,50x16" help:"Loads: clients, or clients x pipeline."`
-	Rounds int           `default:"3" help:"Rounds of each system and shape, in turn."`
-	Round  time.Duration `default:"1500ms" help:"Time measured in a round."`
-	Warm   time.Duration `default:"300ms" help:"Time before it."`
-	Log    []string      `name:"log-store" default:"wal" help:"pingd's --log-store; several are measured as systems of their own."`
-	Beside []string      `placeholder:"PATH" help:"Also measure these programs of pingd, such as the last release."`
+	Only   []string      `placeholder:"SYSTEM" help:"Measure only these systems: pingd, etcd, redis-wait, redis-alone."`
+	Shapes []storeShape  `default:"1,50,200,50x16" help:"Loads to measure, as CLIENTS or CLIENTSxPIPELINE."`
+	Rounds int           `default:"3" help:"Number of rounds for each system and load."`
+	Round  time.Duration `default:"1500ms" help:"Duration of a round."`
+	Warm   time.Duration `default:"300ms" help:"Warm-up before each round."`
+	Log    []string      `name:"log-store" default:"wal" help:"Values of pingd's --log-store. Each is measured as a separate system."`
+	Beside []string      `placeholder:"PATH" help:"Also measure these pingd binaries, such as the last release."`
 }
 
-// Validate refuses unknown systems.
+// Validate rejects unknown systems and values that are out of range.
 func (c *storeCommand) Validate() error {
-	var errs []error
-	for _, name := range c.Only {
-		if !slices.Contains(storeSystems, name) {
-			errs = append(errs, fmt.Errorf("--only=%s: unknown system\nhint: one or more of %s", name, strings.Join(storeSystems, ",")))
-		}
-	}
+	errs := []error{checkNames("only", c.Only, storeSystems, "system")}
 	if c.Rounds < 1 || c.Round <= 0 {
-		errs = append(errs, fmt.Errorf("--rounds=%d and --round=%s must be above 0", c.Rounds, c.Round))
+		errs = append(errs, fmt.Errorf("--rounds=%d and --round=%s must be positive", c.Rounds, c.Round))
 	}
 	return errors.Join(errs...)
 }
 
-// storeFigure is one system under one shape.
-type storeFigure struct {
+// storeResult is the result of one system under one shape. Its ratios compare the first system of
+// the report with this system.
+type storeResult struct {
 	Shape    string           `json:"shape"`
 	System   string           `json:"system"`
 	Ops      float64          `json:"ops"` // medians over the rounds
@@ -49,7 +43,7 @@ type storeFigure struct {
 	P99      float64          `json:"p99_ms"`
 	Spread   float64          `json:"spread"` // of ops
 	Ratio    float64          `json:"first_to_this"`
-	CPU      float64          `json:"cpu_us"` // of all nodes, for one operation
+	CPU      float64          `json:"cpu_us"` // per operation, summed over all nodes
 	CPURatio float64          `json:"cpu_first_to_this"`
 	Rounds   []loadgen.Result `json:"rounds"`
 }
@@ -58,10 +52,10 @@ type storeFigure struct {
 type storeReport struct {
 	Machine machine       `json:"machine"`
 	Notes   []string      `json:"notes"`
-	Figures []storeFigure `json:"figures"`
+	Results []storeResult `json:"figures"`
 }
 
-// Run starts all systems, measures them in turn and reports.
+// Run starts all systems, measures each shape, and prints the report.
 func (c *storeCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) error {
 		_, m, err := env.Inspect(lab)
@@ -77,35 +71,36 @@ func (c *storeCommand) Run(ctx context.Context, env *session) error {
 			report.Notes = append(report.Notes, s.name+": "+s.note)
 		}
 		for _, sh := range c.Shapes {
-			figures, err := c.measure(ctx, env, systems, sh)
+			results, err := c.measure(ctx, env, systems, sh)
 			if err != nil {
 				return err
 			}
-			report.Figures = append(report.Figures, figures...)
+			report.Results = append(report.Results, results...)
 		}
 		return report.print(env)
 	})
 }
 
-// measure runs the systems in turn, round by round, so that a slow minute of the machine
+// measure alternates between the systems in each round, so that a temporary slowdown of the machine
 // affects all of them.
-func (c *storeCommand) measure(ctx context.Context, env *session, systems []storeSystem, sh storeShape) ([]storeFigure, error) {
+func (c *storeCommand) measure(ctx context.Context, env *session, systems []storeSystem, sh storeShape) ([]storeResult, error) {
 	rounds := make([][]loadgen.Result, len(systems))
 	costs := make([][]float64, len(systems))
 	for r := range c.Rounds {
 		for i, s := range systems {
-			result, cost, err := c.round(ctx, s, sh)
+			result, cost, err := c.measureRound(ctx, s, sh)
 			if err != nil {
 				return nil, fmt.Errorf("%s, %s clients, round %d: %w", s.name, sh, r+1, err)
 			}
 			env.Log.Info("round", "system", s.name, "clients", sh.String(), "round", r+1, "ops", int(result.Ops), "p50_ms", result.P50)
-			rounds[i], costs[i] = append(rounds[i], result), append(costs[i], cost)
+			rounds[i] = append(rounds[i], result)
+			costs[i] = append(costs[i], cost)
 		}
 	}
 	ops := func(i int) []float64 { return column(rounds[i], func(r loadgen.Result) float64 { return r.Ops }) }
-	var figures []storeFigure
+	var results []storeResult
 	for i, s := range systems {
-		figures = append(figures, storeFigure{
+		results = append(results, storeResult{
 			Shape: sh.String(), System: s.name, Ops: loadgen.Median(ops(i)),
 			P50:    loadgen.Median(column(rounds[i], func(r loadgen.Result) float64 { return r.P50 })),
 			P99:    loadgen.Median(column(rounds[i], func(r loadgen.Result) float64 { return r.P99 })),
@@ -113,11 +108,11 @@ func (c *storeCommand) measure(ctx context.Context, env *session, systems []stor
 			CPU: loadgen.Median(costs[i]), CPURatio: loadgen.Ratio(costs[0], costs[i]),
 		})
 	}
-	return figures, nil
+	return results, nil
 }
 
-// round measures one round. cost is the processor time of an operation in microseconds.
-func (c *storeCommand) round(ctx context.Context, s storeSystem, sh storeShape) (result loadgen.Result, cost float64, err error) {
+// measureRound measures one round. cost is the CPU time per operation in microseconds.
+func (c *storeCommand) measureRound(ctx context.Context, s storeSystem, sh storeShape) (result loadgen.Result, cost float64, err error) {
 	before, err := cpuTime(s.nodes)
 	if err != nil {
 		return result, 0, err
@@ -126,10 +121,10 @@ func (c *storeCommand) round(ctx context.Context, s storeSystem, sh storeShape) 
 		return result, 0, err
 	}
 	after, err := cpuTime(s.nodes)
-	return result, commandRound{Ops: int64(result.All), CPU: after - before}.cost(), err
+	return result, commandRound{Ops: int64(result.All), CPU: after - before}.cpuPerOp(), err
 }
 
-// column returns one figure of every round.
+// column returns one value from each round.
 func column(rounds []loadgen.Result, of func(loadgen.Result) float64) []float64 {
 	var values []float64
 	for _, r := range rounds {
@@ -146,9 +141,9 @@ func (r *storeReport) print(env *session) error {
 	for _, note := range r.Notes {
 		fmt.Fprintln(env.Stdout, note)
 	}
-	first := r.Figures[0].System
-	t := table{Head: []string{"clients", "system", "op/s", "p50 ms", "p99 ms", "spread", first + " / it", "CPU µs", first + " / it"}}
-	for _, f := range r.Figures {
+	first := r.Results[0].System
+	t := table{Header: []string{"clients", "system", "op/s", "p50 ms", "p99 ms", "spread", first + " / this", "CPU µs", first + " / this"}}
+	for _, f := range r.Results {
 		t.Add(f.Shape, f.System, formatRate(f.Ops), formatMillis(f.P50), formatMillis(f.P99),
 			fmt.Sprintf("%.0f %%", 100*f.Spread), fmt.Sprintf("%.2f", f.Ratio), fmt.Sprintf("%.1f", f.CPU), fmt.Sprintf("%.2f", f.CPURatio))
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// storeShape is a load: the number of clients, and of commands that each sends at once.
+// storeShape is a load: the number of clients and their pipeline depth.
 type storeShape struct {
 	clients, pipeline int
 }
@@ -17,7 +17,7 @@ type storeShape struct {
 // errStoreShape is returned for an invalid load.
 var errStoreShape = errors.New("want CLIENTS or CLIENTSxPIPELINE, such as 50 or 50x16")
 
-// UnmarshalText reads "50" or "50x16".
+// UnmarshalText parses a shape such as "50" or "50x16".
 func (s *storeShape) UnmarshalText(text []byte) error {
 	clients, pipeline, piped := strings.Cut(string(text), "x")
 	s.pipeline = 1
@@ -26,14 +26,14 @@ func (s *storeShape) UnmarshalText(text []byte) error {
 	if piped {
 		s.pipeline, pipeErr = strconv.Atoi(pipeline)
 	}
-	const most = 10_000 // connections and memory stay bounded on any machine
-	if err != nil || pipeErr != nil || s.clients < 1 || s.pipeline < 1 || s.clients*s.pipeline > most {
+	const maxInFlight = 10_000 // limits connections and memory to what any machine can handle
+	if err != nil || pipeErr != nil || s.clients < 1 || s.pipeline < 1 || s.clients*s.pipeline > maxInFlight {
 		return fmt.Errorf("shape %q: %w", text, errStoreShape)
 	}
 	return nil
 }
 
-// String is the text that UnmarshalText reads.
+// String returns the shape in the form that UnmarshalText parses.
 func (s storeShape) String() string {
 	if s.pipeline == 1 {
 		return strconv.Itoa(s.clients)

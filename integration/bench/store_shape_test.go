@@ -15,7 +15,7 @@ func TestShape(t *testing.T) {
 	}
 	for _, text := range []string{"", "x", "0", "5x", "5x0", "-1", "99999", "9999x9", "1.5"} {
 		if err := new(storeShape).UnmarshalText([]byte(text)); err == nil {
-			t.Errorf("%q is taken for a shape", text)
+			t.Errorf("%q was accepted as a shape", text)
 		}
 	}
 }

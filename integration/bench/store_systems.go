@@ -25,9 +25,9 @@ var storeSystems = []string{"pingd", "etcd", "redis-wait", "redis-alone"}
 // storeSystem is one running system.
 type storeSystem struct {
 	name  string
-	note  string // what exactly is measured
-	round func(ctx context.Context, sh storeShape, warm, takes time.Duration) (loadgen.Result, error)
-	nodes []storeNode // the leader first where that is known
+	note  string // describes what is measured, for the report
+	round func(ctx context.Context, sh storeShape, warm, duration time.Duration) (loadgen.Result, error)
+	nodes []storeNode // the leader comes first, if it is known
 }
 
 // storeNode is a process of a system.
@@ -43,7 +43,7 @@ func storeNodes[N storeNode](nodes ...N) (list []storeNode) {
 	return list
 }
 
-// cpuTime returns the processor time of all nodes so far.
+// cpuTime returns the total CPU time that the nodes have used.
 func cpuTime[N storeNode](nodes []N) (sum time.Duration, err error) {
 	for _, n := range nodes {
 		t, err := n.CPUTime()
@@ -55,12 +55,12 @@ func cpuTime[N storeNode](nodes []N) (sum time.Duration, err error) {
 	return sum, nil
 }
 
-// start starts the systems asked for, pingd first.
+// start starts the selected systems. It returns pingd first.
 func (c *storeCommand) start(ctx context.Context, env *session, lab *procs.Lab) ([]storeSystem, error) {
 	if _, err := env.Binary(ctx, lab); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	starters := map[string]func(context.Context, *session, *procs.Lab) ([]storeSystem, error){
 		"pingd": c.startPingd, "etcd": startEtcd, "redis-wait": startRedisWait, "redis-alone": startRedisAlone,
@@ -81,12 +81,12 @@ func (c *storeCommand) start(ctx context.Context, env *session, lab *procs.Lab) 
 }
 
 func (c *storeCommand) startPingd(ctx context.Context, env *session, lab *procs.Lab) ([]storeSystem, error) {
-	own, err := env.Binary(ctx, lab)
+	ownBinary, err := env.Binary(ctx, lab)
 	if err != nil {
 		return nil, err
 	}
 	var systems []storeSystem
-	for i, binary := range append([]string{own}, c.Beside...) {
+	for i, binary := range append([]string{ownBinary}, c.Beside...) {
 		for _, log := range c.Log {
 			name := "pingd-" + log
 			if i > 0 {
@@ -115,7 +115,7 @@ func startStores(ctx context.Context, lab *procs.Lab, name, binary, log string) 
 	}
 	return storeSystem{
 		name:  name,
-		note:  "3 nodes, INCR at the leader, on disk on a majority before the answer",
+		note:  "3 nodes, INCR at the leader, synced to disk on a majority before the reply",
 		round: redisRound(leader.Redis, 0),
 		nodes: storeNodes(leaderFirst(cluster.Stores, leader)...),
 	}, nil
@@ -132,11 +132,11 @@ func leaderFirst(nodes []*procs.Node, leader *procs.Node) []*procs.Node {
 	return list
 }
 
-// redisRound measures INCR at addr.
+// redisRound returns a function that measures one round of INCR at addr.
 func redisRound(addr string, replicas int) func(context.Context, storeShape, time.Duration, time.Duration) (loadgen.Result, error) {
-	return func(ctx context.Context, sh storeShape, warm, takes time.Duration) (loadgen.Result, error) {
+	return func(ctx context.Context, sh storeShape, warm, duration time.Duration) (loadgen.Result, error) {
 		return loadgen.Round{
-			Addr: addr, Clients: sh.clients, Pipeline: sh.pipeline, Replicas: replicas, Warm: warm, For: takes,
+			Addr: addr, Clients: sh.clients, Pipeline: sh.pipeline, Replicas: replicas, Warm: warm, For: duration,
 		}.Run(ctx)
 	}
 }
@@ -161,7 +161,7 @@ func startRedisAlone(ctx context.Context, _ *session, lab *procs.Lab) ([]storeSy
 	}
 	return []storeSystem{{
 		name:  "redis-alone",
-		note:  "one server, appendfsync always; nothing is replicated",
+		note:  "one instance, appendfsync always; nothing is replicated",
 		round: redisRound(r.Addr, 0),
 		nodes: storeNodes(r),
 	}}, nil
@@ -183,26 +183,26 @@ func startEtcd(ctx context.Context, env *session, lab *procs.Lab) ([]storeSystem
 	}
 	return []storeSystem{{
 		name: "etcd",
-		note: "3 members, blind Put of 8 bytes at the leader with etcd's Go client (an INCR would need a read and a compare); where others pipeline, as many puts are under way at once",
-		round: func(ctx context.Context, sh storeShape, warm, takes time.Duration) (loadgen.Result, error) {
-			return etcdRound(ctx, load, e.Endpoints, sh, warm, takes)
+		note: "3 members, blind Put of 8 bytes at the leader with etcd's Go client (an INCR would need a read and a compare); pipelining is replaced by the same number of concurrent puts",
+		round: func(ctx context.Context, sh storeShape, warm, duration time.Duration) (loadgen.Result, error) {
+			return etcdRound(ctx, load, e.Endpoints, sh, warm, duration)
 		},
 		nodes: storeNodes(e.Members...),
 	}}, nil
 }
 
-// etcdConns is how many connections share the puts. From 1 to 16 there is no measurable
-// difference; one for each client is slower for etcd.
+// etcdConns is the number of connections that share the puts. There is no measurable difference
+// between 1 and 16, but etcd is slower with one connection per client.
 const etcdConns = 8
 
-// etcdRound runs one round of the load generator, which is a program of its own.
-func etcdRound(ctx context.Context, program string, endpoints []string, sh storeShape, warm, takes time.Duration) (loadgen.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, warm+takes+startWithin)
+// etcdRound runs one round of etcdload, the separate load generator for etcd.
+func etcdRound(ctx context.Context, program string, endpoints []string, sh storeShape, warm, duration time.Duration) (loadgen.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, warm+duration+startTimeout)
 	defer cancel()
-	flying := sh.clients * sh.pipeline
+	inFlight := sh.clients * sh.pipeline
 	cmd := exec.CommandContext(ctx, program, "-endpoints="+strings.Join(endpoints, ","),
-		"-clients="+strconv.Itoa(flying), "-conns="+strconv.Itoa(min(flying, etcdConns)),
-		"-warm="+warm.String(), "-for="+takes.String())
+		"-clients="+strconv.Itoa(inFlight), "-conns="+strconv.Itoa(min(inFlight, etcdConns)),
+		"-warm="+warm.String(), "-for="+duration.String())
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -217,7 +217,8 @@ func etcdRound(ctx context.Context, program string, endpoints []string, sh store
 	for _, d := range times {
 		h.Record(d)
 	}
-	result := loadgen.NewResult(&h, takes)
-	result.All = uint64(result.Ops * (warm + takes).Seconds()) // the program reports the measured time only
+	result := loadgen.NewResult(&h, duration)
+	// estimated, because etcdload does not report the warm-up
+	result.All = uint64(result.Ops * (warm + duration).Seconds())
 	return result, nil
 }

@@ -12,8 +12,8 @@ import (
 
 // table is a table of text that is printed with aligned columns.
 type table struct {
-	Head []string
-	Rows [][]string
+	Header []string
+	Rows   [][]string
 }
 
 // Add appends a row.
@@ -22,7 +22,7 @@ func (t *table) Add(cells ...string) { t.Rows = append(t.Rows, cells) }
 // Write prints the table, each column as wide as its widest cell.
 func (t *table) Write(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	for _, row := range append([][]string{t.Head}, t.Rows...) {
+	for _, row := range append([][]string{t.Header}, t.Rows...) {
 		fmt.Fprintln(tw, strings.Join(row, "\t")+"\t")
 	}
 	if err := tw.Flush(); err != nil {
@@ -41,10 +41,10 @@ func writeJSON(w io.Writer, v any) error {
 	return nil
 }
 
-// formatCount prints a number of things with thousands set apart: 12,345.
+// formatCount formats an integer with thousands separators: 12,345.
 func formatCount[T ~int | ~int64 | ~uint64](n T) string { return groupDigits(fmt.Sprint(n)) }
 
-// formatRate prints operations per second without a fraction.
+// formatRate rounds v to an integer and formats it with thousands separators.
 func formatRate(v float64) string { return groupDigits(fmt.Sprintf("%.0f", v)) }
 
 func groupDigits(digits string) string {
@@ -58,7 +58,7 @@ func groupDigits(digits string) string {
 	return sign + digits
 }
 
-// formatMillis prints milliseconds with three significant digits.
+// formatMillis formats milliseconds with about three significant digits.
 func formatMillis(v float64) string {
 	switch {
 	case v >= 100:

@@ -7,22 +7,22 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"pingd/integration/testkit/procs"
 )
 
-// tutorialCommand compares pingd with the stack of separate programs that it replaces.
+// tutorialCommand compares pingd with the stack of separate programs that it replaces. That stack
+// is called "tutorial", because it is configured as the usual tutorials describe.
 type tutorialCommand struct {
-	Only      []string      `placeholder:"STACK" help:"Measure only these: tutorial, pingd."`
-	For       time.Duration `default:"8s" help:"How long each round of visits takes."`
-	Clients   []int         `default:"50,1" help:"Concurrent clients of the rounds, the first for the targets."`
-	Rounds    int           `default:"3" help:"Rounds of visits, the stacks in turn."`
-	Faults    []string      `default:"kill-app,pause-master,kill-master,restart-master,add-app" help:"Faults injected under load: kill-app (and start it again), pause-master (4 s), kill-master (until another leads), restart-master (kill -9, back after 0.5 s), add-app."`
-	DownAfter time.Duration `default:"30s" help:"Sentinel's down-after-milliseconds; 30 s is the tutorial's."`
-	Poll      time.Duration `default:"10s" help:"How often confd looks into etcd; 10 s is the tutorial's."`
-	Tuned     bool          `help:"The tutorial's stack without Django's DEBUG, gunicorn's reload and access log."`
+	Only      []string      `placeholder:"STACK" help:"Measure only these stacks: tutorial, pingd."`
+	For       time.Duration `default:"8s" help:"Duration of a round of visits."`
+	Clients   []int         `default:"50,1" help:"Numbers of concurrent clients to measure. The targets apply to the first."`
+	Rounds    int           `default:"3" help:"Number of rounds of visits for each stack."`
+	Faults    []string      `default:"kill-app,pause-master,kill-master,restart-master,add-app" help:"Faults injected under load: kill-app (and restart it), pause-master (4 s), kill-master (until there is a new leader), restart-master (kill -9, restarted after 0.5 s), add-app."`
+	DownAfter time.Duration `default:"30s" help:"Sentinel's down-after-milliseconds. The tutorial uses 30 s."`
+	Poll      time.Duration `default:"10s" help:"How often confd polls etcd. The tutorial uses 10 s."`
+	Tuned     bool          `help:"Run the tutorial's stack without Django's DEBUG and without gunicorn's reload and access log."`
 }
 
 var (
@@ -30,21 +30,14 @@ var (
 	tutorialFaults = []string{"kill-app", "pause-master", "kill-master", "restart-master", "add-app"}
 )
 
-// Validate refuses unknown names.
+// Validate rejects unknown names and values that are out of range.
 func (c *tutorialCommand) Validate() error {
-	var errs []error
-	for _, name := range c.Only {
-		if !slices.Contains(tutorialStacks, name) {
-			errs = append(errs, fmt.Errorf("--only=%s: unknown stack\nhint: one or more of %s", name, strings.Join(tutorialStacks, ",")))
-		}
-	}
-	for _, name := range c.Faults {
-		if !slices.Contains(tutorialFaults, name) {
-			errs = append(errs, fmt.Errorf("--faults=%s: unknown fault\nhint: one or more of %s", name, strings.Join(tutorialFaults, ",")))
-		}
+	errs := []error{
+		checkNames("only", c.Only, tutorialStacks, "stack"),
+		checkNames("faults", c.Faults, tutorialFaults, "fault"),
 	}
 	if len(c.Clients) == 0 || slices.Min(c.Clients) < 1 || c.For <= 0 || c.Rounds < 1 || c.DownAfter <= 0 || c.Poll <= 0 {
-		errs = append(errs, errors.New("--clients, --for, --rounds, --down-after and --poll must be above 0"))
+		errs = append(errs, errors.New("--clients, --for, --rounds, --down-after and --poll must be positive"))
 	}
 	return errors.Join(errs...)
 }
@@ -56,10 +49,10 @@ type tutorialReport struct {
 	Visits  []stackVisits    `json:"visits"`
 	Sizes   []stackSize      `json:"sizes"`
 	Faults  []stackFault     `json:"faults"`
-	Targets []tutorialTarget `json:"targets,omitempty"` // with both stacks
+	Targets []tutorialTarget `json:"targets,omitempty"` // only if both stacks were measured
 }
 
-// Run measures both stacks and reports. It returns errLost if pingd lost a visit.
+// Run measures both stacks and prints the report. It returns errLost if pingd lost a visit.
 func (c *tutorialCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) (err error) {
 		_, m, err := env.Inspect(lab)
@@ -89,30 +82,30 @@ func (c *tutorialCommand) Run(ctx context.Context, env *session) error {
 }
 
 func (c *tutorialCommand) notes() []string {
-	set := "as written"
+	settings := "as written"
 	if c.Tuned {
-		set = "tuned (no DEBUG, reload or access log)"
+		settings = "tuned (no DEBUG, reload or access log)"
 	}
 	return []string{
-		fmt.Sprintf("tutorial: HAProxy, 3 gunicorn + Django %s, Redis master and 2 replicas, 3 Sentinels (down-after %s), etcd, confd each %s; pingd: 1 proxy, 3 counters, 3 stores", set, c.DownAfter, c.Poll),
-		"rounds of visits: the tutorial's own view (INCR, then GET); faults: INCR's own answer, 20 clients, 10 ms between a client's visits; both without their monitors",
+		fmt.Sprintf("tutorial: HAProxy, 3 gunicorn + Django %s, Redis master and 2 replicas, 3 Sentinels (down-after %s), etcd, confd every %s; pingd: 1 proxy, 3 counters, 3 stores", settings, c.DownAfter, c.Poll),
+		"rounds of visits: the tutorial's own view (INCR, then GET); faults: INCR's own reply, 20 clients, 10 ms between a client's visits; both without their monitors",
 	}
 }
 
-// measure runs all measurements; the other stack is paused meanwhile.
+// measure runs all measurements. While one stack is measured, the other is paused.
 func (c *tutorialCommand) measure(ctx context.Context, env *session, stacks []*stack, report *tutorialReport) error {
 	for _, s := range stacks {
-		if err := s.Alone(stacks); err != nil {
+		if err := s.RunAlone(stacks); err != nil {
 			return err
 		}
 		size, err := s.ColdStart(ctx)
 		if err != nil {
 			return fmt.Errorf("cold start of %s: %w", s.Name, err)
 		}
-		env.Log.Info("cold start", "stack", s.Name, "first_answer_s", size.First, "processes", size.Processes, "memory_mib", size.Memory)
+		env.Log.Info("cold start", "stack", s.Name, "first_answer_s", size.FirstResponse, "processes", size.Processes, "memory_mib", size.Memory)
 		report.Sizes = append(report.Sizes, size)
 	}
-	if err := c.rounds(ctx, env, stacks, report); err != nil {
+	if err := c.measureVisits(ctx, env, stacks, report); err != nil {
 		return err
 	}
 	for i, s := range stacks {
@@ -120,17 +113,17 @@ func (c *tutorialCommand) measure(ctx context.Context, env *session, stacks []*s
 		if err != nil {
 			return err
 		}
-		report.Sizes[i].Loaded = mebibytes(f.Memory)
+		report.Sizes[i].MemoryAfterLoad = mebibytes(f.Memory)
 	}
 	for _, s := range stacks {
-		if err := s.Alone(stacks); err != nil {
+		if err := s.RunAlone(stacks); err != nil {
 			return err
 		}
-		if err := sleep(ctx, s.Calm); err != nil {
+		if err := sleep(ctx, s.ResumeDelay); err != nil {
 			return err
 		}
 		for _, fault := range c.Faults {
-			f, err := s.InjectFault(ctx, fault)
+			f, err := s.MeasureFault(ctx, fault)
 			if err != nil {
 				return fmt.Errorf("%s of %s: %w", fault, s.Name, err)
 			}
@@ -141,16 +134,16 @@ func (c *tutorialCommand) measure(ctx context.Context, env *session, stacks []*s
 	return nil
 }
 
-// rounds visits the stacks in turn.
-func (c *tutorialCommand) rounds(ctx context.Context, env *session, stacks []*stack, report *tutorialReport) error {
+// measureVisits runs the rounds of visits, alternating between the stacks.
+func (c *tutorialCommand) measureVisits(ctx context.Context, env *session, stacks []*stack, report *tutorialReport) error {
 	for _, clients := range c.Clients {
 		all := make([][]stackVisits, len(stacks))
 		for r := range c.Rounds {
 			for i, s := range stacks {
-				if err := s.Alone(stacks); err != nil {
+				if err := s.RunAlone(stacks); err != nil {
 					return err
 				}
-				f, err := s.Visit(ctx, clients, c.For)
+				f, err := s.MeasureVisits(ctx, clients, c.For)
 				if err != nil {
 					return fmt.Errorf("visit %s: %w", s.Name, err)
 				}

@@ -19,23 +19,23 @@ type tutorialTarget struct {
 
 // The targets.
 const (
-	wantRate   = 20.0 // times the visits/s at the first number of clients
-	wantMemory = 0.1  // of the memory
-	wantFirst  = 1.0  // seconds
-	wantGap    = 0.5  // seconds
+	wantRate          = 20.0 // ratio of visits/s to the tutorial's, at the first value of --clients
+	wantMemory        = 0.1  // ratio of memory to the tutorial's
+	wantFirstResponse = 1.0  // seconds
+	wantGap           = 0.5  // seconds
 )
 
-// compareTargets fills Targets from the figures of both stacks.
+// compareTargets fills in Targets. It does nothing unless both stacks were measured.
 func (r *tutorialReport) compareTargets() {
 	sizes, visits := map[string]stackSize{}, map[string]stackVisits{}
 	for _, s := range r.Sizes {
 		sizes[s.Stack] = s
 	}
-	for _, v := range slices.Backward(r.Visits) { // the first number of clients stays
+	for _, v := range slices.Backward(r.Visits) { // backward, so that the first value of --clients wins
 		visits[v.Stack] = v
 	}
-	old, we := sizes["tutorial"], sizes["pingd"]
-	if old.Stack == "" || we.Stack == "" {
+	tutorial, pingd := sizes["tutorial"], sizes["pingd"]
+	if tutorial.Stack == "" || pingd.Stack == "" {
 		return
 	}
 	longest, lost := 0.0, 0.0
@@ -51,13 +51,13 @@ func (r *tutorialReport) compareTargets() {
 		}
 	}
 	speed := visits["pingd"].Rate / visits["tutorial"].Rate
-	memory := we.Memory / old.Memory
+	memory := pingd.Memory / tutorial.Memory
 	r.Targets = []tutorialTarget{
-		{"visits/s, times the tutorial's", fmt.Sprintf("at least %g", wantRate), speed, speed >= wantRate},
-		{"memory, of the tutorial's", fmt.Sprintf("at most %g", wantMemory), memory, memory <= wantMemory},
-		{"first answer, s", fmt.Sprintf("at most %g", wantFirst), we.First, we.First <= wantFirst},
+		{"visits/s, pingd / tutorial", fmt.Sprintf("at least %g", wantRate), speed, speed >= wantRate},
+		{"memory, pingd / tutorial", fmt.Sprintf("at most %g", wantMemory), memory, memory <= wantMemory},
+		{"first response, s", fmt.Sprintf("at most %g", wantFirstResponse), pingd.FirstResponse, pingd.FirstResponse <= wantFirstResponse},
 		{"longest gap of all faults, s", fmt.Sprintf("below %g", wantGap), longest, longest < wantGap},
-		{"visits lost or twice", "0", lost, lost == 0},
+		{"visits lost or duplicated", "0", lost, lost == 0},
 	}
 }
 
@@ -69,15 +69,15 @@ func (r *tutorialReport) print(env *session) error {
 	for _, note := range r.Notes {
 		fmt.Fprintln(env.Stdout, note)
 	}
-	visits := table{Head: []string{"clients", "stack", "visits/s", "p50 ms", "p99 ms", "CPU ms/visit", "acked", "twice", "errors"}}
+	visits := table{Header: []string{"clients", "stack", "visits/s", "p50 ms", "p99 ms", "CPU ms/visit", "acked", "duplicates", "errors"}}
 	for _, v := range r.Visits {
 		visits.Add(formatCount(v.Clients), v.Stack, formatRate(v.Rate), formatMillis(v.P50), formatMillis(v.P99), formatMillis(v.CPU), formatCount(v.Acked), formatCount(v.Duplicates), formatCount(v.Errors))
 	}
-	sizes := table{Head: []string{"stack", "processes", "memory MiB", "after load", "first answer s"}}
+	sizes := table{Header: []string{"stack", "processes", "memory MiB", "after load", "first response s"}}
 	for _, s := range r.Sizes {
-		sizes.Add(s.Stack, formatCount(s.Processes), formatRate(s.Memory), formatRate(s.Loaded), fmt.Sprintf("%.2f", s.First))
+		sizes.Add(s.Stack, formatCount(s.Processes), formatRate(s.Memory), formatRate(s.MemoryAfterLoad), fmt.Sprintf("%.2f", s.FirstResponse))
 	}
-	faults := table{Head: []string{"fault", "stack", "longest gap s", "acked", "lost", "twice", "errors", "first answer of the new one s"}}
+	faults := table{Header: []string{"fault", "stack", "longest gap s", "acked", "lost", "duplicates", "errors", "first response of new app s"}}
 	for _, f := range r.Faults {
 		joined := ""
 		if f.Joined > 0 {
@@ -85,7 +85,7 @@ func (r *tutorialReport) print(env *session) error {
 		}
 		faults.Add(f.Fault, f.Stack, fmt.Sprintf("%.2f", f.Gap), formatCount(f.Acked), formatCount(f.Lost), formatCount(f.Duplicates), formatCount(f.Errors), joined)
 	}
-	targets := table{Head: []string{"target", "want", "got", ""}}
+	targets := table{Header: []string{"target", "want", "got", ""}}
 	for _, t := range r.Targets {
 		met := "met"
 		if !t.Met {

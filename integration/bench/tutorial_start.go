@@ -10,14 +10,14 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// start starts the selected stacks. stop ends the tutorial's watch on etcd; it is never
-// nil.
+// start starts the selected stacks. The returned function stop, which is never nil, stops the
+// goroutine that polls etcd for the tutorial's stack.
 func (c *tutorialCommand) start(ctx context.Context, env *session, lab *procs.Lab) (stacks []*stack, stop func() error, err error) {
 	stop = func() error { return nil }
 	if _, err := env.Binary(ctx, lab); err != nil {
 		return nil, stop, err
 	}
-	starting, cancel := context.WithTimeout(ctx, 2*startWithin)
+	starting, cancel := context.WithTimeout(ctx, 2*startTimeout)
 	defer cancel()
 	wanted := func(name string) bool { return len(c.Only) == 0 || slices.Contains(c.Only, name) }
 	if wanted("tutorial") {
@@ -25,11 +25,11 @@ func (c *tutorialCommand) start(ctx context.Context, env *session, lab *procs.La
 		if err != nil {
 			return nil, stop, err
 		}
-		watching, end := context.WithCancel(ctx)
+		watching, stopWatching := context.WithCancel(ctx)
 		done := make(chan error, 1)
 		s := tutorialStack(t)
 		go func() { done <- t.Confd(watching) }()
-		stop = func() error { end(); return <-done }
+		stop = func() error { stopWatching(); return <-done }
 		stacks = append(stacks, s)
 	}
 	if wanted("pingd") {

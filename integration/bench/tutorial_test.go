@@ -15,24 +15,24 @@ func TestTutorialValidate(t *testing.T) {
 	if err := good.Validate(); err != nil {
 		t.Error(err)
 	}
-	for want, spoil := range map[string]func(*tutorialCommand){
+	for want, invalidate := range map[string]func(*tutorialCommand){
 		"--only=nginx":     func(c *tutorialCommand) { c.Only = []string{"nginx"} },
 		"--faults=sink":    func(c *tutorialCommand) { c.Faults = []string{"sink"} },
-		"must be above 0":  func(c *tutorialCommand) { c.Clients = []int{50, 0} },
+		"must be positive": func(c *tutorialCommand) { c.Clients = []int{50, 0} },
 		"--down-after":     func(c *tutorialCommand) { c.DownAfter = 0 },
 		"--clients, --for": func(c *tutorialCommand) { c.Clients = nil },
 	} {
 		bad := good
-		spoil(&bad)
+		invalidate(&bad)
 		if err := bad.Validate(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want one with %q", err, want)
+			t.Errorf("%v, want an error with %q", err, want)
 		}
 	}
 }
 
-// reportOf is a run in which pingd had the given figures and the tutorial's stack
-// 100 visits/s, 500 MiB, 2 s and a gap of 30 s.
-func reportOf(speed, memory, first, gap float64, lost int64) *tutorialReport {
+// sampleTutorialReport returns a report with the given results for pingd. The tutorial's stack has
+// 100 visits/s, 500 MiB, a startup time of 2 s and a gap of 30 s.
+func sampleTutorialReport(speed, memory, first, gap float64, lost int64) *tutorialReport {
 	return &tutorialReport{
 		Visits: []stackVisits{
 			{Stack: "tutorial", Clients: 50, Rate: 100, Duplicates: 7},
@@ -40,7 +40,7 @@ func reportOf(speed, memory, first, gap float64, lost int64) *tutorialReport {
 			{Stack: "tutorial", Clients: 1, Rate: 1},
 			{Stack: "pingd", Clients: 1, Rate: 1}, // not used for the targets
 		},
-		Sizes:  []stackSize{{Stack: "tutorial", Memory: 500, First: 2}, {Stack: "pingd", Memory: memory, First: first}},
+		Sizes:  []stackSize{{Stack: "tutorial", Memory: 500, FirstResponse: 2}, {Stack: "pingd", Memory: memory, FirstResponse: first}},
 		Faults: []stackFault{{Stack: "tutorial", Gap: 30, Lost: 9}, {Stack: "pingd", Gap: gap, Lost: lost}, {Stack: "pingd", Gap: gap / 2, Joined: 0.1}},
 	}
 }
@@ -48,21 +48,21 @@ func reportOf(speed, memory, first, gap float64, lost int64) *tutorialReport {
 func TestTutorialTargets(t *testing.T) {
 	for name, c := range map[string]struct {
 		report *tutorialReport
-		missed string // the first words of those
+		missed string // the prefix of the target that is missed
 	}{
-		"all met":      {reportOf(2000, 50, 1, 0.49, 0), ""},
-		"slow":         {reportOf(1999, 50, 1, 0.49, 0), "visits/s"},
-		"big":          {reportOf(2000, 51, 1, 0.49, 0), "memory"},
-		"late":         {reportOf(2000, 50, 1.1, 0.49, 0), "first"},
-		"gap":          {reportOf(2000, 50, 1, 0.5, 0), "longest"},
-		"lost":         {reportOf(2000, 50, 1, 0.49, 1), "visits lost"},
+		"all met":      {sampleTutorialReport(2000, 50, 1, 0.49, 0), ""},
+		"slow":         {sampleTutorialReport(1999, 50, 1, 0.49, 0), "visits/s"},
+		"big":          {sampleTutorialReport(2000, 51, 1, 0.49, 0), "memory"},
+		"late":         {sampleTutorialReport(2000, 50, 1.1, 0.49, 0), "first"},
+		"gap":          {sampleTutorialReport(2000, 50, 1, 0.5, 0), "longest"},
+		"lost":         {sampleTutorialReport(2000, 50, 1, 0.49, 1), "visits lost"},
 		"pingd only":   {&tutorialReport{Sizes: []stackSize{{Stack: "pingd"}}}, "no targets"},
 		"nothing done": {&tutorialReport{}, "no targets"},
 	} {
 		c.report.compareTargets()
 		if c.missed == "no targets" {
 			if c.report.Targets != nil {
-				t.Errorf("%s: %+v without a peer", name, c.report.Targets)
+				t.Errorf("%s: %+v although a stack is missing", name, c.report.Targets)
 			}
 			continue
 		}
@@ -72,7 +72,11 @@ func TestTutorialTargets(t *testing.T) {
 				missed = append(missed, target.What)
 			}
 		}
-		if len(c.report.Targets) != 5 || c.missed == "" && missed != nil || c.missed != "" && (len(missed) != 1 || !strings.HasPrefix(missed[0], c.missed)) {
+		asExpected := missed == nil
+		if c.missed != "" {
+			asExpected = len(missed) == 1 && strings.HasPrefix(missed[0], c.missed)
+		}
+		if len(c.report.Targets) != 5 || !asExpected {
 			t.Errorf("%s: missed %q of %+v", name, missed, c.report.Targets)
 		}
 	}
@@ -90,14 +94,14 @@ func TestTutorialMedians(t *testing.T) {
 }
 
 func TestTutorialPrints(t *testing.T) {
-	report := reportOf(1999, 50, 1, 0.49, 0)
+	report := sampleTutorialReport(1999, 50, 1, 0.49, 0)
 	report.compareTargets()
 	var text, object bytes.Buffer
 	if err := report.print(&session{Stdout: &text}); err != nil {
 		t.Fatal(err)
 	}
 	words := strings.Join(strings.Fields(text.String()), " ")
-	for _, want := range []string{"visits/s, times the tutorial's at least 20 19.99 MISSED", "first answer, s at most 1 1.00 met", "pingd 0.24 0 0 0 0 0.10"} {
+	for _, want := range []string{"visits/s, pingd / tutorial at least 20 19.99 MISSED", "first response, s at most 1 1.00 met", "pingd 0.24 0 0 0 0 0.10"} {
 		if !strings.Contains(words, want) {
 			t.Errorf("no %q in:\n%s", want, &text)
 		}
@@ -105,8 +109,8 @@ func TestTutorialPrints(t *testing.T) {
 	if err := report.print(&session{Stdout: &object, Flags: Flags{JSON: true}}); err != nil {
 		t.Fatal(err)
 	}
-	var back tutorialReport
-	if err := json.Unmarshal(object.Bytes(), &back); err != nil || len(back.Targets) != 5 || back.Targets[0].Met {
-		t.Errorf("%v, %+v", err, back.Targets)
+	var decoded tutorialReport
+	if err := json.Unmarshal(object.Bytes(), &decoded); err != nil || len(decoded.Targets) != 5 || decoded.Targets[0].Met {
+		t.Errorf("%v, %+v", err, decoded.Targets)
 	}
 }

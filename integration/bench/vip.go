@@ -16,11 +16,11 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// vipCommand measures how a virtual address moves.
+// vipCommand measures the failover of a virtual IP address.
 type vipCommand struct {
-	Only   []string `placeholder:"SYSTEM" help:"Measure only these: pingd, keepalived (as installed), keepalived-fast (adverts each 0.1 s)."`
-	Faults []string `default:"off,cut,freeze,stop,restart" help:"What happens to the machine with the address: off (power), cut (by the switch, its link stays up), freeze (its processes, for 4 s), stop (SIGTERM), restart (of all machines' processes)."`
-	Rounds int      `default:"3" help:"Rounds of each fault and system, in turn."`
+	Only   []string `placeholder:"SYSTEM" help:"Measure only these systems: pingd, keepalived (default settings), keepalived-fast (advertisements every 0.1 s)."`
+	Faults []string `default:"off,cut,freeze,stop,restart" help:"Faults to inject at the machine that holds the address: off (power loss), cut (isolated by the switch while its link stays up), freeze (its processes, for 4 s), stop (SIGTERM), restart (the processes on all machines)."`
+	Rounds int      `default:"3" help:"Number of rounds for each fault and system."`
 }
 
 var (
@@ -28,7 +28,7 @@ var (
 	vipFaults  = []string{"off", "cut", "freeze", "stop", "restart"}
 )
 
-// Validate refuses unknown names.
+// Validate rejects unknown names and values that are out of range.
 func (c *vipCommand) Validate() error {
 	for _, name := range c.Only {
 		if !slices.Contains(vipSystems, name) {
@@ -41,24 +41,24 @@ func (c *vipCommand) Validate() error {
 		}
 	}
 	if c.Rounds < 1 {
-		return fmt.Errorf("--rounds=%d must be above 0", c.Rounds)
+		return fmt.Errorf("--rounds=%d must be positive", c.Rounds)
 	}
 	return nil
 }
 
-// vipFigure is one system under one fault.
-type vipFigure struct {
+// vipResult sums all rounds of one system under one fault.
+type vipResult struct {
 	Fault  string    `json:"fault"`
 	System string    `json:"system"`
-	Gaps   []float64 `json:"gaps_ms"` // longest time without a connection, of each round
-	// Twice is for how long two machines answered for the address, in all rounds.
-	Twice float64 `json:"two_holders_ms"`
+	Gaps   []float64 `json:"gaps_ms"` // longest time without a connection in each round
+	// TwoHolders is the total time in which two machines answered ARP requests for the address.
+	TwoHolders float64 `json:"two_holders_ms"`
 }
 
 // errTwoHolders makes the exit status 1 although the benchmark itself worked.
 var errTwoHolders = errors.New("two machines had the address at the same time")
 
-// Run starts the systems, injects the faults in turn and reports.
+// Run starts the systems, injects the faults and prints the report.
 func (c *vipCommand) Run(ctx context.Context, env *session) error {
 	return env.WithLab(func(lab *procs.Lab) (err error) {
 		_, m, err := env.Inspect(lab)
@@ -83,30 +83,30 @@ func (c *vipCommand) Run(ctx context.Context, env *session) error {
 				return fmt.Errorf("start %s: %w", name, err)
 			}
 		}
-		var figures []*vipFigure
+		var results []*vipResult
 		for _, fault := range c.Faults {
-			now := make([]*vipFigure, len(groups))
+			byGroup := make([]*vipResult, len(groups))
 			for round := range c.Rounds {
 				for i, g := range groups {
-					if now[i] == nil {
-						now[i] = &vipFigure{Fault: fault, System: g.name}
+					if byGroup[i] == nil {
+						byGroup[i] = &vipResult{Fault: fault, System: g.name}
 					}
-					gap, twice, err := g.round(ctx, fault)
+					gap, twoHolders, err := g.runRound(ctx, fault)
 					if err != nil {
 						return fmt.Errorf("%s of %s, round %d: %w", fault, g.name, round+1, err)
 					}
-					env.Log.Info("round", "system", g.name, "fault", fault, "round", round+1, "gap", gap, "two holders", twice)
-					now[i].Gaps = append(now[i].Gaps, loadgen.Millis(gap))
-					now[i].Twice += loadgen.Millis(twice)
+					env.Log.Info("round", "system", g.name, "fault", fault, "round", round+1, "gap", gap, "two holders", twoHolders)
+					byGroup[i].Gaps = append(byGroup[i].Gaps, loadgen.Millis(gap))
+					byGroup[i].TwoHolders += loadgen.Millis(twoHolders)
 				}
 			}
-			figures = append(figures, now...)
+			results = append(results, byGroup...)
 		}
-		if err := printVIP(env, m, figures); err != nil {
+		if err := printVIP(env, m, results); err != nil {
 			return err
 		}
-		for _, f := range figures {
-			if f.System == "pingd" && f.Twice > 0 {
+		for _, f := range results {
+			if f.System == "pingd" && f.TwoHolders > 0 {
 				return errTwoHolders
 			}
 		}
@@ -114,55 +114,56 @@ func (c *vipCommand) Run(ctx context.Context, env *session) error {
 	})
 }
 
-func printVIP(env *session, m machine, figures []*vipFigure) error {
+func printVIP(env *session, m machine, results []*vipResult) error {
 	if env.JSON {
-		return writeJSON(env.Stdout, map[string]any{"machine": m, "figures": figures})
+		return writeJSON(env.Stdout, map[string]any{"machine": m, "figures": results})
 	}
 	fmt.Fprintln(env.Stdout, m)
-	fmt.Fprintln(env.Stdout, "gap = longest time without a connection; two holders = how long two machines answered ARP requests that are sent each 10 ms, in all rounds")
-	t := table{Head: []string{"fault", "system", "gap min", "median", "max ms", "two holders ms"}}
-	for _, f := range figures {
-		t.Add(f.Fault, f.System, formatMillis(slices.Min(f.Gaps)), formatMillis(loadgen.Median(f.Gaps)), formatMillis(slices.Max(f.Gaps)), formatCount(int64(f.Twice)))
+	fmt.Fprintln(env.Stdout, "gap = longest time without a connection; two holders = how long two machines answered ARP requests that are sent every 10 ms, summed over all rounds")
+	t := table{Header: []string{"fault", "system", "gap min", "median", "max ms", "two holders ms"}}
+	for _, f := range results {
+		t.Add(f.Fault, f.System, formatMillis(slices.Min(f.Gaps)), formatMillis(loadgen.Median(f.Gaps)), formatMillis(slices.Max(f.Gaps)), formatCount(int64(f.TwoHolders)))
 	}
 	return t.Write(env.Stdout)
 }
 
-// Times of a round.
+// The timing of a round.
 const (
-	vipFreeze = 4 * time.Second
-	vipCalm   = 1500 * time.Millisecond // connections succeed for so long before and after a fault
-	vipWithin = time.Minute
-	vipReturn = 3 * time.Second // after the machine is back
+	vipFreeze       = 4 * time.Second
+	vipStableTime   = 1500 * time.Millisecond // how long connections must succeed before and after a fault
+	vipRoundTimeout = time.Minute
+	vipAfterRestore = 3 * time.Second // how long to keep watching after the machine is restored
 )
 
-// round injects a fault at the holder, waits until visitors are served again, and takes it back.
-func (g *vipGroup) round(ctx context.Context, fault string) (gap, twice time.Duration, err error) {
-	ctx, cancel := context.WithTimeout(ctx, vipWithin)
+// runRound injects a fault at the holder of the address, waits until connections succeed again, and
+// undoes the fault.
+func (g *vipGroup) runRound(ctx context.Context, fault string) (gap, twoHolders time.Duration, err error) {
+	ctx, cancel := context.WithTimeout(ctx, vipRoundTimeout)
 	defer cancel()
 	w := g.watcher
-	if err := w.calm(ctx, vipCalm); err != nil {
+	if err := w.waitUntilStable(ctx, vipStableTime); err != nil {
 		return 0, 0, err
 	}
-	holder, err := g.network.host(w.holder())
+	holder, err := g.network.hostByMAC(w.holder())
 	if err != nil {
 		return 0, 0, err
 	}
 	began := time.Now()
 	p := g.processes[holder]
-	back := func() error { return nil }
+	restore := func() error { return nil }
 	switch fault {
 	case "off":
-		err = errors.Join(g.network.off(holder), p.Kill(), g.network.forget(holder))
-		back = func() error { return errors.Join(g.network.on(holder), p.Restart(ctx)) }
+		err = errors.Join(g.network.unplug(holder), p.Kill(), g.network.removeVIP(holder))
+		restore = func() error { return errors.Join(g.network.plugIn(holder), p.Restart(ctx)) }
 	case "cut":
-		err = g.network.cut(holder)
-		back = func() error { return g.network.on(holder) }
+		err = g.network.isolate(holder)
+		restore = func() error { return g.network.plugIn(holder) }
 	case "freeze":
 		err = p.Pause()
-		back = func() error { return errors.Join(sleep(ctx, vipFreeze-time.Since(began)), p.Resume()) }
+		restore = func() error { return errors.Join(sleep(ctx, vipFreeze-time.Since(began)), p.Resume()) }
 	case "stop":
 		err = p.Terminate(ctx)
-		back = func() error { return p.Restart(ctx) }
+		restore = func() error { return p.Restart(ctx) }
 	case "restart":
 		var all errgroup.Group
 		for _, p := range g.processes {
@@ -171,17 +172,17 @@ func (g *vipGroup) round(ctx context.Context, fault string) (gap, twice time.Dur
 		err = all.Wait()
 	}
 	if err == nil {
-		err = w.calm(ctx, vipCalm)
+		err = w.waitUntilStable(ctx, vipStableTime)
 	}
 	if err != nil {
-		return 0, 0, errors.Join(err, back())
+		return 0, 0, errors.Join(err, restore())
 	}
-	gap = w.gap(began, time.Now())
-	if err := back(); err != nil {
+	gap = w.longestGap(began, time.Now())
+	if err := restore(); err != nil {
 		return 0, 0, err
 	}
-	if err := sleep(ctx, vipReturn); err != nil {
+	if err := sleep(ctx, vipAfterRestore); err != nil {
 		return 0, 0, err
 	}
-	return gap, w.twice(began, time.Now()), nil
+	return gap, w.conflictTime(began, time.Now()), nil
 }

@@ -29,19 +29,24 @@ const (
 	vipAddress = vipPrefix + "100"
 )
 
-// startVIP starts a system on a network of its own.
+// startVIP starts a system on a new network. The caller must close the network of a non-nil group,
+// even after an error.
 func startVIP(ctx context.Context, env *session, lab *procs.Lab, name string) (*vipGroup, error) {
-	binary, err := "", error(nil)
+	var binary string
+	var err error
 	if name == "pingd" {
 		binary, err = env.Binary(ctx, lab)
-	} else if binary, err = exec.LookPath("keepalived"); err != nil {
-		err = fmt.Errorf("%w\nhint: apt-get install keepalived", err)
+	} else {
+		binary, err = exec.LookPath("keepalived")
+		if err != nil {
+			err = fmt.Errorf("%w\nhint: apt-get install keepalived", err)
+		}
 	}
 	if err != nil {
 		return nil, err
 	}
 	g := &vipGroup{name: name, network: &vipNetwork{name: fmt.Sprintf("pgv%04x", rand.IntN(1<<16))}}
-	if err := g.network.make(3); err != nil {
+	if err := g.network.create(3); err != nil {
 		return g, fmt.Errorf("%w\nhint: it needs root and network namespaces", err)
 	}
 	for i := range 3 {
@@ -50,9 +55,9 @@ func startVIP(ctx context.Context, env *session, lab *procs.Lab, name string) (*
 		if err != nil {
 			return g, err
 		}
-		args := g.pingd(dir, i)
+		args := g.pingdArgs(dir, i)
 		if name != "pingd" {
-			if args, err = keepalived(dir, i, name == "keepalived-fast"); err != nil {
+			if args, err = configureKeepalived(dir, i, name == "keepalived-fast"); err != nil {
 				return g, err
 			}
 		}
@@ -67,15 +72,16 @@ func startVIP(ctx context.Context, env *session, lab *procs.Lab, name string) (*
 	return g, err
 }
 
-func (g *vipGroup) pingd(dir string, i int) []string {
+func (g *vipGroup) pingdArgs(dir string, i int) []string {
 	return []string{
 		"--role=store,proxy", fmt.Sprintf("--name=h%d", i+1), "--data=" + dir, fmt.Sprintf("--bind=%s%d", vipPrefix, i+1), "--insecure",
 		fmt.Sprintf("--join=%s1,%[1]s2,%[1]s3", vipPrefix), "--expect=3", "--proxy-addr=0.0.0.0:80", "--route=/ answer=200:served", "--vip=" + vipAddress + "/24",
 	}
 }
 
-// keepalived writes a configuration like the example of its manual.
-func keepalived(dir string, i int, fast bool) ([]string, error) {
+// configureKeepalived writes a configuration like the example in keepalived's manual, and returns
+// the arguments that start keepalived with it.
+func configureKeepalived(dir string, i int, fast bool) ([]string, error) {
 	version, interval := 2, "1"
 	if fast {
 		version, interval = 3, "0.1"
@@ -101,8 +107,9 @@ vrrp_instance visitors {
 	return []string{"--dont-fork", "--log-console", "--vrrp", "--use-file=" + file, "--pid=" + filepath.Join(dir, "pid"), "--vrrp_pid=" + filepath.Join(dir, "vrrp.pid")}, nil
 }
 
-// vipNetwork is a network of machines, each a network namespace, with two switches. All are at the
-// first one; who is cut off is at the second. The watcher is at both.
+// vipNetwork is a network in which each machine is a network namespace. It has two switches. All
+// machines start on the first switch, and a machine is isolated by moving it to the second. The
+// watcher is connected to both.
 type vipNetwork struct {
 	name string
 	macs []string
@@ -110,23 +117,23 @@ type vipNetwork struct {
 
 func (n *vipNetwork) namespace(i int) string { return fmt.Sprintf("%s-%d", n.name, i+1) }
 
-func (n *vipNetwork) make(hosts int) error {
+func (n *vipNetwork) create(hosts int) error {
 	var script strings.Builder
-	run := func(format string, args ...any) { fmt.Fprintf(&script, format+"\n", args...) }
-	run("ip netns add %s-s; ip netns add %[1]s-w; ip -n %[1]s-w link set lo up", n.name)
+	addLine := func(format string, args ...any) { fmt.Fprintf(&script, format+"\n", args...) }
+	addLine("ip netns add %s-s; ip netns add %[1]s-w; ip -n %[1]s-w link set lo up", n.name)
 	for b := range 2 {
-		run("ip -n %s-s link add br%d type bridge; ip -n %[1]s-s link set br%[2]d up", n.name, b)
-		run("ip -n %s-s link add w%d type veth peer name eth%[2]d netns %[1]s-w", n.name, b)
-		run("ip -n %s-s link set w%d master br%[2]d up; ip -n %[1]s-w link set eth%[2]d up", n.name, b)
+		addLine("ip -n %s-s link add br%d type bridge; ip -n %[1]s-s link set br%[2]d up", n.name, b)
+		addLine("ip -n %s-s link add w%d type veth peer name eth%[2]d netns %[1]s-w", n.name, b)
+		addLine("ip -n %s-s link set w%d master br%[2]d up; ip -n %[1]s-w link set eth%[2]d up", n.name, b)
 	}
-	run("ip -n %s-w addr add %s250/24 dev eth0", n.name, vipPrefix)
+	addLine("ip -n %s-w addr add %s250/24 dev eth0", n.name, vipPrefix)
 	for i := range hosts {
 		host := n.namespace(i)
-		run("ip netns add %s; ip -n %[1]s link set lo up", host)
-		run("ip -n %s-s link add p%d type veth peer name eth0 netns %s; ip -n %[1]s-s link set p%[2]d master br0 up", n.name, i, host)
-		run("ip -n %s addr add %s%d/24 dev eth0; ip -n %[1]s link set eth0 up", host, vipPrefix, i+1)
+		addLine("ip netns add %s; ip -n %[1]s link set lo up", host)
+		addLine("ip -n %s-s link add p%d type veth peer name eth0 netns %s; ip -n %[1]s-s link set p%[2]d master br0 up", n.name, i, host)
+		addLine("ip -n %s addr add %s%d/24 dev eth0; ip -n %[1]s link set eth0 up", host, vipPrefix, i+1)
 	}
-	if err := sh("%s", script.String()); err != nil {
+	if err := runShell("%s", script.String()); err != nil {
 		return err
 	}
 	for i := range hosts {
@@ -139,7 +146,7 @@ func (n *vipNetwork) make(hosts int) error {
 	return nil
 }
 
-func sh(script string, args ...any) error {
+func runShell(script string, args ...any) error {
 	out, err := exec.Command("sh", "-ec", fmt.Sprintf(script, args...)).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, strings.TrimSpace(string(out)))
@@ -147,27 +154,32 @@ func sh(script string, args ...any) error {
 	return nil
 }
 
-// host returns the machine with a hardware address.
-func (n *vipNetwork) host(mac string) (int, error) {
+// hostByMAC returns the index of the machine that has a MAC address.
+func (n *vipNetwork) hostByMAC(mac string) (int, error) {
 	i := slices.Index(n.macs, mac)
 	if i < 0 {
-		return 0, fmt.Errorf("nobody has the address (%q)", mac)
+		return 0, fmt.Errorf("no machine holds the address (%q)", mac)
 	}
 	return i, nil
 }
 
-// off ends all that a machine sends and receives, on lets it go on at the first switch.
-func (n *vipNetwork) off(i int) error { return sh("ip -n %s-s link set p%d down", n.name, i) }
+// unplug takes a machine's link down.
+func (n *vipNetwork) unplug(i int) error { return runShell("ip -n %s-s link set p%d down", n.name, i) }
 
-func (n *vipNetwork) on(i int) error { return sh("ip -n %s-s link set p%d master br0 up", n.name, i) }
-
-// forget removes the shared address, as a machine without power does.
-func (n *vipNetwork) forget(i int) error {
-	return sh("ip -n %s addr del %s/24 dev eth0 2>/dev/null || ip -n %[1]s addr del %[2]s/32 dev eth0 2>/dev/null || true", n.namespace(i), vipAddress)
+// plugIn connects a machine to the first switch again.
+func (n *vipNetwork) plugIn(i int) error {
+	return runShell("ip -n %s-s link set p%d master br0 up", n.name, i)
 }
 
-// cut puts a machine behind the second switch. Its link stays up.
-func (n *vipNetwork) cut(i int) error { return sh("ip -n %s-s link set p%d master br1", n.name, i) }
+// removeVIP removes the virtual address from a machine, as a power loss would.
+func (n *vipNetwork) removeVIP(i int) error {
+	return runShell("ip -n %s addr del %s/24 dev eth0 2>/dev/null || ip -n %[1]s addr del %[2]s/32 dev eth0 2>/dev/null || true", n.namespace(i), vipAddress)
+}
+
+// isolate moves a machine to the second switch. Its link stays up.
+func (n *vipNetwork) isolate(i int) error {
+	return runShell("ip -n %s-s link set p%d master br1", n.name, i)
+}
 
 // close deletes the namespaces, and their interfaces with them.
 func (n *vipNetwork) close() error {
@@ -175,7 +187,7 @@ func (n *vipNetwork) close() error {
 	errs := []error{err}
 	for line := range strings.Lines(string(out)) {
 		if name, _, _ := strings.Cut(strings.TrimSpace(line), " "); strings.HasPrefix(name, n.name+"-") {
-			errs = append(errs, sh("ip netns del %s", name))
+			errs = append(errs, runShell("ip netns del %s", name))
 		}
 	}
 	return errors.Join(errs...)

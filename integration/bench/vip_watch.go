@@ -9,74 +9,76 @@ import (
 	"time"
 )
 
-// vipStep is the time between two questions.
-const vipStep = 10 * time.Millisecond
+// vipProbeInterval is the time between two ARP requests, and between two connection attempts.
+const vipProbeInterval = 10 * time.Millisecond
 
-// vipWatcher asks all neighbours who has an address, and connects to it.
+// vipWatcher records which machines answer ARP requests for an address, and when connections to the
+// address succeed.
 type vipWatcher struct {
-	mu     sync.Mutex
-	served []time.Time // connections that succeeded
-	both   []time.Time // questions that two machines answered
-	last   string      // hardware address of the last one that answered
+	mu          sync.Mutex
+	connections []time.Time // connections that succeeded
+	conflicts   []time.Time // ARP requests that more than one machine answered
+	lastMAC     string      // MAC address of the machine that answered last
 }
 
-func (w *vipWatcher) connected(at time.Time) {
+func (w *vipWatcher) recordConnection(at time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.served = append(w.served, at)
+	w.connections = append(w.connections, at)
 }
 
-// answered records who answered one question.
-func (w *vipWatcher) answered(at time.Time, by []string) {
+// recordARPReplies records the machines that answered one ARP request.
+func (w *vipWatcher) recordARPReplies(at time.Time, macs []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(by) > 1 {
-		w.both = append(w.both, at)
+	if len(macs) > 1 {
+		w.conflicts = append(w.conflicts, at)
 	}
-	for _, mac := range by {
-		w.last = mac
+	for _, mac := range macs {
+		w.lastMAC = mac
 	}
 }
 
 func (w *vipWatcher) holder() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.last
+	return w.lastMAC
 }
 
-// gap returns the longest time without a connection.
-func (w *vipWatcher) gap(from, to time.Time) (longest time.Duration) {
+// longestGap returns the longest time without a connection.
+func (w *vipWatcher) longestGap(from, to time.Time) (longest time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	last := from
-	for _, at := range w.served {
+	for _, at := range w.connections {
 		if at.After(from) && at.Before(to) {
-			longest, last = max(longest, at.Sub(last)), at
+			longest = max(longest, at.Sub(last))
+			last = at
 		}
 	}
 	return max(longest, to.Sub(last))
 }
 
-// twice returns for how long two machines had the address.
-func (w *vipWatcher) twice(from, to time.Time) (d time.Duration) {
+// conflictTime returns how long two machines held the address.
+func (w *vipWatcher) conflictTime(from, to time.Time) (d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, at := range w.both {
+	for _, at := range w.conflicts {
 		if at.After(from) && at.Before(to) {
-			d += vipStep
+			d += vipProbeInterval
 		}
 	}
 	return d
 }
 
-// calm waits until connections have succeeded for d.
-func (w *vipWatcher) calm(ctx context.Context, d time.Duration) error {
+// waitUntilStable waits until connections have succeeded for d without a significant gap.
+func (w *vipWatcher) waitUntilStable(ctx context.Context, d time.Duration) error {
 	for {
 		began := time.Now()
 		if err := sleep(ctx, d); err != nil {
-			return errors.Join(errors.New("the address does not answer"), err)
+			return errors.Join(errors.New("the address is unreachable"), err)
 		}
-		if w.gap(began, time.Now()) < 20*vipStep {
+		if w.longestGap(began, time.Now()) < 20*vipProbeInterval {
 			return nil
 		}
 	}

@@ -14,15 +14,16 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// watchVIP watches an IPv4 address from a network namespace until ctx ends.
+// watchVIP watches an IPv4 address from a network namespace until ctx is done.
 func watchVIP(ctx context.Context, namespace, address string) (*vipWatcher, error) {
 	ip, err := netip.ParseAddr(address)
 	if err != nil {
 		return nil, err
 	}
 	w := &vipWatcher{}
-	// in runs f on a thread of the namespace, which ends with the goroutine.
-	in := func(f func(ready func(error))) error {
+	// goInNamespace runs f in a new goroutine whose thread has entered the namespace, and waits
+	// until f calls ready. The thread stays locked, so it exits with the goroutine.
+	goInNamespace := func(f func(ready func(error))) error {
 		result := make(chan error, 1)
 		go func() {
 			runtime.LockOSThread()
@@ -39,7 +40,7 @@ func watchVIP(ctx context.Context, namespace, address string) (*vipWatcher, erro
 		}()
 		return <-result
 	}
-	err = in(func(ready func(error)) {
+	err = goInNamespace(func(ready func(error)) {
 		n, err := procs.OpenNeighbours("eth0", "eth1")
 		ready(err)
 		if err != nil {
@@ -48,26 +49,27 @@ func watchVIP(ctx context.Context, namespace, address string) (*vipWatcher, erro
 		defer n.Close()
 		for ctx.Err() == nil {
 			at := time.Now()
-			w.answered(at, n.Ask(ip, vipStep))
+			w.recordARPReplies(at, n.Ask(ip, vipProbeInterval))
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	return w, in(func(ready func(error)) {
+	return w, goInNamespace(func(ready func(error)) {
 		ready(nil)
 		for ctx.Err() == nil {
 			at := time.Now()
-			if connects(ip) {
-				w.connected(at)
+			if isReachable(ip) {
+				w.recordConnection(at)
 			}
-			time.Sleep(vipStep - time.Since(at))
+			time.Sleep(vipProbeInterval - time.Since(at))
 		}
 	})
 }
 
-// connects reports whether a machine answers a new connection to port 80, be it with a refusal.
-func connects(ip netip.Addr) bool {
+// isReachable reports whether a machine responds to a connection attempt on port 80. A refusal
+// counts as a response.
+func isReachable(ip netip.Addr) bool {
 	s, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return false
@@ -78,7 +80,7 @@ func connects(ip netip.Addr) bool {
 		return true
 	}
 	poll := []unix.PollFd{{Fd: int32(s), Events: unix.POLLOUT}}
-	if n, err := unix.Poll(poll, int(vipStep.Milliseconds())); n != 1 || err != nil {
+	if n, err := unix.Poll(poll, int(vipProbeInterval.Milliseconds())); n != 1 || err != nil {
 		return false
 	}
 	code, err := unix.GetsockoptInt(s, unix.SOL_SOCKET, unix.SO_ERROR)

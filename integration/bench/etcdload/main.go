@@ -1,8 +1,8 @@
-// Command etcdload puts keys into an etcd cluster through etcd's own Go client for one round
-// and writes how long each put took, as little-endian 64-bit nanoseconds, to standard output.
+// Command etcdload writes keys to an etcd cluster through etcd's Go client for one round. It prints
+// the latency of each put to standard output, as little-endian 64-bit nanoseconds.
 //
-// It is a module of its own, because etcd's client has many dependencies that pingd does not
-// need. The bench command builds and runs it.
+// It is a separate module, because etcd's client has many dependencies that pingd does not need.
+// The bench command builds and runs it.
 //
 // The comparison favours etcd: clients send to the leader only, and a put is blind (no value is
 // read or compared), which is less work than pingd's INCR.
@@ -36,10 +36,10 @@ type round struct {
 func main() {
 	var r round
 	endpoints := flag.String("endpoints", "", "client addresses of the members, `host:port,...`")
-	flag.IntVar(&r.clients, "clients", 1, "puts under way at once")
-	flag.IntVar(&r.conns, "conns", 1, "connections that share them")
-	flag.DurationVar(&r.warm, "warm", 200*time.Millisecond, "time before anything is measured")
-	flag.DurationVar(&r.takes, "for", time.Second, "time measured")
+	flag.IntVar(&r.clients, "clients", 1, "number of concurrent puts")
+	flag.IntVar(&r.conns, "conns", 1, "number of connections that share the puts")
+	flag.DurationVar(&r.warm, "warm", 200*time.Millisecond, "warm-up before the measurement")
+	flag.DurationVar(&r.takes, "for", time.Second, "duration of the measurement")
 	flag.Parse()
 	r.endpoints = strings.Split(*endpoints, ",")
 	if err := r.run(context.Background(), os.Stdout); err != nil {
@@ -114,7 +114,7 @@ func (r round) leader(ctx context.Context) (string, error) {
 	return "", errors.New("no endpoint is the leader")
 }
 
-// put is one client. It returns the durations of the puts that end between from and until.
+// put runs one client. It returns the latencies of the puts that complete between from and until.
 func put(ctx context.Context, c *clientv3.Client, key string, from, until time.Time) ([]time.Duration, error) {
 	var took []time.Duration
 	for {

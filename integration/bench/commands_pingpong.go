@@ -14,23 +14,23 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// handOvers is a round in which the clients of each pair hand one element to and fro: one waits for it
-// with BLPOP until the other pushes it.
-type handOvers struct {
+// pingPongRound is a round in which pairs of clients pass one element back and forth. Each client
+// waits in BLPOP until its partner pushes the element.
+type pingPongRound struct {
 	addr     string
-	keys     []string // the list from which each client pops; an even number
-	replicas int      // WAIT for so many after each write; 0: no WAIT
-	takes    time.Duration
+	keys     []string // the list that each client pops from; the number of keys is even
+	replicas int      // the argument of the WAIT after each write, or 0 for no WAIT
+	duration time.Duration
 }
 
-// lastElement ends the client that receives it.
+// lastElement makes the client that receives it stop.
 const lastElement = "last"
 
-// lastAnswer bounds the answers that are pending at the end of a round.
-const lastAnswer = 10 * time.Second
+// finalReplyTimeout limits the wait for replies that are pending at the end of a round.
+const finalReplyTimeout = 10 * time.Second
 
-// run returns how often an element was handed over.
-func (r handOvers) run(ctx context.Context) (int64, error) {
+// run runs the round and returns the number of elements that were popped.
+func (r pingPongRound) run(ctx context.Context) (int64, error) {
 	var conns []*respclient.Conn
 	defer func() {
 		for _, c := range conns {
@@ -44,21 +44,22 @@ func (r handOvers) run(ctx context.Context) (int64, error) {
 		}
 		conns = append(conns, c)
 	}
-	// After an error the pushes end, but the pops still wait.
-	ctx, cancel := context.WithTimeout(ctx, r.takes+lastAnswer)
+	// After an error nothing is pushed any more, so the deadline must interrupt the clients that
+	// are blocked in BLPOP.
+	ctx, cancel := context.WithTimeout(ctx, r.duration+finalReplyTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
 		for _, c := range conns {
 			_ = c.SetDeadline(time.Now())
 		}
 	})()
-	until := time.Now().Add(r.takes)
+	until := time.Now().Add(r.duration)
 	errs := make([]error, len(conns))
 	var elements atomic.Int64
 	var wg sync.WaitGroup
 	for i, c := range conns {
 		wg.Go(func() {
-			n, err := r.client(c, i, until)
+			n, err := r.runClient(c, i, until)
 			elements.Add(n)
 			if err != nil {
 				errs[i] = fmt.Errorf("client %d: %w", i+1, err)
@@ -70,21 +71,22 @@ func (r handOvers) run(ctx context.Context) (int64, error) {
 	return elements.Load(), errors.Join(errs...)
 }
 
-// client pops from its own list and pushes to that of its partner. The first of a pair begins
-// and ends.
-func (r handOvers) client(conn *respclient.Conn, i int, until time.Time) (popped int64, err error) {
-	write := func(batch []byte, words ...string) []byte {
+// runClient runs client i, which pops from its own list and pushes to its partner's list. The first
+// client of each pair starts and ends the exchange.
+func (r pingPongRound) runClient(conn *respclient.Conn, i int, until time.Time) (popped int64, err error) {
+	appendWrite := func(batch []byte, words ...string) []byte {
 		batch = respclient.AppendCommand(batch, words...)
 		if r.replicas > 0 {
 			batch = respclient.AppendCommand(batch, "WAIT", strconv.Itoa(r.replicas), "0")
 		}
 		return batch
 	}
+	isFirst := i%2 == 0
 	partner := r.keys[i^1]
-	pop := write(nil, "BLPOP", r.keys[i], "0")
-	pushAndPop := append(write(nil, "RPUSH", partner, "element"), pop...)
+	pop := appendWrite(nil, "BLPOP", r.keys[i], "0")
+	pushAndPop := append(appendWrite(nil, "RPUSH", partner, "element"), pop...)
 	commands := pushAndPop
-	if i%2 == 1 {
+	if !isFirst {
 		commands = pop
 	}
 	for {
@@ -92,11 +94,11 @@ func (r handOvers) client(conn *respclient.Conn, i int, until time.Time) (popped
 			return popped, fmt.Errorf("send: %w", err)
 		}
 		if len(commands) > len(pop) {
-			if _, err := r.reply(conn); err != nil {
+			if _, err := r.readReply(conn); err != nil {
 				return popped, fmt.Errorf("RPUSH: %w", err)
 			}
 		}
-		reply, err := r.reply(conn)
+		reply, err := r.readReply(conn)
 		if err != nil {
 			return popped, fmt.Errorf("BLPOP: %w", err)
 		}
@@ -107,7 +109,7 @@ func (r handOvers) client(conn *respclient.Conn, i int, until time.Time) (popped
 		if reply.Items[1].Text == lastElement {
 			return popped, nil
 		}
-		if i%2 == 0 && time.Now().After(until) {
+		if isFirst && time.Now().After(until) {
 			if _, err := conn.Call("RPUSH", partner, lastElement); err != nil {
 				return popped, err
 			}
@@ -117,8 +119,8 @@ func (r handOvers) client(conn *respclient.Conn, i int, until time.Time) (popped
 	}
 }
 
-// reply reads the reply to a write, and to the WAIT behind it.
-func (r handOvers) reply(conn *respclient.Conn) (respclient.Reply, error) {
+// readReply reads the reply to a write, and the reply to the WAIT that follows it.
+func (r pingPongRound) readReply(conn *respclient.Conn) (respclient.Reply, error) {
 	reply, err := conn.Read()
 	if err == nil && reply.Kind == '-' {
 		err = respclient.Error(reply.Text)
