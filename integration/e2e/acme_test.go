@@ -29,7 +29,8 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// startDNS starts a DNS server that answers every query for an address with 127.0.0.1, over TCP.
+// startDNS starts a DNS server on TCP that resolves every name to 127.0.0.1, and returns its
+// address.
 func startDNS(t *testing.T) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -78,18 +79,19 @@ func answerDNS(conn net.Conn) error {
 			})
 		}
 	}
-	answer, err := m.Pack()
+	response, err := m.Pack()
 	if err != nil {
 		return err
 	}
-	_, err = conn.Write(append(be.BigEndian.AppendUint16(nil, uint16(len(answer))), answer...))
+	_, err = conn.Write(append(be.BigEndian.AppendUint16(nil, uint16(len(response))), response...))
 	return err
 }
 
-// startAuthority starts pebble, an ACME server for tests, which validates host names at two
-// ports of 127.0.0.1, one for http-01 and one for tls-alpn-01. It returns the URL of its
-// directory and the file with its certificate. more are further settings, as JSON.
-func startAuthority(t *testing.T, lab *procs.Lab, asks, asksTLS, more string) (url, root string, p *procs.Process) {
+// startCA starts Pebble, an ACME server for tests. Pebble validates http-01 challenges at the port
+// of httpChallengeAddr, and tls-alpn-01 challenges at the port of tlsChallengeAddr, both on
+// 127.0.0.1. extraSettings is appended to its JSON configuration. startCA returns the URL of the
+// ACME directory and the file with Pebble's certificate.
+func startCA(t *testing.T, lab *procs.Lab, httpChallengeAddr, tlsChallengeAddr, extraSettings string) (url, root string, p *procs.Process) {
 	t.Helper()
 	path := testkit.Need(t, "pebble", "(none: go install github.com/letsencrypt/pebble/v2/cmd/pebble@v2.10.1)")
 	dir, err := lab.Dir("authority")
@@ -105,10 +107,10 @@ func startAuthority(t *testing.T, lab *procs.Lab, asks, asksTLS, more string) (u
 			t.Fatal(err)
 		}
 	}
-	_, port, _ := strings.Cut(asks, ":")
-	_, portTLS, _ := strings.Cut(asksTLS, ":")
+	_, port, _ := strings.Cut(httpChallengeAddr, ":")
+	_, portTLS, _ := strings.Cut(tlsChallengeAddr, ":")
 	conf := fmt.Sprintf(`{"pebble": {"listenAddress": %q, "managementListenAddress": %q, "certificate": %q, "privateKey": %q, "httpPort": %s, "tlsPort": %s%s}}`,
-		addrs[0], addrs[1], root, root, port, portTLS, more)
+		addrs[0], addrs[1], root, root, port, portTLS, extraSettings)
 	file := filepath.Join(dir, "pebble.json")
 	if err := os.WriteFile(file, []byte(conf), 0o600); err != nil {
 		t.Fatal(err)
@@ -125,9 +127,9 @@ func startAuthority(t *testing.T, lab *procs.Lab, asks, asksTLS, more string) (u
 	return "https://" + addrs[0] + "/dir", root, p
 }
 
-// shown returns the certificate that a proxy presents for a host name.
-func shown(ctx context.Context, addr, name string) (*x509.Certificate, error) {
-	d := tls.Dialer{Config: &tls.Config{ServerName: name, InsecureSkipVerify: true}} //nolint:gosec // the authority is made for this test
+// presentedCert returns the certificate that a proxy presents for a host name.
+func presentedCert(ctx context.Context, addr, name string) (*x509.Certificate, error) {
+	d := tls.Dialer{Config: &tls.Config{ServerName: name, InsecureSkipVerify: true}} //nolint:gosec // the CA exists only in this test
 	conn, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
@@ -136,57 +138,57 @@ func shown(ctx context.Context, addr, name string) (*x509.Certificate, error) {
 	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0], nil
 }
 
-// Without certificates from the authority a site has no HTTPS. Two proxies order them once
-// for both, whichever the authority connects to, and a later one uses the same, so that the
-// authority's rate limits are not exhausted.
+// Proxies share the certificates that they obtain through ACME, so that they do not exhaust the
+// CA's rate limits. A certificate is ordered once, whichever proxy the CA connects to, and a proxy
+// that starts later uses it too.
 func TestACMECertificates(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
-	asked, err := lab.Addr()
+	challengeAddr, err := lab.Addr()
 	if err != nil {
 		t.Fatal(err)
 	}
-	directory, root, _ := startAuthority(t, lab, asked, ":1", "")
+	directory, root, _ := startCA(t, lab, challengeAddr, ":1", "")
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("correct horse battery staple"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	names := []string{"shop.example.org", "www.example.org"}
-	start := func(name, roles, join string, more ...string) (p *single, secure string) {
+	start := func(name, roles, join string, extraArgs ...string) (p *singleProcess, tlsAddr string) {
 		t.Helper()
-		if secure, err = lab.Addr(); err != nil {
+		if tlsAddr, err = lab.Addr(); err != nil {
 			t.Fatal(err)
 		}
 		args := []string{
-			"--secret-file=" + secret, "--backend=127.0.0.1:9", "--proxy-tls-addr=" + secure, "--proxy-acme=" + strings.Join(names, ","),
+			"--secret-file=" + secret, "--backend=127.0.0.1:9", "--proxy-tls-addr=" + tlsAddr, "--proxy-acme=" + strings.Join(names, ","),
 			"--proxy-acme-directory=" + directory, "--proxy-acme-email=ops@example.org",
 		}
 		if join != "" {
 			args = append(args, "--join="+join)
 		}
-		args = append(args, more...)
-		return startUnder(t, lab, []string{"/usr/bin/env", "SSL_CERT_FILE=" + root}, name, roles, args...), secure
+		args = append(args, extraArgs...)
+		return startUnder(t, lab, []string{"/usr/bin/env", "SSL_CERT_FILE=" + root}, name, roles, args...), tlsAddr
 	}
 	store, err := lab.Addr()
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The authority always connects to the second one.
-	second, at2 := start("p2", "proxy", store, "--proxy-addr="+asked)
-	if err := second.WaitReady(testkit.Context(t), procs.Listens(asked)); err != nil {
+	// The CA always connects to the second proxy.
+	second, secondAddr := start("p2", "proxy", store, "--proxy-addr="+challengeAddr)
+	if err := second.WaitReady(testkit.Context(t), procs.Listens(challengeAddr)); err != nil {
 		t.Fatal(err)
 	}
-	first, at1 := start("p1", "store,proxy", "", "--redis-addr="+store)
+	first, firstAddr := start("p1", "store,proxy", "", "--redis-addr="+store)
 	var serial string
 	for _, name := range names {
-		// A failed order is repeated after a minute.
-		long := testkit.Context(t)
-		err := testkit.Poll(long, func(ctx context.Context) error {
-			one, err := shown(ctx, at1, name)
+		// A failed order is retried after a minute.
+		ctx := testkit.Context(t)
+		err := testkit.Poll(ctx, func(ctx context.Context) error {
+			one, err := presentedCert(ctx, firstAddr, name)
 			if err != nil {
 				return err
 			}
-			two, err := shown(ctx, at2, name)
+			two, err := presentedCert(ctx, secondAddr, name)
 			if err == nil && (one.VerifyHostname(name) != nil || !one.Equal(two)) {
 				err = fmt.Errorf("the proxies present %v and %v for %s", one.DNSNames, two.DNSNames, name)
 			}
@@ -197,11 +199,11 @@ func TestACMECertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	_, at3 := start("p3", "proxy", store)
+	_, thirdAddr := start("p3", "proxy", store)
 	testkit.Await(t, func(ctx context.Context) error {
-		c, err := shown(ctx, at3, names[1])
+		c, err := presentedCert(ctx, thirdAddr, names[1])
 		if err == nil && fmt.Sprint(c.SerialNumber) != serial {
-			err = errors.New("another certificate")
+			err = errors.New("the third proxy presents a different certificate")
 		}
 		return err
 	})
@@ -212,15 +214,15 @@ func TestACMECertificates(t *testing.T) {
 	for _, key := range []string{"account", "cert/" + names[0]} {
 		text := redisCLI(t, store, "-a", "correct horse battery staple", "--no-auth-warning", "GET", "/pingd/proxy/acme/"+key)
 		if block, _ := pem.Decode([]byte(text)); block != nil || !strings.HasPrefix(text, "sealed:") {
-			t.Errorf("%s: %.40s", key, text)
+			t.Errorf("%s is not encrypted: %.40s", key, text)
 		}
 	}
 	checkCertificateStatus(t, first.Admin, names)
 }
 
-// A site that the authority reaches at port 443 only gets its certificate too: every proxy
-// presents the proof there, and only to the authority. This one serves only customers, and has
-// the certificate replaced when it says so.
+// A site that the CA can reach only on the TLS port gets its certificate through tls-alpn-01. Every
+// proxy presents the challenge certificate, and only to the CA. In this test the CA also requires
+// an external account binding, and the certificate is renewed when its renewal time has come.
 func TestACMEOverTLS(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
@@ -232,24 +234,24 @@ func TestACMEOverTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	asked, own, store := addrs[0], addrs[1], addrs[2]
+	challengeAddr, otherAddr, store := addrs[0], addrs[1], addrs[2]
 	const mac = "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W"
-	directory, root, authority := startAuthority(t, lab, ":1", asked, `, "externalAccountBindingRequired": true, "externalAccountMACKeys": {"kid-1": "`+mac+`"}`)
+	directory, root, ca := startCA(t, lab, ":1", challengeAddr, `, "externalAccountBindingRequired": true, "externalAccountMACKeys": {"kid-1": "`+mac+`"}`)
 	binding := filepath.Join(t.TempDir(), "eab")
 	if err := os.WriteFile(binding, []byte("kid-1\n"+mac+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	args := []string{"--backend=127.0.0.1:9", "--proxy-acme=" + name, "--proxy-acme-directory=" + directory, "--proxy-acme-challenge=tls-alpn-01", "--proxy-acme-eab=" + binding}
 	env := []string{"/usr/bin/env", "SSL_CERT_FILE=" + root, "PINGD_SECRET=correct horse battery staple"}
-	startUnder(t, lab, env, "p2", "proxy", append(args, "--proxy-tls-addr="+asked, "--join="+store)...)
-	startUnder(t, lab, env, "p1", "store,proxy", append(args, "--proxy-tls-addr="+own, "--redis-addr="+store)...)
-	long := testkit.Context(t) // a failed order is repeated
-	err := testkit.Poll(long, func(ctx context.Context) error {
-		one, err := shown(ctx, own, name)
+	startUnder(t, lab, env, "p2", "proxy", append(args, "--proxy-tls-addr="+challengeAddr, "--join="+store)...)
+	startUnder(t, lab, env, "p1", "store,proxy", append(args, "--proxy-tls-addr="+otherAddr, "--redis-addr="+store)...)
+	ctx := testkit.Context(t) // long enough for a failed order to be retried
+	err := testkit.Poll(ctx, func(ctx context.Context) error {
+		one, err := presentedCert(ctx, otherAddr, name)
 		if err != nil {
 			return err
 		}
-		two, err := shown(ctx, asked, name)
+		two, err := presentedCert(ctx, challengeAddr, name)
 		if err == nil && (one.VerifyHostname(name) != nil || !one.Equal(two) || len(one.UnhandledCriticalExtensions) > 0) {
 			err = fmt.Errorf("the proxies present %v and %v", one.DNSNames, two.DNSNames)
 		}
@@ -266,12 +268,13 @@ func TestACMEOverTLS(t *testing.T) {
 	renewal := regexp.MustCompile(`"renew":\d+`)
 	var plan string
 	testkit.Await(t, func(context.Context) error {
-		if plan = redis("GET", schedule); !renewal.MatchString(plan) {
-			return fmt.Errorf("no time of renewal: %s", plan)
+		plan = redis("GET", schedule)
+		if !renewal.MatchString(plan) {
+			return fmt.Errorf("the schedule has no renewal time: %s", plan)
 		}
 		return nil
 	})
-	before, err := shown(testkit.Context(t), own, name)
+	before, err := presentedCert(testkit.Context(t), otherAddr, name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -281,18 +284,18 @@ func TestACMEOverTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	startUnder(t, lab, env, "p3", "proxy", append(args, "--proxy-tls-addr="+third, "--join="+store)...)
-	err = testkit.Poll(long, func(ctx context.Context) error {
-		now, err := shown(ctx, own, name)
-		if err == nil && now.Equal(before) {
-			err = errors.New("the certificate is not replaced")
+	err = testkit.Poll(ctx, func(ctx context.Context) error {
+		current, err := presentedCert(ctx, otherAddr, name)
+		if err == nil && current.Equal(before) {
+			err = errors.New("the certificate has not been renewed")
 		}
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if log := authority.Tail(500); !strings.Contains(log, "is a replacement of") {
-		t.Errorf("the order does not say what it replaces:\n%s", log)
+	if log := ca.Tail(500); !strings.Contains(log, "is a replacement of") {
+		t.Errorf("the order does not name the certificate that it replaces:\n%s", log)
 	}
 }
 
@@ -326,6 +329,6 @@ func checkCertificateStatus(t *testing.T, admin string, names []string) {
 		t.Fatal(err)
 	}
 	if list := status.Roles.Proxy.TLS.Certificates; len(list) != len(names) || list[0].Names[0] != names[0] || list[0].Source != "acme" {
-		t.Errorf("%+v", list)
+		t.Errorf("the status lists the certificates %+v, want %v from ACME", list, names)
 	}
 }

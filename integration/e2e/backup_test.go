@@ -24,11 +24,11 @@ import (
 	"pingd/kv/rdb"
 )
 
-// run runs a subcommand of pingd and returns what it printed.
-func run(ctx context.Context, t *testing.T, args ...string) (stdout, stderr string, err error) {
+// runPingd runs a subcommand of pingd and returns what it printed.
+func runPingd(ctx context.Context, t *testing.T, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	cmd := exec.CommandContext(ctx, pingd(t), args...)
+	cmd := exec.CommandContext(ctx, pingdPath(t), args...)
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	err = cmd.Run()
 	if err != nil {
@@ -40,15 +40,15 @@ func run(ctx context.Context, t *testing.T, args ...string) (stdout, stderr stri
 // mustRun is run, and fails the test on an error.
 func mustRun(t *testing.T, args ...string) string {
 	t.Helper()
-	out, _, err := run(testkit.Context(t), t, args...)
+	out, _, err := runPingd(testkit.Context(t), t, args...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return out
 }
 
-// digest is a checksum of the keys and values of an RDB file, independent of their order,
-// without keys that expire, such as registrations.
+// digest is a checksum of the keys and values of an RDB file that does not depend on their order.
+// It ignores keys that expire, such as backend registrations.
 type digest struct {
 	sum   [32]byte
 	keys  int
@@ -96,31 +96,32 @@ func digestOf(path string) (string, error) {
 	return d.String(), nil
 }
 
-// holds returns a condition: the node's own data has the digest want.
-func holds(t *testing.T, addr, want string) func(context.Context) error {
+// hasDigest returns a condition that holds when the node's local data has the digest want.
+func hasDigest(t *testing.T, addr, want string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		file := filepath.Join(t.TempDir(), "dump.rdb")
-		if _, _, err := run(ctx, t, "backup", "--stale", "--format=rdb", "--join="+addr, file); err != nil {
+		if _, _, err := runPingd(ctx, t, "backup", "--stale", "--format=rdb", "--join="+addr, file); err != nil {
 			return err
 		}
 		got, err := digestOf(file)
 		if err == nil && got != want {
-			err = fmt.Errorf("%s holds %s, not %s", addr, got, want)
+			err = fmt.Errorf("%s has %s, want %s", addr, got, want)
 		}
 		return err
 	}
 }
 
-// agree waits until the data of every node has the digest want.
-func agree(t *testing.T, nodes []*procs.Node, want string) {
+// awaitDigest waits until the data of every node has the digest want.
+func awaitDigest(t *testing.T, nodes []*procs.Node, want string) {
 	t.Helper()
 	for _, n := range nodes {
-		testkit.Await(t, holds(t, n.Redis, want))
+		testkit.Await(t, hasDigest(t, n.Redis, want))
 	}
 }
 
-// redisFile returns an RDB file, written by a real Redis, with strings and hashes.
-func redisFile(t *testing.T, lab *procs.Lab, keys int) string {
+// writeRedisRDB has a real Redis write an RDB file with strings and hashes, and returns the file's
+// path.
+func writeRedisRDB(t *testing.T, lab *procs.Lab, keys int) string {
 	t.Helper()
 	ctx := testkit.Context(t)
 	testkit.Need(t, "redis-server", "redis-server")
@@ -128,12 +129,13 @@ func redisFile(t *testing.T, lab *procs.Lab, keys int) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := redis.NewClient(&redis.Options{Addr: r.Addr, ReadTimeout: time.Minute, WriteTimeout: time.Minute}) // on a busy machine
+	// long timeouts for a busy machine
+	c := redis.NewClient(&redis.Options{Addr: r.Addr, ReadTimeout: time.Minute, WriteTimeout: time.Minute})
 	defer c.Close()
 	pipe := c.Pipeline()
-	const part = 1000 // a long script would make Redis refuse the commands behind it on a busy machine
-	for i := 1; i <= keys; i += part {
-		pipe.Eval(ctx, `for i = ARGV[1], ARGV[2] do redis.call('SET', 'key:' .. i, string.rep('x', i % 150)) end return 1`, nil, i, min(i+part-1, keys))
+	const keysPerScript = 1000 // on a busy machine, a long script would make Redis reply BUSY
+	for i := 1; i <= keys; i += keysPerScript {
+		pipe.Eval(ctx, `for i = ARGV[1], ARGV[2] do redis.call('SET', 'key:' .. i, string.rep('x', i % 150)) end return 1`, nil, i, min(i+keysPerScript-1, keys))
 	}
 	for i := range 300 {
 		pipe.HSet(ctx, fmt.Sprint("hash", i%3), fmt.Sprint("field", i), strings.Repeat("v", i))
@@ -146,21 +148,21 @@ func redisFile(t *testing.T, lab *procs.Lab, keys int) string {
 	if err := r.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	return filepath.Join(dirOf(t, lab, r.Name()), "dump.rdb")
+	return filepath.Join(labDir(t, lab, r.Name()), "dump.rdb")
 }
 
-// A user must get back every key from a backup that was taken under load, and from an RDB file
-// of Redis, although the leader is killed while it is restored. Each backup must show one
-// moment: transfers between accounts leave their sum unchanged.
+// Every key is restored from an RDB file of Redis, even if the leader is killed during the restore,
+// and from a backup that was taken under load. Each backup is a consistent snapshot, so transfers
+// between two accounts leave their sum unchanged.
 func TestBackupAndRestoreOfACluster(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
-	file := redisFile(t, lab, 50_000)
+	file := writeRedisRDB(t, lab, 50_000)
 	want, err := digestOf(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,7 +185,7 @@ func TestBackupAndRestoreOfACluster(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	out, stderr, err := run(ctx, t, "restore", join, file)
+	out, stderr, err := runPingd(ctx, t, "restore", join, file)
 	wg.Wait()
 	if err != nil {
 		t.Fatal(err)
@@ -192,7 +194,7 @@ func TestBackupAndRestoreOfACluster(t *testing.T) {
 	if err := leader.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	agree(t, c.Stores, want)
+	awaitDigest(t, c.Stores, want)
 
 	// Each node takes a backup while clients write.
 	if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
@@ -222,35 +224,34 @@ func TestBackupAndRestoreOfACluster(t *testing.T) {
 	stop()
 	wg.Wait()
 
-	one := startSingle(t, lab, "fresh", "store")
-	testkit.Await(t, procs.RespondsOK("http://"+one.Admin+"/readyz"))
-	// After a restore that was killed, the next one refuses to mix its data with what is
-	// there.
-	killed, kill := context.WithCancel(testkit.Context(t))
+	target := startSingle(t, lab, "fresh", "store")
+	testkit.Await(t, procs.RespondsOK("http://"+target.Admin+"/readyz"))
+	// After an interrupted restore, the next restore refuses to mix its data with the partial data.
+	restoreCtx, kill := context.WithCancel(testkit.Context(t))
 	defer kill()
 	wg.Go(func() {
 		testkit.Await(t, func(context.Context) error {
-			if n := redisCLI(t, one.Redis, "DBSIZE"); atoi(t, n) < 1000 {
+			if n := redisCLI(t, target.Redis, "DBSIZE"); atoi(t, n) < 1000 {
 				return fmt.Errorf("%s keys so far", n)
 			}
 			return nil
 		})
 		kill()
 	})
-	_, _, err = run(killed, t, "restore", "--join="+one.Redis, backups[0])
+	_, _, err = runPingd(restoreCtx, t, "restore", "--join="+target.Redis, backups[0])
 	wg.Wait()
-	t.Logf("killed: %v, at %s keys", err, redisCLI(t, one.Redis, "DBSIZE"))
-	if _, _, err = run(testkit.Context(t), t, "restore", "--join="+one.Redis, backups[0]); err == nil || !strings.Contains(err.Error(), "the cluster is not empty") {
+	t.Logf("killed: %v, at %s keys", err, redisCLI(t, target.Redis, "DBSIZE"))
+	if _, _, err = runPingd(testkit.Context(t), t, "restore", "--join="+target.Redis, backups[0]); err == nil || !strings.Contains(err.Error(), "the cluster is not empty") {
 		t.Errorf("after a restore that was killed: %v", err)
 	}
 	for _, b := range backups {
-		mustRun(t, "restore", "--replace", "--join="+one.Redis, b)
-		sum := atoi(t, redisCLI(t, one.Redis, "GET", "account:a")) + atoi(t, redisCLI(t, one.Redis, "GET", "account:b"))
+		mustRun(t, "restore", "--replace", "--join="+target.Redis, b)
+		sum := atoi(t, redisCLI(t, target.Redis, "GET", "account:a")) + atoi(t, redisCLI(t, target.Redis, "GET", "account:b"))
 		if sum != 0 {
-			t.Errorf("%s does not show one moment: the accounts differ by %d", b, sum)
+			t.Errorf("%s is not a consistent snapshot: the accounts differ by %d", b, sum)
 		}
-		redisCLI(t, one.Redis, "DEL", "account:a", "account:b")
-		if err := holds(t, one.Redis, want)(testkit.Context(t)); err != nil {
+		redisCLI(t, target.Redis, "DEL", "account:a", "account:b")
+		if err := hasDigest(t, target.Redis, want)(testkit.Context(t)); err != nil {
 			t.Errorf("restored from %s: %v", b, err)
 		}
 	}

@@ -26,8 +26,8 @@ var (
 	greedyRounds = flag.Int("greedy.rounds", 12, "number of rounds, of three clients each, in TestNoCommandExhaustsTheMemory")
 )
 
-// greedyCommands need much work or memory. K stands for a key, B for a number of bytes, N for a
-// number of elements, and R for a number of repetitions of the word before it.
+// greedyCommands need a lot of CPU time or memory. They contain placeholders: K for a key, B for a
+// number of bytes, N for a number of elements, and R for many repetitions of the preceding word.
 var greedyCommands = []string{
 	"SETRANGE K B x", "SETBIT K B0 1", "BITFIELD K SET u8 #B 1", "APPEND K x", "COPY K K REPLACE", "COPY K K REPLACE", "BITOP XOR K K R",
 	"MGET K R", "GET K", "GETSET K x", "LCS K K", "DUMP K", "DIGEST K", "DEL K", "DEL K", "RENAME K K", "SORT K ALPHA STORE K", "SORT K BY x GET K GET # STORE K",
@@ -35,7 +35,7 @@ var greedyCommands = []string{
 	"XGROUP CREATE K g 0", "XREADGROUP GROUP g c STREAMS K >", "KEYS *", "ONCE K 9000 GET K",
 }
 
-// greedyScripts are scripts with the same stand-ins, between angle brackets.
+// greedyScripts are scripts with the same placeholders in angle brackets.
 var greedyScripts = []string{
 	`for i = 1, <N> do redis.call('copy', '<K>', '<K>' .. i) end`,
 	`while true do redis.call('copy', '<K>', '<K>', 'replace') end`,
@@ -57,13 +57,13 @@ var greedyScripts = []string{
 	`for i = 1, <N> do redis.call('once', i, 2000, 'getrange', '<K>', 0, 900000) end`,
 }
 
-// greedyClient makes random commands from greedyCommands and greedyScripts.
+// greedyClient generates random commands from greedyCommands and greedyScripts.
 type greedyClient struct{ *rand.Rand }
 
 func (g greedyClient) pick(list []string) string { return list[g.IntN(len(list))] }
 
-// fill replaces one stand-in by a random value.
-func (g greedyClient) fill(word string) string {
+// expand replaces a placeholder with a random value. It returns other words unchanged.
+func (g greedyClient) expand(word string) string {
 	switch strings.Trim(word, "#-0") {
 	case "K":
 		return "k" + strconv.Itoa(g.IntN(6))
@@ -80,7 +80,7 @@ func (g greedyClient) command() (words []string) {
 		source := g.pick(greedyScripts)
 		for _, name := range []string{"K", "B", "N"} {
 			for strings.Contains(source, "<"+name+">") {
-				source = strings.Replace(source, "<"+name+">", g.fill(name), 1)
+				source = strings.Replace(source, "<"+name+">", g.expand(name), 1)
 			}
 		}
 		return []string{"EVAL", source, "0"}
@@ -89,7 +89,7 @@ func (g greedyClient) command() (words []string) {
 		if word == "R" {
 			words = append(words, slices.Repeat(words[len(words)-1:], g.IntN(500))...)
 		} else {
-			words = append(words, g.fill(word))
+			words = append(words, g.expand(word))
 		}
 	}
 	return words
@@ -106,18 +106,18 @@ func (g greedyClient) request() (commands [][]string) {
 	return commands
 }
 
-// TestNoCommandExhaustsTheMemory sends random commands, scripts, pipelines and transactions with
-// large sizes to three stores with 400 MB each and no --store-maxmemory. None may die, then or when it
-// replays its log, and all must have the same data.
+// TestNoCommandExhaustsTheMemory sends random large commands, scripts, pipelines and transactions
+// to three stores that have 400 MB each and no --store-maxmemory. No store may crash, either at
+// once or when it replays its log, and all stores must end up with the same data.
 func TestNoCommandExhaustsTheMemory(t *testing.T) {
 	if runtime.GOOS != "linux" {
-		t.Fatal("only Linux applies ulimit -d to the heap of Go")
+		t.Fatal("only Linux applies ulimit -d to Go's heap")
 	}
 	ctx, lab := t.Context(), procs.ForTest(t)
-	capped := procs.Host{Under: []string{"/bin/sh", "-c", `ulimit -d 400000 && exec "$0" "$@"`}}
+	limited := procs.Host{Under: []string{"/bin/sh", "-c", `ulimit -d 400000 && exec "$0" "$@"`}}
 	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{
-		Binary: pingd(t), Stores: 3, Hosts: []procs.Host{capped, capped, capped},
-		StoreArgs: []string{"--store-budget-steps=5000000"}, // the default would only take longer
+		Binary: pingdPath(t), Stores: 3, Hosts: []procs.Host{limited, limited, limited},
+		StoreArgs: []string{"--store-budget-steps=5000000"}, // the default would only make the test slower
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -125,13 +125,13 @@ func TestNoCommandExhaustsTheMemory(t *testing.T) {
 	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	allRun := func(after any) {
+	checkAllRunning := func(after any) {
 		t.Helper()
 		for _, store := range cluster.Stores {
 			if !store.Running() {
 				log, _ := os.ReadFile(store.LogPath())
 				_, crash, _ := strings.Cut(string(log), "fatal error")
-				t.Fatalf("%s has died after %.100q: %.5000s", store.Name(), after, crash)
+				t.Fatalf("%s crashed after %.100q: %.5000s", store.Name(), after, crash)
 			}
 		}
 	}
@@ -144,14 +144,14 @@ func TestNoCommandExhaustsTheMemory(t *testing.T) {
 			addr := cluster.Stores[g.IntN(3)].Redis
 			wg.Go(func() {
 				replies, err := sendPipeline(t, addr, request)
-				if err != nil { // a change of the leader closes connections
+				if err != nil { // a leader change closes connections
 					t.Logf("%.100q: %v", request, err)
 				}
 				refused.Add(int64(strings.Count(replies, "Nothing was changed")))
 			})
 		}
 		wg.Wait()
-		allRun(requests)
+		checkAllRunning(requests)
 	}
 	if refused.Load() == 0 {
 		t.Error("no command has exceeded its budget")
@@ -162,11 +162,11 @@ func TestNoCommandExhaustsTheMemory(t *testing.T) {
 		}
 	}
 	_, err = cluster.WaitHealthy(testkit.Context(t))
-	allRun("a restart")
+	checkAllRunning("a restart")
 	if err != nil {
 		t.Fatal(err)
 	}
-	command(t, 0, "check", "--cluster", "--join="+strings.Join(cluster.RedisAddrs(), ","))
+	runExpectingStatus(t, 0, "check", "--cluster", "--join="+strings.Join(cluster.RedisAddrs(), ","))
 }
 
 // sendPipeline sends commands on a new connection, and returns the errors among their replies.

@@ -20,12 +20,13 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// Whatever happens to the nodes of a cluster, its clients must see a linearizable store: no
-// acknowledged write lost, no stale read. Three stores are killed, paused, stopped, wiped and
-// cut off from one another under load. PINGD_CHAOS=10m runs it for longer than a minute; each half minute has
-// new stores and the next seed, starting with PINGD_CHAOS_SEED or a random one.
+// Clients see a linearizable store whatever happens to its nodes: no acknowledged write is lost and
+// no read is stale. Under load, three stores are killed, paused, stopped, wiped and partitioned.
+//
+// The test runs for a minute unless PINGD_CHAOS sets another duration, such as 10m. Every half
+// minute it starts new stores with the next seed. The first seed is PINGD_CHAOS_SEED, or random.
 func TestChaos(t *testing.T) {
-	whole, err := time.ParseDuration(cmp.Or(os.Getenv("PINGD_CHAOS"), "1m"))
+	duration, err := time.ParseDuration(cmp.Or(os.Getenv("PINGD_CHAOS"), "1m"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,8 +36,8 @@ func TestChaos(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for began := time.Now(); time.Since(began) < whole && !t.Failed(); seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { runChaos(t, seed, min(whole, 30*time.Second)) })
+	for began := time.Now(); time.Since(began) < duration && !t.Failed(); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runChaos(t, seed, min(duration, 30*time.Second)) })
 	}
 }
 
@@ -51,7 +52,7 @@ func runChaos(t *testing.T, seed uint64, length time.Duration) {
 		args = append(args, "--store-lease-reads")
 	}
 	lab := procs.ForTest(t)
-	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3, Hosts: net.Hosts, StoreArgs: args})
+	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3, Hosts: net.Hosts, StoreArgs: args})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,15 +60,15 @@ func runChaos(t *testing.T, seed uint64, length time.Duration) {
 	var clients sync.WaitGroup
 	t.Cleanup(func() { c.stop.Store(true); clients.Wait() })
 	for i := range 10 {
-		v := &chaosClient{chaos: c, id: i, rng: rand.New(rand.NewPCG(seed, uint64(i+1)))}
-		clients.Go(v.run)
+		client := &chaosClient{chaos: c, id: i, rng: rand.New(rand.NewPCG(seed, uint64(i+1)))}
+		clients.Go(client.run)
 	}
 	n := &nemesis{t: t, cluster: cluster, net: net, lab: lab, rng: rng}
 	n.run(length)
 	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	n.whole(c)
+	n.awaitRecovery(c)
 	c.stop.Store(true)
 	clients.Wait()
 	t.Logf("%v\n%s", args, strings.Join(n.log, "\n"))
@@ -79,7 +80,7 @@ func runChaos(t *testing.T, seed uint64, length time.Duration) {
 	}
 }
 
-// check checks all histories.
+// check verifies the histories that the clients have recorded.
 func (c *chaos) check() {
 	c.t.Helper()
 	ask := func(cmd ...string) (r respclient.Reply) {
@@ -90,7 +91,7 @@ func (c *chaos) check() {
 		})
 		return r
 	}
-	bad := func(what string, err error) {
+	report := func(what string, err error) {
 		c.t.Helper()
 		if err != nil {
 			c.t.Errorf("%s: %v", what, err)
@@ -101,18 +102,18 @@ func (c *chaos) check() {
 		expiresWithin = 2 * time.Second // a key expires with the next entry of the log
 	)
 	for i, h := range c.counters {
-		bad("counter", h.Check(ask("INCRBY", fmt.Sprintf("n%d", i), "0").Int, staleBound))
-		a, u, r := h.Outcomes()
-		c.t.Logf("counter: %d answers, %d INCRs unknown, %d refused", a, u, r)
+		report("counter", h.Check(ask("INCRBY", fmt.Sprintf("n%d", i), "0").Int, staleBound))
+		replied, unknown, refused := h.Outcomes()
+		c.t.Logf("counter: %d replies, %d INCRs unknown, %d refused", replied, unknown, refused)
 	}
-	bad("tickets", c.tickets.Check(ask("INCRBY", "tickets", "0").Int, 0))
+	report("tickets", c.tickets.Check(ask("INCRBY", "tickets", "0").Int, 0))
 	list := strings.FieldsFunc(ask("GET", "list").Text, func(r rune) bool { return r == ';' })
-	bad("list", c.pushed.Check(list))
+	report("list", c.pushed.Check(list))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	keys := slices.Concat(c.expired, c.expiring)
 	for _, k := range keys {
-		bad("expiring key "+k.name, k.Check(20*time.Millisecond, expiresWithin))
+		report("expiring key "+k.name, k.Check(20*time.Millisecond, expiresWithin))
 	}
 	ops, undecided := 0, 0
 	for key, h := range c.registers {
@@ -122,13 +123,13 @@ func (c *chaos) check() {
 			undecided++
 		}
 		if !ok {
-			c.t.Errorf("register %s: no order explains\n%s", key, strings.Join(h.Ops(), "\n"))
+			c.t.Errorf("register %s: no linearization explains\n%s", key, strings.Join(h.Ops(), "\n"))
 		}
 	}
 	answered, unknown, refused := c.pushed.Outcomes()
 	tickets, _, _ := c.tickets.Outcomes()
 	c.t.Logf("%d operations on %d registers (%d undecided), %d tickets, %d pushes (%d unknown, %d refused), %d moves, %d audits, %d expiring keys",
-		ops, len(c.registers), undecided, tickets, answered, unknown, refused, c.moved.Load(), c.audits.Load(), len(keys))
+		ops, len(c.registers), undecided, tickets, answered, unknown, refused, c.transfers.Load(), c.audits.Load(), len(keys))
 }
 
 // nemesis injects faults, one or two at a time.
@@ -146,17 +147,17 @@ type nemesis struct {
 func (n *nemesis) run(length time.Duration) {
 	n.t.Helper()
 	n.start = time.Now()
-	n.wait(500 * time.Millisecond)
+	n.sleepUpTo(500 * time.Millisecond)
 	for time.Since(n.start) < length {
 		n.injectFault()
 		if n.rng.IntN(2) == 0 {
-			n.wait(400 * time.Millisecond)
+			n.sleepUpTo(400 * time.Millisecond)
 			n.injectFault()
 		}
-		n.wait(2500 * time.Millisecond)
+		n.sleepUpTo(2500 * time.Millisecond)
 		if n.rng.IntN(3) > 0 {
 			n.endFaults()
-			n.wait(1500 * time.Millisecond)
+			n.sleepUpTo(1500 * time.Millisecond)
 		}
 		if n.rng.IntN(8) == 0 {
 			n.wipe()
@@ -165,23 +166,23 @@ func (n *nemesis) run(length time.Duration) {
 	n.endFaults()
 }
 
-// wait waits for a random time up to d.
-func (n *nemesis) wait(d time.Duration) { <-time.After(time.Duration(n.rng.Int64N(int64(d)))) }
+// sleepUpTo sleeps for a random time of at most d.
+func (n *nemesis) sleepUpTo(d time.Duration) { <-time.After(time.Duration(n.rng.Int64N(int64(d)))) }
 
-func (n *nemesis) note(format string, args ...any) {
+func (n *nemesis) record(format string, args ...any) {
 	n.log = append(n.log, fmt.Sprintf("%10s %s", time.Since(n.start).Round(time.Millisecond), fmt.Sprintf(format, args...)))
 }
 
-// try fails the test on an error, except if a process had already ended.
-func (n *nemesis) try(err error) {
+// check fails the test on an error, unless the error says that a process had already exited.
+func (n *nemesis) check(err error) {
 	n.t.Helper()
 	if err != nil && !errors.Is(err, procs.ErrNotRunning) {
 		n.t.Fatal(err)
 	}
 }
 
-// victim returns the index of a random store, more often that of the leader.
-func (n *nemesis) victim() int {
+// pickVictim returns the index of a random store, with a bias toward the leader.
+func (n *nemesis) pickVictim() int {
 	if n.rng.IntN(2) == 0 {
 		ctx, cancel := context.WithTimeout(n.t.Context(), time.Second)
 		defer cancel()
@@ -193,55 +194,55 @@ func (n *nemesis) victim() int {
 }
 
 func (n *nemesis) injectFault() {
-	i := n.victim()
-	v, other := n.cluster.Stores[i], (i+1+n.rng.IntN(2))%3
+	i := n.pickVictim()
+	victim, other := n.cluster.Stores[i], (i+1+n.rng.IntN(2))%3
 	switch n.rng.IntN(10) {
 	case 0, 1:
-		n.note("kill %s", v.Name())
-		n.try(v.Kill())
+		n.record("kill %s", victim.Name())
+		n.check(victim.Kill())
 	case 2:
-		n.note("kill all")
+		n.record("kill all")
 		for _, s := range n.cluster.Stores {
-			n.try(s.Kill())
+			n.check(s.Kill())
 		}
 		n.endFaults()
 	case 3, 4:
-		n.note("pause %s", v.Name())
-		n.try(v.Pause())
+		n.record("pause %s", victim.Name())
+		n.check(victim.Pause())
 	case 5:
-		n.note("stop %s", v.Name())
-		n.try(v.BeginTerminate())
+		n.record("stop %s", victim.Name())
+		n.check(victim.BeginTerminate())
 	case 6:
-		n.note("hand over, by %s", v.Name())
+		n.record("leadership transfer by %s", victim.Name())
 		ctx, cancel := context.WithTimeout(n.t.Context(), 2*time.Second)
 		defer cancel()
-		_, _ = respclient.Ask(ctx, v.Redis, "PINGD", "TRANSFER") // it may be unable to
+		_, _ = respclient.Ask(ctx, victim.Redis, "PINGD", "TRANSFER") // failure is expected during faults
 	case 7:
-		n.note("isolate %s", v.Name())
-		n.try(n.net.Isolate(i))
+		n.record("isolate %s", victim.Name())
+		n.check(n.net.Isolate(i))
 	case 8:
-		n.note("cut from %s to %d", v.Name(), other+1)
-		n.try(n.net.Cut(i, other))
+		n.record("cut from %s to %d", victim.Name(), other+1)
+		n.check(n.net.Cut(i, other))
 	case 9:
-		n.note("cut from %d to %s", other+1, v.Name())
-		n.try(n.net.Cut(other, i))
+		n.record("cut from %d to %s", other+1, victim.Name())
+		n.check(n.net.Cut(other, i))
 	}
 }
 
-// endFaults ends all faults.
+// endFaults heals the network, and resumes or restarts all stores.
 func (n *nemesis) endFaults() {
-	n.note("end all faults")
-	n.try(n.net.Heal())
+	n.record("end all faults")
+	n.check(n.net.Heal())
 	for _, s := range n.cluster.Stores {
 		if s.Running() {
-			n.try(s.Resume()) // it may also be stopping
+			n.check(s.Resume()) // it may also be stopping
 			continue
 		}
-		n.try(s.Restart(n.t.Context()))
+		n.check(s.Restart(n.t.Context()))
 	}
 }
 
-// wipe deletes the data of one store while all others have theirs.
+// wipe deletes the data of one store, but only while the cluster is healthy.
 func (n *nemesis) wipe() {
 	n.endFaults()
 	ctx, cancel := context.WithTimeout(n.t.Context(), 10*time.Second)
@@ -249,33 +250,33 @@ func (n *nemesis) wipe() {
 	if _, err := n.cluster.WaitHealthy(ctx); err != nil {
 		return // a store was stopping
 	}
-	v := n.cluster.Stores[n.victim()]
-	n.note("wipe %s", v.Name())
-	n.try(v.Kill())
-	dir, err := n.lab.Dir(v.Name())
-	n.try(err)
-	n.try(os.RemoveAll(dir))
-	_, err = n.lab.Dir(v.Name())
-	n.try(err)
-	n.try(v.Restart(n.t.Context()))
+	victim := n.cluster.Stores[n.pickVictim()]
+	n.record("wipe %s", victim.Name())
+	n.check(victim.Kill())
+	dir, err := n.lab.Dir(victim.Name())
+	n.check(err)
+	n.check(os.RemoveAll(dir))
+	_, err = n.lab.Dir(victim.Name())
+	n.check(err)
+	n.check(victim.Restart(n.t.Context()))
 	if _, err := n.cluster.WaitHealthy(testkit.Context(n.t)); err != nil {
 		n.t.Fatalf("after %v: %v", n.log, err)
 	}
 }
 
-// whole waits until the cluster has recovered and clients are answered. It starts stores that
-// an earlier SIGTERM ends only now.
-func (n *nemesis) whole(c *chaos) {
+// awaitRecovery waits until the cluster is healthy and clients receive replies. It restarts stores
+// that exit only now because of an earlier SIGTERM.
+func (n *nemesis) awaitRecovery(c *chaos) {
 	n.t.Helper()
 	before := c.counters[0].Answers()
 	testkit.Await(n.t, func(ctx context.Context) error {
 		for _, s := range n.cluster.Stores {
 			if !s.Running() {
-				n.try(s.Restart(ctx))
+				n.check(s.Restart(ctx))
 			}
 		}
 		if got := c.counters[0].Answers(); got < before+20 {
-			return fmt.Errorf("%d further answers", got-before)
+			return fmt.Errorf("only %d more replies", got-before)
 		}
 		_, err := n.cluster.Leader(ctx)
 		return err

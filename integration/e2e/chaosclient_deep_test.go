@@ -18,13 +18,13 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// Few keys make clients collide, and new registers from time to time keep each history short
-// enough for a search.
+// There are few keys, so that clients collide. The registers are replaced regularly, which keeps
+// each history short enough for the linearizability search.
 const (
-	chaosCounters  = 2
-	chaosRegisters = 3
-	chaosAccounts  = 4
-	registerLife   = 1500 * time.Millisecond
+	chaosCounters    = 2
+	chaosRegisters   = 3
+	chaosAccounts    = 4
+	registerLifetime = 1500 * time.Millisecond
 )
 
 // chaos is shared by all clients of one run.
@@ -34,15 +34,15 @@ type chaos struct {
 	stores []*procs.Node
 	stop   atomic.Bool
 
-	counters [chaosCounters]*lincheck.Counter
-	tickets  *lincheck.Counter // incremented with ONCE
-	pushed   *lincheck.List
-	audits   atomic.Int64
-	moved    atomic.Int64
+	counters  [chaosCounters]*lincheck.Counter
+	tickets   *lincheck.Counter // incremented with ONCE
+	pushed    *lincheck.List
+	audits    atomic.Int64
+	transfers atomic.Int64
 
 	mu        sync.Mutex
 	registers map[string]*lincheck.Register
-	expiring  []*expiringKey // that may still exist
+	expiring  []*expiringKey // keys that may still exist
 	expired   []*expiringKey
 }
 
@@ -60,43 +60,45 @@ func newChaos(t *testing.T, stores []*procs.Node) *chaos {
 	return c
 }
 
-// chaosClient sends random commands, to one store as long as that answers.
+// chaosClient sends random commands. It stays with one store until the connection fails or it
+// disconnects at random.
 type chaosClient struct {
 	*chaos
-	id    int
-	rng   *rand.Rand
-	conn  *respclient.Conn // nil if not connected
-	store *procs.Node
-	n     int // values and tokens used so far
+	id       int
+	rng      *rand.Rand
+	conn     *respclient.Conn // nil if not connected
+	store    *procs.Node
+	sequence int // the number of values and tokens used so far
 }
 
-// turns are the operations of a chaosClient. Those listed more than once are more frequent.
-var turns = []func(*chaosClient){
-	(*chaosClient).incr, (*chaosClient).incr, (*chaosClient).count, (*chaosClient).old, (*chaosClient).ticket, (*chaosClient).ticket,
+// chaosOperations are the operations of a chaosClient. An operation that is listed several times is
+// chosen more often.
+var chaosOperations = []func(*chaosClient){
+	(*chaosClient).incr, (*chaosClient).incr, (*chaosClient).readCounter, (*chaosClient).readStale, (*chaosClient).incrOnce, (*chaosClient).incrOnce,
 	(*chaosClient).set, (*chaosClient).set, (*chaosClient).get, (*chaosClient).get, (*chaosClient).get, (*chaosClient).del, (*chaosClient).swap, (*chaosClient).swap,
-	(*chaosClient).move, (*chaosClient).move, (*chaosClient).audit, (*chaosClient).push, (*chaosClient).setExpiring, (*chaosClient).readExpiring, (*chaosClient).readExpiring,
+	(*chaosClient).transfer, (*chaosClient).transfer, (*chaosClient).audit, (*chaosClient).push, (*chaosClient).setExpiring, (*chaosClient).readExpiring, (*chaosClient).readExpiring,
 }
 
 func (v *chaosClient) run() {
-	defer v.leave()
+	defer v.disconnect()
 	for !v.stop.Load() {
-		turns[v.rng.IntN(len(turns))](v)
+		chaosOperations[v.rng.IntN(len(chaosOperations))](v)
 		if v.rng.IntN(50) == 0 {
-			v.leave() // and connect to another store
+			v.disconnect() // the next operation connects to a random store
 		}
 	}
 }
 
-func (v *chaosClient) leave() {
+func (v *chaosClient) disconnect() {
 	if v.conn != nil {
 		_ = v.conn.Close()
 		v.conn = nil
 	}
 }
 
-// ask sends commands in one write and returns their replies. The outcome is that of the last
-// reply.
-func (v *chaosClient) ask(cmds ...[]string) ([]respclient.Reply, lincheck.Outcome) {
+// send sends commands in one write and returns their replies. The last reply determines the
+// outcome.
+func (v *chaosClient) send(cmds ...[]string) ([]respclient.Reply, lincheck.Outcome) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(200+v.rng.IntN(4000))*time.Millisecond)
 	defer cancel()
 	if v.conn == nil {
@@ -128,7 +130,7 @@ func (v *chaosClient) ask(cmds ...[]string) ([]respclient.Reply, lincheck.Outcom
 	last := replies[len(replies)-1]
 	switch {
 	case err != nil:
-		v.leave()
+		v.disconnect()
 		return nil, lincheck.Unknown
 	case last.Kind != '-':
 		return replies, lincheck.Answered
@@ -139,11 +141,13 @@ func (v *chaosClient) ask(cmds ...[]string) ([]respclient.Reply, lincheck.Outcom
 	return nil, lincheck.Refused
 }
 
-// cmd splits a command at its spaces.
-func cmd(format string, args ...any) []string { return strings.Fields(fmt.Sprintf(format, args...)) }
+// commandf formats a command and splits it at spaces.
+func commandf(format string, args ...any) []string {
+	return strings.Fields(fmt.Sprintf(format, args...))
+}
 
-// number returns the number in an integer or bulk reply, 0 for nil.
-func (v *chaosClient) number(r respclient.Reply) int64 {
+// parseNumber returns the number in an integer or bulk reply, or 0 for a nil reply.
+func (v *chaosClient) parseNumber(r respclient.Reply) int64 {
 	if r.Kind == ':' || r.Nil {
 		return r.Int
 	}
@@ -157,62 +161,62 @@ func (v *chaosClient) number(r respclient.Reply) int64 {
 func (v *chaosClient) incr() {
 	i := v.rng.IntN(chaosCounters)
 	began := v.counters[i].Begin(true)
-	replies, o := v.ask(cmd("INCR n%d", i))
-	v.ended(v.counters[i], began, o, replies)
+	replies, o := v.send(commandf("INCR n%d", i))
+	v.recordCounterOp(v.counters[i], began, o, replies)
 }
 
-func (v *chaosClient) count() {
+func (v *chaosClient) readCounter() {
 	i := v.rng.IntN(chaosCounters)
 	began := v.counters[i].Begin(false)
-	replies, o := v.ask(cmd("GET n%d", i))
-	v.ended(v.counters[i], began, o, replies)
+	replies, o := v.send(commandf("GET n%d", i))
+	v.recordCounterOp(v.counters[i], began, o, replies)
 }
 
-func (v *chaosClient) ended(h *lincheck.Counter, began lincheck.CounterOp, o lincheck.Outcome, replies []respclient.Reply) {
+func (v *chaosClient) recordCounterOp(h *lincheck.Counter, began lincheck.CounterOp, o lincheck.Outcome, replies []respclient.Reply) {
 	n := int64(0)
 	if o == lincheck.Answered {
-		n = v.number(replies[0])
+		n = v.parseNumber(replies[0])
 	}
 	h.End(began, o, n)
 }
 
-// old reads a counter with READONLY, which may be stale within a bound.
-func (v *chaosClient) old() {
+// readStale reads a counter with READONLY, which allows bounded staleness.
+func (v *chaosClient) readStale() {
 	i := v.rng.IntN(chaosCounters)
 	began := v.counters[i].Begin(false)
-	if replies, o := v.ask(cmd("READONLY"), cmd("GET n%d", i), cmd("READWRITE")); o == lincheck.Answered && replies[1].Kind != '-' {
-		v.counters[i].EndLocal(began, v.number(replies[1]))
+	if replies, o := v.send(commandf("READONLY"), commandf("GET n%d", i), commandf("READWRITE")); o == lincheck.Answered && replies[1].Kind != '-' {
+		v.counters[i].EndLocal(began, v.parseNumber(replies[1]))
 	}
 }
 
-// ticket increments a counter with a token until it gets an answer, and sometimes repeats the
-// token, which must give the same number.
-func (v *chaosClient) ticket() {
-	v.n++
-	once := cmd("ONCE t%d.%d 600000 INCR tickets", v.id, v.n)
-	began, all := v.tickets.Begin(true), lincheck.Refused
+// incrOnce increments a counter with ONCE, retrying with the same token until it gets a reply.
+// Sometimes it then sends the token again, which must return the same number.
+func (v *chaosClient) incrOnce() {
+	v.sequence++
+	once := commandf("ONCE t%d.%d 600000 INCR tickets", v.id, v.sequence)
+	began, outcome := v.tickets.Begin(true), lincheck.Refused
 	for range 6 {
-		replies, o := v.ask(once)
+		replies, o := v.send(once)
 		if o == lincheck.Unknown {
-			all = lincheck.Unknown
+			outcome = lincheck.Unknown
 		}
 		if o != lincheck.Answered {
 			continue
 		}
-		v.tickets.End(began, o, v.number(replies[0]))
+		v.tickets.End(began, o, v.parseNumber(replies[0]))
 		if v.rng.IntN(3) == 0 {
-			if again, o := v.ask(once); o == lincheck.Answered && v.number(again[0]) != v.number(replies[0]) {
+			if again, o := v.send(once); o == lincheck.Answered && v.parseNumber(again[0]) != v.parseNumber(replies[0]) {
 				v.t.Errorf("%v: %d, and then %d", once, replies[0].Int, again[0].Int)
 			}
 		}
 		return
 	}
-	v.tickets.End(began, all, 0)
+	v.tickets.End(began, outcome, 0)
 }
 
-// register returns a random key and its history.
-func (v *chaosClient) register() (string, *lincheck.Register) {
-	key := fmt.Sprintf("r%d.%d", time.Since(v.start)/registerLife, v.rng.IntN(chaosRegisters))
+// pickRegister returns a random register's key and history.
+func (v *chaosClient) pickRegister() (string, *lincheck.Register) {
+	key := fmt.Sprintf("r%d.%d", time.Since(v.start)/registerLifetime, v.rng.IntN(chaosRegisters))
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	h := v.registers[key]
@@ -223,116 +227,118 @@ func (v *chaosClient) register() (string, *lincheck.Register) {
 	return key, h
 }
 
-func (v *chaosClient) value() string {
-	v.n++
-	return fmt.Sprintf("%d.%d", v.id, v.n)
+func (v *chaosClient) uniqueValue() string {
+	v.sequence++
+	return fmt.Sprintf("%d.%d", v.id, v.sequence)
 }
 
 func (v *chaosClient) set() {
-	key, h := v.register()
-	began := h.Begin(v.id, lincheck.RegisterOp{Kind: lincheck.Set, Arg: v.value()})
-	_, o := v.ask(cmd("SET %s %s", key, began.Arg))
+	key, h := v.pickRegister()
+	began := h.Begin(v.id, lincheck.RegisterOp{Kind: lincheck.Set, Arg: v.uniqueValue()})
+	_, o := v.send(commandf("SET %s %s", key, began.Arg))
 	h.End(began, o, "OK")
 }
 
 func (v *chaosClient) get() {
-	key, h := v.register()
+	key, h := v.pickRegister()
 	began := h.Begin(v.id, lincheck.RegisterOp{Kind: lincheck.Get})
-	answer := ""
-	replies, o := v.ask(cmd("GET %s", key))
+	result := ""
+	replies, o := v.send(commandf("GET %s", key))
 	if o == lincheck.Answered {
-		answer = replies[0].Text
+		result = replies[0].Text
 	}
-	h.End(began, o, answer)
+	h.End(began, o, result)
 }
 
 func (v *chaosClient) del() {
-	key, h := v.register()
+	key, h := v.pickRegister()
 	began := h.Begin(v.id, lincheck.RegisterOp{Kind: lincheck.Del})
-	answer := ""
-	replies, o := v.ask(cmd("DEL %s", key))
+	result := ""
+	replies, o := v.send(commandf("DEL %s", key))
 	if o == lincheck.Answered {
-		answer = strconv.FormatInt(replies[0].Int, 10)
+		result = strconv.FormatInt(replies[0].Int, 10)
 	}
-	h.End(began, o, answer)
+	h.End(began, o, result)
 }
 
 // swap sets a key in a transaction that fails if the key has changed since it was read.
 func (v *chaosClient) swap() {
-	key, h := v.register()
+	key, h := v.pickRegister()
 	read := h.Begin(v.id, lincheck.RegisterOp{Kind: lincheck.Get})
-	replies, o := v.ask(cmd("WATCH %s", key), cmd("GET %s", key))
+	replies, o := v.send(commandf("WATCH %s", key), commandf("GET %s", key))
 	if o != lincheck.Answered || replies[0].Kind == '-' {
 		return
 	}
 	h.End(read, o, replies[1].Text)
-	store := v.conn
-	began := h.Begin(v.id, lincheck.RegisterOp{Kind: lincheck.Swap, Old: replies[1].Text, Arg: v.value()})
-	replies, o = v.ask(cmd("MULTI"), cmd("SET %s %s", key, began.Arg), cmd("EXEC"))
-	answer := ""
+	watchConn := v.conn
+	began := h.Begin(v.id, lincheck.RegisterOp{Kind: lincheck.Swap, Old: replies[1].Text, Arg: v.uniqueValue()})
+	replies, o = v.send(commandf("MULTI"), commandf("SET %s %s", key, began.Arg), commandf("EXEC"))
+	result := ""
 	if o == lincheck.Answered {
-		if answer = "1"; replies[2].Nil {
-			answer = "0"
+		result = "1"
+		if replies[2].Nil {
+			result = "0"
 		}
 	}
-	if v.conn != nil && v.conn != store {
-		v.t.Error("a transaction used another connection than its WATCH")
+	if v.conn != nil && v.conn != watchConn {
+		v.t.Error("a transaction used a different connection from its WATCH")
 	}
-	h.End(began, o, answer)
+	h.End(began, o, result)
 }
 
-// move transfers an amount from one account to another.
-func (v *chaosClient) move() {
+// transfer moves an amount from one account to another.
+func (v *chaosClient) transfer() {
 	from, to, n := v.rng.IntN(chaosAccounts), v.rng.IntN(chaosAccounts), 1+v.rng.IntN(9)
-	if _, o := v.ask(cmd("MULTI"), cmd("DECRBY a%d %d", from, n), cmd("INCRBY a%d %d", to, n), cmd("EXEC")); o == lincheck.Answered {
-		v.moved.Add(1)
+	if _, o := v.send(commandf("MULTI"), commandf("DECRBY a%d %d", from, n), commandf("INCRBY a%d %d", to, n), commandf("EXEC")); o == lincheck.Answered {
+		v.transfers.Add(1)
 	}
 }
 
 // audit reads all accounts, whose sum is always 0.
 func (v *chaosClient) audit() {
-	replies, o := v.ask(cmd("MULTI"), cmd("MGET a0 a1"), cmd("GET a2"), cmd("GET a3"), cmd("EXEC"))
+	replies, o := v.send(commandf("MULTI"), commandf("MGET a0 a1"), commandf("GET a2"), commandf("GET a3"), commandf("EXEC"))
 	if v.rng.IntN(2) == 0 {
-		replies, o = v.ask(cmd("MGET a0 a1 a2 a3"))
+		replies, o = v.send(commandf("MGET a0 a1 a2 a3"))
 	}
 	if o != lincheck.Answered {
 		return
 	}
-	sum, held := int64(0), []respclient.Reply{}
+	var sum int64
+	var balances []respclient.Reply
 	for _, r := range replies[len(replies)-1].Items {
 		if r.Kind == '*' {
-			held = append(held, r.Items...)
+			balances = append(balances, r.Items...)
 		} else {
-			held = append(held, r)
+			balances = append(balances, r)
 		}
 	}
-	for _, r := range held {
-		sum += v.number(r)
+	for _, r := range balances {
+		sum += v.parseNumber(r)
 	}
 	v.audits.Add(1)
-	if sum != 0 || len(held) != chaosAccounts {
-		v.t.Errorf("%s: the accounts hold %d: %v", v.store.Name(), sum, held)
+	if sum != 0 || len(balances) != chaosAccounts {
+		v.t.Errorf("%s: the accounts sum to %d, want 0: %v", v.store.Name(), sum, balances)
 	}
 }
 
 func (v *chaosClient) push() {
-	x := v.value()
+	x := v.uniqueValue()
 	v.pushed.Begin(x)
-	_, o := v.ask(cmd("APPEND list %s;", x))
+	_, o := v.send(commandf("APPEND list %s;", x))
 	v.pushed.End(x, o)
 }
 
 func (v *chaosClient) setExpiring() {
 	ttl := time.Duration(30+v.rng.IntN(1500)) * time.Millisecond
-	k := &expiringKey{name: "e" + v.value(), ExpiringKey: lincheck.BeginExpiringKey(v.start, ttl)}
+	k := &expiringKey{name: "e" + v.uniqueValue(), ExpiringKey: lincheck.BeginExpiringKey(v.start, ttl)}
 	v.mu.Lock()
 	v.expiring = append(v.expiring, k)
 	v.mu.Unlock()
-	how := [][]string{cmd("SET %s v PX %d", k.name, ttl.Milliseconds())}
+	commands := [][]string{commandf("SET %s v PX %d", k.name, ttl.Milliseconds())}
 	if v.rng.IntN(2) == 0 {
-		how = [][]string{cmd("MULTI"), cmd("SET %s v", k.name), cmd("PEXPIRE %s %d", k.name, ttl.Milliseconds()), cmd("EXEC")}
+		commands = [][]string{commandf("MULTI"), commandf("SET %s v", k.name), commandf("PEXPIRE %s %d", k.name, ttl.Milliseconds()), commandf("EXEC")}
 	}
-	_, o := v.ask(how...)
+	_, o := v.send(commands...)
 	k.End(o)
 }
 
@@ -340,8 +346,9 @@ func (v *chaosClient) readExpiring() {
 	v.mu.Lock()
 	var k *expiringKey
 	if n := len(v.expiring); n > 0 {
-		if k = v.expiring[v.rng.IntN(n)]; k.Finished() {
-			v.chaos.expired = append(v.chaos.expired, k)
+		k = v.expiring[v.rng.IntN(n)]
+		if k.Finished() {
+			v.expired = append(v.expired, k)
 			for i, other := range v.expiring {
 				if other == k {
 					v.expiring[i] = v.expiring[n-1]
@@ -355,7 +362,7 @@ func (v *chaosClient) readExpiring() {
 		return
 	}
 	began := k.BeginRead()
-	if replies, o := v.ask(cmd("EXISTS %s", k.name)); o == lincheck.Answered {
+	if replies, o := v.send(commandf("EXISTS %s", k.name)); o == lincheck.Answered {
 		k.EndRead(began, replies[0].Int == 1)
 	}
 }

@@ -22,30 +22,30 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// stack starts three stores, three counters and two proxies.
-func stack(t *testing.T) *procs.Cluster {
+// startStack starts three stores, three counters and two proxies.
+func startStack(t *testing.T) *procs.Cluster {
 	t.Helper()
 	lab := procs.ForTest(t)
-	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3, Counters: 3, Proxies: 2})
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3, Counters: 3, Proxies: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
-// visitTimeout is how long a visitor waits for a response.
+// visitTimeout is how long a client waits for a response.
 var visitTimeout = testkit.Timeout(5 * time.Second)
 
-// visiting makes visits through both proxies in the background.
-type visiting struct {
-	rec *loadgen.Recorder
-	url string
-	end func() error
+// visitLoad sends visits through all proxies of a cluster in the background.
+type visitLoad struct {
+	rec  *loadgen.Recorder
+	url  string
+	stop func() error
 }
 
-func visit(t *testing.T, c *procs.Cluster, clients int) *visiting {
+func startVisits(t *testing.T, c *procs.Cluster, clients int) *visitLoad {
 	t.Helper()
-	v := &visiting{url: "http://" + c.Proxies[0].HTTP + "/"}
+	v := &visitLoad{url: "http://" + c.Proxies[0].HTTP + "/"}
 	base, _, err := loadgen.VisitOnce(testkit.Context(t), v.url, visitTimeout)
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func visit(t *testing.T, c *procs.Cluster, clients int) *visiting {
 		_, err := loadgen.Visits{URLs: urls, Clients: clients, For: time.Hour, Timeout: visitTimeout}.Run(ctx, v.rec)
 		done <- err
 	}()
-	v.end = sync.OnceValue(func() error {
+	v.stop = sync.OnceValue(func() error {
 		cancel()
 		err := <-done
 		if errors.Is(err, context.Canceled) {
@@ -69,20 +69,20 @@ func visit(t *testing.T, c *procs.Cluster, clients int) *visiting {
 		}
 		return err
 	})
-	t.Cleanup(func() { _ = v.end() })
+	t.Cleanup(func() { _ = v.stop() })
 	return v
 }
 
-// acked waits until a visit that was sent after at has been answered.
-func (v *visiting) acked(t *testing.T, at time.Duration) {
+// awaitAckAfter waits until a visit that was sent after at has been acknowledged.
+func (v *visitLoad) awaitAckAfter(t *testing.T, at time.Duration) {
 	t.Helper()
 	testkit.Await(t, v.rec.AckedSince(at))
 }
 
-// check ends the visits and fails the test if a number was lost or given twice.
-func (v *visiting) check(t *testing.T) {
+// check stops the load and fails the test if a visit was lost or a number was returned twice.
+func (v *visitLoad) check(t *testing.T) {
 	t.Helper()
-	if err := v.end(); err != nil {
+	if err := v.stop(); err != nil {
 		t.Fatal(err)
 	}
 	final, _, err := loadgen.VisitOnce(testkit.Context(t), v.url, visitTimeout)
@@ -97,24 +97,24 @@ func (v *visiting) check(t *testing.T) {
 	}
 }
 
-const maxGap = time.Second // promised for any single fault of a store
+const maxGap = time.Second // maxGap is the longest pause in service that is promised for a single fault.
 
-// Visitors get an answer within a second after any single fault of a store or counter, and no visit
+// Clients get a response within a second after any single fault of a store or counter, and no visit
 // is lost or counted twice.
 func TestVisitsSurviveFaults(t *testing.T) {
-	c := stack(t)
-	v := visit(t, c, 50)
-	fault := func(name string, do func(leader *procs.Node) error) {
+	c := startStack(t)
+	v := startVisits(t, c, 50)
+	testFault := func(name string, inject func(leader *procs.Node) error) {
 		t.Run(name, func(t *testing.T) {
 			leader, err := c.WaitHealthy(testkit.Context(t))
 			if err != nil {
 				t.Fatal(err)
 			}
 			at := v.rec.Since()
-			if err := do(leader); err != nil {
+			if err := inject(leader); err != nil {
 				t.Fatal(err)
 			}
-			v.acked(t, v.rec.Since())
+			v.awaitAckAfter(t, v.rec.Since())
 			testkit.CheckDuration(t, "longest time without a response", v.rec.LongestWithin(at, v.rec.Since()).Length, maxGap)
 			failed, kinds := v.rec.Errors()
 			if failed > 0 {
@@ -122,38 +122,38 @@ func TestVisitsSurviveFaults(t *testing.T) {
 			}
 		})
 	}
-	fault("kill -9 of the leader", func(leader *procs.Node) error {
+	testFault("kill -9 of the leader", func(leader *procs.Node) error {
 		err := leader.Kill()
 		at := v.rec.Since()
-		v.acked(t, at)
+		v.awaitAckAfter(t, at)
 		return errors.Join(err, leader.Restart(testkit.Context(t)))
 	})
-	fault("leader paused for 4 s", func(leader *procs.Node) error {
+	testFault("leader paused for 4 s", func(leader *procs.Node) error {
 		err := leader.Pause()
 		time.Sleep(4 * time.Second)
-		v.acked(t, v.rec.Since()) // the others have taken over
+		v.awaitAckAfter(t, v.rec.Since()) // another store has become the leader
 		return errors.Join(err, leader.Resume())
 	})
-	fault("leader stopped by SIGTERM", func(leader *procs.Node) error {
+	testFault("leader stopped by SIGTERM", func(leader *procs.Node) error {
 		return errors.Join(leader.Terminate(testkit.Context(t)), leader.Restart(testkit.Context(t)))
 	})
-	fault("kill -9 of a counter", func(*procs.Node) error {
+	testFault("kill -9 of a counter", func(*procs.Node) error {
 		err := c.Counters[0].Kill()
-		v.acked(t, v.rec.Since())
+		v.awaitAckAfter(t, v.rec.Since())
 		return errors.Join(err, c.Counters[0].Restart(testkit.Context(t)))
 	})
-	fault("counter stopped by SIGTERM", func(*procs.Node) error {
+	testFault("counter stopped by SIGTERM", func(*procs.Node) error {
 		return errors.Join(c.Counters[1].Terminate(testkit.Context(t)), c.Counters[1].Restart(testkit.Context(t)))
 	})
 	v.check(t)
 }
 
-// Capacity that a user adds helps at once: a new counter serves before the next check of its health,
-// two seconds later.
+// Added capacity is used at once: a new counter serves requests without waiting two seconds for the
+// next health check.
 func TestNewCounterServesAtOnce(t *testing.T) {
-	c := stack(t)
-	v := visit(t, c, 20)
-	v.acked(t, v.rec.Since())
+	c := startStack(t)
+	v := startVisits(t, c, 20)
+	v.awaitAckAfter(t, v.rec.Since())
 	n, err := c.AddCounter(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
@@ -185,7 +185,7 @@ func TestEveryStoreAcceptsCommands(t *testing.T) {
 	needRedisCLI(t)
 	t.Parallel()
 	lab := procs.ForTest(t)
-	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -199,11 +199,11 @@ func TestEveryStoreAcceptsCommands(t *testing.T) {
 	}
 }
 
-// Applications that find their master through Sentinel continue after a fail-over.
+// Applications that find their master through Sentinel keep working after a failover.
 func TestSentinelClientFailsOver(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
-	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -228,7 +228,7 @@ func TestSentinelClientFailsOver(t *testing.T) {
 	if err := leader.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	down := time.Now()
+	killedAt := time.Now()
 	testkit.Await(t, func(ctx context.Context) error {
 		n, err := rdb.Incr(ctx, "n").Result()
 		if err == nil && n <= acked {
@@ -236,14 +236,14 @@ func TestSentinelClientFailsOver(t *testing.T) {
 		}
 		return err
 	})
-	t.Logf("writes again %s after kill -9 of the leader", time.Since(down))
+	t.Logf("writes resumed %s after kill -9 of the leader", time.Since(killedAt))
 }
 
 // Operators see the leader on the monitor's page, in its metrics and with pingd's commands.
 func TestMonitorAndCommandsKnowTheLeader(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
-	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3, Counters: 1, Proxies: 1, Monitor: true, StoreArgs: []string{procs.CalmElections}})
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3, Counters: 1, Proxies: 1, Monitor: true, StoreArgs: []string{procs.CalmElections}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -251,8 +251,8 @@ func TestMonitorAndCommandsKnowTheLeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask := func(ctx context.Context) error {
-		body, err := plain(ctx, "http://"+c.Monitor.Admin+"/")
+	pageShowsCluster := func(ctx context.Context) error {
+		body, err := getAsCurl(ctx, "http://"+c.Monitor.Admin+"/")
 		if err != nil {
 			return err
 		}
@@ -263,9 +263,9 @@ func TestMonitorAndCommandsKnowTheLeader(t *testing.T) {
 		}
 		return nil
 	}
-	testkit.Await(t, ask)
+	testkit.Await(t, pageShowsCluster)
 	for _, args := range [][]string{{"status"}, {"members"}} {
-		out := command(t, 0, append(args, "--join="+c.Stores[1].Redis)...)
+		out := runExpectingStatus(t, 0, append(args, "--join="+c.Stores[1].Redis)...)
 		if !strings.Contains(out, "leader") || !strings.Contains(out, "store3") {
 			t.Errorf("pingd %v:\n%s", args, out)
 		}
@@ -274,17 +274,17 @@ func TestMonitorAndCommandsKnowTheLeader(t *testing.T) {
 	if leader == next {
 		next = c.Stores[1]
 	}
-	command(t, 0, "transfer", next.Name(), "--join="+c.Stores[2].Redis)
+	runExpectingStatus(t, 0, "transfer", next.Name(), "--join="+c.Stores[2].Redis)
 	if now, err := c.WaitHealthy(testkit.Context(t)); err != nil || now != next {
-		t.Errorf("%s does not lead after the transfer: %v", next.Name(), err)
+		t.Errorf("%s is not the leader after the transfer: %v", next.Name(), err)
 	}
-	if out := command(t, 0, "health", "--admin-addr="+c.Counters[0].Admin); out != "ok" {
+	if out := runExpectingStatus(t, 0, "health", "--admin-addr="+c.Counters[0].Admin); out != "ok" {
 		t.Errorf("health: %q", out)
 	}
 }
 
-// plain fetches a page as curl would.
-func plain(ctx context.Context, url string) (string, error) {
+// getAsCurl fetches a page with curl's User-Agent, for which the monitor responds with plain text.
+func getAsCurl(ctx context.Context, url string) (string, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return "", err
@@ -300,10 +300,10 @@ func plain(ctx context.Context, url string) (string, error) {
 	return string(body), err
 }
 
-// command runs a subcommand of pingd and checks its exit status.
-func command(t *testing.T, status int, args ...string) string {
+// runExpectingStatus runs a subcommand of pingd, checks its exit status, and returns its output.
+func runExpectingStatus(t *testing.T, status int, args ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(testkit.Context(t), pingd(t), args...)
+	cmd := exec.CommandContext(testkit.Context(t), pingdPath(t), args...)
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil || cmd.ProcessState.ExitCode() != status {
 		t.Fatalf("pingd %v: %v\n%s", args, err, out)

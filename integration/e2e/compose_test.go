@@ -18,25 +18,25 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// load makes visits in the background and accounts for every number.
-type load struct {
+// composeLoad sends visits in the background and accounts for every number.
+type composeLoad struct {
 	t    *testing.T
 	url  string
 	rec  *loadgen.Recorder
 	stop func() error
 }
 
-func startLoad(t *testing.T, url string, clients int) *load {
+func startComposeLoad(t *testing.T, url string, clients int) *composeLoad {
 	t.Helper()
 	base, _, err := loadgen.VisitOnce(testkit.Context(t), url, 5*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &load{t: t, url: url, rec: loadgen.NewRecorder(base)}
+	l := &composeLoad{t: t, url: url, rec: loadgen.NewRecorder(base)}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() {
-		// The pause leaves processor time to the container engine.
+		// The pause leaves CPU time for the container engine.
 		v := loadgen.Visits{URLs: []string{url}, Clients: clients, For: time.Hour, Pause: 20 * time.Millisecond, Timeout: 5 * time.Second}
 		_, err := v.Run(ctx, l.rec)
 		done <- err
@@ -51,23 +51,23 @@ func startLoad(t *testing.T, url string, clients int) *load {
 	return l
 }
 
-// goesOn waits for an answer to a visit that is sent from now on.
-func (l *load) goesOn() {
+// awaitProgress waits until a new visit is acknowledged.
+func (l *composeLoad) awaitProgress() {
 	l.t.Helper()
 	testkit.Await(l.t, l.rec.AckedSince(l.rec.Since()))
 }
 
-// during runs do under load and logs the longest time without an answer.
-func (l *load) during(what string, do func()) {
+// during runs do under load and logs the longest time without a response.
+func (l *composeLoad) during(what string, do func()) {
 	l.t.Helper()
 	began, at := time.Now(), l.rec.Since()
 	do()
-	l.goesOn()
+	l.awaitProgress()
 	l.t.Logf("%-44s longest gap %s, done in %.1f s", what, l.rec.LongestWithin(at, l.rec.Since()).Length.Round(time.Millisecond), time.Since(began).Seconds())
 }
 
-// account ends the load and fails the test if a visit was lost or counted twice.
-func (l *load) account() {
+// check stops the load and fails the test if a visit was lost or counted twice.
+func (l *composeLoad) check() {
 	l.t.Helper()
 	if err := l.stop(); err != nil {
 		l.t.Fatal(err)
@@ -84,8 +84,8 @@ func (l *load) account() {
 	}
 }
 
-// A user of compose.yaml loses no visit when containers are paused, killed, cut off, scaled,
-// restarted or replaced under load, and no number is given twice.
+// The stack of compose.yaml neither loses nor duplicates a visit when containers are paused,
+// killed, disconnected, scaled, restarted or replaced under load.
 func TestComposeStack(t *testing.T) {
 	lab := procs.ForTest(t)
 	first := testkit.Ports(t, 2) // one for each proxy
@@ -95,69 +95,69 @@ func TestComposeStack(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := startCompose(t, fmt.Sprintf("%d-%d", first, second), page)
-	url := c.visitAt(t)[0]
-	bothServe := func() {
+	url := c.proxyURLs(t)[0]
+	awaitBothProxies := func() {
 		t.Helper()
 		for _, port := range []int{first, second} {
-			served(t, fmt.Sprintf("http://127.0.0.1:%d/", port))
+			awaitServed(t, fmt.Sprintf("http://127.0.0.1:%d/", port))
 		}
 	}
-	bothServe()
-	c.whole(t, 3)
-	l := startLoad(t, url, 20)
+	awaitBothProxies()
+	c.awaitHealthy(t, 3)
+	l := startComposeLoad(t, url, 20)
 
 	leader := c.leader(t)
-	l.during("docker pause of the leader", func() { docker(t, "pause", leader); l.goesOn() })
-	l.during("docker unpause", func() { docker(t, "unpause", leader); c.whole(t, 3) })
+	l.during("docker pause of the leader", func() { docker(t, "pause", leader); l.awaitProgress() })
+	l.during("docker unpause", func() { docker(t, "unpause", leader); c.awaitHealthy(t, 3) })
 
 	network := c.project + "_default"
 	leader = c.leader(t)
-	l.during("network disconnect of the leader", func() { docker(t, "network", "disconnect", network, leader); l.goesOn() })
-	l.during("network connect", func() { docker(t, "network", "connect", "--alias", "store", network, leader); c.whole(t, 3) })
+	l.during("network disconnect of the leader", func() { docker(t, "network", "disconnect", network, leader); l.awaitProgress() })
+	l.during("network connect", func() { docker(t, "network", "connect", "--alias", "store", network, leader); c.awaitHealthy(t, 3) })
 
 	l.during("docker kill of a counter", func() { docker(t, "kill", c.container(t, "counter")) })
-	l.during("counters 3 to 4, stores 3 to 4", func() { c.scale(t, "counter=4", "store=4"); c.whole(t, 4) })
-	l.during("counters 4 to 2, stores 4 to 3", func() { c.scale(t, "counter=2", "store=3"); c.whole(t, 3) })
-	t.Run("monitor", func(t *testing.T) { monitorShowsTheHost(t, page) })
+	l.during("counters 3 to 4, stores 3 to 4", func() { c.scale(t, "counter=4", "store=4"); c.awaitHealthy(t, 4) })
+	l.during("counters 4 to 2, stores 4 to 3", func() { c.scale(t, "counter=2", "store=3"); c.awaitHealthy(t, 3) })
+	t.Run("monitor", func(t *testing.T) { checkMonitorShowsHost(t, page) })
 
-	// A restarted proxy has its old port.
-	l.during("restart of all", func() { c.must(t, "restart"); c.whole(t, 3); bothServe() })
-	// New containers with the old volumes.
+	// A restarted proxy keeps its port.
+	l.during("restart of all", func() { c.mustRun(t, "restart"); c.awaitHealthy(t, 3); awaitBothProxies() })
+	// The new containers use the old volumes.
 	l.during("replaced by a new image", func() {
 		c.env = append(c.env, "PINGD_TAG="+imageTag()+"next", "VERSION=2")
-		c.must(t, "up", "-d", "--build")
-		c.whole(t, 3)
-		bothServe()
+		c.mustRun(t, "up", "-d", "--build")
+		c.awaitHealthy(t, 3)
+		awaitBothProxies()
 	})
-	l.account()
+	l.check()
 }
 
-// served waits for an answer. Each attempt is short, because a connection that the engine
-// accepted before the container was ready may hang.
-func served(t *testing.T, url string) {
+// awaitServed waits for a successful response. Each attempt has a short timeout, because a
+// connection that the engine accepted before the container was ready may hang.
+func awaitServed(t *testing.T, url string) {
 	t.Helper()
 	testkit.Await(t, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
-		_, err := get(url)(ctx)
+		_, err := getter(url)(ctx)
 		return err
 	})
 }
 
-// monitorShowsTheHost checks that the monitor in a container reports the host and not the
+// checkMonitorShowsHost checks that the monitor in a container reports the host and not the
 // container.
-func monitorShowsTheHost(t *testing.T, page string) {
+func checkMonitorShowsHost(t *testing.T, page string) {
 	testkit.Await(t, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		body, err := plain(ctx, "http://"+page+"/")
+		body, err := getAsCurl(ctx, "http://"+page+"/")
 		if err == nil && !strings.Contains(body, " leader ") {
 			err = fmt.Errorf("the page says:\n%s", body)
 		}
 		return err
 	})
 	metrics := mustGet(t, "http://"+page+"/metrics")
-	value := func(name string) (values []string) {
+	linesWithPrefix := func(name string) (values []string) {
 		for line := range strings.Lines(metrics) {
 			if strings.HasPrefix(line, name) {
 				values = append(values, strings.TrimSpace(line))
@@ -173,16 +173,16 @@ func monitorShowsTheHost(t *testing.T, page string) {
 	if _, err := fmt.Sscanf(string(meminfo), "MemTotal: %d kB", &total); err != nil {
 		t.Fatal(err)
 	}
-	var shown float64
-	for _, line := range value("node_memory_MemTotal_bytes ") {
-		if _, err := fmt.Sscanf(line, "node_memory_MemTotal_bytes %g", &shown); err != nil {
+	var reported float64
+	for _, line := range linesWithPrefix("node_memory_MemTotal_bytes ") {
+		if _, err := fmt.Sscanf(line, "node_memory_MemTotal_bytes %g", &reported); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if int64(shown) != total<<10 {
-		t.Errorf("memory %g, the host has %d kB", shown, total)
+	if int64(reported) != total<<10 {
+		t.Errorf("memory %g, the host has %d kB", reported, total)
 	}
-	// The host's interfaces, not the container's own.
+	// The monitor must report the host's network interfaces, not the container's.
 	dev, err := os.Open("/proc/net/dev")
 	if err != nil {
 		t.Fatal(err)
@@ -196,11 +196,11 @@ func monitorShowsTheHost(t *testing.T, page string) {
 		}
 	}
 	for _, name := range physical {
-		if !slices.ContainsFunc(value("node_network_receive_bytes_total"), func(l string) bool { return strings.Contains(l, `"`+name+`"`) }) {
+		if !slices.ContainsFunc(linesWithPrefix("node_network_receive_bytes_total"), func(l string) bool { return strings.Contains(l, `"`+name+`"`) }) {
 			t.Errorf("interface %s of the host is missing", name)
 		}
 	}
-	if len(value("node_cpu_seconds_total")) == 0 {
-		t.Error("no processor is shown")
+	if len(linesWithPrefix("node_cpu_seconds_total")) == 0 {
+		t.Error("no CPU is reported")
 	}
 }

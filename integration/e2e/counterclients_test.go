@@ -30,8 +30,8 @@ type counterClients struct {
 	wg    sync.WaitGroup
 }
 
-// startClients starts n clients for each store.
-func startClients(stores []*procs.Node, n int, key string) *counterClients {
+// startCounterClients starts n clients for each store.
+func startCounterClients(stores []*procs.Node, n int, key string) *counterClients {
 	c := &counterClients{start: time.Now()}
 	c.Counter = lincheck.NewCounter(c.start)
 	for i := range n * len(stores) {
@@ -40,25 +40,25 @@ func startClients(stores []*procs.Node, n int, key string) *counterClients {
 	return c
 }
 
-// end stops the clients and waits for them.
-func (c *counterClients) end() { c.stop.Store(true); c.wg.Wait() }
+// stopAndWait stops the clients and waits for them.
+func (c *counterClients) stopAndWait() { c.stop.Store(true); c.wg.Wait() }
 
-// more waits until so many further operations have been answered.
-func (c *counterClients) more(t *testing.T, n int) {
+// awaitReplies waits until the clients have received n more replies.
+func (c *counterClients) awaitReplies(t *testing.T, n int) {
 	t.Helper()
 	before := c.Answers()
 	testkit.Await(t, func(context.Context) error {
 		if got := c.Answers(); got < before+n {
-			return fmt.Errorf("%d of %d further answers", got-before, n)
+			return fmt.Errorf("%d of %d more replies", got-before, n)
 		}
 		return nil
 	})
 }
 
-// check stops the clients and fails the test if what they saw is not linearizable.
+// check stops the clients and fails the test if their history is not linearizable.
 func (c *counterClients) check(t *testing.T, store *procs.Node) {
 	t.Helper()
-	c.end()
+	c.stopAndWait()
 	var final int64
 	testkit.Await(t, func(ctx context.Context) error {
 		r, err := respclient.Ask(ctx, store.Redis, "INCRBY", "n", "0")
@@ -66,13 +66,13 @@ func (c *counterClients) check(t *testing.T, store *procs.Node) {
 		return err
 	})
 	answered, unknown, refused := c.Outcomes()
-	t.Logf("%d answers, %d INCRs with unknown outcome, %d refused, counter %d", answered, unknown, refused, final)
+	t.Logf("%d replies, %d INCRs with unknown outcome, %d refused, counter %d", answered, unknown, refused, final)
 	if err := c.Check(final, 0); err != nil {
 		t.Error(err)
 	}
 }
 
-// clientTimeout is how long a client waits for an answer, such as that of a paused node.
+// clientTimeout is how long a client waits for a reply, for example from a paused node.
 const clientTimeout = 6 * time.Second
 
 func (c *counterClients) run(addr string, i int, key string) {
@@ -108,7 +108,8 @@ func (c *counterClients) send(conn *respclient.Conn, incr bool, key string) bool
 		command = "INCR"
 	}
 	op := c.Begin(incr)
-	r, err := respclient.Reply{}, conn.SetDeadline(time.Now().Add(clientTimeout))
+	var r respclient.Reply
+	err := conn.SetDeadline(time.Now().Add(clientTimeout))
 	if err == nil {
 		err = conn.Send(respclient.AppendCommand(nil, command, key))
 	}
@@ -135,7 +136,7 @@ func (c *counterClients) send(conn *respclient.Conn, incr bool, key string) bool
 	return true
 }
 
-// counterValue returns the number in a reply, 0 for a missing key.
+// counterValue returns the number in a reply, or 0 for a missing key.
 func counterValue(r respclient.Reply) (int64, error) {
 	if r.Kind == ':' || r.Nil {
 		return r.Int, nil
@@ -143,23 +144,23 @@ func counterValue(r respclient.Reply) (int64, error) {
 	return strconv.ParseInt(r.Text, 10, 64)
 }
 
-// A client of a leader that was paused, killed or stopped must not read a value that has been
-// overwritten meanwhile, and no acknowledged write may be lost: a paused leader continues as
-// if no time had passed.
-func TestFormerLeadersAnswerNothingStale(t *testing.T) {
+// A leader that was paused, killed or stopped must not return a value that has since been
+// overwritten, and no acknowledged write may be lost. The pause is the hard case, because the
+// leader resumes as if no time had passed.
+func TestFormerLeadersServeNoStaleReads(t *testing.T) {
 	t.Parallel()
-	for name, args := range map[string][]string{"asking": nil, "with a lease": {"--store-lease-reads"}} {
+	for name, args := range map[string][]string{"without a lease": nil, "with a lease": {"--store-lease-reads"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			lab := procs.ForTest(t)
-			cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3, StoreArgs: args})
+			cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3, StoreArgs: args})
 			if err != nil {
 				t.Fatal(err)
 			}
-			c := startClients(cluster.Stores, 3, "n")
-			defer c.end()
+			c := startCounterClients(cluster.Stores, 3, "n")
+			defer c.stopAndWait()
 			for i := range 5 {
-				c.more(t, 200)
+				c.awaitReplies(t, 200)
 				leader, err := cluster.WaitHealthy(testkit.Context(t))
 				if err != nil {
 					t.Fatal(err)
@@ -167,7 +168,7 @@ func TestFormerLeadersAnswerNothingStale(t *testing.T) {
 				switch i {
 				case 3:
 					err = errors.Join(leader.Kill(), leader.Restart(testkit.Context(t)))
-				case 4: // a graceful stop hands over the leadership first
+				case 4: // a graceful stop transfers the leadership first
 					err = errors.Join(leader.Terminate(testkit.Context(t)), leader.Restart(testkit.Context(t)))
 				default:
 					pauseLeader(t, c, cluster, leader)
@@ -184,9 +185,9 @@ func TestFormerLeadersAnswerNothingStale(t *testing.T) {
 	}
 }
 
-// pauseLeader pauses a leader until another one leads and acknowledges writes, and sends it
-// reads meanwhile, which it must not answer with stale values. An idle client must be
-// disconnected when the old leader continues, so that it finds the new one.
+// pauseLeader pauses a leader until a new leader acknowledges writes. Before resuming the old
+// leader, it sends it reads, which must not return stale values. The old leader must also
+// disconnect an idle client, so that the client finds the new leader.
 func pauseLeader(t *testing.T, c *counterClients, cluster *procs.Cluster, leader *procs.Node) {
 	t.Helper()
 	idle, err := net.Dial("tcp", leader.Redis)
@@ -200,14 +201,14 @@ func pauseLeader(t *testing.T, c *counterClients, cluster *procs.Cluster, leader
 	if _, err := idle.Read(make([]byte, 7)); err != nil {
 		t.Fatal(err)
 	}
-	var waiting []*respclient.Conn
+	var readConns []*respclient.Conn
 	for range 20 {
 		conn, err := respclient.Dial(testkit.Context(t), leader.Redis)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		waiting = append(waiting, conn)
+		readConns = append(readConns, conn)
 	}
 	if err := leader.Pause(); err != nil {
 		t.Fatal(err)
@@ -219,15 +220,15 @@ func pauseLeader(t *testing.T, c *counterClients, cluster *procs.Cluster, leader
 		}
 		return err
 	})
-	c.more(t, 50)
-	// It reads these commands first when it continues.
-	var asked sync.WaitGroup
-	for _, conn := range waiting {
+	c.awaitReplies(t, 50)
+	// These commands are the first that the old leader reads when it resumes.
+	var reads sync.WaitGroup
+	for _, conn := range readConns {
 		op := c.Begin(false)
 		if err := errors.Join(conn.SetDeadline(time.Now().Add(clientTimeout)), conn.Send(respclient.AppendCommand(nil, "GET", "n"))); err != nil {
 			t.Fatal(err)
 		}
-		asked.Go(func() {
+		reads.Go(func() {
 			if r, err := conn.Read(); err == nil && r.Kind == '$' {
 				if value, err := counterValue(r); err == nil {
 					c.End(op, lincheck.Answered, value)
@@ -235,7 +236,7 @@ func pauseLeader(t *testing.T, c *counterClients, cluster *procs.Cluster, leader
 			}
 		})
 	}
-	defer asked.Wait()
+	defer reads.Wait()
 	if err := leader.Resume(); err != nil {
 		t.Fatal(err)
 	}
@@ -250,7 +251,7 @@ func isTimeout(err error) bool {
 	return errors.As(err, &ne) && ne.Timeout()
 }
 
-// faultRounds is how often a test repeats its faults: PINGD_FAULT_ROUNDS, or once.
+// faultRounds returns how often a test repeats its faults: PINGD_FAULT_ROUNDS, or 1 by default.
 func faultRounds() int {
 	n := 1
 	_, _ = fmt.Sscan(os.Getenv("PINGD_FAULT_ROUNDS"), &n)

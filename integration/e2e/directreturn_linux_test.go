@@ -76,7 +76,7 @@ func (d *directLAN) start(m *procs.Machine, name, command string) *procs.Process
 // addMachine adds a machine with pingd and an IPv6 address.
 func (d *directLAN) addMachine(name string) *procs.Machine {
 	m := d.lan.AddMachine(name)
-	m.Install(pingd(d.t), "pingd")
+	m.Install(pingdPath(d.t), "pingd")
 	d.run(m, "ip address add "+ipv6Of(m)+"/64 dev eth0 nodad")
 	return m
 }
@@ -113,7 +113,7 @@ func (d *directLAN) addBackend(name string) *procs.Machine {
 	return m
 }
 
-// connect opens a connection from the client, optionally from a certain address.
+// connect opens a connection from the client. It uses the source address from, if that is valid.
 func (d *directLAN) connect(from netip.Addr) (*directConn, error) {
 	dialer := net.Dialer{Timeout: testkit.Patience, KeepAlive: -1}
 	if from.IsValid() {
@@ -140,7 +140,7 @@ func (d *directLAN) connect(from netip.Addr) (*directConn, error) {
 	return c, nil
 }
 
-// connectMany opens so many connections that each of a few backends gets some.
+// connectMany opens enough connections that every backend gets some.
 func (d *directLAN) connectMany() (conns []*directConn) {
 	d.t.Helper()
 	for range 100 {
@@ -215,19 +215,19 @@ func (d *directLAN) readResponses(after string, conns []*directConn) {
 }
 
 // splitByBackend returns the connections to a backend, and the other connections.
-func splitByBackend(conns []*directConn, backend string) (own, others []*directConn) {
+func splitByBackend(conns []*directConn, backend string) (matching, others []*directConn) {
 	for _, c := range conns {
 		if c.backend == backend {
-			own = append(own, c)
+			matching = append(matching, c)
 		} else {
 			others = append(others, c)
 		}
 	}
-	return own, others
+	return matching, others
 }
 
-// holder waits until one of the machines has the virtual address, and returns its index.
-func (d *directLAN) holder(machines []*procs.Machine) (index int) {
+// awaitHolder waits until one of the machines has the virtual address, and returns its index.
+func (d *directLAN) awaitHolder(machines []*procs.Machine) (index int) {
 	d.t.Helper()
 	testkit.Eventually(d.t, "a machine holds the address", func() bool {
 		index = slices.IndexFunc(machines, func(m *procs.Machine) bool {
@@ -251,7 +251,8 @@ func (d *directLAN) checkClean(m *procs.Machine) {
 	}
 }
 
-// Three machines are store, balancer and backend, and a fourth backend has no pingd.
+// Three machines each act as store, balancer and backend. A fourth backend does not run pingd.
+// Connections must survive changes of the backends and the restart or loss of the address's holder.
 func TestDirectReturn(t *testing.T) {
 	t.Parallel()
 	for name, virtual := range map[string]string{"IPv4": "10.0.0.100", "IPv6": "fd00::100"} {
@@ -286,7 +287,7 @@ func testDirectReturn(d *directLAN) {
 		[ $(grep -c 'plain .* DOWN .*L4OK; direct return: no reply from .* needs this address on lo' servers) = 3 ]
 		grep 'far .* DOWN .*192.0.2.1 is not in a network of eth0' servers
 		grep 'port .* DOWN .*cannot change the port' servers`)
-	d.holder(proxies)
+	d.awaitHolder(proxies)
 	conns := d.awaitBackends("h1", "h2", "h3")
 	d.checkResponsesBypass(proxies, conns)
 	if d.virtual.Is4() {
@@ -316,7 +317,7 @@ func testDirectReturn(d *directLAN) {
 
 	d.checkRestartOfHolder(proxies, nodes, conns)
 
-	first := d.holder(proxies)
+	first := d.awaitHolder(proxies)
 	if err := nodes[first].Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -325,7 +326,7 @@ func testDirectReturn(d *directLAN) {
 	d.checkAlive("the holder was killed", conns)
 	testkit.CheckDuration(t, "pause of open connections", time.Since(began), 2*time.Second)
 	if tables := d.run(proxies[first], "nft list tables"); strings.Contains(tables, "pingd-direct") {
-		t.Errorf("a table has outlived its process:\n%s", tables)
+		t.Errorf("a table remains after its process was killed:\n%s", tables)
 	}
 
 	if err := plain.Unplug(); err != nil {
@@ -366,7 +367,7 @@ func (d *directLAN) awaitShared(proxies []*procs.Machine, conns []*directConn) {
 // checkRestartOfHolder stops the holder's pingd, which takes the backend on its machine out of service.
 // The requests that clients send meanwhile must be served after the restart.
 func (d *directLAN) checkRestartOfHolder(proxies []*procs.Machine, nodes []*procs.Process, conns []*directConn) {
-	i := d.holder(proxies)
+	i := d.awaitHolder(proxies)
 	name, others := proxies[i].Name, slices.Delete(slices.Clone(proxies), i, i+1)
 	if err := nodes[i].Terminate(testkit.Context(d.t)); err != nil {
 		d.t.Fatal(err)
@@ -454,19 +455,20 @@ func (d *directLAN) checkPathMTU(backend *procs.Machine) {
 	}
 }
 
-// A proxy is replaced by a hot restart, and a backend's own pingd sets its machine up.
+// Connections survive a hot restart of the proxy. One backend is configured by the pingd that runs
+// on it (--direct-backend).
 func TestDirectReturnHotRestart(t *testing.T) {
 	t.Parallel()
 	d := &directLAN{t: t, lan: procs.NewLAN(t), virtual: netip.MustParseAddr("10.0.0.100")}
 	h1, h2 := d.addBackend("h1"), d.addBackend("h2")
 	d.client = d.addMachine("client")
 	store := d.start(h2, "store", "pingd --role=store --bind=10.0.0.2 --insecure --direct-backend=10.0.0.100")
-	// The read-only /proc/sys is what the shipped unit's ProtectKernelTunables does.
+	// A read-only /proc/sys imitates ProtectKernelTunables in the shipped systemd unit.
 	const command = `unshare -m sh -ec 'mount --bind -o ro /proc/sys /proc/sys; exec pingd --role=proxy --join=h2 --vip=10.0.0.100/24 ` +
 		`--backend=10.0.0.2:7000 --proxy-handover=proxy.sock --proxy-tcp="10.0.0.100:7000=%s return=direct"'`
 	old := d.start(h1, "old", fmt.Sprintf(command, "10.0.0.1:7000,10.0.0.2:7000"))
 	d.await(h1, "[ $(pingd servers | grep -c 'tcp:7000 .* UP ') = 2 ]")
-	d.holder([]*procs.Machine{h1})
+	d.awaitHolder([]*procs.Machine{h1})
 	conns := d.awaitBackends("h1", "h2")
 	d.await(h1, `pingd servers | awk '/tcp:7000/ { open += $7; total += $8; print } END { exit !(open == 100 && total >= 100) }'`)
 
@@ -475,13 +477,13 @@ func TestDirectReturnHotRestart(t *testing.T) {
 	d.run(h1, "nft flush ruleset")
 	d.checkAlive("nft flush ruleset", conns)
 
-	// The new process has other weights, so it must take over the flows.
+	// The new process has different weights, so it must take over the existing flows.
 	successor := d.start(h1, "new", fmt.Sprintf(command, "10.0.0.1:7000;weight=0,10.0.0.2:7000"))
 	if err := old.Terminated(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	d.checkAlive("a hot restart", conns)
-	d.holder([]*procs.Machine{h1})
+	d.awaitHolder([]*procs.Machine{h1})
 	d.awaitBackends("h2")
 
 	if err := errors.Join(successor.Terminate(testkit.Context(t)), store.Terminate(testkit.Context(t))); err != nil {
@@ -491,19 +493,20 @@ func TestDirectReturnHotRestart(t *testing.T) {
 	d.checkClean(h2)
 }
 
-// Two proxies hold the same address, and each takes the other for the only backend.
+// A packet is forwarded only once, so it cannot loop. Here two proxies hold the same address, and
+// each has the other as its only backend.
 func TestDirectReturnForwardsOnce(t *testing.T) {
 	t.Parallel()
 	d := &directLAN{t: t, lan: procs.NewLAN(t), virtual: netip.MustParseAddr("10.0.0.100")}
 	h1, h2 := d.addBackend("h1"), d.addBackend("h2")
 	d.client = d.addMachine("client")
 	for m, other := range map[*procs.Machine]*procs.Machine{h1: h2, h2: h1} {
-		// The stores are separate, and with --vip-notify a holder does not look for rivals.
+		// The stores are separate, and with --vip-notify a holder does not check for other holders.
 		d.start(m, "pingd", fmt.Sprintf("pingd --role=store,proxy --vip=10.0.0.100/24 --vip-notify=true '--proxy-tcp=10.0.0.100:7000=%s:7000;weight=0,%s:7000 return=direct'", m.IP, other.IP))
 	}
 	for m, other := range map[*procs.Machine]*procs.Machine{h1: h2, h2: h1} {
 		d.await(m, "[ $(pingd servers | grep -c 'tcp:7000 .* UP ') = 2 ]")
-		d.holder([]*procs.Machine{m})
+		d.awaitHolder([]*procs.Machine{m})
 		d.run(d.client, "ip neighbour replace 10.0.0.100 dev eth0 nud permanent lladdr "+m.MAC)
 		d.awaitBackends(other.Name)
 	}

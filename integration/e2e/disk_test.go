@@ -17,28 +17,29 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// onDisks is a cluster of three stores under load, each with a disk of its own.
-type onDisks struct {
+// diskCluster is a cluster of three stores under load. Each store has its own disk, which the test
+// can fill, freeze or fail.
+type diskCluster struct {
 	*procs.Cluster
 	*counterClients
 	disks map[*procs.Node]*procs.Disk
 }
 
-func startOnDisks(t *testing.T) *onDisks {
+func startDiskCluster(t *testing.T) *diskCluster {
 	t.Helper()
 	lab := procs.ForTest(t)
 	root, err := lab.Dir(".")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &onDisks{disks: map[*procs.Node]*procs.Disk{}}
-	var list []*procs.Disk
+	c := &diskCluster{disks: map[*procs.Node]*procs.Disk{}}
+	var disks []*procs.Disk
 	for i := range 3 {
-		list = append(list, procs.NewDisk(t, filepath.Join(root, fmt.Sprintf("store%d", i+1)), 640))
+		disks = append(disks, procs.NewDisk(t, filepath.Join(root, fmt.Sprintf("store%d", i+1)), 640))
 	}
-	// A process that hangs in a write cannot be killed, so the disks thaw first.
+	// A process that hangs in a write cannot be killed, so the disks are thawed first.
 	t.Cleanup(func() {
-		for _, d := range list {
+		for _, d := range disks {
 			if err := d.Thaw(); err != nil {
 				t.Error(err)
 			}
@@ -47,19 +48,19 @@ func startOnDisks(t *testing.T) *onDisks {
 			t.Error(err)
 		}
 	})
-	c.Cluster, err = procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	c.Cluster, err = procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, n := range c.Stores {
-		c.disks[n] = list[i]
+		c.disks[n] = disks[i]
 	}
-	c.counterClients = startClients(c.Stores, 3, "n")
-	t.Cleanup(c.end)
+	c.counterClients = startCounterClients(c.Stores, 3, "n")
+	t.Cleanup(c.stopAndWait)
 	return c
 }
 
-func (c *onDisks) whole(t *testing.T) *procs.Node {
+func (c *diskCluster) awaitHealthy(t *testing.T) *procs.Node {
 	t.Helper()
 	leader, err := c.WaitHealthy(testkit.Context(t))
 	if err != nil {
@@ -68,9 +69,8 @@ func (c *onDisks) whole(t *testing.T) *procs.Node {
 	return leader
 }
 
-// powerCut cuts the power of some nodes as simultaneously as possible, and starts them
-// again.
-func (c *onDisks) powerCut(t *testing.T, nodes ...*procs.Node) {
+// powerCut cuts the power of some nodes as simultaneously as possible, and restarts them.
+func (c *diskCluster) powerCut(t *testing.T, nodes ...*procs.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		if err := c.disks[n].Fail(); err != nil {
@@ -92,33 +92,33 @@ func (c *onDisks) powerCut(t *testing.T, nodes ...*procs.Node) {
 // Acknowledged writes survive a power cut, even of all nodes.
 func TestPowerCutsLoseNothing(t *testing.T) {
 	t.Parallel()
-	c := startOnDisks(t)
+	c := startDiskCluster(t)
 	for range faultRounds() {
-		c.more(t, 200)
-		c.powerCut(t, c.whole(t))
-		c.more(t, 200)
+		c.awaitReplies(t, 200)
+		c.powerCut(t, c.awaitHealthy(t))
+		c.awaitReplies(t, 200)
 		c.powerCut(t, c.Stores...)
-		// The process after a kill reads data that was never synced, and the next power
-		// cut loses it.
-		leader := c.whole(t)
+		// After a kill, the new process reads data that was never synced. The next power cut loses
+		// that data.
+		leader := c.awaitHealthy(t)
 		if err := errors.Join(leader.Kill(), leader.Restart(testkit.Context(t))); err != nil {
 			t.Fatal(err)
 		}
-		c.more(t, 50)
+		c.awaitReplies(t, 50)
 		c.powerCut(t, c.Stores...)
-		c.whole(t)
+		c.awaitHealthy(t)
 	}
-	c.more(t, 200)
+	c.awaitReplies(t, 200)
 	c.check(t, c.Stores[0])
 }
 
 // Writes are interrupted for at most 5 s when the leader's disk hangs, and none is lost.
 func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 	t.Parallel()
-	c := startOnDisks(t)
+	c := startDiskCluster(t)
 	for range faultRounds() {
-		c.more(t, 100)
-		leader := c.whole(t)
+		c.awaitReplies(t, 100)
+		leader := c.awaitHealthy(t)
 		frozenAt := time.Since(c.start)
 		if err := c.disks[leader].Freeze(); err != nil {
 			t.Fatal(err)
@@ -126,24 +126,24 @@ func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 		testkit.Await(t, func(ctx context.Context) error {
 			next, err := c.Leader(ctx)
 			if err == nil && next == leader {
-				err = errors.New("the store whose disk hangs still leads")
+				err = errors.New("the store whose disk hangs is still the leader")
 			}
 			return err
 		})
-		c.more(t, 100)
+		c.awaitReplies(t, 100)
 		testkit.CheckDuration(t, "longest time without an acknowledged write", c.Gap(frozenAt, time.Since(c.start)), 5*time.Second)
 		if err := c.disks[leader].Thaw(); err != nil {
 			t.Fatal(err)
 		}
-		restartEnded(t, c)
+		restartExited(t, c)
 	}
-	c.whole(t)
-	c.more(t, 100)
+	c.awaitHealthy(t)
+	c.awaitReplies(t, 100)
 	c.check(t, c.Stores[1])
 }
 
-// restartEnded starts the stores that ended because of their disk.
-func restartEnded(t *testing.T, c *onDisks) {
+// restartExited restarts the stores that exited because of a disk fault.
+func restartExited(t *testing.T, c *diskCluster) {
 	t.Helper()
 	for _, n := range c.Stores {
 		if !n.Running() {
@@ -157,9 +157,9 @@ func restartEnded(t *testing.T, c *onDisks) {
 // A leader whose disk fails exits with an error that names the cause, and the others continue.
 func TestLeaderWithFailingDiskExits(t *testing.T) {
 	t.Parallel()
-	c := startOnDisks(t)
-	c.more(t, 100)
-	leader := c.whole(t)
+	c := startDiskCluster(t)
+	c.awaitReplies(t, 100)
+	leader := c.awaitHealthy(t)
 	if err := c.disks[leader].Fail(); err != nil {
 		t.Fatal(err)
 	}
@@ -172,28 +172,28 @@ func TestLeaderWithFailingDiskExits(t *testing.T) {
 		t.Errorf("exit status %d, want 1\n%s", code, leader.Tail(20))
 	}
 	if text := leader.Tail(20); !strings.Contains(text, "input/output error") || strings.Contains(text, "panic:") {
-		t.Errorf("it does not log why it ended:\n%s", text)
+		t.Errorf("the store did not log why it exited:\n%s", text)
 	}
-	c.more(t, 100)
+	c.awaitReplies(t, 100)
 	if err := errors.Join(c.disks[leader].Remount(), leader.Restart(testkit.Context(t))); err != nil {
 		t.Fatal(err)
 	}
-	c.whole(t)
-	c.more(t, 100)
+	c.awaitHealthy(t)
+	c.awaitReplies(t, 100)
 	c.check(t, leader)
 }
 
 // With full disks, writes are refused with a clear error, reads are served, and nothing is lost.
 func TestFullDiskRefusesWrites(t *testing.T) {
 	t.Parallel()
-	c := startOnDisks(t)
-	c.more(t, 100)
-	leader := c.whole(t)
+	c := startDiskCluster(t)
+	c.awaitReplies(t, 100)
+	leader := c.awaitHealthy(t)
 	// With one full disk of three, the others continue.
 	if err := c.disks[leader].Fill(120); err != nil {
 		t.Fatal(err)
 	}
-	c.more(t, 200)
+	c.awaitReplies(t, 200)
 	for _, n := range c.Stores {
 		if n != leader {
 			if err := c.disks[n].Fill(120); err != nil {
@@ -219,29 +219,30 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	restartEnded(t, c)
-	c.whole(t)
-	c.more(t, 200)
+	restartExited(t, c)
+	c.awaitHealthy(t)
+	c.awaitReplies(t, 200)
 	c.check(t, c.Stores[2])
 }
 
-// A user who replaces a broken disk starts the store with the same command, and loses nothing.
+// After a broken disk is replaced, the store rejoins with the same command line, and no data is
+// lost.
 func TestStoreWithLostDiskRejoins(t *testing.T) {
 	t.Parallel()
-	c := startOnDisks(t)
+	c := startDiskCluster(t)
 	for range faultRounds() {
 		for _, n := range c.Stores {
-			c.more(t, 50)
-			c.whole(t)
+			c.awaitReplies(t, 50)
+			c.awaitHealthy(t)
 			if err := n.Kill(); err != nil {
 				t.Fatal(err)
 			}
 			for _, pattern := range []string{"*", ".*"} {
-				list, err := filepath.Glob(filepath.Join(c.disks[n].Dir, pattern))
+				paths, err := filepath.Glob(filepath.Join(c.disks[n].Dir, pattern))
 				if err != nil {
 					t.Fatal(err)
 				}
-				for _, path := range list {
+				for _, path := range paths {
 					if err := os.RemoveAll(path); err != nil && filepath.Base(path) != "." && filepath.Base(path) != ".." {
 						t.Fatal(err)
 					}
@@ -250,9 +251,9 @@ func TestStoreWithLostDiskRejoins(t *testing.T) {
 			if err := n.Restart(testkit.Context(t)); err != nil {
 				t.Fatal(err)
 			}
-			c.whole(t)
+			c.awaitHealthy(t)
 		}
 	}
-	c.more(t, 50)
+	c.awaitReplies(t, 50)
 	c.check(t, c.Stores[0])
 }

@@ -22,23 +22,23 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// A store holds other data than the rest of a cluster of the released version, which does not
-// notice. After a rolling upgrade the store finds that out and rebuilds itself, in the same process.
+// A store's data differs from the rest of the cluster, which the released version does not notice.
+// After a rolling upgrade, the store detects the divergence and rebuilds its data without exiting.
 func TestUpgradeFindsDivergedStore(t *testing.T) {
-	binary, old := pingd(t), older(t, previous)
+	binary, old := pingdPath(t), releasedBinary(t, previousRelease)
 	lab := procs.ForTest(t)
 	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: old, Stores: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
-	bad, join := cluster.Stores[0], "--join="+strings.Join(cluster.RedisAddrs(), ",")
+	diverged, join := cluster.Stores[0], "--join="+strings.Join(cluster.RedisAddrs(), ",")
 	expectBalance := func(want string) {
 		t.Helper()
 		testkit.Await(t, func(ctx context.Context) error {
-			_, transferErr := respclient.Ask(ctx, bad.Redis, "PINGD", "TRANSFER", bad.Name())
-			reply, err := respclient.Ask(ctx, bad.Redis, "GET", "balance")
-			if leader, _ := cluster.Leader(ctx); leader != bad || reply.Text != want {
-				return errors.Join(fmt.Errorf("the balance is %q, want %q from %s", reply.Text, want, bad.Name()), transferErr, err)
+			_, transferErr := respclient.Ask(ctx, diverged.Redis, "PINGD", "TRANSFER", diverged.Name())
+			reply, err := respclient.Ask(ctx, diverged.Redis, "GET", "balance")
+			if leader, _ := cluster.Leader(ctx); leader != diverged || reply.Text != want {
+				return errors.Join(fmt.Errorf("the balance is %q, want %q from %s", reply.Text, want, diverged.Name()), transferErr, err)
 			}
 			return nil
 		})
@@ -58,54 +58,54 @@ func TestUpgradeFindsDivergedStore(t *testing.T) {
 		}
 	}
 	testkit.Await(t, func(ctx context.Context) error {
-		_, err := respclient.Ask(ctx, bad.Redis, "SET", "balance", "EUR 1000")
+		_, err := respclient.Ask(ctx, diverged.Redis, "SET", "balance", "EUR 1000")
 		return err
 	})
 	expectBalance("EUR 1000")
-	dir := dirOf(t, lab, bad.Name())
+	dir := labDir(t, lab, diverged.Name())
 	testkit.Await(t, func(ctx context.Context) error {
-		_, err := respclient.Ask(ctx, bad.Redis, "BGREWRITEAOF")
+		_, err := respclient.Ask(ctx, diverged.Redis, "BGREWRITEAOF")
 		if found, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*[0-9]")); len(found) == 0 {
 			return errors.Join(errors.New("no snapshot yet"), err)
 		}
 		return nil
 	})
-	restart(bad, old, func() { changeSnapshots(t, dir, "EUR 1000", "EUR 1100") })
+	restart(diverged, old, func() { changeSnapshots(t, dir, "EUR 1000", "EUR 1100") })
 	expectBalance("EUR 1100")
 
-	restart(bad, binary, func() {})
-	pid := bad.PID()
-	if out := command(t, 1, "check", "--cluster", join); !strings.Contains(out, "runs pingd 0.2") {
+	restart(diverged, binary, func() {})
+	pid := diverged.PID()
+	if out := runExpectingStatus(t, 1, "check", "--cluster", join); !strings.Contains(out, "runs pingd 0.2") {
 		t.Errorf("the check does not name the stores that it cannot compare:\n%s", out)
 	}
 	restart(cluster.Stores[1], binary, func() {})
 	restart(cluster.Stores[2], binary, func() {})
 
 	testkit.Await(t, func(ctx context.Context) error {
-		metrics, err := get("http://" + bad.Admin + "/metrics")(ctx)
+		metrics, err := getter("http://" + diverged.Admin + "/metrics")(ctx)
 		if err == nil && !strings.Contains(metrics, `pingd_raft_consistency{state="consistent"} 1`) {
 			err = errors.New("the store has not been rebuilt and verified")
 		}
 		return err
 	})
 	expectBalance("EUR 1000")
-	if !bad.Running() || bad.PID() != pid {
-		t.Error("the process has ended")
+	if !diverged.Running() || diverged.PID() != pid {
+		t.Error("the process exited during the rebuild")
 	}
 	for _, args := range [][]string{{"check", "--cluster", join}, {"status", join}} {
-		if out := command(t, 0, args...); !strings.Contains(out, "the data of store1 had diverged") {
+		if out := runExpectingStatus(t, 0, args...); !strings.Contains(out, "the data of store1 had diverged") {
 			t.Errorf("pingd %s does not mention the rebuild:\n%s", args[0], out)
 		}
 	}
 	kept, _ := filepath.Glob(filepath.Join(dir, "diverged", "*"))
 	if len(kept) != 1 {
-		t.Fatalf("kept data: %v", kept)
+		t.Fatalf("want one copy of the diverged data, got %v", kept)
 	}
-	command(t, 0, "check", kept[0])
+	runExpectingStatus(t, 0, "check", kept[0])
 }
 
-// changeSnapshots replaces a text in the snapshots of a stopped store, and corrects the checksums.
-// The result is what the store would have written from wrong data in its memory.
+// changeSnapshots replaces a text in the snapshots of a stopped store and corrects the checksums.
+// The result is a snapshot that the store could have written from corrupt data in its memory.
 func changeSnapshots(t *testing.T, dir, from, to string) {
 	t.Helper()
 	snapshots, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*[0-9]"))
@@ -118,11 +118,12 @@ func changeSnapshots(t *testing.T, dir, from, to string) {
 			t.Fatal(err)
 		}
 		_, blocks, _ := bytes.Cut(state, []byte("PINGDKV\x01"))
-		for len(blocks) > 0 { // length, checksum, records
-			records := blocks[16 : 16+binaryenc.LittleEndian.Uint64(blocks)]
+		const checksumOffset, headerSize = 8, 16 // a block is its length, its checksum and its records
+		for len(blocks) > 0 {
+			records := blocks[headerSize : headerSize+binaryenc.LittleEndian.Uint64(blocks)]
 			copy(records, bytes.ReplaceAll(records, []byte(from), []byte(to)))
-			binaryenc.LittleEndian.PutUint64(blocks[8:], xxhash.Sum64(records))
-			blocks = blocks[16+len(records):]
+			binaryenc.LittleEndian.PutUint64(blocks[checksumOffset:], xxhash.Sum64(records))
+			blocks = blocks[headerSize+len(records):]
 		}
 		meta["CRC"] = binaryenc.BigEndian.AppendUint64(nil, crc64.Checksum(state, crc64.MakeTable(crc64.ECMA)))
 		metaText, err := json.Marshal(meta)

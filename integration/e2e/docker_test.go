@@ -19,7 +19,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// dockerCLI is Debian's client. Another one on PATH may lack a builder.
+// dockerCLI is Debian's Docker client. Another client on PATH may lack a builder.
 const dockerCLI = "/usr/bin/docker"
 
 // composeTool returns the command for compose.yaml: Debian's docker-compose 1.29, or
@@ -44,7 +44,7 @@ func needDocker(t *testing.T) {
 // rootfs is the content of the images, built once by .ci/release.
 var rootfs = sync.OnceValues(func() ([]byte, error) { return releaseRootfs(moduleRoot) })
 
-// releaseRootfs builds it from the checkout at root.
+// releaseRootfs builds the content of the images from the checkout at root.
 func releaseRootfs(root string) ([]byte, error) {
 	dir, err := os.MkdirTemp("", "pingd-rootfs-")
 	if err != nil {
@@ -58,8 +58,8 @@ func releaseRootfs(root string) ([]byte, error) {
 	return os.ReadFile(filepath.Join(dir, "rootfs.tar"))
 }
 
-// buildContext returns a folder in which images are built from a binary built here, so that
-// no image is pulled and the checkout is not changed.
+// buildContext returns a Docker build context with a prebuilt binary, so that no image is pulled
+// and the checkout is not changed.
 func buildContext(t *testing.T) string {
 	t.Helper()
 	tar, err := rootfs()
@@ -84,14 +84,16 @@ func buildContext(t *testing.T) string {
 	return dir
 }
 
-// imageTag is unique to this process, because other runs may build at the same time.
+// imageTag returns a tag that is unique to this process, because other test runs may build images
+// at the same time.
 func imageTag() string { return fmt.Sprintf("test%d", os.Getpid()) }
 
-// buildImage builds the image of a role and returns its ID. It is removed when the test ends.
-func buildImage(t *testing.T, dir, role string, more ...string) string {
+// buildImage builds the image of a role and returns its name. The image is removed when the test
+// ends.
+func buildImage(t *testing.T, dir, role string, extraArgs ...string) string {
 	t.Helper()
 	name := "pingd-" + role + ":" + imageTag() + "-" + strings.ToLower(filepath.Base(dir))
-	args := append([]string{"build", "-q", "--build-arg", "BIN=prebuilt", "--target", role, "-t", name}, more...)
+	args := append([]string{"build", "-q", "--build-arg", "BIN=prebuilt", "--target", role, "-t", name}, extraArgs...)
 	cmd := exec.CommandContext(testkit.Context(t), dockerCLI, append(args, dir)...)
 	cmd.Env = append(os.Environ(), "DOCKER_BUILDKIT=1")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -122,8 +124,8 @@ type compose struct {
 	env     []string
 }
 
-// startCompose builds the images and starts the stack; its proxies are published
-// on a range of ports.
+// startCompose builds the images and starts the stack. The proxies are published on the range
+// proxyPorts.
 func startCompose(t *testing.T, proxyPorts, pageAddr string, args ...string) *compose {
 	t.Helper()
 	tool := composeTool(t)
@@ -145,7 +147,7 @@ func startCompose(t *testing.T, proxyPorts, pageAddr string, args ...string) *co
 			}
 		}
 	})
-	c.must(t, append([]string{"up", "-d", "--build"}, args...)...)
+	c.mustRun(t, append([]string{"up", "-d", "--build"}, args...)...)
 	return c
 }
 
@@ -158,7 +160,7 @@ func (c *compose) run(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-func (c *compose) must(t *testing.T, args ...string) string {
+func (c *compose) mustRun(t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := c.run(t.Context(), args...)
 	if err != nil {
@@ -167,18 +169,18 @@ func (c *compose) must(t *testing.T, args ...string) string {
 	return out
 }
 
-// scale changes how many containers services have: "store=5", ...
+// scale sets the number of containers of services. Each argument has the form "store=5".
 func (c *compose) scale(t *testing.T, services ...string) {
 	t.Helper()
 	args := []string{"up", "-d", "--no-recreate", "--no-build"}
 	for _, s := range services {
 		args = append(args, "--scale", s)
 	}
-	c.must(t, args...)
+	c.mustRun(t, args...)
 }
 
-// containers returns the IDs of a service's containers in any order. The engine lists them ten
-// times as fast as docker-compose.
+// containers returns the IDs of a service's containers in no particular order. It calls docker,
+// which lists them ten times as fast as docker-compose.
 func (c *compose) containers(ctx context.Context, service string) ([]string, error) {
 	out, err := exec.CommandContext(ctx, dockerCLI, "ps", "-q",
 		"--filter", "label=com.docker.compose.project="+c.project, "--filter", "label=com.docker.compose.service="+service).Output()
@@ -189,7 +191,7 @@ func (c *compose) containers(ctx context.Context, service string) ([]string, err
 	return ids, err
 }
 
-// container returns one of them.
+// container returns the ID of one of a service's containers.
 func (c *compose) container(t *testing.T, service string) string {
 	t.Helper()
 	ids, err := c.containers(testkit.Context(t), service)
@@ -199,8 +201,8 @@ func (c *compose) container(t *testing.T, service string) string {
 	return ids[0]
 }
 
-// visitAt returns the URL of each proxy; the engine chooses from the range.
-func (c *compose) visitAt(t *testing.T) (urls []string) {
+// proxyURLs returns the URL of each proxy, whose port the engine has chosen from the range.
+func (c *compose) proxyURLs(t *testing.T) (urls []string) {
 	t.Helper()
 	ids, err := c.containers(testkit.Context(t), "proxy")
 	if err != nil {
@@ -213,7 +215,7 @@ func (c *compose) visitAt(t *testing.T) (urls []string) {
 	return urls
 }
 
-// storeStatus is what "pingd status --json" says in a container of a store.
+// storeStatus is part of the output of "pingd status --json".
 type storeStatus struct {
 	Leader  string
 	Members []struct {
@@ -222,13 +224,13 @@ type storeStatus struct {
 	}
 }
 
-// status returns the status from any store that answers.
+// status returns the status from the first store that responds.
 func (c *compose) status(ctx context.Context) (st storeStatus, err error) {
 	ids, err := c.containers(ctx, "store")
 	for _, id := range ids {
-		ask, cancel := context.WithTimeout(ctx, 5*time.Second) // a paused one never answers
+		statusCtx, cancel := context.WithTimeout(ctx, 5*time.Second) // a paused store never responds
 		var out []byte
-		out, err = exec.CommandContext(ask, dockerCLI, "exec", id, "/pingd", "status", "--json").Output()
+		out, err = exec.CommandContext(statusCtx, dockerCLI, "exec", id, "/pingd", "status", "--json").Output()
 		cancel()
 		if err == nil {
 			err = json.Unmarshal(out, &st)
@@ -240,8 +242,8 @@ func (c *compose) status(ctx context.Context) (st storeStatus, err error) {
 	return st, err
 }
 
-// whole waits until there are so many voters, all alive, and a leader.
-func (c *compose) whole(t *testing.T, voters int) storeStatus {
+// awaitHealthy waits until the cluster has a leader and the given number of live voters.
+func (c *compose) awaitHealthy(t *testing.T, voters int) storeStatus {
 	t.Helper()
 	var st storeStatus
 	testkit.Await(t, func(ctx context.Context) (err error) {

@@ -24,17 +24,19 @@ import (
 	"pingd/monitor/history"
 )
 
-// release is the commit of a released program, which wrote data in ../testdata/released; the README.md there says how.
+// release is the commit of a released version whose data files are in ../testdata/released. The
+// README.md there describes how they were made.
 type release string
 
+// Each level is a version of the log format. The comments list what it added.
 const (
 	firstRelease release = "5dad77b"
 	level3       release = "25a7ce5" // lists, sets, sorted sets, scripts, users
-	level4       release = "da65206" // streams, places, HyperLogLog, functions, fields that expire
-	level5       release = "6738c61" // streams with released and named entries, commands of Redis 8
+	level4       release = "da65206" // streams, geo, HyperLogLog, functions, hash field expiry
+	level5       release = "6738c61" // released and idempotent stream entries, commands of Redis 8
 )
 
-// releases has them in their order: each stored what those before it did, and more.
+// releases lists the releases in order. The data of each includes the data of all earlier releases.
 var releases = []release{firstRelease, level3, level4, level5}
 
 // path returns the path of a file that the released program wrote.
@@ -76,11 +78,11 @@ func (r release) gunzip(t *testing.T, name, dir string) string {
 	return path
 }
 
-// stored is a database, a command and its reply.
-type stored struct{ db, command, expected string }
+// dataCheck is a command, the database to run it in, and the expected reply.
+type dataCheck struct{ db, command, expected string }
 
-// dataOf has for each release what make.sh stored with it and not with those before.
-var dataOf = map[release][]stored{firstRelease: {
+// checksByRelease covers, for each release, the data that make.sh added in that release.
+var checksByRelease = map[release][]dataCheck{firstRelease: {
 	{"0", "GET greeting", "hello, world!"},
 	{"0", "GET empty", ""},
 	{"0", "GET binary", "\x00\xff\r\n"},
@@ -132,10 +134,11 @@ var dataOf = map[release][]stored{firstRelease: {
 	{"0", "XPENDING orders packers", "3 4102444800000-0 4102444800000-2 packer1 1"},
 	{"0", "XPENDING orders packers - + 1", "4102444800000-0  -1 0"},
 	{"0", "XRANGE orders 4102444800000-2 +", "4102444800000-2 number 2 4102444800000-4 number 4"},
-	{"0", "XADD orders IDMP shop order2 * number 2", "4102444800000-2"}, // the remembered entries
+	{"0", "XADD orders IDMP shop order2 * number 2", "4102444800000-2"}, // duplicates return the existing entry
 	{"0", "XADD orders IDMP shop order4 * number 4", "4102444800000-4"},
 	{"0", "XADD invoices IDMP shop invoice3 * number 3", "4102444800000-3"},
-	{"0", "XADD invoices IDMP shop invoice1 * number 1", "4102444800000-4"}, // forgotten: two are remembered
+	// added again, because this stream remembers only two IDs
+	{"0", "XADD invoices IDMP shop invoice1 * number 1", "4102444800000-4"},
 	{"0", "GET price", "12"},
 	{"0", "GET north", "4"},
 	{"0", "PEXPIRETIME north", "4102444800000"},
@@ -145,7 +148,7 @@ var dataOf = map[release][]stored{firstRelease: {
 	{"0", "BITPOS other 1", "1000"},
 }}
 
-// check compares everything that a store holds with what make.sh stored.
+// check compares the data in a store with the data that make.sh wrote.
 func (r release) check(t *testing.T, addr string) {
 	t.Helper()
 	conn, err := respclient.Dial(testkit.Context(t), addr)
@@ -162,13 +165,13 @@ func (r release) check(t *testing.T, addr string) {
 		if err != nil {
 			t.Errorf("%s: %v", command, err)
 		}
-		return asText(reply)
+		return replyText(reply)
 	}
-	for _, by := range releases[:slices.Index(releases, r)+1] {
-		for _, d := range dataOf[by] {
+	for _, version := range releases[:slices.Index(releases, r)+1] {
+		for _, d := range checksByRelease[version] {
 			ask("SELECT " + d.db)
 			if got := ask(d.command); got != d.expected {
-				t.Errorf("database %s: %s answers %.60q, not %.60q", d.db, d.command, got, d.expected)
+				t.Errorf("database %s: %s returned %.60q, want %.60q", d.db, d.command, got, d.expected)
 			}
 		}
 	}
@@ -184,12 +187,12 @@ func (r release) check(t *testing.T, addr string) {
 		}
 	}
 	if got := ask("EXISTS n:299"); got != "0" {
-		t.Error("a deleted key is there")
+		t.Error("a deleted key exists")
 	}
 }
 
-// asText returns a reply as text, the elements of an array with spaces between them.
-func asText(r respclient.Reply) string {
+// replyText returns a reply as text. The elements of an array are separated by spaces.
+func replyText(r respclient.Reply) string {
 	switch {
 	case r.Kind == ':':
 		return strconv.FormatInt(r.Int, 10)
@@ -198,31 +201,31 @@ func asText(r respclient.Reply) string {
 	}
 	texts := make([]string, len(r.Items))
 	for i, item := range r.Items {
-		texts[i] = asText(item)
+		texts[i] = replyText(item)
 	}
 	return strings.Join(texts, " ")
 }
 
-// A user who upgrades keeps every key with its time to live, and the remembered answers of
-// repeated commands, whichever log the data was written with.
+// An upgrade preserves every key with its time to live, and the stored replies of ONCE commands,
+// with either log store.
 func TestReleasedDataDirectoriesAreRead(t *testing.T) {
 	t.Parallel()
-	for _, by := range releases {
-		for _, log := range []string{"wal", "bolt"} {
-			t.Run(string(by)+" "+log, func(t *testing.T) { checkDirectory(t, by, log) })
+	for _, version := range releases {
+		for _, logStore := range []string{"wal", "bolt"} {
+			t.Run(string(version)+" "+logStore, func(t *testing.T) { checkDataDirectory(t, version, logStore) })
 		}
 	}
 }
 
-func checkDirectory(t *testing.T, by release, log string) {
+func checkDataDirectory(t *testing.T, version release, logStore string) {
 	t.Helper()
 	lab := procs.ForTest(t)
-	by.unpack(t, "store-"+log, dirOf(t, lab, "old1"))
-	p := startSingle(t, lab, "old1", "store", "--log-store="+log)
+	version.unpack(t, "store-"+logStore, labDir(t, lab, "old1"))
+	p := startSingle(t, lab, "old1", "store", "--log-store="+logStore)
 	testkit.Await(t, procs.RespondsOK("http://"+p.Admin+"/readyz"))
-	by.check(t, p.Redis)
+	version.check(t, p.Redis)
 	for command, want := range map[string]int64{
-		"ONCE order-7 1000 INCR stock":                 42, // the remembered answer
+		"ONCE order-7 1000 INCR stock":                 42, // the stored reply
 		"ONCEINCR hits 1000 visit-b visit-c visit-new": 4,
 	} {
 		r, err := respclient.Ask(testkit.Context(t), p.Redis, strings.Fields(command)...)
@@ -233,10 +236,10 @@ func checkDirectory(t *testing.T, by release, log string) {
 			r = r.Items[2]
 		}
 		if r.Int != want {
-			t.Errorf("%s: %+v, not %d", command, r, want)
+			t.Errorf("%s: %+v, want %d", command, r, want)
 		}
 	}
-	if by != firstRelease {
+	if version != firstRelease {
 		checkScriptAndUser(t, p.Redis)
 	}
 	// A node that forgot its term could vote twice in it, and two leaders would be elected.
@@ -247,11 +250,11 @@ func checkDirectory(t *testing.T, by release, log string) {
 		t.Fatal(err)
 	}
 	if err := json.Unmarshal([]byte(r.Text), &status); err != nil || status.Term <= lastTerm {
-		t.Errorf("term %d follows %d: %v", status.Term, lastTerm, err)
+		t.Errorf("got term %d, want more than %d: %v", status.Term, lastTerm, err)
 	}
 }
 
-// checkScriptAndUser asks for a script by its hash, as the user with permissions that make.sh made.
+// checkScriptAndUser checks the script and the restricted ACL user that make.sh created.
 func checkScriptAndUser(t *testing.T, addr string) {
 	t.Helper()
 	conn, err := respclient.Dial(testkit.Context(t), addr)
@@ -260,48 +263,47 @@ func checkScriptAndUser(t *testing.T, addr string) {
 	}
 	defer conn.Close()
 	if r, err := conn.Call("EVALSHA", "8c65b2bc1e1aa28b7e857a77051f1ccb4b611adb", "1", "jobs"); err != nil || r.Int != 3 {
-		t.Errorf("a loaded script answers %+v: %v", r, err)
+		t.Errorf("the stored script returned %+v: %v", r, err)
 	}
 	if _, err := conn.Call("AUTH", "shop", "shop-password"); err != nil {
 		t.Error(err)
 	}
 	if r, err := conn.Call("GET", "greeting"); err == nil {
-		t.Errorf("a user reads a key that is not permitted: %+v", r)
+		t.Errorf("the user read a key without permission: %+v", r)
 	}
 	if _, err := conn.Call("SET", "shop:basket", "1"); err != nil {
 		t.Error(err)
 	}
 }
 
-// A user who kept a backup, or an RDB file that the released program wrote for Redis,
-// gets everything back.
+// Backups and RDB exports that a released version wrote can be restored completely.
 func TestReleasedBackupsAreRestored(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
-	for _, by := range releases {
+	for _, version := range releases {
 		for _, name := range []string{"store.backup", "store.rdb"} {
-			file := by.gunzip(t, name, t.TempDir())
-			p := startSingle(t, lab, string(by)+strings.ReplaceAll(name, ".", "-"), "store")
+			file := version.gunzip(t, name, t.TempDir())
+			p := startSingle(t, lab, string(version)+strings.ReplaceAll(name, ".", "-"), "store")
 			testkit.Await(t, procs.RespondsOK("http://"+p.Admin+"/readyz"))
 			mustRun(t, "restore", "--join="+p.Redis, file)
-			by.check(t, p.Redis)
+			version.check(t, p.Redis)
 			mustRun(t, "check", file)
 		}
 	}
 }
 
-// A machine that runs the whole stack goes on after an upgrade: the next visit gets the
-// next number, and a server keeps the weight that an operator gave it.
-func TestReleasedStackGoesOn(t *testing.T) {
+// A machine that runs all roles keeps its state through an upgrade: the next visit gets the next
+// number, and a backend keeps the weight that an operator gave it.
+func TestReleasedStackKeepsState(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
-	firstRelease.unpack(t, "stack", dirOf(t, lab, "old1"))
+	firstRelease.unpack(t, "stack", labDir(t, lab, "old1"))
 	p := startSingle(t, lab, "old1", "store,proxy,counter,monitor", "--sentinel-addr=off")
 	awaitBody(t, "http://"+p.Proxy+"/", "4")
 	testkit.Await(t, func(ctx context.Context) error {
-		b, err := row(ctx, p.Admin, p.Counter)
+		b, err := backendStatus(ctx, p.Admin, p.Counter)
 		if err == nil && b.Weight != 7 {
-			err = fmt.Errorf("weight %d, not 7", b.Weight)
+			err = fmt.Errorf("weight %d, want 7", b.Weight)
 		}
 		return err
 	})
@@ -310,15 +312,15 @@ func TestReleasedStackGoesOn(t *testing.T) {
 // archivedHour is when the released monitor archived an hour of its history.
 const archivedHour = 1797613200
 
-// recorded is an answer of /api/v1/series.
-type recorded struct {
+// seriesResponse is a response of /api/v1/series.
+type seriesResponse struct {
 	From, Step    int64
 	Avg, Min, Max map[string][]*float64
 }
 
-// A user who upgrades keeps the charts of the past. All values of the released monitor are
-// there: soon after from its log, hours later from its archive of ten seconds, and weeks later
-// from that of minutes.
+// An upgrade preserves the monitor's history. The values that the released monitor recorded are
+// read from its log soon afterwards, from its ten-second archive hours later, and from its
+// one-minute archive weeks later.
 func TestReleasedHistoryIsRead(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -335,7 +337,7 @@ func TestReleasedHistoryIsRead(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			var want recorded
+			var want seriesResponse
 			if err := json.Unmarshal(text, &want); err != nil {
 				t.Fatal(err)
 			}
@@ -347,13 +349,13 @@ func TestReleasedHistoryIsRead(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer h.Close()
-			h.WriteMinute(now.Unix()) // archives what is left of the last hour
+			h.WriteMinute(now.Unix()) // archives the rest of the last hour
 			compareHistory(t, h, want)
 		})
 	}
 }
 
-func compareHistory(t *testing.T, h *history.History, want recorded) {
+func compareHistory(t *testing.T, h *history.History, want seriesResponse) {
 	t.Helper()
 	if len(want.Avg) < 20 {
 		t.Fatalf("%d series were recorded", len(want.Avg))
@@ -365,13 +367,14 @@ func compareHistory(t *testing.T, h *history.History, want recorded) {
 			t.Fatal(err)
 		}
 		if len(got[0]) != len(avg) {
-			t.Errorf("%s has %d points, not %d", name, len(got[0]), len(avg))
+			t.Errorf("%s has %d points, want %d", name, len(got[0]), len(avg))
 			continue
 		}
 		first := slices.IndexFunc(avg, func(v *float64) bool { return v != nil })
 		for i, p := range got[0] {
 			at := want.From + int64(i)*want.Step
-			// The first point covers only a part of its interval, which seconds and minutes weigh differently.
+			// The first point covers only part of its interval, which the two resolutions weight
+			// differently.
 			if avg[i] == nil || i == first {
 				continue
 			}
@@ -380,9 +383,10 @@ func compareHistory(t *testing.T, h *history.History, want recorded) {
 				got  float32
 				want float64
 			}{{p.Min, *want.Min[name][i]}, {p.Avg, *avg[i]}, {p.Max, *want.Max[name][i]}} {
-				// The archive keeps 12 bits of a number, the answer five digits.
+				// The archive keeps 12 bits of a value, and the response has five digits. The
+				// negated comparison also catches NaN.
 				if diff := math.Abs(float64(v.got) - v.want); !(diff <= math.Abs(v.want)/1000) {
-					t.Errorf("%s at %d: %v, not %v", name, at, v.got, v.want)
+					t.Errorf("%s at %d: %v, want %v", name, at, v.got, v.want)
 				}
 			}
 		}

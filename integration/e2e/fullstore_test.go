@@ -21,7 +21,7 @@ import (
 // the store. The applications register under a custom prefix.
 type site struct {
 	t     *testing.T
-	nodes []*single
+	nodes []*singleProcess
 	disks []*procs.Disk
 }
 
@@ -47,7 +47,7 @@ func startSite(t *testing.T) *site {
 		if i > 0 {
 			args = append(args, "--join="+s.nodes[0].Redis)
 		}
-		args = append(args, "--", pingd(t), "--role=proxy", "--admin-addr=off", "--proxy-addr=127.0.0.1:", "--route=/ answer=200:hello")
+		args = append(args, "--", pingdPath(t), "--role=proxy", "--admin-addr=off", "--proxy-addr=127.0.0.1:", "--route=/ answer=200:hello")
 		node := startSingle(t, lab, fmt.Sprint("h", i+1), "store,proxy,monitor", args...)
 		awaitBody(t, "http://"+node.Proxy+"/", "hello")
 		s.nodes = append(s.nodes, node)
@@ -80,11 +80,11 @@ func (s *site) awaitRefused(code string, args ...string) {
 }
 
 // awaitStatus waits until a page of the admin listener of one of the nodes contains the text.
-func (s *site) awaitStatus(nodes []*single, path, text string) {
+func (s *site) awaitStatus(nodes []*singleProcess, path, text string) {
 	s.t.Helper()
 	testkit.Await(s.t, func(ctx context.Context) error {
 		for _, node := range nodes {
-			if body, _ := get("http://" + node.Admin + path)(ctx); strings.Contains(body, text) {
+			if body, _ := getter("http://" + node.Admin + path)(ctx); strings.Contains(body, text) {
 				return nil
 			}
 		}
@@ -92,26 +92,26 @@ func (s *site) awaitStatus(nodes []*single, path, text string) {
 	})
 }
 
-// expiries returns when each registration and each announcement expires.
+// expiries returns the expiry time of each backend registration and each node announcement.
 func (s *site) expiries(ctx context.Context) (map[string]int64, error) {
-	ends := map[string]int64{}
+	expiries := map[string]int64{}
 	for _, prefix := range []string{sitePrefix, "/pingd/nodes/"} {
 		keys, err := s.ask(ctx, "KEYS", prefix+"*")
 		if err != nil {
 			return nil, err
 		}
 		for _, key := range keys.Items {
-			end, err := s.ask(ctx, "PEXPIRETIME", key.Text)
+			expiry, err := s.ask(ctx, "PEXPIRETIME", key.Text)
 			if err != nil {
 				return nil, err
 			}
-			ends[key.Text] = end.Int
+			expiries[key.Text] = expiry.Int
 		}
 	}
-	if len(ends) != 2*len(s.nodes) {
-		return nil, fmt.Errorf("registrations and announcements: %v", ends)
+	if len(expiries) != 2*len(s.nodes) {
+		return nil, fmt.Errorf("registrations and announcements: %v", expiries)
 	}
-	return ends, nil
+	return expiries, nil
 }
 
 // awaitRenewals waits until every registration and every announcement has been renewed.
@@ -119,12 +119,12 @@ func (s *site) awaitRenewals() {
 	s.t.Helper()
 	var first map[string]int64
 	testkit.Await(s.t, func(ctx context.Context) error {
-		ends, err := s.expiries(ctx)
+		expiries, err := s.expiries(ctx)
 		if first == nil {
-			first = ends
+			first = expiries
 		}
-		for key, end := range ends {
-			if end <= first[key] {
+		for key, expiry := range expiries {
+			if expiry <= first[key] {
 				return fmt.Errorf("%s is not renewed", key)
 			}
 		}
@@ -132,27 +132,30 @@ func (s *site) awaitRenewals() {
 	})
 }
 
-// visit sends requests to all proxies until the returned function is called. Every request must succeed.
-func (s *site) visit() (stop func()) {
+// startVisits sends requests to all proxies until the returned function is called. Every request must succeed.
+func (s *site) startVisits() (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
-	var visitors sync.WaitGroup
+	var clients sync.WaitGroup
 	for _, node := range s.nodes {
-		visitors.Go(func() {
+		clients.Go(func() {
 			for pace := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-pace {
-				if _, err := get("http://" + node.Proxy + "/")(ctx); err != nil && ctx.Err() == nil {
+				if _, err := getter("http://" + node.Proxy + "/")(ctx); err != nil && ctx.Err() == nil {
 					s.t.Errorf("a visit to %s failed: %v", node.Name(), err)
 					return
 				}
 			}
 		})
 	}
-	return func() { cancel(); visitors.Wait() }
+	return func() { cancel(); clients.Wait() }
 }
 
+// The proxies keep serving an application that does not use the store, even when the store's
+// memory, its disks and finally its log are full. Backend registrations must not expire meanwhile.
 func TestSiteIsServedThroughoutAFullStore(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
-	defer s.visit()()
+	stopVisits := s.startVisits()
+	defer stopVisits()
 
 	t.Log("memory is full")
 	s.awaitAccepted("SETRANGE", "big", "5000000", "x")
@@ -166,7 +169,9 @@ func TestSiteIsServedThroughoutAFullStore(t *testing.T) {
 		if err := disk.FillCompletely(); err != nil {
 			t.Fatal(err)
 		}
-		if i+1 < len(s.nodes) { // the leadership moves to a disk with space, and full disks have to vote
+		// the leadership moves to a node with free space, which needs the votes of nodes with full
+		// disks
+		if i+1 < len(s.nodes) {
 			s.awaitStatus(s.nodes[i+1:], "/metrics", `pingd_raft_state{state="leader"} 1`)
 		}
 	}
@@ -175,7 +180,7 @@ func TestSiteIsServedThroughoutAFullStore(t *testing.T) {
 	s.awaitAccepted("DEL", "big")
 	s.awaitRenewals()
 
-	t.Log("the log is used up")
+	t.Log("the log is full")
 	filler := strings.Repeat("x", 900<<10)
 	s.awaitAccepted("SET", "/pingd/filler", filler)
 	for ctx := testkit.Context(t); ; {
@@ -186,9 +191,9 @@ func TestSiteIsServedThroughoutAFullStore(t *testing.T) {
 	s.awaitRefused("MISCONF", "SET", "/pingd/filler", filler)
 	s.awaitRefused("MISCONF", "SET", "/pingd/filler", "x")
 	testkit.Await(t, func(ctx context.Context) error {
-		ends, err := s.expiries(ctx)
-		for _, end := range ends {
-			if time.Since(time.UnixMilli(end)) < 4*time.Second { // other keys are gone after 3 s
+		expiries, err := s.expiries(ctx)
+		for _, expiry := range expiries {
+			if time.Since(time.UnixMilli(expiry)) < 4*time.Second { // other keys are gone after 3 s
 				return errors.New("a registration is not overdue yet")
 			}
 		}
@@ -204,7 +209,7 @@ func TestSiteIsServedThroughoutAFullStore(t *testing.T) {
 	s.awaitAccepted("SET", "k", "v")
 	for _, node := range s.nodes {
 		if !node.Running() {
-			t.Errorf("%s has ended", node.Name())
+			t.Errorf("%s has exited", node.Name())
 		}
 	}
 	testkit.Await(t, func(ctx context.Context) error {

@@ -118,15 +118,16 @@ func expectReset(t *testing.T, from *procs.Machine, replaceProxy func()) {
 		t.Fatalf("the request ended with %v, want a stateless reset", err)
 	}
 	dialHTTP3(t, from).mustGet(t)
-	testkit.CheckDuration(t, "the reset and the repeated request", time.Since(began), 500*time.Millisecond)
+	testkit.CheckDuration(t, "the reset and the retried request", time.Since(began), 500*time.Millisecond)
 }
 
-// During a hot restart the new process reads the packets of the old one, and has its key. It must not reset them.
+// During a hot restart, the new process receives packets of the old process's connections and has
+// the same reset key. It must not reset those connections.
 func TestHotRestartResetsNoHTTP3Connection(t *testing.T) {
 	t.Parallel()
 	lan := procs.NewLAN(t)
 	h1, client := lan.AddMachine("h1"), lan.AddMachine("client")
-	h1.Install(pingd(t), "pingd")
+	h1.Install(pingdPath(t), "pingd")
 	if _, err := h1.Run(testkit.Context(t), "ip address add 10.0.0.100/32 dev eth0"); err != nil {
 		t.Fatal(err)
 	}
@@ -149,12 +150,12 @@ func TestHotRestartResetsNoHTTP3Connection(t *testing.T) {
 	old := startHTTP3Proxy(t, h1, flags)
 	uploader := dialHTTP3(t, client)
 	testkit.Eventually(t, "the backend", func() bool { text, _ := uploader.send(t, http.MethodGet, "/upload/", nil); return text == "0" })
-	const part = 1 << 20
+	const partSize = 1 << 20
 	rest, finish := io.Pipe()
 	defer finish.Close()
 	response := make(chan string, 1)
 	go func() {
-		text, err := uploader.send(t, http.MethodPost, "/upload/", io.MultiReader(bytes.NewReader(make([]byte, part)), rest))
+		text, err := uploader.send(t, http.MethodPost, "/upload/", io.MultiReader(bytes.NewReader(make([]byte, partSize)), rest))
 		response <- fmt.Sprint(text, " ", err)
 	}()
 	testkit.Eventually(t, "the upload to begin", func() bool {
@@ -168,9 +169,9 @@ func TestHotRestartResetsNoHTTP3Connection(t *testing.T) {
 	startHTTP3Proxy(t, h1, flags)
 	testkit.Eventually(t, "the new process to take over", func() bool { return strings.Contains(old.Tail(100), "another process has taken over") })
 	dialHTTP3(t, client).mustGet(t)
-	_, _ = finish.Write(make([]byte, part)) // the response shows a failure
+	_, _ = finish.Write(make([]byte, partSize)) // a failure shows in the response
 	_ = finish.Close()
-	if got, want := <-response, fmt.Sprint(2*part, " <nil>"); got != want {
+	if got, want := <-response, fmt.Sprint(2*partSize, " <nil>"); got != want {
 		t.Errorf("the upload got %q, want %q", got, want)
 	}
 	_ = uploader.conn.CloseWithError(0, "")
@@ -179,6 +180,9 @@ func TestHotRestartResetsNoHTTP3Connection(t *testing.T) {
 	}
 }
 
+// A client learns at once that its connection is gone when the proxy was restarted or the address
+// moved to another machine, instead of waiting for a timeout. A reset token is valid for one
+// address only.
 func TestHTTP3StatelessReset(t *testing.T) {
 	t.Parallel()
 	const withSecret = "--secret-file=/etc/pingd.secret"
@@ -190,8 +194,8 @@ func TestHTTP3StatelessReset(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	h1.Install(pingd(t), "pingd")
-	h2.Install(pingd(t), "pingd")
+	h1.Install(pingdPath(t), "pingd")
+	h2.Install(pingdPath(t), "pingd")
 	run(h1, "ip address add 10.0.0.100/32 dev eth0")
 
 	for _, flags := range []string{"", withSecret} {
@@ -208,7 +212,7 @@ func TestHTTP3StatelessReset(t *testing.T) {
 	token := resetToken(t, client, http3Address)
 	for _, other := range []string{"10.0.0.1:8443", "10.0.0.2:8443"} {
 		if bytes.Equal(resetToken(t, client, other), token) {
-			t.Errorf("%s hands out resets for connections to %s", other, http3Address)
+			t.Errorf("%s sends valid resets for connections to %s", other, http3Address)
 		}
 	}
 	expectReset(t, client, func() {

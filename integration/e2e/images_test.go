@@ -36,24 +36,24 @@ func TestImagesAreReproducible(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(first, second) {
-		t.Errorf("%d and %d bytes differ from one folder to another", len(first), len(second))
+		t.Errorf("builds in two directories differ (%d and %d bytes)", len(first), len(second))
 	}
 	layers := func(dir string) string {
 		return docker(t, "inspect", "-f", "{{json .RootFS.Layers}}", buildImage(t, dir, "store", "--no-cache"))
 	}
 	if a, b := layers(buildContext(t)), layers(buildContext(t)); a != b {
-		t.Errorf("layers %s in one folder, %s in another", a, b)
+		t.Errorf("layers %s in one directory, %s in another", a, b)
 	}
 }
 
-// Every image is small, runs without root, contains nothing but the binary, has a health
-// check, and says which settings it needs.
+// Every image is small, runs without root, contains nothing but the binary, has a health check, and
+// reports which settings it needs.
 func TestImages(t *testing.T) {
 	t.Parallel()
 	needDocker(t)
 	dir := buildContext(t)
-	const most = 36 << 20
-	for role, needs := range map[string]string{
+	const maxSize = 36 << 20
+	for role, requiredSetting := range map[string]string{
 		"store": "PINGD_SECRET=", "monitor": "PINGD_SECRET=", "all": "PINGD_SECRET=",
 		"counter": "PINGD_JOIN=", "sentinel": "PINGD_JOIN=", "proxy": "PINGD_BACKEND=",
 	} {
@@ -72,28 +72,28 @@ func TestImages(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := info[0].Config
-		if info[0].Size > most || c.User != "65532:65532" || strings.Join(c.Healthcheck.Test, " ") != "CMD /pingd health" ||
+		if info[0].Size > maxSize || c.User != "65532:65532" || strings.Join(c.Healthcheck.Test, " ") != "CMD /pingd health" ||
 			c.Labels["org.opencontainers.image.version"] != "1.2.3" {
 			t.Errorf("%s: %+v", role, info[0])
 		}
 		if durable := role == "store" || role == "monitor" || role == "all"; (c.Volumes["/data"] != nil) != durable {
 			t.Errorf("%s: volumes %v", role, c.Volumes)
 		}
-		// Without settings it prints what to set, and starts nothing.
+		// Without settings, the container exits with a hint about the missing setting.
 		out, err := exec.CommandContext(testkit.Context(t), dockerCLI, "run", "--rm", "--read-only", image).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), "hint: "+needs) {
-			t.Errorf("%s alone: %v\n%s", role, err, out)
+		if err == nil || !strings.Contains(string(out), "hint: "+requiredSetting) {
+			t.Errorf("%s without settings: %v\n%s", role, err, out)
 		}
 	}
-	files := docker(t, "create", "--name", "pingd-"+imageTag(), buildImage(t, dir, "all"))
-	defer docker(t, "rm", "-v", files)
-	list, err := exec.CommandContext(testkit.Context(t), "sh", "-c", dockerCLI+" export "+files+" | tar -t | grep -v -e '^dev/' -e '^etc/' -e '^proc/' -e '^sys/'").Output()
+	container := docker(t, "create", "--name", "pingd-"+imageTag(), buildImage(t, dir, "all"))
+	defer docker(t, "rm", "-v", container)
+	list, err := exec.CommandContext(testkit.Context(t), "sh", "-c", dockerCLI+" export "+container+" | tar -t | grep -v -e '^dev/' -e '^etc/' -e '^proc/' -e '^sys/'").Output()
 	if err != nil || strings.Join(strings.Fields(string(list)), " ") != ".dockerenv data/ pingd" {
 		t.Errorf("the image holds %q, %v", list, err)
 	}
 }
 
-// Users can run the whole stack in one container with a read-only root and a password.
+// Users can run all roles in one container with a read-only root file system and a password.
 func TestImageOfWholeStack(t *testing.T) {
 	t.Parallel()
 	needDocker(t)

@@ -24,29 +24,29 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// moduleRoot is the root of the module, seen from this package.
+// moduleRoot is the path of the module's root, relative to this package.
 const moduleRoot = "../.."
 
-// binary builds pingd once for all tests of this package.
-var binary = sync.OnceValues(func() (string, error) {
+// buildPingd builds pingd once for all tests of this package.
+var buildPingd = sync.OnceValues(func() (string, error) {
 	dir, err := os.MkdirTemp("", "pingd-integration-")
 	if err != nil {
 		return "", err
 	}
-	built = dir
+	buildDir = dir
 	return procs.Build(context.Background(), dir, "cmd/pingd")
 })
 
-var built string // directory to remove at the end
+var buildDir string // removed after the tests
 
 func TestMain(m *testing.M) {
-	if _, err := binary(); err != nil { // before the tests, so that the build does not use up their patience
+	if _, err := buildPingd(); err != nil { // build first, so that the build does not count against a test's timeout
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	code := m.Run()
-	if built != "" {
-		_ = os.RemoveAll(built)
+	if buildDir != "" {
+		_ = os.RemoveAll(buildDir)
 	}
 	if code == 0 {
 		if err := goleak.Find(); err != nil {
@@ -57,17 +57,17 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-func pingd(t *testing.T) string {
+func pingdPath(t *testing.T) string {
 	t.Helper()
-	b, err := binary()
+	b, err := buildPingd()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return b
 }
 
-// document returns the text of a file, by its path below the root of the module.
-func document(t *testing.T, name string) string {
+// readDocument returns the text of a file whose path is relative to the module's root.
+func readDocument(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(moduleRoot, name))
 	if err != nil {
@@ -76,22 +76,22 @@ func document(t *testing.T, name string) string {
 	return string(text)
 }
 
-// single is one process with several roles.
-type single struct {
+// singleProcess is one pingd process with several roles, and the addresses of its listeners.
+type singleProcess struct {
 	*procs.Process
 	Proxy, Redis, Raft, Sentinel, Admin, Counter string
 }
 
-// startSingle starts comma separated roles in one process.
-func startSingle(t *testing.T, lab *procs.Lab, name, roles string, more ...string) *single {
+// startSingle starts one process with the given comma-separated roles.
+func startSingle(t *testing.T, lab *procs.Lab, name, roles string, extraArgs ...string) *singleProcess {
 	t.Helper()
-	return startUnder(t, lab, nil, name, roles, more...)
+	return startUnder(t, lab, nil, name, roles, extraArgs...)
 }
 
-// startUnder is startSingle with a command before pingd's, such as prlimit.
-func startUnder(t *testing.T, lab *procs.Lab, under []string, name, roles string, more ...string) *single {
+// startUnder is like startSingle, but runs pingd under a wrapper command such as prlimit.
+func startUnder(t *testing.T, lab *procs.Lab, wrapper []string, name, roles string, extraArgs ...string) *singleProcess {
 	t.Helper()
-	s := &single{}
+	s := &singleProcess{}
 	dir, err := lab.Dir(name)
 	if err != nil {
 		t.Fatal(err)
@@ -117,9 +117,9 @@ func startUnder(t *testing.T, lab *procs.Lab, under []string, name, roles string
 		args = append(args, "--"+l.flag+"="+*l.addr)
 	}
 	if roles == "all" || strings.Contains(roles, "monitor") {
-		args = append(args, "--monitor-docker=off") // containers of this machine are no part of a test
+		args = append(args, "--monitor-docker=off") // ignore the containers on the test machine
 	}
-	command := append(append(append([]string(nil), under...), pingd(t)), append(args, more...)...)
+	command := append(append(append([]string(nil), wrapper...), pingdPath(t)), append(args, extraArgs...)...)
 	p, err := lab.Start(testkit.Context(t), procs.Spec{Name: name, Path: command[0], Args: command[1:]})
 	if err != nil {
 		t.Fatal(err)
@@ -128,8 +128,9 @@ func startUnder(t *testing.T, lab *procs.Lab, under []string, name, roles string
 	return s
 }
 
-// get returns the body of a GET, which must answer 200.
-func get(url string) func(context.Context) (string, error) {
+// getter returns a function that sends a GET request and returns the body. Any status other than
+// 200 is an error.
+func getter(url string) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
@@ -154,7 +155,7 @@ func get(url string) func(context.Context) (string, error) {
 
 func mustGet(t *testing.T, url string) string {
 	t.Helper()
-	body, err := get(url)(testkit.Context(t))
+	body, err := getter(url)(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,16 +166,16 @@ func mustGet(t *testing.T, url string) string {
 func awaitBody(t *testing.T, url, want string) {
 	t.Helper()
 	testkit.Await(t, func(ctx context.Context) error {
-		body, err := get(url)(ctx)
+		body, err := getter(url)(ctx)
 		if err == nil && body != want {
-			err = fmt.Errorf("GET %s: %q, not %q", url, body, want)
+			err = fmt.Errorf("GET %s: %q, want %q", url, body, want)
 		}
 		return err
 	})
 }
 
-// needRedisCLI returns the path of redis-cli, or ends the test. Tests that are about nothing else call
-// it before they start processes.
+// needRedisCLI returns the path of redis-cli, or fails the test. Tests that depend on it call it
+// before they start processes.
 func needRedisCLI(t *testing.T) string {
 	t.Helper()
 	return testkit.Need(t, "redis-cli", "redis-tools")
@@ -197,7 +198,7 @@ func redisCLI(t *testing.T, addr string, args ...string) string {
 
 // roleStatus decodes one role's part of a process's /status.
 func roleStatus(ctx context.Context, admin, role string, into any) error {
-	body, err := get("http://" + admin + "/status")(ctx)
+	body, err := getter("http://" + admin + "/status")(ctx)
 	if err != nil {
 		return err
 	}
@@ -217,7 +218,7 @@ func sendRaw(t *testing.T, addr, data string) {
 	_, _ = io.WriteString(conn, data) // the server may already have closed the connection
 	_ = testkit.CloseWrite(conn)
 	if _, err := io.Copy(io.Discard, conn); isTimeout(err) {
-		t.Errorf("%s keeps the connection open after %q and its end", addr, data)
+		t.Errorf("%s keeps the connection open after %q and a half-close", addr, data)
 	}
 }
 
@@ -230,7 +231,7 @@ func atoi(t *testing.T, s string) int64 {
 	return n
 }
 
-func dirOf(t *testing.T, lab *procs.Lab, name string) string {
+func labDir(t *testing.T, lab *procs.Lab, name string) string {
 	t.Helper()
 	dir, err := lab.Dir(name)
 	if err != nil {

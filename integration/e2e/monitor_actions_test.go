@@ -19,8 +19,9 @@ import (
 	"pingd/monitor/cluster"
 )
 
-// Operators drain servers and change weights from the monitor's page, but only with the secret. The
-// shipped dashboards find their metrics in the same process.
+// Operators can drain backends and change weights from the monitor's page, but only with the
+// secret. The test also checks that the process exports the metrics that the shipped dashboards
+// use.
 func TestPageActions(t *testing.T) {
 	t.Parallel()
 	const secret = "a secret of these tests"
@@ -32,15 +33,15 @@ func TestPageActions(t *testing.T) {
 	m := startSingle(t, lab, "one", "all", "--monitor-actions", "--secret-file="+file)
 	api := "http://" + m.Admin + "/api/v1/"
 
-	ask := func(ctx context.Context, method, path, body string, head ...string) (int, string, error) {
+	request := func(ctx context.Context, method, path, body string, headers ...string) (int, string, error) {
 		r, err := http.NewRequestWithContext(ctx, method, api+path, strings.NewReader(body))
 		if err != nil {
 			return 0, "", err
 		}
 		r.Close = true
 		r.Header.Set("Content-Type", "application/json")
-		for i := 0; i+1 < len(head); i += 2 {
-			r.Header.Set(head[i], head[i+1])
+		for i := 0; i+1 < len(headers); i += 2 {
+			r.Header.Set(headers[i], headers[i+1])
 		}
 		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
@@ -51,11 +52,11 @@ func TestPageActions(t *testing.T) {
 		return resp.StatusCode, string(text), err
 	}
 	bearer := []string{"Authorization", "Bearer " + secret}
-	shows := func(state string, weight int) {
+	awaitBackend := func(state string, weight int) {
 		t.Helper()
 		testkit.Await(t, func(ctx context.Context) error {
 			var c cluster.State
-			_, text, err := ask(ctx, http.MethodGet, "cluster", "", bearer...)
+			_, text, err := request(ctx, http.MethodGet, "cluster", "", bearer...)
 			if err != nil {
 				return err
 			}
@@ -71,10 +72,10 @@ func TestPageActions(t *testing.T) {
 			return nil
 		})
 	}
-	shows("UP", 1)
+	awaitBackend("UP", 1)
 	for _, step := range []struct {
 		path, body string
-		head       []string
+		headers    []string
 		status     int
 		state      string
 		weight     int
@@ -88,15 +89,15 @@ func TestPageActions(t *testing.T) {
 		{"backends/weight", `{"backend":"one","weight":300}`, bearer, 409, "UP", 1},
 		{"backends/weight", `{"backend":"none","weight":2}`, bearer, 409, "UP", 1},
 	} {
-		status, text, err := ask(testkit.Context(t), http.MethodPost, step.path, step.body, step.head...)
+		status, text, err := request(testkit.Context(t), http.MethodPost, step.path, step.body, step.headers...)
 		if err != nil || status != step.status {
 			t.Fatalf("%s %s: %d %s, %v; want %d", step.path, step.body, status, text, err, step.status)
 		}
-		shows(step.state, step.weight)
+		awaitBackend(step.state, step.weight)
 	}
 
 	api = "http://" + m.Admin + "/"
-	status, text, err := ask(testkit.Context(t), http.MethodGet, "metrics", "", bearer...)
+	status, text, err := request(testkit.Context(t), http.MethodGet, "metrics", "", bearer...)
 	if err != nil || status != http.StatusOK {
 		t.Fatalf("metrics: %d, %v", status, err)
 	}

@@ -38,8 +38,8 @@ func checkDashboards(t *testing.T, exposition string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	checked := expressions(t, board)
-	own := regexp.MustCompile(`\bpingd_[a-z_]*[a-z]\b`)
+	checked := dashboardExpressions(t, board)
+	pingdMetric := regexp.MustCompile(`\bpingd_[a-z_]*[a-z]\b`)
 	texts := append(slices.Clone(checked), string(rules))
 	for _, pattern := range []string{"README.md", "docs/*.md", "docs/decisions/*.md"} {
 		names, err := fs.Glob(os.DirFS(moduleRoot), pattern)
@@ -47,7 +47,7 @@ func checkDashboards(t *testing.T, exposition string) {
 			t.Fatalf("no document %s: %v", pattern, err)
 		}
 		for _, name := range names {
-			texts = append(texts, strings.Join(own.FindAllString(document(t, name), -1), " "))
+			texts = append(texts, strings.Join(pingdMetric.FindAllString(readDocument(t, name), -1), " "))
 		}
 	}
 	for _, text := range texts {
@@ -70,11 +70,11 @@ func checkDashboards(t *testing.T, exposition string) {
 		}
 		asRules += "  - record: x\n    expr: " + string(quoted) + "\n"
 	}
-	made := filepath.Join(t.TempDir(), "dashboard.yml")
-	if err := os.WriteFile(made, []byte(asRules), 0o600); err != nil {
+	dashboardRules := filepath.Join(t.TempDir(), "dashboard.yml")
+	if err := os.WriteFile(dashboardRules, []byte(asRules), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range []string{"../../docs/monitoring/prometheus-rules.yml", made} {
+	for _, file := range []string{"../../docs/monitoring/prometheus-rules.yml", dashboardRules} {
 		if out, err := exec.CommandContext(testkit.Context(t), tool, "check", "rules", "--lint=none", file).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v\n%s", file, err, out)
 		}
@@ -82,8 +82,8 @@ func checkDashboards(t *testing.T, exposition string) {
 	checkMetrics(t, tool, exposition)
 }
 
-// expressions returns the expressions of a dashboard's panels and annotations.
-func expressions(t *testing.T, board []byte) (out []string) {
+// dashboardExpressions returns the expressions of a dashboard's panels and annotations.
+func dashboardExpressions(t *testing.T, board []byte) (out []string) {
 	t.Helper()
 	type query struct{ Expr string }
 	var d struct {
@@ -110,8 +110,8 @@ func expressions(t *testing.T, board []byte) (out []string) {
 	return out
 }
 
-// checkMetrics runs promtool on the exported metrics. It ignores complaints about the names of
-// node_exporter's metrics, which dashboards rely on, and about the word counter, which is the
+// checkMetrics runs promtool on the exported metrics. It ignores warnings about the names of
+// node_exporter's metrics, which dashboards rely on, and about the word "counter", which is the
 // name of a role.
 func checkMetrics(t *testing.T, tool, exposition string) {
 	t.Helper()

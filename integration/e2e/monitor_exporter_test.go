@@ -16,8 +16,8 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// Dashboards made for node_exporter work with pingd: every metric with one of its names has the
-// same labels, type and value as that of Debian's node_exporter on the same machine.
+// Dashboards made for node_exporter work with pingd. Every metric that has a node_exporter name
+// also has the same labels, type and value as in Debian's node_exporter on the same machine.
 func TestMonitorAgreesWithNodeExporter(t *testing.T) {
 	exporter := testkit.Need(t, "prometheus-node-exporter", "prometheus-node-exporter")
 	lab := procs.ForTest(t)
@@ -32,38 +32,38 @@ func TestMonitorAgreesWithNodeExporter(t *testing.T) {
 	}
 	m := startSingle(t, lab, "watch", "monitor")
 	theirs, ours := "http://"+addr+"/metrics", "http://"+m.Admin+"/metrics"
-	testkit.Await(t, func(ctx context.Context) error { _, err := get(theirs)(ctx); return err })
-	testkit.Await(t, func(ctx context.Context) error { // also what is sampled each half minute
-		body, err := get(ours)(ctx)
+	testkit.Await(t, func(ctx context.Context) error { _, err := getter(theirs)(ctx); return err })
+	testkit.Await(t, func(ctx context.Context) error { // wait for metrics that are sampled only every 30 s, too
+		body, err := getter(ours)(ctx)
 		if err == nil && (!strings.Contains(body, "node_network_up{") || !strings.Contains(body, "node_cpu_seconds_total{")) {
 			err = errors.New("not everything is sampled yet")
 		}
 		return err
 	})
 
-	var wrong []string
+	var differences []string
 	for range 3 { // a value may change and change back between three readings
 		var families int
-		if wrong, families = beside(t, m.Admin, ours, theirs); len(wrong) == 0 {
+		if differences, families = compareExporters(t, m.Admin, ours, theirs); len(differences) == 0 {
 			if families < 60 {
-				t.Errorf("only %d metrics are node_exporter's", families)
+				t.Errorf("only %d metrics match node_exporter's", families)
 			}
 			return
 		}
 	}
-	t.Error(strings.Join(wrong, "\n"))
+	t.Error(strings.Join(differences, "\n"))
 }
 
-// beside compares both exporters once. It returns the differences, and how many metrics they
-// have in common. Because values change meanwhile, pingd's are read before and after
-// node_exporter's, which must lie between.
-func beside(t *testing.T, admin, ours, theirs string) (wrong []string, metrics int) {
+// compareExporters compares the two exporters once. It returns the differences and the number of
+// metric families that they have in common. Because values keep changing, it reads pingd's values
+// before and after node_exporter's, which must lie in between.
+func compareExporters(t *testing.T, admin, ours, theirs string) (differences []string, metrics int) {
 	t.Helper()
-	differ := func(format string, args ...any) { wrong = append(wrong, fmt.Sprintf(format, args...)) }
+	report := func(format string, args ...any) { differences = append(differences, fmt.Sprintf(format, args...)) }
 	before := readMetrics(t, mustGet(t, ours))
-	next := sampled(t, admin)
+	awaitSamples(t, admin)
 	middle := readMetrics(t, mustGet(t, theirs))
-	next()
+	awaitSamples(t, admin)
 	after := readMetrics(t, mustGet(t, ours))
 
 	families := map[string]bool{} // whether any value of a family was compared
@@ -76,99 +76,91 @@ func beside(t *testing.T, admin, ours, theirs string) (wrong []string, metrics i
 			families[family] = false
 		}
 		if before.types[family] != middle.types[family] {
-			differ("%s is a %s, and node_exporter's a %s", family, before.types[family], middle.types[family])
+			report("%s is a %s, and node_exporter's a %s", family, before.types[family], middle.types[family])
 		}
 		v, ok := middle.values[name]
-		b, still := after.values[name]
-		if !still {
+		b, stillExists := after.values[name]
+		if !stillExists {
 			continue // an interface or disk was removed meanwhile
 		}
-		if !ok { // node_exporter leaves out some, such as the loopback interface
-			families[family] = families[family] || elsewhere(family)
+		if !ok { // node_exporter omits some series, such as the loopback interface
+			families[family] = families[family] || selectedDifferently(family)
 			continue
 		}
 		families[family] = true
 		if slack := tolerance(family, middle.types[family], a, b); v < min(a, b)-slack || v > max(a, b)+slack {
-			differ("%s: %v and %v, node_exporter has %v", name, a, b, v)
+			report("%s: %v and %v, node_exporter has %v", name, a, b, v)
 		}
 	}
-	for family, both := range families {
-		if !both {
-			differ("nothing of %s is in both", family)
+	for family, compared := range families {
+		if !compared {
+			report("the exporters have no series of %s in common", family)
 		}
 	}
-	return wrong, len(families)
+	return differences, len(families)
 }
 
-// sampled returns a function that waits for two further samples of the monitor.
-func sampled(t *testing.T, admin string) (again func()) {
+// awaitSamples waits until the monitor has taken two more samples.
+func awaitSamples(t *testing.T, admin string) {
 	t.Helper()
-	wait := func() {
-		t.Helper()
-		count := func(ctx context.Context) (int, error) {
-			var st struct{ Samples int }
-			err := roleStatus(ctx, admin, "monitor", &st)
-			return st.Samples, err
-		}
-		start, err := count(testkit.Context(t))
-		if err != nil {
-			t.Fatal(err)
-		}
-		testkit.Await(t, func(ctx context.Context) error {
-			n, err := count(ctx)
-			if err == nil && n < start+2 {
-				err = fmt.Errorf("%d samples, waiting for %d", n, start+2)
-			}
-			return err
-		})
+	count := func(ctx context.Context) (int, error) {
+		var st struct{ Samples int }
+		err := roleStatus(ctx, admin, "monitor", &st)
+		return st.Samples, err
 	}
-	wait()
-	return wait
+	start, err := count(testkit.Context(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	testkit.Await(t, func(ctx context.Context) error {
+		n, err := count(ctx)
+		if err == nil && n < start+2 {
+			err = fmt.Errorf("%d samples, waiting for %d", n, start+2)
+		}
+		return err
+	})
 }
 
-// elsewhere reports whether the two select the objects of a family differently: file systems
-// in memory, unused disks.
-func elsewhere(family string) bool {
+// selectedDifferently reports whether the exporters disagree on which objects of a family to
+// export, such as in-memory file systems and unused disks.
+func selectedDifferently(family string) bool {
 	return strings.HasPrefix(family, "node_filesystem_") || strings.HasPrefix(family, "node_disk_")
 }
 
-// tolerance returns how far a value may lie outside of the two that were read before and after
-// it.
+// tolerance returns how far a value may lie outside the range of the readings a and b.
 func tolerance(family, kind string, a, b float64) float64 {
 	switch {
 	case family == "node_filesystem_size_bytes", family == "node_filesystem_files", family == "node_filesystem_readonly":
 		return 0
 	case strings.HasPrefix(family, "node_filesystem_"):
-		return 0.1*max(a, b) + 4<<30 // sampled each half minute, while other programs write
+		return 0.1*max(a, b) + 4<<30 // sampled every 30 s, while other programs write
 	case strings.Contains(family, "timex"):
-		return 1 // errors grow until the clock is set right
-	case kind == "counter" || strings.HasPrefix(family, "node_netstat_") && !strings.Contains(family, "CurrEstab") || strings.HasPrefix(family, "node_vmstat_"):
-		return 0.02 // of a tick of the clock; else counters lie between
+		return 1 // the error estimates grow until the clock is adjusted
+	case kind == "counter",
+		strings.HasPrefix(family, "node_netstat_") && !strings.Contains(family, "CurrEstab"),
+		strings.HasPrefix(family, "node_vmstat_"):
+		return 0.02 // counters only increase, so they differ by no more than the rounding to clock ticks
 	case strings.HasSuffix(family, "MemTotal_bytes"), strings.HasSuffix(family, "SwapTotal_bytes"), strings.HasSuffix(family, "boot_time_seconds"), strings.HasSuffix(family, "maximum"):
 		return 0
 	}
 	// A gauge may have had any value in between.
-	return 0.5*max(math.Abs(a), math.Abs(b)) + 1<<28*memory(family) + 2000*(1-memory(family))
-}
-
-// memory is 1 for families in bytes, else 0.
-func memory(family string) float64 {
+	slack := 0.5 * max(math.Abs(a), math.Abs(b))
 	if strings.HasPrefix(family, "node_memory_") {
-		return 1
+		return slack + 256<<20
 	}
-	return 0
+	return slack + 2000
 }
 
-// metrics holds the samples of an exposition by name and sorted labels, and the types of their
+// exposition holds the samples of an exposition by name and sorted labels, and the types of their
 // families.
-type metrics struct {
+type exposition struct {
 	values map[string]float64
 	types  map[string]string
 }
 
-func readMetrics(t *testing.T, text string) metrics {
+func readMetrics(t *testing.T, text string) exposition {
 	t.Helper()
-	m := metrics{map[string]float64{}, map[string]string{}}
+	m := exposition{map[string]float64{}, map[string]string{}}
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if fields := strings.Fields(line); len(fields) == 4 && fields[1] == "TYPE" {

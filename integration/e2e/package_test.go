@@ -21,22 +21,22 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// makeRelease runs .ci/release for this machine's system, and returns the directory of what it made.
-func makeRelease(t *testing.T, what string) string {
+// makeRelease runs .ci/release for this machine's platform and returns the output directory.
+func makeRelease(t *testing.T, target string) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := runRelease(moduleRoot, "1.2.3", what, dir); err != nil {
+	if err := runRelease(moduleRoot, "1.2.3", target, dir); err != nil {
 		t.Fatal(err)
 	}
 	return dir
 }
 
 // runRelease runs .ci/release of a source tree. It has no timeout, because a build may take long.
-func runRelease(root, version, what, dir string) error {
-	cmd := exec.Command(filepath.Join(root, ".ci", "release"), what, dir)
+func runRelease(root, version, target, dir string) error {
+	cmd := exec.Command(filepath.Join(root, ".ci", "release"), target, dir)
 	cmd.Env = append(os.Environ(), "VERSION="+version)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("release %s: %w\n%s", what, err, out)
+		return fmt.Errorf("release %s: %w\n%s", target, err, out)
 	}
 	return nil
 }
@@ -44,7 +44,7 @@ func runRelease(root, version, what, dir string) error {
 // packageName is the name of the packages in packagesDir, without the extension.
 const packageName = "pingd-1.2.3-" + runtime.GOARCH
 
-var buildPackages = sync.OnceValue(func() error { return runRelease(moduleRoot, "1.2.3", "packages", filepath.Join(built, "packages")) })
+var buildPackages = sync.OnceValue(func() error { return runRelease(moduleRoot, "1.2.3", "packages", filepath.Join(buildDir, "packages")) })
 
 // packagesDir returns a directory with the packages, which are built once for all tests.
 func packagesDir(t *testing.T) string {
@@ -53,20 +53,22 @@ func packagesDir(t *testing.T) string {
 	if err := buildPackages(); err != nil {
 		t.Fatal(err)
 	}
-	return filepath.Join(built, "packages")
+	return filepath.Join(buildDir, "packages")
 }
 
-// dpkg builds no index of all manual pages, and does not wait for the disk.
+// dpkg is a faster dpkg command, which neither rebuilds the index of manual pages nor syncs the
+// disk.
 const dpkg = "dpkg --no-triggers --force-unsafe-io "
 
-// machine is a copy of this one with a systemd and a network of its own, in namespaces.
-type machine struct {
-	t    *testing.T
-	unit *procs.Process // of unshare, the parent of systemd
+// systemdMachine is a copy of this machine that runs in namespaces, with its own systemd and
+// network.
+type systemdMachine struct {
+	t       *testing.T
+	unshare *procs.Process // the parent process of systemd
 }
 
 // bootMachine boots systemd without a network, with the directory shared at /mnt.
-func bootMachine(t *testing.T, shared string) machine {
+func bootMachine(t *testing.T, shared string) systemdMachine {
 	t.Helper()
 	lab := procs.ForTest(t)
 	return bootSystemd(t, shared, func(args []string) (*procs.Process, error) {
@@ -74,7 +76,7 @@ func bootMachine(t *testing.T, shared string) machine {
 	})
 }
 
-// removeCgroup ends the processes in the cgroup named $1, and removes it.
+// removeCgroup is a script that kills the processes in the cgroup named $1 and removes the cgroup.
 const removeCgroup = `
 root=$(findmnt -n -f -o TARGET -t cgroup2)
 dir=$(find "$root" -type d -name "$1" -prune 2>/dev/null || true)
@@ -87,7 +89,7 @@ done
 exit 1`
 
 // bootSystemd boots a machine. start runs unshare with the arguments, in a UTS and a network namespace.
-func bootSystemd(t *testing.T, shared string, start func(args []string) (*procs.Process, error)) machine {
+func bootSystemd(t *testing.T, shared string, start func(args []string) (*procs.Process, error)) systemdMachine {
 	t.Helper()
 	testkit.Need(t, "systemctl", "systemd")
 	testkit.Need(t, "unshare", "util-linux")
@@ -102,7 +104,7 @@ func bootSystemd(t *testing.T, shared string, start func(args []string) (*procs.
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := machine{t, systemd}
+	m := systemdMachine{t, systemd}
 	t.Cleanup(func() {
 		if t.Failed() {
 			log, _ := m.try(context.Background(), "journalctl -u pingd -n 40 --no-pager")
@@ -114,9 +116,9 @@ func bootSystemd(t *testing.T, shared string, start func(args []string) (*procs.
 	return m
 }
 
-// try runs a script on the machine. It refuses to run one outside.
-func (m machine) try(ctx context.Context, script string) (string, error) {
-	child, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", m.unit.PID()))
+// try runs a script on the machine. A guard keeps the script from running on the host by mistake.
+func (m systemdMachine) try(ctx context.Context, script string) (string, error) {
+	child, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", m.unshare.PID()))
 	if err != nil {
 		return "", err
 	}
@@ -134,7 +136,7 @@ func (m machine) try(ctx context.Context, script string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-func (m machine) run(script string) string {
+func (m systemdMachine) run(script string) string {
 	m.t.Helper()
 	out, err := m.try(testkit.Context(m.t), script)
 	if err != nil {
@@ -143,26 +145,26 @@ func (m machine) run(script string) string {
 	return out
 }
 
-func (m machine) awaitOutput(script, want string) {
+func (m systemdMachine) awaitOutput(script, want string) {
 	m.t.Helper()
 	testkit.Await(m.t, func(ctx context.Context) error {
 		out, err := m.try(ctx, script)
 		if err == nil && out != want {
-			err = fmt.Errorf("%s: %q, not %q", script, out, want)
+			err = fmt.Errorf("%s: %q, want %q", script, out, want)
 		}
 		return err
 	})
 }
 
-func (m machine) visit(want string) {
+func (m systemdMachine) checkVisit(want string) {
 	m.t.Helper()
 	if got := m.run("curl -sS localhost:8080"); got != want {
 		m.t.Errorf("visit %s, want %s", got, want)
 	}
 }
 
-// The unit runs with what docs/install.md names, and the package takes over from an installation by
-// hand while it serves: no number is lost.
+// The systemd unit works when installed as docs/install.md describes, and the package can replace
+// such a manual installation while it is serving, without losing a visit.
 func TestPackageAndUnit(t *testing.T) {
 	t.Parallel()
 	testkit.Need(t, "curl", "curl")
@@ -170,41 +172,41 @@ func TestPackageAndUnit(t *testing.T) {
 	if rpm, err := os.ReadFile(name + ".rpm"); err != nil || !bytes.HasPrefix(rpm, []byte("\xed\xab\xee\xdb")) {
 		t.Errorf("no RPM package: %v", err)
 	}
-	if err := errors.Join(os.Link(pingd(t), filepath.Join(dir, "pingd")), os.Link(name+".deb", filepath.Join(dir, "pingd.deb"))); err != nil {
+	if err := errors.Join(os.Link(pingdPath(t), filepath.Join(dir, "pingd")), os.Link(name+".deb", filepath.Join(dir, "pingd.deb"))); err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range []string{"pingd.service", "pingd.conf"} {
-		if err := os.WriteFile(filepath.Join(dir, file), []byte(document(t, "docs/"+file)), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte(readDocument(t, "docs/"+file)), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	m := bootMachine(t, dir)
 
-	// By hand, without a secret. A process that hangs is restarted.
+	// Install manually, without a secret. The watchdog restarts a process that hangs.
 	m.run(`cd /mnt && install pingd /usr/local/bin/ && install -m 644 pingd.service /etc/systemd/system/ && install -m 644 pingd.conf /etc/
 mkdir -p /etc/systemd/system/pingd.service.d && printf '[Service]\nWatchdogSec=2s\n' >/etc/systemd/system/pingd.service.d/test.conf
 systemctl daemon-reload && systemctl enable --now pingd`)
-	m.visit("1")
+	m.checkVisit("1")
 	m.run("kill -STOP $(systemctl show pingd --value -p MainPID)")
 	m.awaitOutput("systemctl show pingd --value -p NRestarts; systemctl show pingd --value -p StatusText", "1\nserving")
-	m.visit("2")
+	m.checkVisit("2")
 	m.run("rm /etc/systemd/system/pingd.service.d/test.conf && systemctl daemon-reload")
 
-	// The package over it, then in its place.
-	said := m.run(dpkg + "-i /mnt/pingd.deb")
-	m.visit("3")
-	takeOver := regexp.MustCompile(`(?m)^  (rm /etc/systemd/system/pingd.service /usr/local/bin/pingd && .*)$`).FindStringSubmatch(said)
+	// Install the package, then follow its hint to remove the manual installation.
+	output := m.run(dpkg + "-i /mnt/pingd.deb")
+	m.checkVisit("3")
+	takeOver := regexp.MustCompile(`(?m)^  (rm /etc/systemd/system/pingd.service /usr/local/bin/pingd && .*)$`).FindStringSubmatch(output)
 	if takeOver == nil {
-		t.Fatalf("installation over an earlier one says\n%s", said)
+		t.Fatalf("no hint about the manual installation in:\n%s", output)
 	}
 	m.run(takeOver[1])
-	m.visit("4")
+	m.checkVisit("4")
 	if got := m.run("ps -o user= -p $(systemctl show pingd --value -p MainPID); pingd version | cut -d ' ' -f 2; grep -c ^pingd: /etc/passwd"); got != "pingd\n1.2.3\n1" {
 		t.Errorf("user, version and accounts of the service: %q", got)
 	}
 
-	// A secret, certificates, a log file, a low port and a virtual address.
-	dropIn := regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(document(t, "docs/vip.md"))
+	// Add a secret, certificates, a log file, a privileged port and a virtual address.
+	dropIn := regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(readDocument(t, "docs/vip.md"))
 	if dropIn == nil {
 		t.Fatal("docs/vip.md has no drop-in for --vip")
 	}
@@ -235,18 +237,19 @@ systemctl daemon-reload && systemctl restart pingd`)
 	m.awaitOutput("grep -c 'GET 10.77.0.100' /var/log/pingd/access.log", "1")
 	m.awaitOutput(`curl -sS --cacert /etc/pingd/ca.crt -H "Authorization: Bearer $(cat /etc/pingd.secret)" https://localhost:19999/metrics | grep -c '^node_timex_sync_status '`, "1")
 
-	// A reload needs no procps, and an upgrade asks policy-rc.d before it restarts the service.
+	// A reload works without procps, and an upgrade consults policy-rc.d before it restarts the
+	// service.
 	const mainPID = "systemctl show pingd --value -p MainPID"
 	before := m.run(mainPID)
 	m.run(`rm /bin/kill; mv /var/log/pingd/access.log /var/log/pingd/access.log.1; systemctl reload pingd
 printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d`)
 	m.awaitOutput("ls /var/log/pingd/access.log", "/var/log/pingd/access.log")
-	if said := m.run(dpkg + "-i /mnt/pingd.deb; rm /usr/sbin/policy-rc.d"); !strings.Contains(said, "policy-rc.d forbids") || m.run(mainPID) != before {
-		t.Errorf("the upgrade has restarted the service, or does not say why not:\n%s", said)
+	if output := m.run(dpkg + "-i /mnt/pingd.deb; rm /usr/sbin/policy-rc.d"); !strings.Contains(output, "policy-rc.d forbids") || m.run(mainPID) != before {
+		t.Errorf("the upgrade has restarted the service, or does not say why not:\n%s", output)
 	}
 
 	// A purge stops the service and deletes the settings, but keeps the data.
 	m.run(dpkg + "-P pingd; test ! -e /etc/pingd.conf; test $(" + mainPID + ") = 0; rm /etc/pingd.secret")
 	m.run(dpkg + "-i /mnt/pingd.deb; systemctl start pingd")
-	m.visit("6")
+	m.checkVisit("6")
 }

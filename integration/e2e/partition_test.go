@@ -10,38 +10,38 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// Clients lose no acknowledged write and read nothing stale when stores are cut off from one
-// another, in one direction or both, while clients reach all of them.
+// No acknowledged write is lost and no read is stale when the stores are partitioned, in one
+// direction or both, while clients can still reach all of them.
 func TestPartitions(t *testing.T) {
 	net := procs.NewNetwork(t, 3)
 	lab := procs.ForTest(t)
 	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{
-		Binary: pingd(t), Stores: 3, Hosts: net.Hosts, StoreArgs: []string{"--insecure"},
+		Binary: pingdPath(t), Stores: 3, Hosts: net.Hosts, StoreArgs: []string{"--insecure"},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := startClients(cluster.Stores, 3, "n")
-	defer c.end()
+	c := startCounterClients(cluster.Stores, 3, "n")
+	defer c.stopAndWait()
 	cuts := []struct {
-		name string
-		do   func(leader int) error
+		name  string
+		apply func(leader int) error
 	}{
-		{"the leader from all", net.Isolate},
-		{"a follower from all", func(l int) error { return net.Isolate((l + 1) % 3) }},
-		{"what the leader sends", func(l int) error {
+		{"isolating the leader", net.Isolate},
+		{"isolating a follower", func(l int) error { return net.Isolate((l + 1) % 3) }},
+		{"dropping packets from the leader", func(l int) error {
 			if err := net.Cut(l, (l+1)%3); err != nil {
 				return err
 			}
 			return net.Cut(l, (l+2)%3)
 		}},
-		{"what the leader is sent", func(l int) error {
+		{"dropping packets to the leader", func(l int) error {
 			if err := net.Cut((l+1)%3, l); err != nil {
 				return err
 			}
 			return net.Cut((l+2)%3, l)
 		}},
-		{"the leader from one", func(l int) error { return net.Cut(l, (l+1)%3) }},
+		{"dropping packets from the leader to one follower", func(l int) error { return net.Cut(l, (l+1)%3) }},
 	}
 	for range faultRounds() {
 		for _, cut := range cuts {
@@ -49,11 +49,11 @@ func TestPartitions(t *testing.T) {
 			if err != nil {
 				t.Fatalf("before %s: %v", cut.name, err)
 			}
-			c.more(t, 60)
-			if err := cut.do(slices.Index(cluster.Stores, leader)); err != nil {
+			c.awaitReplies(t, 60)
+			if err := cut.apply(slices.Index(cluster.Stores, leader)); err != nil {
 				t.Fatal(err)
 			}
-			c.more(t, 200) // a majority continues after every cut
+			c.awaitReplies(t, 200) // a majority keeps serving in every case
 			if err := net.Heal(); err != nil {
 				t.Fatal(err)
 			}
@@ -62,6 +62,6 @@ func TestPartitions(t *testing.T) {
 	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	c.more(t, 60)
+	c.awaitReplies(t, 60)
 	c.check(t, cluster.Stores[0])
 }

@@ -12,7 +12,7 @@ import (
 // whose process does not pass its sockets to systemd.
 func TestUpgradeProcedureFromRelease(t *testing.T) {
 	source := t.TempDir()
-	extract := exec.CommandContext(t.Context(), "sh", "-ec", `git -C "$1" archive "$2" | tar -x -C "$3"`, "sh", moduleRoot, previous, source)
+	extract := exec.CommandContext(t.Context(), "sh", "-ec", `git -C "$1" archive "$2" | tar -x -C "$3"`, "sh", moduleRoot, previousRelease, source)
 	if out, err := extract.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s\nhint: git fetch --unshallow", err, out)
 	}

@@ -20,8 +20,8 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// The procedures of the manual work as they are written, on machines with systemd and the package, while
-// clients write and visit. Every command and setting comes from the manual's text.
+// The procedures in the manual work as written, on machines with systemd and the package, while
+// clients write and send visits. Every command and setting comes from the manual's text.
 func TestProcedures(t *testing.T) {
 	t.Parallel()
 	t.Run("upgrade and change the secret", func(t *testing.T) {
@@ -45,12 +45,12 @@ type manualSite struct {
 	spare, client *procs.Machine
 
 	mu           sync.Mutex
-	secret       string   // that clients log in with
+	secret       string   // the secret that clients log in with
 	written      int      // the number of writes that were sent
 	acknowledged []string // the members that were added to the set "ledger"
 }
 
-const threeMachines = "Three machines, step by step"
+const setupHeading = "Three machines, step by step"
 
 // newManualSite installs a package on three machines and sets up the cluster.
 func newManualSite(t *testing.T, deb string) *manualSite {
@@ -59,13 +59,13 @@ func newManualSite(t *testing.T, deb string) *manualSite {
 	lan := procs.NewLAN(t)
 	machines := []*procs.Machine{lan.AddMachine("h1"), lan.AddMachine("h2"), lan.AddMachine("h3")}
 	s := &manualSite{t: t, spare: lan.AddMachine("h4"), client: lan.AddMachine("client")}
-	settings := manual.Block(t, "docs/operations.md", threeMachines, "advertise")
+	settings := manual.Block(t, "docs/operations.md", setupHeading, "advertise")
 	for _, m := range machines {
 		h := newServiceHost(t, m, deb)
 		h.writeFile("/etc/pingd.conf", manual.Replace(t, settings, "advertise = h1", "advertise = "+m.Name))
 		s.hosts = append(s.hosts, h)
 	}
-	s.hosts[0].run(manual.Block(t, "docs/operations.md", threeMachines, "urandom"))
+	s.hosts[0].run(manual.Block(t, "docs/operations.md", setupHeading, "urandom"))
 	s.secret = s.copyFromFirst("/etc/pingd.secret", s.hosts[1:]...)
 	s.startAll()
 	return s
@@ -83,7 +83,7 @@ func (s *manualSite) copyFromFirst(path string, to ...serviceHost) string {
 
 // startAll starts the machines at the same time, because each waits for the others.
 func (s *manualSite) startAll() {
-	start := manual.Block(s.t, "docs/operations.md", threeMachines, "systemctl enable")
+	start := manual.Block(s.t, "docs/operations.md", setupHeading, "systemctl enable")
 	var wg sync.WaitGroup
 	for _, h := range s.hosts {
 		wg.Go(func() {
@@ -92,7 +92,8 @@ func (s *manualSite) startAll() {
 			}
 		})
 	}
-	if wg.Wait(); s.t.Failed() {
+	wg.Wait()
+	if s.t.Failed() {
 		s.t.FailNow()
 	}
 	s.awaitStatus("3 of 3 members alive")
@@ -120,7 +121,8 @@ func (s *manualSite) connect(h serviceHost) *redis.Client {
 	})
 }
 
-// startClients writes to each of the hosts and visits each of them. A write may fail while its store restarts; a visit may not.
+// startClients starts clients that send writes and visits to each host. A write may fail while its
+// store restarts, but a visit may not.
 func (s *manualSite) startClients(hosts ...serviceHost) *workload {
 	w := newWorkload(s.t)
 	for _, h := range hosts {
@@ -180,7 +182,8 @@ func (s *manualSite) steps(document, heading string, count int) []string {
 	return blocks
 }
 
-// leaderLast returns the hosts with the leader, which it reads from the output of "pingd status", at the end.
+// leaderLast returns the hosts with the leader at the end. It finds the leader in the output of
+// "pingd status".
 func (s *manualSite) leaderLast(status string) []serviceHost {
 	s.t.Helper()
 	leader := regexp.MustCompile(`(?m)^leader (\w+),`).FindStringSubmatch(status)
@@ -196,7 +199,8 @@ func (s *manualSite) upgrade() {
 	install := manual.Replace(s.t, steps[1], "pingd-VERSION-amd64", packageName)
 	clients := s.startClients(s.hosts...)
 	for _, h := range s.leaderLast(s.hosts[0].run("cd /root; export PINGD_SECRET_FILE=/etc/pingd.secret\n" + steps[0])) {
-		// The package may have the installed version. Package lists and an index of manual pages would take long.
+		// Reinstall, because the package may have the same version as the installed one. Skip the
+		// package lists and the index of manual pages, which are slow.
 		h.run("rm -f /var/lib/man-db/auto-update")
 		h.writeFile("/etc/apt/apt.conf.d/99test", `APT::Get::ReInstall "true"; APT::Get::Assume-Yes "true";
 Dir::Etc::SourceList "/dev/null"; Dir::Etc::SourceParts "/dev/null";
@@ -217,7 +221,7 @@ DPkg::Options { "--force-unsafe-io"; };
 func (s *manualSite) changeSecret() {
 	steps := s.steps("docs/security.md", "Change a secret", 4)
 	onEachMachine := func(step string) {
-		// The worst order: always the leader, unless it has had its turn.
+		// Use the worst order: always pick the current leader, unless it has already been done.
 		for remaining := slices.Clone(s.hosts); len(remaining) > 0; {
 			leader := s.leaderLast(s.awaitStatus("3 of 3 members alive"))[len(s.hosts)-1]
 			next := max(0, slices.Index(remaining, leader))
@@ -263,19 +267,19 @@ func (s *manualSite) replaceMachine() {
 	s.copyFromFirst("/etc/pingd.conf", h4)
 	s.copyFromFirst("/etc/pingd.secret", h4)
 
-	// The usual mistake: h4 starts with the unchanged settings of h1.
+	// Make the typical mistake of starting h4 with an unchanged copy of h1's settings.
 	const conflict = "h4 advertises h1:16379, which is the address of h1"
 	h4.run("systemctl start --no-block pingd")
 	h4.awaitOutput("systemctl show pingd --value -p StatusText | grep -o '"+conflict+"'", conflict)
-	if said, err := h1.try(testkit.Context(s.t), steps[1]); err == nil || !strings.Contains(said, "pingd: replace h3: "+conflict) {
-		s.t.Fatalf("replace with a duplicate address: %v\n%s", err, said)
+	if output, err := h1.try(testkit.Context(s.t), steps[1]); err == nil || !strings.Contains(output, "pingd: replace h3: "+conflict) {
+		s.t.Fatalf("replace with a duplicate address: %v\n%s", err, output)
 	}
 	if status := s.awaitStatus("writes stop if one more store fails"); !strings.Contains(status, " of 3 members alive") || strings.Contains(status, "may fail") {
 		s.t.Errorf("status with a duplicate address:\n%s", status)
 	}
 	h4.run("systemctl stop pingd")
 
-	s.awaitStatus("proxy h1: 2 of 2 servers up") // other tests are about the loss of a machine
+	s.awaitStatus("proxy h1: 2 of 2 servers up") // wait out the loss of h3, which other tests cover
 	clients := s.startClients(h1, h2)
 	h4.run(steps[0])
 	h1.run(steps[1])

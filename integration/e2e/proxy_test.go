@@ -19,31 +19,31 @@ import (
 	"pingd/proxy"
 )
 
-// getting sends about 1,000 GETs a second to a proxy until check is called.
-type getting struct {
-	done   atomic.Int64 // answered, correctly or not
-	failed atomic.Int64
-	mayCut atomic.Int64          // responses whose server was killed long after their beginning
-	first  atomic.Pointer[error] // the first failure
-	end    func()
+// getLoad sends GET requests to a proxy until check is called, by default about 1,000 per second.
+type getLoad struct {
+	done               atomic.Int64 // completed requests, including failures
+	failed             atomic.Int64
+	allowedTruncations atomic.Int64          // how many truncated responses are tolerated
+	firstErr           atomic.Pointer[error] // the first failure
+	stop               func()
 }
 
-const getters, getEvery = 20, 20 * time.Millisecond
+const getClients, getInterval = 20, 20 * time.Millisecond
 
-func startGetting(t *testing.T, url, want string) *getting {
+func startGetLoad(t *testing.T, url, want string) *getLoad {
 	t.Helper()
-	return startGettingOver(t, &http.Transport{MaxIdleConnsPerHost: getters, DisableCompression: true}, getters, url, want)
+	return startGetLoadWith(t, &http.Transport{MaxIdleConnsPerHost: getClients, DisableCompression: true}, getClients, url, want)
 }
 
-func startGettingOver(t *testing.T, transport *http.Transport, clients int, url, want string) *getting {
+func startGetLoadWith(t *testing.T, transport *http.Transport, clients int, url, want string) *getLoad {
 	t.Helper()
-	g := &getting{}
+	g := &getLoad{}
 	client := &http.Client{Transport: transport, Timeout: visitTimeout}
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	for range clients {
 		wg.Go(func() {
-			tick := time.NewTicker(getEvery)
+			tick := time.NewTicker(getInterval)
 			defer tick.Stop()
 			for {
 				select {
@@ -52,27 +52,28 @@ func startGettingOver(t *testing.T, transport *http.Transport, clients int, url,
 				case <-tick.C:
 				}
 				err := getOnce(client, url, want)
-				if errors.Is(err, io.ErrUnexpectedEOF) && g.mayCut.Add(-1) >= 0 {
+				if errors.Is(err, io.ErrUnexpectedEOF) && g.allowedTruncations.Add(-1) >= 0 {
 					err = nil
 				}
 				if err != nil {
 					g.failed.Add(1)
-					g.first.CompareAndSwap(nil, &err)
+					g.firstErr.CompareAndSwap(nil, &err)
 				}
 				g.done.Add(1)
 			}
 		})
 	}
-	g.end = sync.OnceFunc(func() {
+	g.stop = sync.OnceFunc(func() {
 		close(stop)
 		wg.Wait()
 		transport.CloseIdleConnections()
 	})
-	t.Cleanup(g.end)
+	t.Cleanup(g.stop)
 	return g
 }
 
-// getOnce returns an error if the answer is not 200 with this text, or with any if want is empty.
+// getOnce returns an error unless the response has status 200 and the body want. An empty want
+// matches any body.
 func getOnce(client *http.Client, url, want string) error {
 	res, err := client.Get(url)
 	if err != nil {
@@ -80,35 +81,35 @@ func getOnce(client *http.Client, url, want string) error {
 	}
 	defer res.Body.Close()
 	body, err := io.ReadAll(res.Body)
-	if err == nil && (res.StatusCode != http.StatusOK || want != "" && string(body) != want) {
+	if err == nil && (res.StatusCode != http.StatusOK || (want != "" && string(body) != want)) {
 		err = fmt.Errorf("%s: %s", res.Status, body)
 	}
 	return err
 }
 
-// more waits until n further requests have been answered.
-func (g *getting) more(t *testing.T, n int64) {
+// awaitResponses waits until n more requests have completed.
+func (g *getLoad) awaitResponses(t *testing.T, n int64) {
 	t.Helper()
 	until := g.done.Load() + n
 	testkit.Await(t, func(context.Context) error {
 		if g.done.Load() < until {
-			return errors.New("no request is answered")
+			return errors.New("too few requests have completed")
 		}
 		return nil
 	})
 }
 
-// check ends the load and fails the test if a client saw a failure.
-func (g *getting) check(t *testing.T) {
+// check stops the load and fails the test if a client saw a failure.
+func (g *getLoad) check(t *testing.T) {
 	t.Helper()
-	g.end()
+	g.stop()
 	if n := g.failed.Load(); n > 0 {
-		t.Errorf("%d of %d requests failed, the first with: %v", n, g.done.Load(), *g.first.Load())
+		t.Errorf("%d of %d requests failed, the first with: %v", n, g.done.Load(), *g.firstErr.Load())
 	}
 }
 
-// row returns a backend's row of the proxy's status.
-func row(ctx context.Context, admin, addr string) (proxy.BackendStatus, error) {
+// backendStatus returns a backend's entry in the proxy's status.
+func backendStatus(ctx context.Context, admin, addr string) (proxy.BackendStatus, error) {
 	var s proxy.Status
 	if err := roleStatus(ctx, admin, "proxy", &s); err != nil {
 		return proxy.BackendStatus{}, err
@@ -121,38 +122,39 @@ func row(ctx context.Context, admin, addr string) (proxy.BackendStatus, error) {
 	return proxy.BackendStatus{}, fmt.Errorf("no backend %s in %+v", addr, s.Backends)
 }
 
-// rotation waits until a backend is in rotation, or out of it.
-func rotation(t *testing.T, admin, addr string, in bool) {
+// awaitRotation waits until a backend is in rotation if wantUp is set, and out of rotation
+// otherwise.
+func awaitRotation(t *testing.T, admin, addr string, wantUp bool) {
 	t.Helper()
 	testkit.Await(t, func(ctx context.Context) error {
-		b, err := row(ctx, admin, addr)
-		if err == nil && (b.State == "UP") != in {
+		b, err := backendStatus(ctx, admin, addr)
+		if err == nil && (b.State == "UP") != wantUp {
 			err = fmt.Errorf("backend %s is %s", addr, b.State)
 		}
 		return err
 	})
 }
 
-// outWithin is the promised time to take a killed backend out of rotation under load.
-const outWithin = 100 * time.Millisecond
+// maxRemovalTime is the promised time to take a killed backend out of rotation under load.
+const maxRemovalTime = 100 * time.Millisecond
 
-func restart(t *testing.T, admin string, app *thirdparty.Proxy) {
+func restartBackend(t *testing.T, admin string, app *thirdparty.Proxy) {
 	t.Helper()
 	if err := app.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	rotation(t, admin, app.Addr, true)
+	awaitRotation(t, admin, app.Addr, true)
 }
 
-// Visitors see no failure while backends are killed, come back and are restarted one after the
-// other, with event loops and with goroutines.
-func TestVisitorsSeeNoBackendFaults(t *testing.T) {
+// Clients see no failure while backends are killed, come back, and go through a rolling restart.
+// This holds for both proxy engines, event loops and goroutines.
+func TestClientsSeeNoBackendFaults(t *testing.T) {
 	for name, loops := range map[string]string{"loops": "0", "goroutines": "-1"} {
-		t.Run(name, func(t *testing.T) { hidesFaults(t, "--proxy-loops="+loops) })
+		t.Run(name, func(t *testing.T) { testBackendFaults(t, "--proxy-loops="+loops) })
 	}
 }
 
-func hidesFaults(t *testing.T, args ...string) {
+func testBackendFaults(t *testing.T, args ...string) {
 	testkit.Need(t, "nginx", "nginx-light")
 	lab := procs.ForTest(t)
 	var apps []*thirdparty.Proxy
@@ -166,24 +168,24 @@ func hidesFaults(t *testing.T, args ...string) {
 	}
 	p := startSingle(t, lab, "front", "proxy", args...)
 	for _, app := range apps {
-		rotation(t, p.Admin, app.Addr, true)
+		awaitRotation(t, p.Admin, app.Addr, true)
 	}
-	load := startGetting(t, "http://"+p.Proxy+"/", "hello")
-	load.more(t, 500)
+	load := startGetLoad(t, "http://"+p.Proxy+"/", "hello")
+	load.awaitResponses(t, 500)
 
 	t.Run("kill -9", func(t *testing.T) {
 		killed := time.Now()
 		if err := apps[0].Kill(); err != nil {
 			t.Fatal(err)
 		}
-		rotation(t, p.Admin, apps[0].Addr, false)
-		testkit.CheckDuration(t, "from kill -9 to out of rotation", time.Since(killed), outWithin)
-		before, err := row(testkit.Context(t), p.Admin, apps[0].Addr)
+		awaitRotation(t, p.Admin, apps[0].Addr, false)
+		testkit.CheckDuration(t, "from kill -9 to out of rotation", time.Since(killed), maxRemovalTime)
+		before, err := backendStatus(testkit.Context(t), p.Admin, apps[0].Addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		load.more(t, 500)
-		after, err := row(testkit.Context(t), p.Admin, apps[0].Addr)
+		load.awaitResponses(t, 500)
+		after, err := backendStatus(testkit.Context(t), p.Admin, apps[0].Addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -191,16 +193,16 @@ func hidesFaults(t *testing.T, args ...string) {
 			t.Errorf("%d requests went to a dead backend", after.Requests-before.Requests)
 		}
 	})
-	t.Run("back", func(t *testing.T) {
+	t.Run("return", func(t *testing.T) {
 		began := time.Now()
-		restart(t, p.Admin, apps[0])
+		restartBackend(t, p.Admin, apps[0])
 		t.Logf("back in rotation %s after its restart", time.Since(began))
-		before, err := row(testkit.Context(t), p.Admin, apps[0].Addr)
+		before, err := backendStatus(testkit.Context(t), p.Admin, apps[0].Addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		load.more(t, 300)
-		after, err := row(testkit.Context(t), p.Admin, apps[0].Addr)
+		load.awaitResponses(t, 300)
+		after, err := backendStatus(testkit.Context(t), p.Admin, apps[0].Addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -213,10 +215,10 @@ func hidesFaults(t *testing.T, args ...string) {
 			if err := app.Terminate(testkit.Context(t)); err != nil {
 				t.Fatal(err)
 			}
-			rotation(t, p.Admin, app.Addr, false)
-			restart(t, p.Admin, app)
+			awaitRotation(t, p.Admin, app.Addr, false)
+			restartBackend(t, p.Admin, app)
 		}
-		load.more(t, 300)
+		load.awaitResponses(t, 300)
 	})
 	load.check(t)
 	t.Logf("%d requests, %d failed", load.done.Load(), load.failed.Load())

@@ -17,37 +17,37 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// queueClients push to two lists and wait for their elements, on all stores. They pop from one
-// list with BLPOP alone, and from the other with ONCE before it, which they repeat until it is
-// answered.
+// queueClients push to two lists and block on them, on all stores. They pop from the list "plain"
+// with BLPOP, and from the list "once" with ONCE BLPOP, which they retry until they get a reply.
 type queueClients struct {
-	stores  []*procs.Node
-	pushing atomic.Bool
-	popping atomic.Bool
-	pops    atomic.Int64
-	lost    atomic.Int64 // BLPOPs without ONCE whose outcome is unknown
+	stores        []*procs.Node
+	pushing       atomic.Bool
+	popping       atomic.Bool
+	pops          atomic.Int64
+	uncertainPops atomic.Int64 // BLPOPs without ONCE whose outcome is unknown
 
 	mu     sync.Mutex
 	pushed map[string][]string // acknowledged elements by list
 	popped map[string]int      // how often each element was popped
 }
 
-// queueClient is one of them. It goes to the next store after each failure.
+// queueClient is one of the queueClients. It moves on to the next store after each connection
+// failure.
 type queueClient struct {
 	*queueClients
-	id, n int
-	at    int
-	conn  *respclient.Conn
+	id, sequence int
+	storeIndex   int
+	conn         *respclient.Conn
 }
 
-// ask sends a command; sent is false if the store cannot have got it.
+// ask sends a command. sent is false if the command was certainly not executed.
 func (c *queueClient) ask(command ...string) (r respclient.Reply, sent bool, err error) {
 	if c.conn == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), clientTimeout)
 		defer cancel()
-		if c.conn, err = respclient.Dial(ctx, c.stores[c.at%len(c.stores)].Redis); err != nil {
+		if c.conn, err = respclient.Dial(ctx, c.stores[c.storeIndex%len(c.stores)].Redis); err != nil {
 			c.conn = nil
-			c.at++
+			c.storeIndex++
 			time.Sleep(10 * time.Millisecond)
 			return r, false, err
 		}
@@ -61,7 +61,7 @@ func (c *queueClient) ask(command ...string) (r respclient.Reply, sent bool, err
 	if err != nil {
 		_ = c.conn.Close()
 		c.conn = nil
-		c.at++
+		c.storeIndex++
 		return r, true, err
 	}
 	if r.Kind == '-' {
@@ -72,8 +72,8 @@ func (c *queueClient) ask(command ...string) (r respclient.Reply, sent bool, err
 
 func (c *queueClient) push(list string) {
 	for c.pushing.Load() {
-		c.n++
-		element := fmt.Sprintf("%s.%d.%d", list, c.id, c.n)
+		c.sequence++
+		element := fmt.Sprintf("%s.%d.%d", list, c.id, c.sequence)
 		for {
 			if _, _, err := c.ask("ONCE", element, "600000", "RPUSH", list, element); err == nil {
 				break
@@ -82,11 +82,11 @@ func (c *queueClient) push(list string) {
 		c.mu.Lock()
 		c.pushed[list] = append(c.pushed[list], element)
 		c.mu.Unlock()
-		time.Sleep(2 * time.Millisecond) // so that clients wait
+		time.Sleep(2 * time.Millisecond) // slow enough that the other clients block
 	}
 }
 
-func (c *queueClient) got(r respclient.Reply) {
+func (c *queueClient) recordPop(r respclient.Reply) {
 	c.mu.Lock()
 	c.popped[r.Items[1].Text]++
 	c.mu.Unlock()
@@ -98,21 +98,21 @@ func (c *queueClient) pop() {
 		r, sent, err := c.ask("BLPOP", "plain", "0.5")
 		switch {
 		case err == nil && !r.Nil:
-			c.got(r)
+			c.recordPop(r)
 		case err != nil && sent:
-			c.lost.Add(1)
+			c.uncertainPops.Add(1)
 		}
 	}
 }
 
 func (c *queueClient) popOnce() {
 	for c.popping.Load() {
-		c.n++
-		token := fmt.Sprintf("pop.%d.%d", c.id, c.n)
+		c.sequence++
+		token := fmt.Sprintf("pop.%d.%d", c.id, c.sequence)
 		for {
 			r, _, err := c.ask("ONCE", token, "600000", "BLPOP", "once", "0.5")
 			if err == nil && !r.Nil {
-				c.got(r)
+				c.recordPop(r)
 				break
 			}
 			if err == nil && !c.popping.Load() {
@@ -122,12 +122,12 @@ func (c *queueClient) popOnce() {
 	}
 }
 
-// Every element that was pushed and acknowledged is popped, none twice, while clients wait on
-// all stores and leaders are killed. An element may be lost with the connection of its client,
-// unless that uses ONCE.
+// Every acknowledged element is popped exactly once while clients block on all stores and leaders
+// are killed. The only exception is an element that is lost with the connection of a client that
+// does not use ONCE.
 func TestWaitingClientsAndKilledLeaders(t *testing.T) {
 	lab := procs.ForTest(t)
-	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func TestWaitingClientsAndKilledLeaders(t *testing.T) {
 	var pushing, popping sync.WaitGroup
 	defer func() { c.pushing.Store(false); c.popping.Store(false); pushing.Wait(); popping.Wait() }()
 	for i := range 9 {
-		client := func(id int) *queueClient { return &queueClient{queueClients: c, id: id, at: i} }
+		client := func(id int) *queueClient { return &queueClient{queueClients: c, id: id, storeIndex: i} }
 		popping.Go(client(i).pop)
 		popping.Go(client(10 + i).popOnce)
 		if i < 3 {
@@ -192,22 +192,22 @@ func (c *queueClients) check(t *testing.T) {
 		}
 	}
 	t.Logf("%d and %d elements; %d BLPOPs with unknown outcome, %d elements lost with them",
-		len(c.pushed["plain"]), len(c.pushed["once"]), c.lost.Load(), len(missing["plain"]))
-	if len(missing["once"]) > 0 || int64(len(missing["plain"])) > c.lost.Load() {
+		len(c.pushed["plain"]), len(c.pushed["once"]), c.uncertainPops.Load(), len(missing["plain"]))
+	if len(missing["once"]) > 0 || int64(len(missing["plain"])) > c.uncertainPops.Load() {
 		t.Errorf("not popped: %v", missing)
 	}
 }
 
-// No client waits while there is an element for it, on any node: all elements of a round are
-// popped before the next one begins.
+// No client stays blocked on any node while there is an element for it. All elements of a round
+// must be popped before the next round begins.
 func TestNoWaitingClientIsForgotten(t *testing.T) {
 	lab := procs.ForTest(t)
-	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
 	elements := make(chan string, 100)
-	waits := [][]string{
+	blockingCommands := [][]string{
 		{"BLPOP", "a", "0"},
 		{"BRPOP", "b", "a", "0"},
 		{"BLPOP", "c", "b", "a", "0"},
@@ -229,14 +229,15 @@ func TestNoWaitingClientIsForgotten(t *testing.T) {
 		}
 		conns = append(conns, conn)
 		clients.Go(func() {
-			command := waits[i%len(waits)] // the same each time, so that some client waits for each list
+			// each client keeps its command, so that every list always has a blocked client
+			command := blockingCommands[i%len(blockingCommands)]
 			for conn.Send(respclient.AppendCommand(nil, command...)) == nil {
 				r, err := conn.Read()
 				if err != nil {
 					return
 				}
 				switch {
-				case r.Kind == '$': // moved, for another client
+				case r.Kind == '$': // BLMOVE moved the element to a list that another client pops
 				case r.Kind != '*' || len(r.Items) != 2:
 					t.Errorf("%v: %+v", command, r)
 					return
@@ -251,23 +252,23 @@ func TestNoWaitingClientIsForgotten(t *testing.T) {
 		})
 	}
 	for round := range 60 {
-		left := map[string]bool{}
+		pending := map[string]bool{}
 		for i := range 1 + round%6 {
 			element := fmt.Sprintf("%d.%d", round, i)
-			left[element] = true
+			pending[element] = true
 			if _, err := respclient.Ask(testkit.Context(t), cluster.Stores[(round+i)%3].Redis, "RPUSH", string("abc"[(round+i*i)%3]), element); err != nil {
 				t.Fatal(err)
 			}
 		}
-		for late := time.After(testkit.Timeout(20 * time.Second)); len(left) > 0; {
+		for timeout := time.After(testkit.Timeout(20 * time.Second)); len(pending) > 0; {
 			select {
 			case e := <-elements:
-				if !left[e] {
+				if !pending[e] {
 					t.Fatalf("%s was popped, but not pushed in round %d, or twice", e, round)
 				}
-				delete(left, e)
-			case <-late:
-				t.Fatalf("round %d: no client got %v", round, left)
+				delete(pending, e)
+			case <-timeout:
+				t.Fatalf("round %d: no client got %v", round, pending)
 			}
 		}
 	}

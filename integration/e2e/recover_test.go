@@ -17,8 +17,8 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// entryOf returns the index of the entry with a command, from the output of pingd recover --list.
-func entryOf(t *testing.T, list, command string) string {
+// findEntryIndex returns the index of the entry with a command, from the output of pingd recover --list.
+func findEntryIndex(t *testing.T, list, command string) string {
 	t.Helper()
 	found := regexp.MustCompile(`(?mi)^# (\d+):\d+ .*\n` + command).FindStringSubmatch(list)
 	if found == nil {
@@ -27,25 +27,26 @@ func entryOf(t *testing.T, list, command string) string {
 	return found[1]
 }
 
-// poisoned is a store whose log has an entry that 0.2 accepted and that no version can apply.
-type poisoned struct {
+// poisonedStore is a store whose log has an entry that 0.2 accepted and that no version can apply.
+type poisonedStore struct {
 	*procs.Process
 	dir, redis, admin string
 }
 
-// startPoisoned starts a store on a directory of ../testdata/poison. memory is for ulimit -d.
-func startPoisoned(t *testing.T, name, logStore, memory string, env ...string) poisoned {
+// startPoisoned starts a store on a data directory from ../testdata/poison. memory is the argument
+// of ulimit -d.
+func startPoisoned(t *testing.T, name, logStore, memory string, env ...string) poisonedStore {
 	t.Helper()
 	needRedisCLI(t)
 	lab := procs.ForTest(t)
-	s := poisoned{dir: dirOf(t, lab, "data"), redis: testkit.Addr(t), admin: testkit.Addr(t)}
+	s := poisonedStore{dir: labDir(t, lab, "data"), redis: testkit.Addr(t), admin: testkit.Addr(t)}
 	tar := testkit.Need(t, "tar", "tar")
 	if out, err := exec.CommandContext(testkit.Context(t), tar, "-xzf", "../testdata/poison/"+name+".tar.gz", "-C", s.dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	var err error
 	s.Process, err = lab.Start(testkit.Context(t), procs.Spec{Name: "s1", Path: "/bin/sh", Env: env, Args: []string{
-		"-c", "ulimit -d " + memory + `; exec "$@"`, "sh", pingd(t), "--role=store", "--name=s1", "--data=" + s.dir, "--log-store=" + logStore,
+		"-c", "ulimit -d " + memory + `; exec "$@"`, "sh", pingdPath(t), "--role=store", "--name=s1", "--data=" + s.dir, "--log-store=" + logStore,
 		"--redis-addr=" + s.redis, "--admin-addr=" + s.admin, "--raft-addr=" + testkit.Addr(t), "--sentinel-addr=off",
 	}})
 	if err != nil {
@@ -54,7 +55,7 @@ func startPoisoned(t *testing.T, name, logStore, memory string, env ...string) p
 	return s
 }
 
-func (s poisoned) awaitExit(t *testing.T) {
+func (s poisonedStore) awaitExit(t *testing.T) {
 	t.Helper()
 	select {
 	case <-s.Done():
@@ -63,13 +64,14 @@ func (s poisoned) awaitExit(t *testing.T) {
 	}
 }
 
-// rescue follows the hints of pingd check and pingd recover, and expects the data to be served.
-func (s poisoned) rescue(t *testing.T) {
+// rescue follows the hints of "pingd check" and "pingd recover", and checks that the store then
+// serves its data.
+func (s poisonedStore) rescue(t *testing.T) {
 	t.Helper()
 	hint := regexp.MustCompile(`(?m)^hint: .*: pingd (recover .*)$`)
 	args := []string{"check", s.dir}
 	for range 2 { // check, then the dry run
-		out, _, err := run(testkit.Context(t), t, args...)
+		out, _, err := runPingd(testkit.Context(t), t, args...)
 		next := hint.FindStringSubmatch(fmt.Sprint(err))
 		if next == nil || !strings.Contains(out, "suspect") || !strings.Contains(out, "redis.call('copy'") {
 			t.Fatalf("pingd %s: %v\n%s", args, err, out)
@@ -88,13 +90,16 @@ func (s poisoned) rescue(t *testing.T) {
 	}
 }
 
+// If replaying a log entry exhausts the memory, the store's log names the entry, and "pingd
+// recover" can skip it.
 func TestEntryThatExhaustsMemoryIsNamedAndSkipped(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Fatal("needs ulimit -d to limit all memory")
 	}
 	s := startPoisoned(t, "memory", "wal", "400000")
-	// Any goroutine may be the one that finds no memory. Two ends in a row name the entry anyway.
+	// Any goroutine may be the one that runs out of memory, but two crashes in a row identify the
+	// entry in either case.
 	for range 2 {
 		s.awaitExit(t)
 		if err := s.Restart(testkit.Context(t)); err != nil {
@@ -108,9 +113,11 @@ func TestEntryThatExhaustsMemoryIsNamedAndSkipped(t *testing.T) {
 	s.rescue(t)
 }
 
+// If replaying a log entry never finishes, the store reports the entry and stays observable, and
+// "pingd recover" can skip the entry.
 func TestEntryThatHangsIsNamedAndSkipped(t *testing.T) {
 	t.Parallel()
-	manager := listenForNotices(t)
+	manager := listenNotifySocket(t)
 	s := startPoisoned(t, "time", "bolt", "unlimited", "NOTIFY_SOCKET="+manager.conn.LocalAddr().String(), "WATCHDOG_USEC=2000000")
 	stuck := regexp.MustCompile(`stuck for \d+s in log entry \d+`)
 	testkit.Await(t, func(ctx context.Context) error {
@@ -130,7 +137,7 @@ func TestEntryThatHangsIsNamedAndSkipped(t *testing.T) {
 	for _, path := range []string{"/healthz", "/status", "/metrics"} {
 		testkit.Await(t, procs.RespondsOK("http://"+s.admin+path))
 	}
-	if out, _, err := run(testkit.Context(t), t, "status", "--join="+s.redis); err == nil || !stuck.MatchString(out) {
+	if out, _, err := runPingd(testkit.Context(t), t, "status", "--join="+s.redis); err == nil || !stuck.MatchString(out) {
 		t.Errorf("pingd status: %v\n%s", err, out)
 	}
 	if err := s.BeginTerminate(); err != nil {
@@ -143,13 +150,13 @@ func TestEntryThatHangsIsNamedAndSkipped(t *testing.T) {
 	s.rescue(t)
 }
 
-// Three stores undo a FLUSHALL by the steps of docs/repair.md. A store that keeps its old log
-// cannot bring the entry back.
+// A FLUSHALL on three stores can be undone by following docs/repair.md. A store that keeps its old
+// log cannot bring the entry back.
 func TestMistakeIsDroppedFromThreeStores(t *testing.T) {
 	needRedisCLI(t)
 	t.Parallel()
 	lab := procs.ForTest(t)
-	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,10 +165,10 @@ func TestMistakeIsDroppedFromThreeStores(t *testing.T) {
 		t.Fatal(err)
 	}
 	redisCLI(t, chosen.Redis, "MSET", "before", "1", "after", "1")
-	want := contents(t, chosen)
+	want := nodeDigest(t, chosen)
 	redisCLI(t, chosen.Redis, "FLUSHALL")
 	redisCLI(t, chosen.Redis, "SET", "after", "1")
-	agree(t, c.Stores, contents(t, chosen)) // the entry is now part of a snapshot
+	awaitDigest(t, c.Stores, nodeDigest(t, chosen)) // the entry is now part of a snapshot
 	var others []*procs.Node
 	for _, n := range c.Stores {
 		if err := n.Kill(); err != nil {
@@ -172,29 +179,29 @@ func TestMistakeIsDroppedFromThreeStores(t *testing.T) {
 		}
 	}
 
-	data := "--data=" + dirOf(t, lab, chosen.Name())
-	index := entryOf(t, mustRun(t, "recover", data, "--until=10m", "--list"), "FLUSHALL")
+	data := "--data=" + labDir(t, lab, chosen.Name())
+	index := findEntryIndex(t, mustRun(t, "recover", data, "--until=10m", "--list"), "FLUSHALL")
 	t.Log(mustRun(t, "recover", data, "--skip="+index, "--confirm="+chosen.Name()))
-	repaired, forgotten := others[0], others[1]
-	wipe(t, dirOf(t, lab, repaired.Name()))
+	repaired, stale := others[0], others[1]
+	wipe(t, labDir(t, lab, repaired.Name()))
 	for _, n := range []*procs.Node{chosen, repaired} {
-		startAgain(t, n)
+		restartNode(t, n)
 		testkit.Await(t, procs.RespondsOK("http://"+n.Admin+"/readyz"))
 	}
-	startAgain(t, forgotten)
+	restartNode(t, stale)
 	testkit.Await(t, func(context.Context) error {
-		if log := forgotten.Tail(200); !strings.Contains(log, "another cluster") {
-			return fmt.Errorf("it does not log that this is another cluster:\n%s", log)
+		if log := stale.Tail(200); !strings.Contains(log, "another cluster") {
+			return fmt.Errorf("the stale store has not logged the cluster mismatch:\n%s", log)
 		}
 		return nil
 	})
-	if err := forgotten.Kill(); err != nil {
+	if err := stale.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	wipe(t, dirOf(t, lab, forgotten.Name()))
-	startAgain(t, forgotten)
+	wipe(t, labDir(t, lab, stale.Name()))
+	restartNode(t, stale)
 	if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	agree(t, c.Stores, want)
+	awaitDigest(t, c.Stores, want)
 }

@@ -13,8 +13,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// A user who downloads a release finds the files that the documents name, and a program that
-// runs. .ci/release builds an archive for each system, with bills of materials and checksums.
+// The release archive that .ci/release builds contains a working program and the files that the
+// documentation mentions.
 func TestReleaseArchive(t *testing.T) {
 	t.Parallel()
 	dir := makeRelease(t, "archive")
@@ -23,7 +23,7 @@ func TestReleaseArchive(t *testing.T) {
 		t.Fatalf("tar: %v\n%s", err, out)
 	}
 	root := filepath.Join(dir, name)
-	said := func(args ...string) string {
+	runReleased := func(args ...string) string {
 		t.Helper()
 		out, err := exec.CommandContext(testkit.Context(t), filepath.Join(root, "pingd"), args...).CombinedOutput()
 		if err != nil {
@@ -31,14 +31,14 @@ func TestReleaseArchive(t *testing.T) {
 		}
 		return string(out)
 	}
-	if version := said("version"); !strings.HasPrefix(version, "pingd 1.2.3 ") {
-		t.Errorf("its version is %q", version)
+	if version := runReleased("version"); !strings.HasPrefix(version, "pingd 1.2.3 ") {
+		t.Errorf("the released program reports version %q", version)
 	}
-	said("--check", "--config="+filepath.Join(root, "pingd.conf"))
+	runReleased("--check", "--config="+filepath.Join(root, "pingd.conf"))
 	for _, shell := range []string{"bash", "zsh", "fish"} {
-		want := said("completion", shell)
+		want := runReleased("completion", shell)
 		if got, err := os.ReadFile(filepath.Join(root, "completion", "pingd."+shell)); err != nil || string(got) != want {
-			t.Errorf("completion of %s: %d bytes, not %d: %v", shell, len(got), len(want), err)
+			t.Errorf("completion of %s: %d bytes, want %d: %v", shell, len(got), len(want), err)
 		}
 	}
 	for _, file := range []string{"pingd.service", "pingd.conf", "README.md", "pingd.1", "docs/operations.md", "docs/page.png", "docs/monitoring/prometheus-rules.yml"} {

@@ -17,22 +17,22 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// A user who has lost two stores of three for good keeps the data of the third, with the
-// commands of docs/repair.md. An old store that comes back is rejected, empty ones join, and
-// one with a flipped bit in its log refuses to start and is replaced.
+// After two of three stores are lost permanently, the commands in docs/repair.md recover the data
+// of the third. Afterwards a store of the old cluster is rejected, and empty stores can join. A
+// store with a flipped bit in its log refuses to start and can be replaced.
 func TestRecoverAfterLostMajority(t *testing.T) {
 	needRedisCLI(t)
 	t.Parallel()
 	lab := procs.ForTest(t)
-	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	left, lost, late := c.Stores[0], c.Stores[1], c.Stores[2]
-	redisCLI(t, left.Redis, "SET", "marker", "kilroy-was-here")
+	survivor, lost, returning := c.Stores[0], c.Stores[1], c.Stores[2]
+	redisCLI(t, survivor.Redis, "SET", "marker", "kilroy-was-here")
 	client := redis.NewClient(&redis.Options{Addr: lost.Redis})
 	defer client.Close()
 	pipe := client.Pipeline()
@@ -42,93 +42,93 @@ func TestRecoverAfterLostMajority(t *testing.T) {
 	if _, err := pipe.Exec(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	want := contents(t, left)
-	agree(t, c.Stores, want)
+	want := nodeDigest(t, survivor)
+	awaitDigest(t, c.Stores, want)
 
-	// Two stores are lost; the old data of one of them comes back later.
+	// Two stores are lost. One of them later returns with its old data.
 	dirs := map[*procs.Node]string{}
 	for _, n := range c.Stores {
-		dirs[n] = dirOf(t, lab, n.Name())
+		dirs[n] = labDir(t, lab, n.Name())
 	}
-	for _, n := range []*procs.Node{lost, late} {
+	for _, n := range []*procs.Node{lost, returning} {
 		if err := n.Kill(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	wipe(t, dirs[lost])
-	if err := holds(t, left.Redis, want)(testkit.Context(t)); err != nil { // a backup with --stale works without a majority
+	if err := hasDigest(t, survivor.Redis, want)(testkit.Context(t)); err != nil { // a backup with --stale works without a majority
 		t.Error(err)
 	}
 
 	// Recovery is refused while the store runs, and without its name as a confirmation.
-	recovery := []string{"recover", "--data=" + dirs[left], "--name=" + left.Name()}
-	if _, _, err := run(testkit.Context(t), t, recovery...); err == nil || !strings.Contains(err.Error(), "in use") {
+	recovery := []string{"recover", "--data=" + dirs[survivor], "--name=" + survivor.Name()}
+	if _, _, err := runPingd(testkit.Context(t), t, recovery...); err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("recover on a running node: %v", err)
 	}
-	if err := left.Kill(); err != nil {
+	if err := survivor.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := run(testkit.Context(t), t, recovery...); err == nil || !strings.Contains(err.Error(), "--confirm="+left.Name()) {
+	if _, _, err := runPingd(testkit.Context(t), t, recovery...); err == nil || !strings.Contains(err.Error(), "--confirm="+survivor.Name()) {
 		t.Errorf("recover without --confirm: %v", err)
 	}
-	t.Log(mustRun(t, append(recovery, "--confirm="+left.Name())...))
-	startAgain(t, left)
-	testkit.Await(t, procs.RespondsOK("http://"+left.Admin+"/readyz"))
-	agree(t, c.Stores[:1], want)
-	redisCLI(t, left.Redis, "SET", "after", "recovery")
-	want = contents(t, left)
+	t.Log(mustRun(t, append(recovery, "--confirm="+survivor.Name())...))
+	restartNode(t, survivor)
+	testkit.Await(t, procs.RespondsOK("http://"+survivor.Admin+"/readyz"))
+	awaitDigest(t, c.Stores[:1], want)
+	redisCLI(t, survivor.Redis, "SET", "after", "recovery")
+	want = nodeDigest(t, survivor)
 
 	// A store of the old cluster is rejected.
-	startAgain(t, late)
+	restartNode(t, returning)
 	testkit.Await(t, func(context.Context) error {
-		if !bytes.Contains([]byte(late.Tail(200)), []byte("another cluster")) {
-			return fmt.Errorf("it does not log that this is another cluster:\n%s", late.Tail(20))
+		if !bytes.Contains([]byte(returning.Tail(200)), []byte("another cluster")) {
+			return fmt.Errorf("the old store has not logged the cluster mismatch:\n%s", returning.Tail(20))
 		}
 		return nil
 	})
-	if err := holds(t, left.Redis, want)(testkit.Context(t)); err != nil {
+	if err := hasDigest(t, survivor.Redis, want)(testkit.Context(t)); err != nil {
 		t.Error(err)
 	}
-	if err := late.Kill(); err != nil {
+	if err := returning.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	wipe(t, dirs[late])
-	startAgain(t, lost)
-	startAgain(t, late)
+	wipe(t, dirs[returning])
+	restartNode(t, lost)
+	restartNode(t, returning)
 	if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	agree(t, c.Stores, want)
+	awaitDigest(t, c.Stores, want)
 
 	// A store with a flipped bit does not start, prints what to do, and is replaced.
-	redisCLI(t, left.Redis, "SET", "marker", "kilroy-was-there")
-	want = contents(t, left)
-	agree(t, c.Stores, want)
-	if err := late.Kill(); err != nil {
+	redisCLI(t, survivor.Redis, "SET", "marker", "kilroy-was-there")
+	want = nodeDigest(t, survivor)
+	awaitDigest(t, c.Stores, want)
+	if err := returning.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	flip(t, dirs[late], "kilroy-was-there")
-	if err := late.Restart(testkit.Context(t)); err != nil {
+	flipBitInLog(t, dirs[returning], "kilroy-was-there")
+	if err := returning.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
 	select {
-	case <-late.Done():
+	case <-returning.Done():
 	case <-testkit.Context(t).Done():
-		t.Fatalf("a node with a damaged log runs:\n%s", late.Tail(20))
+		t.Fatalf("a node with a damaged log keeps running:\n%s", returning.Tail(20))
 	}
-	if tail := late.Tail(2); late.ExitCode() != 1 || !strings.Contains(tail, "is damaged: "+dirs[late]+"/wal/") || !strings.Contains(tail, "hint: replace this node") {
-		t.Errorf("exit status %d:\n%s", late.ExitCode(), tail)
+	if tail := returning.Tail(2); returning.ExitCode() != 1 || !strings.Contains(tail, "is damaged: "+dirs[returning]+"/wal/") || !strings.Contains(tail, "hint: replace this node") {
+		t.Errorf("exit status %d:\n%s", returning.ExitCode(), tail)
 	}
-	wipe(t, dirs[late])
-	startAgain(t, late)
+	wipe(t, dirs[returning])
+	restartNode(t, returning)
 	if _, err := c.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	agree(t, c.Stores, want)
+	awaitDigest(t, c.Stores, want)
 }
 
-// contents returns the digest of a node's data.
-func contents(t *testing.T, n *procs.Node) string {
+// nodeDigest returns the digest of a node's data.
+func nodeDigest(t *testing.T, n *procs.Node) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "dump.rdb")
 	mustRun(t, "backup", "--stale", "--format=rdb", "--join="+n.Redis, file)
@@ -139,7 +139,7 @@ func contents(t *testing.T, n *procs.Node) string {
 	return d
 }
 
-func startAgain(t *testing.T, n *procs.Node) {
+func restartNode(t *testing.T, n *procs.Node) {
 	t.Helper()
 	if err := n.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
@@ -157,8 +157,8 @@ func wipe(t *testing.T, dir string) {
 	}
 }
 
-// flip changes one bit of a text in the log.
-func flip(t *testing.T, dir, text string) {
+// flipBitInLog finds text in the write-ahead log and flips one of its bits.
+func flipBitInLog(t *testing.T, dir, text string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "wal", "*.wal"))
 	if err != nil {

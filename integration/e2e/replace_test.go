@@ -13,12 +13,12 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// A user whose machine is lost for good replaces it with one command and loses no write: the
-// leader is killed under load and its data deleted.
+// A permanently lost machine can be replaced with one command, without losing a write. Here the
+// leader is killed under load and its data is deleted.
 func TestReplaceLostMachine(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
-	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3})
+	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,14 +26,14 @@ func TestReplaceLostMachine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := startClients(cluster.Stores, 2, "n")
-	defer c.end()
-	c.more(t, 200)
+	c := startCounterClients(cluster.Stores, 2, "n")
+	defer c.stopAndWait()
+	c.awaitReplies(t, 200)
 	if err := leader.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	c.more(t, 200)
-	wipe(t, dirOf(t, lab, leader.Name()))
+	c.awaitReplies(t, 200)
+	wipe(t, labDir(t, lab, leader.Name()))
 	fresh, err := cluster.AddStore(testkit.Context(t), "fresh")
 	if err != nil {
 		t.Fatal(err)
@@ -50,17 +50,17 @@ func TestReplaceLostMachine(t *testing.T) {
 	}
 	for _, n := range cluster.Stores {
 		testkit.Await(t, func(ctx context.Context) error {
-			list, _, err := run(ctx, t, "members", "--join="+n.Redis)
+			list, _, err := runPingd(ctx, t, "members", "--join="+n.Redis)
 			if strings.Contains(list, leader.Name()) || strings.Count(list, "\n") != 4 {
 				err = errors.Join(err, fmt.Errorf("members on %s:\n%s", n.Name(), list))
 			}
 			return err
 		})
 	}
-	// A repeated command reports that the old store is no member.
-	if _, _, err := run(testkit.Context(t), t, "replace", leader.Name(), fresh.Name(), "--join="+fresh.Redis); err == nil || !strings.Contains(err.Error(), leader.Name()) {
+	// Running the command again reports that the old store is not a member.
+	if _, _, err := runPingd(testkit.Context(t), t, "replace", leader.Name(), fresh.Name(), "--join="+fresh.Redis); err == nil || !strings.Contains(err.Error(), leader.Name()) {
 		t.Errorf("repeated command: %v", err)
 	}
-	c.more(t, 200)
+	c.awaitReplies(t, 200)
 	c.check(t, fresh)
 }

@@ -21,14 +21,14 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// fresh sends each GET over a new connection, which fails if the port is closed even for a
-// moment.
-func fresh(t *testing.T, url, want string) *getting {
-	return startGettingOver(t, &http.Transport{DisableKeepAlives: true}, 4, url, want)
+// startReconnectingLoad sends each GET over a new connection, so a request fails if the port is
+// closed even for a moment.
+func startReconnectingLoad(t *testing.T, url, want string) *getLoad {
+	return startGetLoadWith(t, &http.Transport{DisableKeepAlives: true}, 4, url, want)
 }
 
-// Visitors see no failure when a proxy is restarted under load, over kept and new connections,
-// and an upgraded connection stays open.
+// Clients see no failure during a hot restart of the proxy under load, over keep-alive and new
+// connections, and an upgraded connection stays open.
 func TestProxyIsReplacedUnderLoad(t *testing.T) {
 	testkit.Need(t, "nginx", "nginx-light")
 	for name, loops := range map[string]string{"loops": "0", "goroutines": "-1"} {
@@ -46,15 +46,15 @@ func TestProxyIsReplacedUnderLoad(t *testing.T) {
 			t.Cleanup(func() { _ = os.RemoveAll(dir) })
 			p := startSingle(t, lab, "front0", "proxy", "--proxy-loops="+loops, "--proxy-handover="+filepath.Join(dir, "s"),
 				"--backend="+app.Addr, "--route=/echo="+echo)
-			rotation(t, p.Admin, app.Addr, true)
-			rotation(t, p.Admin, echo, true)
-			kept, reconnecting := startGetting(t, "http://"+p.Proxy+"/", "hello"), fresh(t, "http://"+p.Proxy+"/", "hello")
-			tunnel := upgrade(t, p.Proxy)
+			awaitRotation(t, p.Admin, app.Addr, true)
+			awaitRotation(t, p.Admin, echo, true)
+			keepAlive, reconnecting := startGetLoad(t, "http://"+p.Proxy+"/", "hello"), startReconnectingLoad(t, "http://"+p.Proxy+"/", "hello")
+			tunnel := openTunnel(t, p.Proxy)
 			for i := range 3 {
-				kept.more(t, 200)
-				reconnecting.more(t, 50)
+				keepAlive.awaitResponses(t, 200)
+				reconnecting.awaitResponses(t, 50)
 				next, err := lab.Start(testkit.Context(t), procs.Spec{
-					Name: fmt.Sprintf("front%d", i+1), Path: pingd(t), Args: []string{
+					Name: fmt.Sprintf("front%d", i+1), Path: pingdPath(t), Args: []string{
 						"--role=proxy", "--name=front0", "--data=" + dir, "--proxy-addr=" + p.Proxy, "--admin-addr=" + p.Admin,
 						"--proxy-loops=" + loops, "--proxy-handover=" + filepath.Join(dir, "s"), "--backend=" + app.Addr, "--route=/echo=" + echo,
 					},
@@ -63,7 +63,7 @@ func TestProxyIsReplacedUnderLoad(t *testing.T) {
 					t.Fatal(err)
 				}
 				if i == 0 {
-					testkit.Await(t, func(ctx context.Context) error { return takenOver(ctx, next) })
+					testkit.Await(t, func(ctx context.Context) error { return checkTakenOver(ctx, next) })
 					tunnel.echo(t) // served by the old process
 					tunnel.close()
 				}
@@ -71,13 +71,13 @@ func TestProxyIsReplacedUnderLoad(t *testing.T) {
 					t.Fatalf("the old process: %v", err)
 				}
 				p.Process = next
-				rotation(t, p.Admin, app.Addr, true)
+				awaitRotation(t, p.Admin, app.Addr, true)
 			}
-			kept.more(t, 200)
-			reconnecting.more(t, 50)
-			kept.check(t)
+			keepAlive.awaitResponses(t, 200)
+			reconnecting.awaitResponses(t, 50)
+			keepAlive.check(t)
 			reconnecting.check(t)
-			t.Logf("%d requests over kept connections, %d over new ones", kept.done.Load(), reconnecting.done.Load())
+			t.Logf("%d requests over keep-alive connections, %d over new ones", keepAlive.done.Load(), reconnecting.done.Load())
 			if err := p.Terminate(testkit.Context(t)); err != nil {
 				t.Error(err)
 			}
@@ -85,7 +85,7 @@ func TestProxyIsReplacedUnderLoad(t *testing.T) {
 	}
 }
 
-func takenOver(_ context.Context, p *procs.Process) error {
+func checkTakenOver(_ context.Context, p *procs.Process) error {
 	text, err := os.ReadFile(p.LogPath())
 	if err == nil && !strings.Contains(string(text), "took over from the previous process") {
 		err = errors.New("not taken over yet")
@@ -93,14 +93,14 @@ func takenOver(_ context.Context, p *procs.Process) error {
 	return err
 }
 
-// Visitors see no failure while servers are registered and removed under load, and a WebSocket
-// to a removed server stays open.
-func TestServersChangeUnderLoad(t *testing.T) {
+// Clients see no failure while backends are registered and removed under load, and a WebSocket to a
+// removed backend stays open.
+func TestBackendsChangeUnderLoad(t *testing.T) {
 	testkit.Need(t, "nginx", "nginx-light")
 	lab := procs.ForTest(t)
 	p := startSingle(t, lab, "front", "store,proxy")
 	testkit.Await(t, procs.Listens(p.Redis))
-	testkit.Await(t, func(context.Context) error { // until it has become leader
+	testkit.Await(t, func(context.Context) error { // wait until the store has become the leader
 		if got := redisCLI(t, p.Redis, "SET", "warm", "up"); got != "OK" {
 			return errors.New(got)
 		}
@@ -116,61 +116,62 @@ func TestServersChangeUnderLoad(t *testing.T) {
 		redisCLI(t, p.Redis, "SET", "/app/servers/"+app.Name(), app.Addr)
 	}
 	for _, app := range apps {
-		rotation(t, p.Admin, app.Addr, true)
+		awaitRotation(t, p.Admin, app.Addr, true)
 	}
 	echo := startEcho(t)
 	redisCLI(t, p.Redis, "SET", "/app/servers/echo", echo)
-	rotation(t, p.Admin, echo, true)
+	awaitRotation(t, p.Admin, echo, true)
 	var tunnel *tunnel
-	for tunnel == nil { // three of four servers do not upgrade
-		tunnel = tryUpgrade(t, p.Proxy)
+	for tunnel == nil { // only one of the four backends accepts the upgrade
+		tunnel = tryOpenTunnel(t, p.Proxy)
 	}
 	redisCLI(t, p.Redis, "DEL", "/app/servers/echo")
-	gone(t, p.Admin, echo)
+	awaitRemoved(t, p.Admin, echo)
 	tunnel.echo(t)
 
-	load := startGetting(t, "http://"+p.Proxy+"/", "hello")
+	load := startGetLoad(t, "http://"+p.Proxy+"/", "hello")
 	for i := range 9 {
 		app := apps[i%len(apps)]
 		key := "/app/servers/" + app.Name()
 		switch i % 3 {
 		case 0:
 			redisCLI(t, p.Redis, "DEL", key)
-			gone(t, p.Admin, app.Addr)
+			awaitRemoved(t, p.Admin, app.Addr)
 			redisCLI(t, p.Redis, "SET", key, app.Addr)
 		case 1:
 			redisCLI(t, p.Redis, "SET", key, app.Addr+" weight=5")
 		default:
 			redisCLI(t, p.Redis, "PEXPIRE", key, "1")
-			gone(t, p.Admin, app.Addr)
+			awaitRemoved(t, p.Admin, app.Addr)
 			redisCLI(t, p.Redis, "SET", key, app.Addr+" maxconn=1000")
 		}
-		rotation(t, p.Admin, app.Addr, true)
-		load.more(t, 50)
+		awaitRotation(t, p.Admin, app.Addr, true)
+		load.awaitResponses(t, 50)
 		tunnel.echo(t)
 	}
 	load.check(t)
 	tunnel.close()
-	t.Logf("%d requests while servers came and went", load.done.Load())
+	t.Logf("%d requests while backends came and went", load.done.Load())
 }
 
-// gone waits until a server is out of the proxy's rotation. It may still finish its requests.
-func gone(t *testing.T, admin, addr string) {
+// awaitRemoved waits until a backend is out of the proxy's rotation. The backend may still be
+// finishing requests.
+func awaitRemoved(t *testing.T, admin, addr string) {
 	t.Helper()
 	testkit.Await(t, func(ctx context.Context) error {
-		b, err := row(ctx, admin, addr)
+		b, err := backendStatus(ctx, admin, addr)
 		if err == nil && b.State == "UP" {
 			return fmt.Errorf("%s is %s", addr, b.State)
 		}
-		if s, err2 := proxyStatus(ctx, admin); err2 != nil || len(s.Backends) == 0 {
-			return errors.Join(err2, errors.New("no status"))
+		if s, statusErr := proxyStatus(ctx, admin); statusErr != nil || len(s.Backends) == 0 {
+			return errors.Join(statusErr, errors.New("no status"))
 		}
 		return nil
 	})
 }
 
-// startEcho starts a server that sends back every byte on upgraded connections, and answers
-// 200 "hello" to other requests.
+// startEcho starts a backend that echoes every byte on upgraded connections, and responds to other
+// requests with "hello".
 func startEcho(t *testing.T) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -200,22 +201,22 @@ func startEcho(t *testing.T) string {
 
 // tunnel is an upgraded connection through the proxy.
 type tunnel struct {
-	conn net.Conn
-	r    *bufio.Reader
-	n    int
+	conn      net.Conn
+	r         *bufio.Reader
+	linesSent int
 }
 
-func upgrade(t *testing.T, addr string) *tunnel {
+func openTunnel(t *testing.T, addr string) *tunnel {
 	t.Helper()
-	if u := tryUpgrade(t, addr); u != nil {
+	if u := tryOpenTunnel(t, addr); u != nil {
 		return u
 	}
 	t.Fatal("not upgraded")
 	return nil
 }
 
-// tryUpgrade is upgrade, but returns nil if the server does not upgrade.
-func tryUpgrade(t *testing.T, addr string) *tunnel {
+// tryOpenTunnel is like openTunnel, but returns nil if the backend does not accept the upgrade.
+func tryOpenTunnel(t *testing.T, addr string) *tunnel {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -239,8 +240,8 @@ func tryUpgrade(t *testing.T, addr string) *tunnel {
 // echo sends a line and waits until it comes back.
 func (u *tunnel) echo(t *testing.T) {
 	t.Helper()
-	u.n++
-	line := fmt.Sprintf("line %d\n", u.n)
+	u.linesSent++
+	line := fmt.Sprintf("line %d\n", u.linesSent)
 	if _, err := io.WriteString(u.conn, line); err != nil {
 		t.Fatalf("upgraded connection: %v", err)
 	}

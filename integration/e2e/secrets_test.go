@@ -20,11 +20,11 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// The secret is changed while the nodes are restarted one by one: nobody who knows the old one
-// before, or the new one after, is refused at any moment.
+// The secret can be rotated with rolling restarts. A client is never rejected, whether it still
+// uses the old secret or has switched to the new one.
 func TestSecretIsChangedWithoutAGap(t *testing.T) {
 	t.Parallel()
-	const before, after = "the secret before", "the secret after"
+	const oldSecret, newSecret = "the secret before", "the secret after"
 	file := filepath.Join(t.TempDir(), "secret")
 	write := func(lines ...string) {
 		t.Helper()
@@ -32,43 +32,43 @@ func TestSecretIsChangedWithoutAGap(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write(before)
+	write(oldSecret)
 	c, err := procs.StartCluster(testkit.Context(t), procs.ForTest(t), procs.ClusterConfig{
-		Binary: pingd(t), Stores: 3, Secret: before, StoreArgs: []string{"--secret-file=" + file},
+		Binary: pingdPath(t), Stores: 3, Secret: oldSecret, StoreArgs: []string{"--secret-file=" + file},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	var known atomic.Value
-	known.Store(before)
+	var clientSecret atomic.Value
+	clientSecret.Store(oldSecret)
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer stop()
-	var asked atomic.Int64
+	var logins atomic.Int64
 	for _, n := range c.Stores {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				if err := logIn(ctx, n, known.Load().(string)); err != nil {
+				if err := logIn(ctx, n, clientSecret.Load().(string)); err != nil {
 					t.Errorf("%s: %v", n.Name(), err)
 					return
 				}
-				asked.Add(1)
+				logins.Add(1)
 				time.Sleep(20 * time.Millisecond)
 			}
 		})
 	}
-	restart := func(lines ...string) {
+	rollingRestart := func(lines ...string) {
 		t.Helper()
 		write(lines...)
 		for _, n := range c.Stores {
 			if err := errors.Join(n.Terminate(testkit.Context(t)), n.Restart(testkit.Context(t))); err != nil {
 				t.Fatal(err)
 			}
-			testkit.Await(t, func(ctx context.Context) error { // as the other nodes see it, and itself
+			testkit.Await(t, func(ctx context.Context) error { // wait until every node can write again
 				for _, n := range c.Stores {
-					if _, err := respclient.AskAs(ctx, n.Redis, known.Load().(string), "INCR", "n"); err != nil {
+					if _, err := respclient.AskAs(ctx, n.Redis, clientSecret.Load().(string), "INCR", "n"); err != nil {
 						return err
 					}
 				}
@@ -76,15 +76,15 @@ func TestSecretIsChangedWithoutAGap(t *testing.T) {
 			})
 		}
 	}
-	restart(before, after)
-	restart(after, before)
-	known.Store(after)
-	restart(after)
-	testkit.Eventually(t, "30 logins", func() bool { return asked.Load() >= 30 || t.Failed() })
+	rollingRestart(oldSecret, newSecret)
+	rollingRestart(newSecret, oldSecret)
+	clientSecret.Store(newSecret)
+	rollingRestart(newSecret)
+	testkit.Eventually(t, "30 logins", func() bool { return logins.Load() >= 30 || t.Failed() })
 	stop()
 	wg.Wait()
-	if _, err := respclient.AskAs(testkit.Context(t), c.Stores[0].Redis, before, "PING"); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
-		t.Errorf("the secret before is still valid: %v", err)
+	if _, err := respclient.AskAs(testkit.Context(t), c.Stores[0].Redis, oldSecret, "PING"); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
+		t.Errorf("the old secret is still valid: %v", err)
 	}
 }
 
@@ -102,7 +102,7 @@ func logIn(ctx context.Context, n *procs.Node, secret string) error {
 	req.SetBasicAuth("", secret)
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return nil // it restarts
+		return nil // the store is restarting
 	}
 	res.Body.Close()
 	if res.StatusCode == http.StatusUnauthorized {

@@ -18,24 +18,24 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// notices is the notification socket of a service manager.
-type notices struct {
+// notifySocket stands in for systemd's notification socket (see sd_notify(3)).
+type notifySocket struct {
 	t    *testing.T
 	conn *net.UnixConn
 }
 
-func listenForNotices(t *testing.T) *notices {
+func listenNotifySocket(t *testing.T) *notifySocket {
 	t.Helper()
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(t.TempDir(), "notify"), Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	return &notices{t, conn}
+	return &notifySocket{t, conn}
 }
 
-// awaitLine reads messages until one has the line.
-func (n *notices) awaitLine(line string) {
+// awaitLine reads messages until one contains the line.
+func (n *notifySocket) awaitLine(line string) {
 	n.t.Helper()
 	b := make([]byte, 4096)
 	_ = n.conn.SetReadDeadline(time.Now().Add(testkit.Patience))
@@ -51,29 +51,33 @@ func (n *notices) awaitLine(line string) {
 }
 
 // discard drops the messages that have arrived.
-func (n *notices) discard() {
+func (n *notifySocket) discard() {
 	b := make([]byte, 4096)
-	for err := error(nil); err == nil; _, err = n.conn.Read(b) {
+	for {
 		_ = n.conn.SetReadDeadline(time.Now().Add(time.Millisecond))
+		if _, err := n.conn.Read(b); err != nil {
+			return
+		}
 	}
 }
 
-// systemd starts dependent services when the stack is ready, and restarts a process that hangs:
-// it is notified of start, stop and watchdog pings, which a frozen process does not send.
+// pingd notifies systemd when it is ready and when it stops, so that dependent services start at
+// the right time. It also sends watchdog pings, which stop when the process is frozen, so that
+// systemd can restart a process that hangs.
 func TestServiceNotifications(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
-	n := listenForNotices(t)
+	n := listenNotifySocket(t)
 	admin, err := lab.Addr()
 	if err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"--data=" + dirOf(t, lab, "data"), "--admin-addr=" + admin}
+	args := []string{"--data=" + labDir(t, lab, "data"), "--admin-addr=" + admin}
 	for _, flag := range []string{"proxy", "counter", "redis", "raft", "sentinel"} {
 		args = append(args, "--"+flag+"-addr=:0")
 	}
 	p, err := lab.Start(testkit.Context(t), procs.Spec{
-		Name: "pingd", Path: pingd(t), Args: args,
+		Name: "pingd", Path: pingdPath(t), Args: args,
 		Env: []string{"NOTIFY_SOCKET=" + n.conn.LocalAddr().String(), "WATCHDOG_USEC=200000"},
 	})
 	if err != nil {
@@ -103,7 +107,7 @@ func TestServiceNotifications(t *testing.T) {
 	}
 }
 
-// Users install docs/pingd.service: systemd accepts it and rates it as well protected.
+// systemd accepts docs/pingd.service and rates it as well sandboxed.
 func TestSystemdUnit(t *testing.T) {
 	t.Parallel()
 	analyze := testkit.Need(t, "systemd-analyze", "systemd")
@@ -111,8 +115,8 @@ func TestSystemdUnit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The test's binary.
-	text := strings.ReplaceAll(string(unit), "/usr/local/bin/pingd", pingd(t))
+	// Point the unit at the binary under test.
+	text := strings.ReplaceAll(string(unit), "/usr/local/bin/pingd", pingdPath(t))
 	path := filepath.Join(t.TempDir(), "pingd.service")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -126,29 +130,29 @@ func TestSystemdUnit(t *testing.T) {
 	}
 }
 
-// The commands of docs/repair.md repair a service that runs as docs/pingd.service says. systemctl is
-// a script that does what systemd does for StateDirectory and DynamicUser.
+// The commands in docs/repair.md repair a service that runs under docs/pingd.service. A script
+// stands in for systemctl and imitates StateDirectory and DynamicUser.
 func TestRepairPageWithUnit(t *testing.T) {
 	t.Parallel()
 	setpriv := testkit.Need(t, "setpriv", "util-linux")
 	testkit.NeedRoot(t)
 	lab := procs.ForTest(t)
-	dir, err := os.MkdirTemp("", "pingd-service") // that of t is closed to other users
+	dir, err := os.MkdirTemp("", "pingd-service") // other users cannot access t.TempDir()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = exec.Command(dir+"/bin/systemctl", "stop").Run() // the last run has no other end
+		_ = exec.Command(dir+"/bin/systemctl", "stop").Run() // stop the service that the last step started
 		os.RemoveAll(dir)
 	})
 	admin, err1 := lab.Addr()
 	redis, err2 := lab.Addr()
-	start := regexp.MustCompile(`(?m)^ExecStart=/usr/local/bin/(pingd .*)$`).FindStringSubmatch(document(t, "docs/pingd.service"))
+	start := regexp.MustCompile(`(?m)^ExecStart=/usr/local/bin/(pingd .*)$`).FindStringSubmatch(readDocument(t, "docs/pingd.service"))
 	if start == nil || err1 != nil || err2 != nil {
 		t.Fatal(start, err1, err2)
 	}
-	const user = "61184" // of those that DynamicUser takes
-	here := strings.NewReplacer("%S", dir+"/lib", "/etc/", dir+"/", "/var/", dir+"/")
+	const user = "61184" // a user ID in the range of DynamicUser
+	relocate := strings.NewReplacer("%S", dir+"/lib", "/etc/", dir+"/", "/var/", dir+"/")
 	files := map[string]string{
 		"secret":     "c2VjcmV0IG9mIHRoZSBzZXJ2aWNl",
 		"pingd.conf": "name = h1\nrole = store\nraft-addr = :0\nsentinel-addr = off\nredis-addr = " + redis + "\nadmin-addr = " + admin + "\n",
@@ -159,7 +163,7 @@ start)
 	mkdir -p lib/private/pingd
 	chown ` + user + " lib/private/pingd secret" + `
 	ln -sfn private/pingd lib/pingd
-	CREDENTIALS_DIRECTORY=$PWD ` + setpriv + " --reuid " + user + " --clear-groups " + here.Replace(start[1]) + ` >>log 2>&1 &
+	CREDENTIALS_DIRECTORY=$PWD ` + setpriv + " --reuid " + user + " --clear-groups " + relocate.Replace(start[1]) + ` >>log 2>&1 &
 	echo $! >pid
 	pingd health --ready --wait=30s;;
 stop)
@@ -168,7 +172,7 @@ stop)
 esac
 `,
 	}
-	binary, err := os.ReadFile(pingd(t))
+	binary, err := os.ReadFile(pingdPath(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,45 +199,45 @@ esac
 		return strings.TrimSpace(string(out))
 	}
 	_, port, _ := net.SplitHostPort(redis)
-	count := func(want string) {
+	checkIncr := func(want string) {
 		t.Helper()
 		if got := shell("pingd redis-cli -p " + port + " INCR n"); got != want {
-			t.Errorf("the count is %s, not %s", got, want)
+			t.Errorf("the count is %s, want %s", got, want)
 		}
 	}
 	var steps []string
-	_, page, _ := strings.Cut(document(t, "docs/repair.md"), "## Replace a node's data")
+	_, page, _ := strings.Cut(readDocument(t, "docs/repair.md"), "## Replace a node's data")
 	for _, b := range shellBlock.FindAllStringSubmatch(page, -1) {
-		steps = append(steps, here.Replace(b[2]))
+		steps = append(steps, relocate.Replace(b[2]))
 	}
 	if len(steps) != 7 {
-		t.Fatalf("the page has %d blocks of commands; known are replace, recover and undo, and four to drop entries", len(steps))
+		t.Fatalf("the page has %d blocks of commands; want 7: replace, recover, undo, and four that drop entries", len(steps))
 	}
 	shell("systemctl start")
-	count("1")
+	checkIncr("1")
 	shell(steps[1]) // recover
-	count("2")
+	checkIncr("2")
 	shell(steps[2]) // undo
-	count("2")
+	checkIncr("2")
 	shell(steps[0]) // replace
-	count("1")
+	checkIncr("1")
 	if _, err := os.Stat(filepath.Join(dir, "lib/pingd.damaged/stable.db")); err != nil {
 		t.Error(err)
 	}
 
 	shell("pingd redis-cli -p " + port + " FLUSHALL; systemctl stop")
-	index := entryOf(t, shell("pingd recover --data="+dir+"/lib/pingd --until=10m --list"), "FLUSHALL")
-	drop := func(step int) { shell(strings.ReplaceAll(steps[step], "1234", index)) }
+	index := findEntryIndex(t, shell("pingd recover --data="+dir+"/lib/pingd --until=10m --list"), "FLUSHALL")
+	runDropStep := func(step int) { shell(strings.ReplaceAll(steps[step], "1234", index)) }
 	shell("systemctl start")
-	drop(3) // dry run
-	drop(4) // confirm
-	count("2")
-	drop(6) // start over
+	runDropStep(3) // dry run
+	runDropStep(4) // confirm
+	checkIncr("2")
+	runDropStep(6) // start over
 	shell("systemctl start")
-	count("1")
+	checkIncr("1")
 	shell("systemctl stop")
-	drop(5) // another node
-	count("1")
+	runDropStep(5) // another node
+	checkIncr("1")
 }
 
 // shellBlock matches a block of commands in a document.

@@ -21,7 +21,7 @@ import (
 
 // serviceHost is a machine of a LAN that runs systemd and has pingd's package installed.
 type serviceHost struct {
-	machine
+	systemdMachine
 	lan *procs.Machine
 }
 
@@ -30,12 +30,13 @@ type serviceHost struct {
 func newServiceHost(t *testing.T, on *procs.Machine, deb string) serviceHost {
 	t.Helper()
 	h := serviceHost{lan: on}
-	h.machine = bootSystemd(t, packagesDir(t), func(args []string) (*procs.Process, error) {
+	h.systemdMachine = bootSystemd(t, packagesDir(t), func(args []string) (*procs.Process, error) {
 		return on.Start(testkit.Context(t), "systemd", "unshare '"+strings.Join(args, "' '")+"'")
 	})
 	h.run("rm -f /etc/hosts /etc/resolv.conf")
 	h.writeFile("/etc/hosts", on.ReadFile("/etc/hosts"))
-	// The disk is memory, so it gets no reserve. The election timeout is for the busy host of the test.
+	// The disk is in memory, so the store reserves no space. The election timeout is raised because
+	// the test machine is busy.
 	h.writeFile("/etc/systemd/system/pingd.service.d/test.conf", "[Service]\nEnvironment=PINGD_STORE_RESERVE=0 PINGD_ELECTION_TIMEOUT=500ms\n")
 	h.run(dpkg + "-i /mnt/" + deb)
 	return h
@@ -58,7 +59,7 @@ type workload struct {
 	mu       sync.Mutex
 	failures []error
 	slowest  time.Duration
-	visits   map[int64]bool // the numbers that visitors have received
+	visits   map[int64]bool // the numbers that clients have received
 }
 
 func newWorkload(t *testing.T) *workload {
@@ -97,7 +98,8 @@ func (w *workload) repeat(name string, pause time.Duration, step func(context.Co
 	})
 }
 
-// visit returns a step that gets the number of a visit. It is a failure if a number is given twice.
+// visit returns a step that makes one visit. The step fails if it receives a number that was
+// received before.
 func (w *workload) visit(transport http.RoundTripper, url string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -110,14 +112,14 @@ func (w *workload) visit(transport http.RoundTripper, url string) func(context.C
 		}
 		defer resp.Body.Close()
 		body, err := io.ReadAll(resp.Body)
-		number, notNumber := strconv.ParseInt(strings.TrimSpace(string(body)), 10, 64)
-		if err != nil || notNumber != nil || resp.StatusCode != http.StatusOK {
+		number, parseErr := strconv.ParseInt(strings.TrimSpace(string(body)), 10, 64)
+		if err != nil || parseErr != nil || resp.StatusCode != http.StatusOK {
 			return errors.Join(fmt.Errorf("%s: %q", resp.Status, body), err)
 		}
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.visits[number] {
-			return fmt.Errorf("the number %d was given twice", number)
+			return fmt.Errorf("the number %d was received twice", number)
 		}
 		w.visits[number] = true
 		return nil

@@ -42,8 +42,9 @@ proxy-tcp = :7001=127.0.0.1:6379
 route = unused.example.org/=/app/unused/
 `)
 	h.run("systemctl start pingd")
-	h.run("curl -fsS --retry 60 --retry-delay 1 --retry-all-errors h1 h1:7000") // until the counter has registered
-	h.run("pingd status")                                                       // root needs no flag for the secret
+	// wait until the counter has registered
+	h.run("curl -fsS --retry 60 --retry-delay 1 --retry-all-errors h1 h1:7000")
+	h.run("pingd status") // root needs no flag for the secret
 
 	anyCertificate := func() *tls.Config { return &tls.Config{InsecureSkipVerify: true} } //nolint:gosec // self-signed
 	w := newWorkload(t)
@@ -77,7 +78,7 @@ route = unused.example.org/=/app/unused/
 	h.run(dpkg + "-i /mnt/" + packageName + ".deb")
 	w.check("an upgrade")
 
-	// An idle connection does not make new clients wait for all of --proxy-grace.
+	// An idle connection does not make new clients wait for the full --proxy-grace.
 	idle, err := h.lan.Dial(testkit.Context(t), "tcp", "h1:7001")
 	if err != nil {
 		t.Fatal(err)
@@ -117,7 +118,7 @@ route = unused.example.org/=/app/unused/
 	h.run("systemctl restart pingd; systemctl stop pingd")
 	awaitRefusal("h1:80")
 
-	// systemd starts a program that always fails again and again.
+	// The ports are closed even while systemd keeps restarting a program that fails.
 	h.run("systemctl start pingd; ln -sf /bin/false /usr/bin/pingd; systemctl restart pingd || true")
 	awaitRefusal("h1:80")
 }

@@ -25,8 +25,9 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// noOtherLimits leaves only the detection of silent backends to end a request.
-const noOtherLimits = " --admin-addr=off --timeout-response=1h --timeout-connect=1h --timeout-client=1h --check-interval=1h"
+// longTimeouts disables the proxy's timeouts in effect, so that only the detection of silent
+// backends can end a request.
+const longTimeouts = " --admin-addr=off --timeout-response=1h --timeout-connect=1h --timeout-client=1h --check-interval=1h"
 
 func listenOn(t *testing.T, m *procs.Machine, port int) (ln net.Listener) {
 	t.Helper()
@@ -43,14 +44,14 @@ func listenOn(t *testing.T, m *procs.Machine, port int) (ln net.Listener) {
 // serveAllProtocols serves HTTP/1.1 and HTTP/2 on the ports 8000 and 8001, and HTTPS on port 8443.
 func serveAllProtocols(t *testing.T, m *procs.Machine, handler http.HandlerFunc) {
 	t.Helper()
-	certified := httptest.NewTLSServer(nil)
-	certified.Close()
+	certSource := httptest.NewTLSServer(nil)
+	certSource.Close()
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	server := &http.Server{Handler: handler, Protocols: &protocols, ErrorLog: log.New(io.Discard, "", 0)}
 	var wg sync.WaitGroup
-	for _, ln := range []net.Listener{listenOn(t, m, 8000), listenOn(t, m, 8001), tls.NewListener(listenOn(t, m, 8443), certified.TLS)} {
+	for _, ln := range []net.Listener{listenOn(t, m, 8000), listenOn(t, m, 8001), tls.NewListener(listenOn(t, m, 8443), certSource.TLS)} {
 		wg.Go(func() { _ = server.Serve(ln) })
 	}
 	t.Cleanup(func() {
@@ -69,7 +70,8 @@ func newLocalClient(t *testing.T, m *procs.Machine) localClient {
 	return localClient{testkit.Context(t), &http.Client{Transport: &http.Transport{DialContext: m.Dial, DisableKeepAlives: true}}}
 }
 
-// send returns the body of a response with status 200, the status of any other, or "broken".
+// send returns the body of a response with status 200, and the status code of any other response.
+// It returns "broken" if the connection fails, and "no response" on a timeout.
 func (v localClient) send(method string, port int, path string, body []byte) string {
 	req, _ := http.NewRequestWithContext(v.ctx, method, fmt.Sprintf("http://127.0.0.1:%d%s", port, path), bytes.NewReader(body))
 	resp, err := v.client.Do(req)
@@ -89,18 +91,20 @@ func (v localClient) send(method string, port int, path string, body []byte) str
 	return string(text)
 }
 
-// The preferred backend's machine becomes silent while the proxy has connections in every state.
+// The preferred backend's machine stops responding while the proxy has connections to it in every
+// state. Each request must be retried on the backup or fail within two seconds.
 func TestSilentBackend(t *testing.T) {
 	t.Parallel()
 	t.Run("cut off", func(t *testing.T) { testSilentBackend(t, 100, 100) })
 	t.Run("only sends", func(t *testing.T) { testSilentBackend(t, 0, 100) })
 }
 
-// testSilentBackend drops the given percentages of what the backend's machine sends and receives.
+// testSilentBackend drops the given percentages of the packets that the backend's machine sends and
+// receives.
 func testSilentBackend(t *testing.T, sent, received int) {
 	lan := procs.NewLAN(t)
 	front, lost, spare := lan.AddMachine("h1"), lan.AddMachine("h2"), lan.AddMachine("h3")
-	front.Install(pingd(t), "pingd")
+	front.Install(pingdPath(t), "pingd")
 	arrived, silent := make(chan struct{}, 1000), make(chan struct{})
 	serveAllProtocols(t, lost, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, "h2")
@@ -127,9 +131,9 @@ func testSilentBackend(t *testing.T, sent, received int) {
 		{"HTTP/2", "--backend='h2:8000 proto=h2' --backend='h3:8000 proto=h2 backup' --proxy-addr=:%d"},
 		{"TCP mode", "--backend=h3:8000 --proxy-tcp=':%d=h2:8000,h3:8000;backup' --proxy-addr=:70"},
 	}
-	v := newLocalClient(t, front)
+	client := newLocalClient(t, front)
 	for i, setup := range setups {
-		if _, err := front.Start(v.ctx, fmt.Sprint("proxy", i), "pingd --role=proxy "+fmt.Sprintf(setup.flags, 80+i)+noOtherLimits); err != nil {
+		if _, err := front.Start(client.ctx, fmt.Sprint("proxy", i), "pingd --role=proxy "+fmt.Sprintf(setup.flags, 80+i)+longTimeouts); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -142,37 +146,37 @@ func testSilentBackend(t *testing.T, sent, received int) {
 		}
 		wg.Go(func() {
 			what := fmt.Sprintf("%s: %s %s", setups[i].name, method, path)
-			if got := v.send(method, 80+i, path, nil); got != want {
+			if got := client.send(method, 80+i, path, nil); got != want {
 				t.Errorf("%s: %s, want %s", what, got, want)
 			}
 			<-silent
 			testkit.CheckDuration(t, what, time.Since(silentSince), 2*time.Second)
 		})
 	}
-	const crowd = 150 // more than the budget for retries allows
+	const manyRequests = 150 // more than the retry budget allows
 	waiting := 0
 	for i := range setups {
-		testkit.Eventually(t, "the preferred backend serves", func() bool { return v.send("GET", 80+i, "/", nil) == "h2" })
+		testkit.Eventually(t, "the preferred backend serves", func() bool { return client.send("GET", 80+i, "/", nil) == "h2" })
 		expect(i, "GET", "/slow", "h3")
 		expect(i, "POST", "/slow", "502")
 		expect(i, "GET", "/stream", "broken")
 		waiting += 3
 	}
-	for range crowd {
+	for range manyRequests {
 		wg.Go(func() {
-			if got := v.send("GET", 80, "/slow", nil); got != "h3" {
+			if got := client.send("GET", 80, "/slow", nil); got != "h3" {
 				t.Errorf("one of many requests: %s, want h3", got)
 			}
 		})
 	}
-	for range waiting + crowd {
+	for range waiting + manyRequests {
 		select {
 		case <-arrived:
-		case <-v.ctx.Done():
+		case <-client.ctx.Done():
 		}
 	}
-	for i := range setups { // leaves a kept connection
-		if got := v.send("GET", 80+i, "/", nil); got != "h2" {
+	for i := range setups { // leave an idle keep-alive connection to the backend
+		if got := client.send("GET", 80+i, "/", nil); got != "h2" {
 			t.Errorf("%s: %s before the fault, want h2", setups[i].name, got)
 		}
 	}
@@ -183,36 +187,38 @@ func testSilentBackend(t *testing.T, sent, received int) {
 	silentSince = time.Now()
 	close(silent)
 	for i := range setups {
-		expect(i, "GET", "/", "h3") // over the kept connection
-		expect(i, "GET", "/", "h3") // over a new one
+		expect(i, "GET", "/", "h3") // over the keep-alive connection
+		expect(i, "GET", "/", "h3") // over a new connection
 	}
 	wg.Wait()
 
-	// The next requests do not try the silent backend: a POST could not be sent again.
+	// Later requests must avoid the silent backend. A POST shows this, because it could not be
+	// retried.
 	for i := range setups {
-		if got := v.send("POST", 80+i, "/", nil); got != "h3" {
+		if got := client.send("POST", 80+i, "/", nil); got != "h3" {
 			t.Errorf("%s: POST after the fault: %s, want h3", setups[i].name, got)
 		}
 	}
 }
 
-// The kernel repeats a lost SYN from the same port. Here that never succeeds, so only a new attempt does.
+// The kernel retransmits a lost SYN from the same port. Here all SYNs from the first port are
+// dropped, so the request succeeds only if the proxy makes a new connection attempt.
 func TestLostSYNIsReplaced(t *testing.T) {
 	t.Parallel()
 	lan := procs.NewLAN(t)
 	front, back := lan.AddMachine("h1"), lan.AddMachine("h2")
-	front.Install(pingd(t), "pingd")
+	front.Install(pingdPath(t), "pingd")
 	serveAllProtocols(t, back, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Connection", "close")
 		_, _ = io.WriteString(w, "h2")
 	})
-	v := newLocalClient(t, front)
+	client := newLocalClient(t, front)
 	for i, flags := range []string{"--backend=h2:8000", "--backend=h2:8001 --proxy-loops=-1"} {
-		if _, err := front.Start(v.ctx, fmt.Sprint("proxy", i), fmt.Sprintf("pingd --role=proxy --proxy-addr=:%d %s", 80+i, flags+noOtherLimits)); err != nil {
+		if _, err := front.Start(client.ctx, fmt.Sprint("proxy", i), fmt.Sprintf("pingd --role=proxy --proxy-addr=:%d %s", 80+i, flags+longTimeouts)); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Eventually(t, "the backend serves", func() bool { return v.send("GET", 80+i, "/", nil) == "h2" })
-		if _, err := back.Run(v.ctx, fmt.Sprintf(`nft -f - <<END
+		testkit.Eventually(t, "the backend serves", func() bool { return client.send("GET", 80+i, "/", nil) == "h2" })
+		if _, err := back.Run(client.ctx, fmt.Sprintf(`nft -f - <<END
 table ip first%[1]d {
 	set port { type inet_service; flags dynamic; size 1; }
 	chain in { type filter hook input priority 0; tcp dport %[1]d tcp flags == syn add @port { tcp sport }; tcp dport %[1]d tcp sport @port drop; }
@@ -221,7 +227,7 @@ END`, 8000+i)); err != nil {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		if got := v.send("POST", 80+i, "/", nil); got != "h2" {
+		if got := client.send("POST", 80+i, "/", nil); got != "h2" {
 			t.Errorf("%s: %s", flags, got)
 		}
 		testkit.CheckDuration(t, flags, time.Since(began), 500*time.Millisecond)
@@ -233,8 +239,8 @@ func TestSlowBackendIsNotCutOff(t *testing.T) {
 	t.Parallel()
 	lan := procs.NewLAN(t)
 	front, slow := lan.AddMachine("h1"), lan.AddMachine("h2")
-	front.Install(pingd(t), "pingd")
-	v := newLocalClient(t, front)
+	front.Install(pingdPath(t), "pingd")
+	client := newLocalClient(t, front)
 
 	var wg sync.WaitGroup
 	for i, flags := range []string{
@@ -242,25 +248,25 @@ func TestSlowBackendIsNotCutOff(t *testing.T) {
 		"--proxy-tcp=:%[2]d=h2:%[1]d --backend=h2:1 --proxy-addr=:70",
 	} {
 		backend := startSingleWorker(t, listenOn(t, slow, 8000+i))
-		p, err := front.Start(v.ctx, fmt.Sprint("proxy", i), "pingd --role=proxy "+fmt.Sprintf(flags, 8000+i, 80+i)+noOtherLimits)
+		p, err := front.Start(client.ctx, fmt.Sprint("proxy", i), "pingd --role=proxy "+fmt.Sprintf(flags, 8000+i, 80+i)+longTimeouts)
 		if err != nil {
 			t.Fatal(err)
 		}
-		testkit.Eventually(t, "the backend serves", func() bool { return v.send("GET", 80+i, "/", nil) == "0" })
+		testkit.Eventually(t, "the backend serves", func() bool { return client.send("GET", 80+i, "/", nil) == "0" })
 		upload := make([]byte, 16<<20) // more than the sockets hold
 		wg.Go(func() {
-			if got := v.send("POST", 80+i, "/stall", upload); got != fmt.Sprint(len(upload)) {
+			if got := client.send("POST", 80+i, "/stall", upload); got != fmt.Sprint(len(upload)) {
 				t.Errorf("%s: upload: %s\n%s", flags, got, p.Tail(10))
 			}
 		})
 		wg.Go(func() {
 			select {
 			case <-backend.stalled:
-			case <-v.ctx.Done():
+			case <-client.ctx.Done():
 			}
 			for range 4 { // more than the accept queue holds
 				wg.Go(func() {
-					if got := v.send("POST", 80+i, "/", []byte("x")); got != "1" {
+					if got := client.send("POST", 80+i, "/", []byte("x")); got != "1" {
 						t.Errorf("%s: queued request: %s\n%s", flags, got, p.Tail(10))
 					}
 				})
@@ -270,8 +276,9 @@ func TestSlowBackendIsNotCutOff(t *testing.T) {
 	wg.Wait()
 }
 
-// singleWorker serves one request at a time, with an accept queue of two. A request for /stall
-// occupies it for several times the proxy's limit on silence before it reads the body.
+// singleWorker is a backend that serves one request at a time. On a request for /stall, it shrinks
+// its accept queue to two and waits several times as long as the proxy tolerates silence before it
+// reads the body.
 type singleWorker struct{ stalled chan struct{} }
 
 func startSingleWorker(t *testing.T, ln net.Listener) singleWorker {
@@ -313,34 +320,35 @@ func startSingleWorker(t *testing.T, ln net.Listener) singleWorker {
 	return w
 }
 
-// A pingd process with a counter is stopped, as by docker pause. Its kernel still acknowledges.
+// The proxy avoids a counter whose process is frozen, as by docker pause, although the counter's
+// kernel still acknowledges packets.
 func TestFrozenBackend(t *testing.T) {
 	t.Parallel()
 	lan := procs.NewLAN(t)
 	front, frozen := lan.AddMachine("h1"), lan.AddMachine("h2")
-	v := newLocalClient(t, front)
+	client := newLocalClient(t, front)
 	for m, flags := range map[*procs.Machine]string{
 		front:  "--role=store,proxy,counter --data=/var/lib/pingd --proxy-addr=:80 --timeout-response=1h",
 		frozen: "--role=counter --join=h1",
 	} {
-		m.Install(pingd(t), "pingd")
-		if _, err := m.Start(v.ctx, "pingd", "pingd --bind=0.0.0.0 --insecure "+flags); err != nil {
+		m.Install(pingdPath(t), "pingd")
+		if _, err := m.Start(client.ctx, "pingd", "pingd --bind=0.0.0.0 --insecure "+flags); err != nil {
 			t.Fatal(err)
 		}
 	}
 	countersUp := func(n int) func() bool {
 		return func() bool {
-			servers, _ := front.Run(v.ctx, "pingd servers")
+			servers, _ := front.Run(client.ctx, "pingd servers")
 			return strings.Count(servers, " UP ") == n
 		}
 	}
 	testkit.Eventually(t, "two counters are up", countersUp(2))
 	testkit.Eventually(t, "both processes are announced", func() bool {
-		names, _ := front.Run(v.ctx, "pingd redis-cli exists /pingd/nodes/h1 /pingd/nodes/h2")
+		names, _ := front.Run(client.ctx, "pingd redis-cli exists /pingd/nodes/h1 /pingd/nodes/h2")
 		return strings.Contains(names, "2")
 	})
 	visit := func() {
-		if got := v.send("GET", 80, "/", nil); len(got) > 2 { // not a small number of visits
+		if got := client.send("GET", 80, "/", nil); len(got) > 2 { // anything longer is a status code or an error
 			t.Fatalf("visit: %s", got)
 		}
 	}

@@ -39,7 +39,7 @@ func startStoreMachines(t *testing.T) *storeMachines {
 		s.all = append(s.all, lan.AddMachine(name))
 	}
 	for i, m := range s.all {
-		m.Install(pingd(t), "pingd")
+		m.Install(pingdPath(t), "pingd")
 		m.WriteFile("/etc/pingd.secret", storeMachinesSecret, 0o600)
 		command := fmt.Sprintf("pingd --role=store,proxy --name=h%d --advertise=10.0.0.%[1]d --bind=0.0.0.0 --data=/var/lib/pingd "+
 			"--secret-file=/etc/pingd.secret --join=h1,h2,h3 --expect=3", i+1)
@@ -68,7 +68,7 @@ func (s *storeMachines) ask(m *procs.Machine, args ...string) (respclient.Reply,
 	return conn.Call(args...)
 }
 
-// view returns the zero value if the store does not reply.
+// view returns the status of a machine's store, or the zero value if the store does not reply.
 func (s *storeMachines) view(m *procs.Machine) (v storeView) {
 	if reply, err := s.ask(m, "PINGD", "STATUS"); err == nil {
 		_ = json.Unmarshal([]byte(reply.Text), &v)
@@ -76,14 +76,14 @@ func (s *storeMachines) view(m *procs.Machine) (v storeView) {
 	return v
 }
 
-// leaderFirst returns the machines, beginning with that of the leader.
+// leaderFirst returns the machines with the leader first.
 func (s *storeMachines) leaderFirst() []*procs.Machine {
-	var at int
+	var leader int
 	testkit.Eventually(s.t, "a leader", func() bool {
-		at = slices.IndexFunc(s.all, func(m *procs.Machine) bool { v := s.view(m); return v.Leader != "" && v.Leader == v.Name })
-		return at >= 0
+		leader = slices.IndexFunc(s.all, func(m *procs.Machine) bool { v := s.view(m); return v.Leader != "" && v.Leader == v.Name })
+		return leader >= 0
 	})
-	return slices.Concat(s.all[at:], s.all[:at])
+	return slices.Concat(s.all[leader:], s.all[:leader])
 }
 
 // write waits until a write through m is acknowledged, and returns how long that took.
@@ -100,8 +100,8 @@ func (s *storeMachines) must(err error) {
 	}
 }
 
-// The leader's machine falls silent. Writes, PUBLISH and the subcommands go on, and the machine catches up
-// when it is back.
+// The leader's machine stops responding. Writes, PUBLISH and the subcommands keep working, and the
+// machine catches up when it returns.
 func TestStoreWithSilentMachine(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]struct{ begin, end func(*procs.Machine) error }{
@@ -114,10 +114,10 @@ func TestStoreWithSilentMachine(t *testing.T) {
 			machines := s.leaderFirst()
 			victim, survivor := machines[0], machines[1]
 			lost := s.view(victim).Name
-			pingdAt := func(subcommand string) (string, error) {
+			runSubcommand := func(subcommand string) (string, error) {
 				return survivor.Run(testkit.Context(t), "pingd --secret-file=/etc/pingd.secret --join="+lost+",h1,h2,h3 "+subcommand+" 2>&1")
 			}
-			testkit.Eventually(t, "three proxies", func() bool { out, _ := pingdAt("status"); return strings.Count(out, "backends up") == 3 })
+			testkit.Eventually(t, "three proxies", func() bool { out, _ := runSubcommand("status"); return strings.Count(out, "backends up") == 3 })
 			s.must(fault.begin(victim))
 			testkit.CheckDuration(t, "the first write", s.write(survivor), time.Second)
 
@@ -129,16 +129,16 @@ func TestStoreWithSilentMachine(t *testing.T) {
 			testkit.CheckDuration(t, "20 messages", time.Since(began), 400*time.Millisecond)
 
 			began = time.Now()
-			testkit.Await(t, func(context.Context) error { _, err := pingdAt("servers"); return err })
+			testkit.Await(t, func(context.Context) error { _, err := runSubcommand("servers"); return err })
 			testkit.CheckDuration(t, "pingd servers", time.Since(began), 1500*time.Millisecond)
 
 			began = time.Now()
-			testkit.Await(t, func(context.Context) error { _, err := pingdAt("redis-cli PING"); return err })
+			testkit.Await(t, func(context.Context) error { _, err := runSubcommand("redis-cli PING"); return err })
 			testkit.CheckDuration(t, "pingd redis-cli", time.Since(began), time.Second)
 
-			testkit.Eventually(t, "pingd status to show the loss", func() bool { out, _ := pingdAt("status"); return strings.Contains(out, "2 of 3 members alive") })
+			testkit.Eventually(t, "pingd status to show the loss", func() bool { out, _ := runSubcommand("status"); return strings.Contains(out, "2 of 3 members alive") })
 			if testkit.Deep {
-				time.Sleep(20 * time.Second) // TCP and Raft have backed off
+				time.Sleep(20 * time.Second) // long enough for TCP and Raft to back off
 			}
 			s.write(survivor)
 			target := s.view(survivor).Applied

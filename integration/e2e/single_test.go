@@ -15,8 +15,8 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// A user who types "pingd" gets the first answer within a second, and keeps every visit after a
-// restart or a crash.
+// A plain "pingd" serves its first response within a second, and keeps every visit after a restart
+// or a crash.
 func TestSingleProcessKeepsVisits(t *testing.T) {
 	lab := procs.ForTest(t)
 	start := time.Now()
@@ -45,8 +45,8 @@ func TestSingleProcessKeepsVisits(t *testing.T) {
 	}
 }
 
-// Users add and remove servers of their own with a key in the store.
-func TestServerRegistersByKey(t *testing.T) {
+// Users can add and remove their own backends by writing a key in the store.
+func TestBackendRegistersByKey(t *testing.T) {
 	needRedisCLI(t)
 	t.Parallel()
 	lab := procs.ForTest(t)
@@ -68,16 +68,16 @@ func TestServerRegistersByKey(t *testing.T) {
 	awaitBody(t, "http://"+p.Proxy+"/x?a=1;b=2", "127.0.0.1 a=1;b=2")
 	redisCLI(t, p.Redis, "DEL", "/app/servers/app9")
 	testkit.Await(t, func(ctx context.Context) error {
-		_, err := get("http://" + p.Proxy + "/x")(ctx)
+		_, err := getter("http://" + p.Proxy + "/x")(ctx)
 		if err == nil {
-			return fmt.Errorf("the removed server still gets requests")
+			return fmt.Errorf("the removed backend still gets requests")
 		}
 		return nil
 	})
 }
 
-// hostile is input that must not crash or block a process, or exhaust its memory.
-var hostile = map[string]string{
+// malformedInputs must not crash or block a process, or exhaust its memory.
+var malformedInputs = map[string]string{
 	"huge bulk header":     "*1\r\n$9223372036854775807\r\n",
 	"huge array header":    "*9223372036854775807\r\n",
 	"oversized bulk":       "*2\r\n$3\r\nGET\r\n$3000000000\r\nxxxx",
@@ -104,10 +104,11 @@ func TestGarbageOnEveryPort(t *testing.T) {
 	ports := map[string]string{
 		"proxy": p.Proxy, "redis": p.Redis, "raft": p.Raft, "sentinel": p.Sentinel, "admin": p.Admin, "counter": p.Counter,
 	}
-	for what, bytes := range hostile {
+	for name, input := range malformedInputs {
 		for port, addr := range ports {
-			if what != "http" || (port != "proxy" && port != "counter") { // there it is a valid visit
-				sendRaw(t, addr, bytes)
+			// on those two ports it would be a valid visit
+			if name != "http" || (port != "proxy" && port != "counter") {
+				sendRaw(t, addr, input)
 			}
 		}
 	}
@@ -126,8 +127,8 @@ func TestGarbageOnEveryPort(t *testing.T) {
 	}
 }
 
-// A user who starts a second process by mistake gets an error with a hint, and the first one
-// is not disturbed.
+// A second process that is started by mistake exits with an error and a hint, and does not disturb
+// the first process.
 func TestPortTakenAndDirectoryInUse(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
@@ -135,20 +136,20 @@ func TestPortTakenAndDirectoryInUse(t *testing.T) {
 	awaitBody(t, "http://"+p.Proxy+"/", "1")
 	for _, c := range []struct{ name, arg, want string }{
 		{"port", "--redis-addr=" + p.Redis, "--redis-addr=" + p.Redis},
-		{"directory", "--data=" + dirOf(t, lab, "one"), "in use"},
+		{"directory", "--data=" + labDir(t, lab, "one"), "in use"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			q := startSingle(t, lab, "other-"+c.name, "all", c.arg)
+			second := startSingle(t, lab, "other-"+c.name, "all", c.arg)
 			select {
-			case <-q.Done():
+			case <-second.Done():
 			case <-testkit.Context(t).Done():
-				t.Fatal("it did not end")
+				t.Fatal("the second process did not exit")
 			}
-			if code := q.ExitCode(); code != 1 {
+			if code := second.ExitCode(); code != 1 {
 				t.Errorf("exit status %d", code)
 			}
 			for _, want := range []string{c.want, "hint: "} {
-				if out := q.Tail(20); !strings.Contains(out, want) {
+				if out := second.Tail(20); !strings.Contains(out, want) {
 					t.Errorf("no %q in:\n%s", want, out)
 				}
 			}

@@ -18,17 +18,17 @@ import (
 	"pingd/proxy"
 )
 
-// attacks are those of slowhttptest, with 2,000 connections in all: endless heads and bodies,
-// ranges, and slow readers.
-var attacks = map[string][]string{
-	"slow heads":   {"-H", "-i", "1", "-x", "10"},
+// slowClientModes are the modes of slowhttptest: endless headers, endless bodies, many ranges and
+// slow reads. Together they open 2,000 connections.
+var slowClientModes = map[string][]string{
+	"slow headers": {"-H", "-i", "1", "-x", "10"},
 	"slow bodies":  {"-B", "-i", "1", "-s", "100000"},
 	"many ranges":  {"-R"},
 	"slow readers": {"-X", "-w", "1", "-y", "1", "-n", "1", "-z", "1", "-k", "3"},
 }
 
-// Visitors are served without delay while thousands of slow clients hold connections.
-func TestSlowClientsDelayNoVisitor(t *testing.T) {
+// Ordinary clients are served without delay while thousands of slow clients hold connections.
+func TestSlowClientsDoNotDelayOthers(t *testing.T) {
 	testkit.Need(t, "nginx", "nginx-light")
 	program := testkit.Need(t, "slowhttptest", "slowhttptest")
 	lab := procs.ForTest(t)
@@ -37,48 +37,48 @@ func TestSlowClientsDelayNoVisitor(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := startSingle(t, lab, "front", "proxy", "--backend="+app.Addr)
-	rotation(t, p.Admin, app.Addr, true)
-	load := startGetting(t, "http://"+p.Proxy+"/", "hello")
-	load.more(t, 100)
+	awaitRotation(t, p.Admin, app.Addr, true)
+	load := startGetLoad(t, "http://"+p.Proxy+"/", "hello")
+	load.awaitResponses(t, 100)
 
 	ctx := testkit.Context(t)
-	var attackers sync.WaitGroup
-	for name, args := range attacks {
+	var slowClients sync.WaitGroup
+	for name, args := range slowClientModes {
 		path := "/"
 		if name == "slow readers" {
 			path = thirdparty.LargePath
 		}
 		args = append(args, "-c", "500", "-r", "500", "-l", "5", "-p", "3", "-v", "1", "-u", "http://"+p.Proxy+path)
-		attackers.Go(func() {
-			// Its exit status says whether the server was unavailable, which the
-			// load checks better.
+		slowClients.Go(func() {
+			// Ignore the exit status. It says whether the proxy was unavailable, which the load
+			// checks more precisely.
 			if out, err := exec.CommandContext(ctx, program, args...).CombinedOutput(); len(out) == 0 {
 				t.Errorf("%s: %v", name, err)
 			}
 		})
 	}
-	ended := make(chan struct{})
-	go func() { attackers.Wait(); close(ended) }()
-	for most := int64(0); ; {
+	done := make(chan struct{})
+	go func() { slowClients.Wait(); close(done) }()
+	for peak := int64(0); ; {
 		select {
-		case <-ended:
-			if most < 500 {
-				t.Errorf("only %d concurrent connections: that is no attack", most)
+		case <-done:
+			if peak < 500 {
+				t.Errorf("only %d concurrent connections, too few for a meaningful test", peak)
 			}
-			load.more(t, 100)
+			load.awaitResponses(t, 100)
 			load.check(t)
-			t.Logf("%d requests, up to %d slow clients", load.done.Load(), most)
+			t.Logf("%d requests, up to %d slow clients", load.done.Load(), peak)
 			return
 		case <-time.After(100 * time.Millisecond):
 			if s, err := proxyStatus(ctx, p.Admin); err == nil {
-				most = max(most, s.PeakConnections)
+				peak = max(peak, s.PeakConnections)
 			}
 		}
 	}
 }
 
-// With a low limit of open files a proxy serves as many clients as that permits, the operator
-// still reaches it, and waiting clients cost no processor time.
+// With a low limit on open files, the proxy serves as many clients as the limit permits. The
+// operator can still reach it, and the waiting clients cost no CPU time.
 func TestFewDescriptors(t *testing.T) {
 	testkit.Need(t, "nginx", "nginx-light")
 	lab := procs.ForTest(t)
@@ -88,7 +88,7 @@ func TestFewDescriptors(t *testing.T) {
 	}
 	prlimit := testkit.Need(t, "prlimit", "util-linux")
 	p := startUnder(t, lab, []string{prlimit, "--nofile=700:700"}, "front", "proxy", "--backend="+app.Addr)
-	rotation(t, p.Admin, app.Addr, true)
+	awaitRotation(t, p.Admin, app.Addr, true)
 	var conns []net.Conn
 	defer func() {
 		for _, c := range conns {
@@ -119,7 +119,7 @@ func TestFewDescriptors(t *testing.T) {
 		t.Fatal(err)
 	}
 	if used := after.CPU() - before.CPU(); used > 500*time.Millisecond {
-		t.Errorf("%v of processor time in a second, with nothing to do", used)
+		t.Errorf("%v of CPU time in one idle second", used)
 	}
 	for _, c := range conns {
 		_ = c.Close()

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// goSources is a checkout without the files that a build does not need.
+// goSources is a view of a checkout that hides the files that a build does not need.
 type goSources struct{ fs.FS }
 
 // ReadDir implements fs.ReadDirFS.

@@ -20,18 +20,18 @@ import (
 	"pingd/integration/testkit"
 )
 
-// program is a package as "go list -json" describes it.
-type program struct {
+// listedPackage is a package as "go list -json" describes it.
+type listedPackage struct {
 	ImportPath, Dir string
 	GoFiles         []string
 	ImportMap       map[string]string
 	Module          *struct{ Main bool }
 }
 
-// compiled holds the type-checked packages by import path.
-type compiled map[string]*types.Package
+// checkedPackages holds the type-checked packages by import path.
+type checkedPackages map[string]*types.Package
 
-func (c compiled) Import(path string) (*types.Package, error) {
+func (c checkedPackages) Import(path string) (*types.Package, error) {
 	if path == "unsafe" {
 		return types.Unsafe, nil
 	}
@@ -41,23 +41,23 @@ func (c compiled) Import(path string) (*types.Package, error) {
 	return nil, errors.New("not among the dependencies: " + path)
 }
 
-// Users of other systems can build pingd: every package and its tests are type-checked for
-// them; .ci/release really builds the released systems.
+// pingd compiles on other platforms. This test type-checks every package and its tests for them,
+// which is faster than building. The real builds are done by .ci/release.
 func TestOtherSystemsCompile(t *testing.T) {
 	t.Parallel()
 	for _, system := range []string{"darwin/arm64", "linux/arm64"} {
 		t.Run(strings.ReplaceAll(system, "/", "-"), func(t *testing.T) {
 			goos, goarch, _ := strings.Cut(system, "/")
-			list := exec.CommandContext(testkit.Context(t), "go", "list", "-deps", "-test", "-json=ImportPath,Dir,GoFiles,ImportMap,Module", moduleRoot+"/...") // with tests
+			list := exec.CommandContext(testkit.Context(t), "go", "list", "-deps", "-test", "-json=ImportPath,Dir,GoFiles,ImportMap,Module", moduleRoot+"/...")
 			list.Env = append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0")
 			out, err := list.Output()
 			if err != nil {
 				t.Fatal(err)
 			}
-			done, own := compiled{}, 0
+			checked, ownPackages := checkedPackages{}, 0
 			// Dependencies come first.
 			for packages := json.NewDecoder(bytes.NewReader(out)); ; {
-				var p program
+				var p listedPackage
 				if err := packages.Decode(&p); errors.Is(err, io.EOF) {
 					break
 				} else if err != nil {
@@ -68,21 +68,21 @@ func TestOtherSystemsCompile(t *testing.T) {
 				}
 				ours := p.Module != nil && p.Module.Main
 				if ours {
-					own++
+					ownPackages++
 				}
-				for _, err := range done.compile(p, goarch, ours) {
+				for _, err := range checked.typeCheck(p, goarch, ours) {
 					t.Error(err)
 				}
 			}
-			if own < 40 {
-				t.Errorf("only %d packages of this module were found", own)
+			if ownPackages < 40 {
+				t.Errorf("only %d packages of this module were found", ownPackages)
 			}
 		})
 	}
 }
 
-// compile type-checks one package, with or without the bodies of its functions.
-func (c compiled) compile(p program, goarch string, bodies bool) (mistakes []error) {
+// typeCheck type-checks one package, with or without the bodies of its functions.
+func (c checkedPackages) typeCheck(p listedPackage, goarch string, checkBodies bool) (errs []error) {
 	files := token.NewFileSet()
 	var trees []*ast.File
 	for _, name := range p.GoFiles {
@@ -93,25 +93,25 @@ func (c compiled) compile(p program, goarch string, bodies bool) (mistakes []err
 		trees = append(trees, tree)
 	}
 	config := types.Config{
-		Importer:         mapped{c, p.ImportMap},
+		Importer:         vendorImporter{c, p.ImportMap},
 		Sizes:            types.SizesFor("gc", goarch),
-		IgnoreFuncBodies: !bodies,
-		Error:            func(err error) { mistakes = append(mistakes, err) },
+		IgnoreFuncBodies: !checkBodies,
+		Error:            func(err error) { errs = append(errs, err) },
 	}
-	c[p.ImportPath], _ = config.Check(p.ImportPath, files, trees, nil) // the first of mistakes
-	return mistakes
+	c[p.ImportPath], _ = config.Check(p.ImportPath, files, trees, nil) // the returned error is already in errs
+	return errs
 }
 
-// mapped is the importer of one package. The standard library imports its vendored packages
-// under other paths.
-type mapped struct {
-	compiled
+// vendorImporter is the importer for one package. It applies the package's import map, because the
+// standard library imports its vendored packages under different paths.
+type vendorImporter struct {
+	checkedPackages
 	paths map[string]string
 }
 
-func (m mapped) Import(path string) (*types.Package, error) {
+func (m vendorImporter) Import(path string) (*types.Package, error) {
 	if actual := m.paths[path]; actual != "" {
 		path = actual
 	}
-	return m.compiled.Import(path)
+	return m.checkedPackages.Import(path)
 }

@@ -22,8 +22,8 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// certificates runs the commands of docs/security.md in a new directory and returns it.
-func certificates(t *testing.T) string {
+// createCertificates runs the commands of docs/security.md in a new directory and returns it.
+func createCertificates(t *testing.T) string {
 	t.Helper()
 	testkit.Need(t, "openssl", "openssl")
 	text, err := os.ReadFile("../../docs/security.md")
@@ -44,8 +44,8 @@ func certificates(t *testing.T) string {
 	return dir
 }
 
-// clientOf returns the TLS configuration of an application with a certificate.
-func clientOf(t *testing.T, dir string) *tls.Config {
+// clientTLSConfig returns the TLS configuration of an application with a certificate.
+func clientTLSConfig(t *testing.T, dir string) *tls.Config {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, "shop.crt"), filepath.Join(dir, "shop.key"))
 	if err != nil {
@@ -60,23 +60,22 @@ func clientOf(t *testing.T, dir string) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, ServerName: "pingd", MinVersion: tls.VersionTLS12}
 }
 
-// With TLS between all processes, visits continue through a fail-over and a renewal of
-// certificates, Sentinel clients find the new leader, and clients without a certificate are
-// rejected.
+// With TLS between all processes, visits continue through a failover and a certificate renewal,
+// Sentinel clients find the new leader, and clients without a certificate are rejected.
 func TestClusterWithTLS(t *testing.T) {
 	lab := procs.ForTest(t)
-	dir := certificates(t)
+	dir := createCertificates(t)
 	file := func(name string) string { return filepath.Join(dir, name) }
 	args := []string{"--tls-cert=" + file("node.crt"), "--tls-key=" + file("node.key"), "--tls-ca=" + file("ca.crt"), "--tls-name=pingd"}
-	client := clientOf(t, dir)
+	client := clientTLSConfig(t, dir)
 	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{
-		Binary: pingd(t), Stores: 3, Counters: 2, Proxies: 1, TLS: client,
+		Binary: pingdPath(t), Stores: 3, Counters: 2, Proxies: 1, TLS: client,
 		StoreArgs: args, CounterArgs: args, ProxyArgs: args,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := visit(t, c, 20)
+	v := startVisits(t, c, 20)
 	leader, err := c.WaitHealthy(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +104,7 @@ func TestClusterWithTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Await(t, incr)
-	v.acked(t, v.rec.Since())
+	v.awaitAckAfter(t, v.rec.Since())
 	if err := leader.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -118,22 +117,22 @@ func TestClusterWithTLS(t *testing.T) {
 		if out := redisCLI(t, addr, "PING"); !strings.Contains(out, "TLS") {
 			t.Errorf("without TLS: %s", out)
 		}
-		trusting := &tls.Config{RootCAs: client.RootCAs, ServerName: "pingd"}
-		if err := ping(testkit.Context(t), addr, trusting); err == nil {
+		withoutCert := &tls.Config{RootCAs: client.RootCAs, ServerName: "pingd"}
+		if err := pingOverTLS(testkit.Context(t), addr, withoutCert); err == nil {
 			t.Error("accepted without a certificate")
 		}
-		if err := ping(testkit.Context(t), addr, client); err != nil {
+		if err := pingOverTLS(testkit.Context(t), addr, client); err != nil {
 			t.Error(err)
 		}
-		other := clientOf(t, certificates(t))
+		other := clientTLSConfig(t, createCertificates(t))
 		other.RootCAs = client.RootCAs
-		if err := ping(testkit.Context(t), addr, other); err == nil {
-			t.Error("accepted with the certificate of another authority")
+		if err := pingOverTLS(testkit.Context(t), addr, other); err == nil {
+			t.Error("accepted with a certificate from another CA")
 		}
-		if err := ping(testkit.Context(t), c.Stores[0].Raft, client); err == nil || !strings.Contains(err.Error(), "bad certificate") {
-			t.Errorf("an application at the port between stores: %v", err)
+		if err := pingOverTLS(testkit.Context(t), c.Stores[0].Raft, client); err == nil || !strings.Contains(err.Error(), "bad certificate") {
+			t.Errorf("an application's certificate on the Raft port: got %v, want a rejection", err)
 		}
-		out, _, err := run(testkit.Context(t), t, "status", "--join="+addr, "--tls-ca="+file("ca.crt"), "--tls-name=pingd",
+		out, _, err := runPingd(testkit.Context(t), t, "status", "--join="+addr, "--tls-ca="+file("ca.crt"), "--tls-name=pingd",
 			"--tls-cert="+file("shop.crt"), "--tls-key="+file("shop.key"))
 		if err != nil || !strings.Contains(out, "leader") {
 			t.Error(out, err)
@@ -141,13 +140,13 @@ func TestClusterWithTLS(t *testing.T) {
 	})
 
 	t.Run("renewal", func(t *testing.T) {
-		standing := redis.NewClient(&redis.Options{Addr: c.Stores[0].Redis, TLSConfig: client, PoolSize: 1, MaxRetries: -1})
-		defer standing.Close()
-		id, err := standing.ClientID(testkit.Context(t)).Result()
+		longLived := redis.NewClient(&redis.Options{Addr: c.Stores[0].Redis, TLSConfig: client, PoolSize: 1, MaxRetries: -1})
+		defer longLived.Close()
+		id, err := longLived.ClientID(testkit.Context(t)).Result()
 		if err != nil {
 			t.Fatal(err)
 		}
-		before := serials(t, c, client)
+		before := certSerials(t, c, client)
 		renew := exec.CommandContext(testkit.Context(t), "sh", "-e", "-c", `umask 077
 			openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -CA ca.crt -CAkey ca.key -days 365 \
 				-subj /CN=pingd -addext subjectAltName=DNS:pingd -addext basicConstraints=critical,CA:FALSE -keyout new.key -out new.crt
@@ -157,17 +156,17 @@ func TestClusterWithTLS(t *testing.T) {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		testkit.Await(t, func(context.Context) error {
-			for i, serial := range serials(t, c, client) {
+			for i, serial := range certSerials(t, c, client) {
 				if serial == before[i] {
 					return fmt.Errorf("%s presents its old certificate", c.Stores[i].Name())
 				}
 			}
 			return nil
 		})
-		if again, err := standing.ClientID(testkit.Context(t)).Result(); err != nil || again != id {
+		if again, err := longLived.ClientID(testkit.Context(t)).Result(); err != nil || again != id {
 			t.Errorf("a connection was dropped: client %d, then %d, %v", id, again, err)
 		}
-		// Each store connects to the others again.
+		// Restart each store, so that it connects to the others with the new certificate.
 		for _, n := range c.Stores {
 			if err := n.Restart(testkit.Context(t)); err != nil {
 				t.Fatal(err)
@@ -181,12 +180,12 @@ func TestClusterWithTLS(t *testing.T) {
 		}
 	})
 	testkit.Await(t, incr)
-	v.acked(t, v.rec.Since())
+	v.awaitAckAfter(t, v.rec.Since())
 	v.check(t)
 }
 
-// ping sends PING with the Redis protocol.
-func ping(ctx context.Context, addr string, cfg *tls.Config) error {
+// pingOverTLS sends PING with the Redis protocol.
+func pingOverTLS(ctx context.Context, addr string, cfg *tls.Config) error {
 	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return err
@@ -206,8 +205,8 @@ func ping(ctx context.Context, addr string, cfg *tls.Config) error {
 	return nil
 }
 
-// serials returns the serial numbers of the certificates that the stores present.
-func serials(t *testing.T, c *procs.Cluster, cfg *tls.Config) []string {
+// certSerials returns the serial numbers of the certificates that the stores present.
+func certSerials(t *testing.T, c *procs.Cluster, cfg *tls.Config) []string {
 	t.Helper()
 	var all []string
 	for _, n := range c.Stores {
@@ -215,9 +214,9 @@ func serials(t *testing.T, c *procs.Cluster, cfg *tls.Config) []string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		shown := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+		cert := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
 		_ = conn.Close()
-		all = append(all, shown.SerialNumber.String())
+		all = append(all, cert.SerialNumber.String())
 	}
 	return all
 }

@@ -19,35 +19,37 @@ import (
 	"pingd/kv/spec"
 )
 
-// previous is the released version that nodes are upgraded from. Its program has to run in
-// one cluster with this one. The next release moves it, and previousLevel with it.
+// previousRelease is the version that nodes are upgraded from. It must be able to run in one
+// cluster with the current version. Update it and previousLevel after each release.
 const (
-	previous      = "84128006429b7a0cf7d78c8d3a239a2214a5405f" // 0.2
-	previousLevel = 5                                          // its spec.Level
+	previousRelease = "84128006429b7a0cf7d78c8d3a239a2214a5405f" // 0.2
+	previousLevel   = 5                                          // its log format version (spec.Level)
 )
 
-// first is the first released version. Unlike previous, it surely lacks commands of this one, and
-// its proxy reads options of servers in the values of the registry alone.
-const first = "5dad77b4de6fa6b8dd7abb82693a386316159d7f"
+// oldestRelease is the first released version. Unlike previousRelease, it is certain to lack some
+// current commands, and its proxy reads a backend's options only from the value of its registration
+// key.
+const oldestRelease = "5dad77b4de6fa6b8dd7abb82693a386316159d7f"
 
-// olderBinaries build the programs of released versions once for all tests.
-var olderBinaries = map[string]func() (string, error){previous: olderBinary(previous), first: olderBinary(first)}
+// releasedBuilders build each released version once for all tests.
+var releasedBuilders = map[string]func() (string, error){previousRelease: newReleasedBuilder(previousRelease), oldestRelease: newReleasedBuilder(oldestRelease)}
 
-func olderBinary(commit string) func() (string, error) {
+func newReleasedBuilder(commit string) func() (string, error) {
 	return sync.OnceValues(func() (string, error) {
-		if _, err := binary(); err != nil { // makes the folder
+		if _, err := buildPingd(); err != nil { // creates buildDir
 			return "", err
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 		defer cancel()
-		return procs.BuildAt(ctx, built, commit, "cmd/pingd")
+		return procs.BuildAt(ctx, buildDir, commit, "cmd/pingd")
 	})
 }
 
-// older returns the program of a released version. It is built from the history of the repository.
-func older(t *testing.T, commit string) string {
+// releasedBinary returns the path of a released version, which is built from the repository's
+// history.
+func releasedBinary(t *testing.T, commit string) string {
 	t.Helper()
-	old, err := olderBinaries[commit]()
+	old, err := releasedBuilders[commit]()
 	if errors.Is(err, procs.ErrNoCommit) {
 		t.Fatalf("%v\nhint: git fetch --unshallow", err)
 	}
@@ -57,74 +59,75 @@ func older(t *testing.T, commit string) string {
 	return old
 }
 
-// A user who upgrades one store after the other, under load, and puts one back, loses no
-// write, reads nothing stale and has nothing done twice, whichever version leads and even if
-// leaders are killed meanwhile.
+// A rolling upgrade under load, including the rollback of one store, loses no write, serves no
+// stale read and applies nothing twice. This holds whichever version leads, and even if leaders are
+// killed meanwhile.
 func TestRollingUpgrade(t *testing.T) {
-	binary, old := pingd(t), older(t, previous)
+	binary, old := pingdPath(t), releasedBinary(t, previousRelease)
 	lab := procs.ForTest(t)
 	cluster, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: old, Stores: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := startClients(cluster.Stores, 3, "n")
-	defer c.end()
-	whole := func() *procs.Node {
+	c := startCounterClients(cluster.Stores, 3, "n")
+	defer c.stopAndWait()
+	awaitHealthy := func() *procs.Node {
 		t.Helper()
 		leader, err := cluster.WaitHealthy(testkit.Context(t))
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.more(t, 100)
+		c.awaitReplies(t, 100)
 		return leader
 	}
-	change := func(n *procs.Node, binary string) {
+	switchBinary := func(n *procs.Node, binary string) {
 		t.Helper()
-		whole()
+		awaitHealthy()
 		n.Use(binary)
 		if err := errors.Join(n.Terminate(testkit.Context(t)), n.Restart(testkit.Context(t))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	change(cluster.Stores[0], binary)
-	// Both versions in one cluster: each leads once, and is killed.
+	switchBinary(cluster.Stores[0], binary)
+	// While the cluster runs both versions, make each version the leader once and kill it.
 	for _, n := range []*procs.Node{cluster.Stores[0], cluster.Stores[1]} {
 		testkit.Await(t, func(ctx context.Context) error {
-			leader := whole()
+			leader := awaitHealthy()
 			if leader == n {
 				return nil
 			}
 			_, err := respclient.Ask(ctx, leader.Redis, "PINGD", "TRANSFER", n.Name())
-			return errors.Join(fmt.Errorf("%s does not lead", n.Name()), err)
+			return errors.Join(fmt.Errorf("%s is not the leader", n.Name()), err)
 		})
 		if err := errors.Join(n.Kill(), n.Restart(testkit.Context(t))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	expectNew(t, cluster, false)
-	change(cluster.Stores[1], binary)
-	change(cluster.Stores[0], old) // and back
-	change(cluster.Stores[2], binary)
-	change(cluster.Stores[0], binary)
-	whole()
-	expectNew(t, cluster, true)
+	expectNewCommand(t, cluster, false)
+	switchBinary(cluster.Stores[1], binary)
+	switchBinary(cluster.Stores[0], old) // roll back
+	switchBinary(cluster.Stores[2], binary)
+	switchBinary(cluster.Stores[0], binary)
+	awaitHealthy()
+	expectNewCommand(t, cluster, true)
 	c.check(t, cluster.Stores[2])
 }
 
-// A user who does not like the new version goes back to the released one, with everything that
-// was written meanwhile, as long as no command was used that only the new one has, or that needs a budget.
+// A user can downgrade to the released version and keep everything that was written meanwhile. This
+// requires that no command was used that exists only in the new version or that needs a budget.
 func TestGoBackToReleasedVersion(t *testing.T) {
 	t.Parallel()
-	old := older(t, previous)
+	old := releasedBinary(t, previousRelease)
 	lab := procs.ForTest(t)
 	p := startSingle(t, lab, "one", "store,proxy,counter,monitor")
 	awaitBody(t, "http://"+p.Proxy+"/", "1")
+	// ask compares want with the reply's text followed by its integer, so a text reply ends in "0".
 	ask := func(want string, words ...string) {
 		t.Helper()
 		testkit.Await(t, func(ctx context.Context) error {
 			r, err := respclient.Ask(ctx, p.Redis, words...)
 			if got := r.Text + fmt.Sprint(r.Int); err == nil && got != want {
-				err = fmt.Errorf("%q answers %q, want %q", words, got, want)
+				err = fmt.Errorf("%q returned %q, want %q", words, got, want)
 			}
 			return err
 		})
@@ -135,7 +138,7 @@ func TestGoBackToReleasedVersion(t *testing.T) {
 	ask("OK0", "SET", "/app/servers/app9", "127.0.0.1:9 weight=3")
 	file := filepath.Join(t.TempDir(), "backup")
 	mustRun(t, "backup", file, "--join="+p.Redis) // takes a snapshot
-	ask("OK0", "SET", "a", "text!", "KEEPTTL")    // and an entry after it
+	ask("OK0", "SET", "a", "text!", "KEEPTTL")    // adds a log entry after the snapshot
 	p.Use(old)
 	if err := errors.Join(p.Terminate(testkit.Context(t)), p.Restart(testkit.Context(t))); err != nil {
 		t.Fatal(err)
@@ -151,15 +154,15 @@ func TestGoBackToReleasedVersion(t *testing.T) {
 	}
 }
 
-// The key of a counter is its address alone, as programs for etcd's registry need it. A proxy of
-// the first version finds there what it needs to count no visit twice, and once it has gone the
-// address stands alone again.
-func TestServersForReleasedProxy(t *testing.T) {
+// A counter normally registers only its address, as programs written for etcd's registry expect.
+// While a proxy of the oldest release is running, the counter adds the options that this proxy
+// needs to avoid counting a visit twice. It removes them again when that proxy is gone.
+func TestBackendRegistrationForReleasedProxy(t *testing.T) {
 	t.Parallel()
-	old := older(t, first)
+	old := releasedBinary(t, oldestRelease)
 	lab := procs.ForTest(t)
 	p := startSingle(t, lab, "one", "store,proxy,counter")
-	value := func(want string) {
+	awaitRegistration := func(want string) {
 		t.Helper()
 		testkit.Await(t, func(ctx context.Context) error {
 			r, err := respclient.Ask(ctx, p.Redis, "GET", "/app/servers/one")
@@ -170,7 +173,7 @@ func TestServersForReleasedProxy(t *testing.T) {
 		})
 	}
 	awaitBody(t, "http://"+p.Proxy+"/", "1")
-	value(p.Counter)
+	awaitRegistration(p.Counter)
 	addr, err := lab.Addr()
 	if err != nil {
 		t.Fatal(err)
@@ -179,21 +182,21 @@ func TestServersForReleasedProxy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	value(p.Counter + " idempotency=key check=/healthz")
+	awaitRegistration(p.Counter + " idempotency=key check=/healthz")
 	awaitBody(t, "http://"+addr+"/", "2")
 	if err := released.Terminate(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	value(p.Counter)
+	awaitRegistration(p.Counter)
 	awaitBody(t, "http://"+p.Proxy+"/", "3")
 }
 
-// A node that was off during the upgrade comes back with the released program. Until it has the
-// new one too, new commands are refused and name it. Put back after that, it does not take part,
-// for it could not do what the others do.
+// A node that was down during the upgrade returns with the released version. Until it is upgraded
+// too, new commands are rejected with an error that names the node. If it is downgraded after new
+// commands were used, it exits, because it cannot apply them.
 func TestNodeOfReleasedVersionComesBack(t *testing.T) {
 	t.Parallel()
-	binary, old := pingd(t), older(t, first)
+	binary, old := pingdPath(t), releasedBinary(t, oldestRelease)
 	cluster, err := procs.StartCluster(testkit.Context(t), procs.ForTest(t), procs.ClusterConfig{Binary: old, Stores: 3})
 	if err != nil {
 		t.Fatal(err)
@@ -204,7 +207,7 @@ func TestNodeOfReleasedVersionComesBack(t *testing.T) {
 		testkit.Await(t, func(ctx context.Context) error {
 			_, err := respclient.Ask(ctx, store.Redis, words...)
 			if got := fmt.Sprint(err); !strings.Contains(got, want) {
-				return fmt.Errorf("%s answers %s, want %s", words, got, want)
+				return fmt.Errorf("%s returned %s, want %s", words, got, want)
 			}
 			return nil
 		})
@@ -251,10 +254,10 @@ func TestNodeOfReleasedVersionComesBack(t *testing.T) {
 	select {
 	case <-last.Done():
 	case <-testkit.Context(t).Done():
-		t.Fatalf("the released program runs on with entries that it does not know:\n%s", last.Tail(20))
+		t.Fatalf("the released program keeps running with entries that it does not know:\n%s", last.Tail(20))
 	}
 	if text := last.Tail(50); !strings.Contains(text, "run the newest version of pingd") {
-		t.Errorf("it ends without a word on what to do:\n%s", text)
+		t.Errorf("the released program exited without a hint:\n%s", text)
 	}
 	push("<nil>")
 	last.Use(binary)
@@ -266,12 +269,13 @@ func TestNodeOfReleasedVersionComesBack(t *testing.T) {
 	}
 }
 
-// Nodes must never do different things with one entry of the log: their data would differ.
-// expectNew sends a command that the previous version does not have, if there is one, to
-// every node until each accepts it, or each refuses it because an old node is left.
-func expectNew(t *testing.T, cluster *procs.Cluster, accepted bool) {
+// expectNewCommand sends a command that the previous release lacks, if there is one, to every node.
+// It waits until all nodes accept it or, if accepted is false, until all reject it because an old
+// node remains. Otherwise the nodes would apply the log entry differently and their data would
+// diverge.
+func expectNewCommand(t *testing.T, cluster *procs.Cluster, accepted bool) {
 	t.Helper()
-	words := newWords()
+	words := findNewCommand()
 	if words == nil {
 		t.Log("both versions know the same commands")
 		return
@@ -283,25 +287,25 @@ func expectNew(t *testing.T, cluster *procs.Cluster, accepted bool) {
 			if err != nil && !errors.As(err, &reply) {
 				return err
 			}
-			// The older version itself answers that the command is unknown.
+			// A node of the older version replies that the command is unknown.
 			refused := strings.Contains(string(reply), "older version") || strings.Contains(string(reply), "unknown command")
 			if refused == accepted {
-				return fmt.Errorf("%s answers %q to %s", n.Name(), reply, words)
+				return fmt.Errorf("%s replied %q to %s", n.Name(), reply, words)
 			}
 			return nil
 		})
 	}
 }
 
-// newWords returns a command that changes data and that the previous version does not have;
-// nil if there is none.
-func newWords() []string {
+// findNewCommand returns a write command that the previous release lacks, or nil if there is none.
+func findNewCommand() []string {
 	for _, cmd := range spec.All() {
 		words := strings.Split(cmd.Name, "|")
 		for len(words) < max(cmd.Arity, -cmd.Arity) {
 			words = append(words, "1")
 		}
-		// The released version answers to FUNCTION DELETE as if there were no functions.
+		// Skip scripting, because the released version replies to FUNCTION DELETE as if there were
+		// no functions.
 		if cmd.Is(spec.Write) && cmd.Level > previousLevel && cmd.Group != "scripting" {
 			return words
 		}

@@ -16,28 +16,28 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// An application has a user of its own on every store, from the moment of its creation on, after
-// the leader was killed, after a restart of all and in a backup.
+// An ACL user is valid on every store as soon as it is created. It survives the loss of the leader,
+// a restart of all stores, and a backup and restore.
 func TestUsersOfACluster(t *testing.T) {
 	needRedisCLI(t)
 	const secret = "secret of the cluster"
 	lab := procs.ForTest(t)
-	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingd(t), Stores: 3, Secret: secret})
+	c, err := procs.StartCluster(testkit.Context(t), lab, procs.ClusterConfig{Binary: pingdPath(t), Stores: 3, Secret: secret})
 	if err != nil {
 		t.Fatal(err)
 	}
-	operator := func(n *procs.Node, args ...string) string {
+	asOperator := func(n *procs.Node, args ...string) string {
 		t.Helper()
 		return redisCLI(t, n.Redis, append([]string{"--no-auth-warning", "-a", secret}, args...)...)
 	}
-	shop := func(n *procs.Node, password string) *redis.Client {
+	connectAsShop := func(n *procs.Node, password string) *redis.Client {
 		rdb := redis.NewClient(&redis.Options{Addr: n.Redis, Username: "shop", Password: password, MaxRetries: -1})
 		t.Cleanup(func() { rdb.Close() })
 		return rdb
 	}
-	// check logs in on a store, writes, and tries what the user may not do.
+	// check logs in to a store, writes, and tries operations that the user is not permitted.
 	check := func(ctx context.Context, n *procs.Node, password string) error {
-		rdb := shop(n, password)
+		rdb := connectAsShop(n, password)
 		if err := rdb.Incr(ctx, "shop:n").Err(); err != nil {
 			return err
 		}
@@ -46,25 +46,26 @@ func TestUsersOfACluster(t *testing.T) {
 			"another command":         rdb.FlushAll(ctx).Err(),
 			"another key in a script": rdb.Eval(ctx, "return redis.call('SET', 'other', 1)", nil).Err(),
 		} {
-			if err == nil || !strings.Contains(err.Error(), "NOPERM") && !strings.Contains(err.Error(), "The user executing the script can't") {
+			denied := err != nil && (strings.Contains(err.Error(), "NOPERM") || strings.Contains(err.Error(), "The user executing the script can't"))
+			if !denied {
 				t.Errorf("%s on %s: %v", what, n.Name(), err)
 			}
 		}
 		return nil
 	}
-	everywhere := func(password string) {
+	checkAllStores := func(password string) {
 		t.Helper()
 		for _, n := range c.Stores {
 			testkit.Await(t, func(ctx context.Context) error { return check(ctx, n, password) })
 		}
 	}
-	for i, n := range c.Stores { // each creates the user anew, and the next one knows it at once
+	for i, n := range c.Stores { // recreate the user on each store, and use it on the next store at once
 		password := fmt.Sprint("p", i)
-		if got := operator(n, "ACL", "SETUSER", "shop", "reset", "on", ">"+password, "~shop:*", "+@all", "-@dangerous"); got != "OK" {
+		if got := asOperator(n, "ACL", "SETUSER", "shop", "reset", "on", ">"+password, "~shop:*", "+@all", "-@dangerous"); got != "OK" {
 			t.Fatalf("ACL SETUSER on %s: %s", n.Name(), got)
 		}
 		if err := check(testkit.Context(t), c.Stores[(i+1)%3], password); err != nil {
-			t.Errorf("%s does not know at once what %s has acknowledged: %v", c.Stores[(i+1)%3].Name(), n.Name(), err)
+			t.Errorf("%s does not yet know the user that %s has acknowledged: %v", c.Stores[(i+1)%3].Name(), n.Name(), err)
 		}
 	}
 	leader, err := c.WaitHealthy(testkit.Context(t))
@@ -82,7 +83,7 @@ func TestUsersOfACluster(t *testing.T) {
 	if err := leader.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	everywhere("p2")
+	checkAllStores("p2")
 	for _, n := range c.Stores {
 		err = errors.Join(err, n.Kill())
 	}
@@ -92,41 +93,41 @@ func TestUsersOfACluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	everywhere("p2")
+	checkAllStores("p2")
 
 	t.Setenv("PINGD_SECRET", secret)
 	file := filepath.Join(t.TempDir(), "users.pingd")
 	join := "--join=" + c.Stores[0].Redis
-	rdb := shop(c.Stores[1], "p2")
+	rdb := connectAsShop(c.Stores[1], "p2")
 	library := func(name string) string {
 		return "#!lua name=" + name + "\nredis.register_function('" + name + "', function() end)"
 	}
-	operator(c.Stores[0], "FUNCTION", "LOAD", library("ops"))
+	asOperator(c.Stores[0], "FUNCTION", "LOAD", library("ops"))
 	if err := rdb.FunctionLoad(testkit.Context(t), library("shop")).Err(); err != nil {
 		t.Fatal(err)
 	}
 	mustRun(t, "backup", file, join)
-	operator(c.Stores[0], "FUNCTION", "FLUSH")
+	asOperator(c.Stores[0], "FUNCTION", "FLUSH")
 	if err := rdb.Ping(testkit.Context(t)).Err(); err != nil {
 		t.Fatal(err)
 	}
-	if got := operator(c.Stores[0], "ACL", "DELUSER", "shop"); got != "1" {
+	if got := asOperator(c.Stores[0], "ACL", "DELUSER", "shop"); got != "1" {
 		t.Errorf("ACL DELUSER: %s", got)
 	}
 	testkit.Await(t, func(ctx context.Context) error {
 		if err := rdb.Ping(ctx).Err(); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
-			return fmt.Errorf("the deleted user goes on: %w", err)
+			return fmt.Errorf("the deleted user is not rejected: %w", err)
 		}
 		return nil
 	})
 	mustRun(t, "restore", file, "--merge", join)
-	everywhere("p2")
-	if got := operator(c.Stores[2], "ACL", "LIST"); !strings.Contains(got, "~shop:* resetchannels +@all -@dangerous") {
+	checkAllStores("p2")
+	if got := asOperator(c.Stores[2], "ACL", "LIST"); !strings.Contains(got, "~shop:* resetchannels +@all -@dangerous") {
 		t.Errorf("ACL LIST after the restore: %s", got)
 	}
-	rdb = shop(c.Stores[2], "p2")
+	rdb = connectAsShop(c.Stores[2], "p2")
 	if err := rdb.FunctionDelete(testkit.Context(t), "ops").Err(); err == nil || !strings.Contains(err.Error(), "NOPERM") {
-		t.Errorf("the user deletes the operator's restored library: %v", err)
+		t.Errorf("deleting the operator's restored library: got %v, want NOPERM", err)
 	}
 	if err := rdb.FunctionDelete(testkit.Context(t), "shop").Err(); err != nil {
 		t.Errorf("the user cannot delete its own restored library: %v", err)

@@ -12,12 +12,13 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// A --vip-notify that fails is retried and alerted, and the move is not complete until it succeeds.
+// A --vip-notify command that fails is retried and raises an alert. The move of the address is not
+// complete until the command succeeds.
 func TestFailedVIPNotifyIsReported(t *testing.T) {
 	t.Parallel()
 	ctx := testkit.Context(t)
 	h1 := procs.NewLAN(t).AddMachine("h1")
-	h1.Install(pingd(t), "pingd")
+	h1.Install(pingdPath(t), "pingd")
 	// The successful call leaves a background process that keeps the output open.
 	h1.WriteFile("/usr/local/bin/cloud", `#!/bin/sh
 [ -e /run/api-works ] || { echo "token=hunter2 was refused"; exit 22; }
@@ -32,7 +33,7 @@ func TestFailedVIPNotifyIsReported(t *testing.T) {
 		testkit.Await(t, func(ctx context.Context) error {
 			status, _ := h1.Run(ctx, "pingd status")
 			if strings.Contains(status, "hunter2") {
-				t.Errorf("the command's output is published:\n%s", status)
+				t.Errorf("the command's output leaks into the status:\n%s", status)
 			}
 			for _, text := range want {
 				if !strings.Contains(status, text) {

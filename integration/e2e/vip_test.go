@@ -18,7 +18,7 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// A virtual address follows the machines that can serve, and is at one of them only.
+// A virtual address moves to a machine that can serve, and only one machine holds it at a time.
 func TestVirtualAddressMoves(t *testing.T) {
 	net := procs.NewNetwork(t, 3)
 	lab := procs.ForTest(t)
@@ -35,7 +35,7 @@ func TestVirtualAddressMoves(t *testing.T) {
 			t.Fatal(err)
 		}
 		args := slices.Concat(h.Under[1:], []string{
-			pingd(t), "--role=store,proxy", "--name=" + name, "--data=" + dir, "--bind=" + h.IP, "--insecure", "--join=" + strings.Join(join, ","), "--expect=3",
+			pingdPath(t), "--role=store,proxy", "--name=" + name, "--data=" + dir, "--bind=" + h.IP, "--insecure", "--join=" + strings.Join(join, ","), "--expect=3",
 			"--proxy-addr=0.0.0.0:80", "--route=/ answer=200:" + name, "--vip=" + address + "/24",
 		})
 		p, err := lab.Start(testkit.Context(t), procs.Spec{Name: name, Path: h.Under[0], Args: args})
@@ -51,30 +51,31 @@ func TestVirtualAddressMoves(t *testing.T) {
 	defer neighbours.Close()
 	vip := netip.MustParseAddr(address)
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 300 * time.Millisecond}
-	// moved waits until the address is at another host than before, and returns that.
-	moved := func(what string, before string) string {
+	// awaitMove waits until a host other than oldMAC serves the address, and returns that host's
+	// MAC address.
+	awaitMove := func(what string, oldMAC string) string {
 		t.Helper()
-		began, now := time.Now(), before
+		began, newMAC := time.Now(), oldMAC
 		testkit.Await(t, func(context.Context) error {
-			list := neighbours.Ask(vip, 10*time.Millisecond)
-			if len(list) > 1 {
-				t.Errorf("%s: several hosts have it: %v", what, list)
+			macs := neighbours.Ask(vip, 10*time.Millisecond)
+			if len(macs) > 1 {
+				t.Errorf("%s: several hosts hold the address: %v", what, macs)
 			}
-			if len(list) == 0 || list[0] == before {
-				return fmt.Errorf("%s: answers of %v", what, list)
+			if len(macs) == 0 || macs[0] == oldMAC {
+				return fmt.Errorf("%s: ARP replies from %v", what, macs)
 			}
-			now = list[0]
+			newMAC = macs[0]
 			resp, err := client.Get("http://" + address + "/")
 			if err != nil {
 				return err
 			}
 			return resp.Body.Close()
 		})
-		t.Logf("%s: from %s to %s in %s", what, before, now, time.Since(began).Round(time.Millisecond))
-		return now
+		t.Logf("%s: from %s to %s in %s", what, oldMAC, newMAC, time.Since(began).Round(time.Millisecond))
+		return newMAC
 	}
-	// at returns the process on the machine with a hardware address.
-	at := func(mac string) *procs.Process {
+	// processAt returns the process on the machine with a MAC address.
+	processAt := func(mac string) *procs.Process {
 		t.Helper()
 		for i, h := range net.Hosts {
 			out, err := exec.Command(h.Under[0], append(h.Under[1:], "cat", "/sys/class/net/eth0/address")...).Output()
@@ -88,17 +89,17 @@ func TestVirtualAddressMoves(t *testing.T) {
 		t.Fatalf("no machine has %s", mac)
 		return nil
 	}
-	first := moved("start", "")
-	frozen := at(first)
+	first := awaitMove("start", "")
+	frozen := processAt(first)
 	if err := frozen.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	second := moved("frozen", first)
+	second := awaitMove("frozen", first)
 	if err := frozen.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	if err := at(second).Kill(); err != nil {
+	if err := processAt(second).Kill(); err != nil {
 		t.Fatal(err)
 	}
-	moved("killed", second)
+	awaitMove("killed", second)
 }

@@ -18,37 +18,38 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// Users start a program of their own behind the proxy, and replace it without losing a request.
-// Here the program is a proxy that answers by itself.
-func TestOwnApplication(t *testing.T) {
+// Users can run their own program behind the proxy with "pingd run", and reload it without losing a
+// request. In this test the program is another pingd proxy that serves a fixed response.
+func TestSupervisedApplicationReloads(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
 	p := startSingle(t, lab, "one", "store,proxy,monitor", "run", "--copies=2", fmt.Sprintf("--app-ports=%d", testkit.Ports(t, 4)), "--",
-		pingd(t), "--role=proxy", "--admin-addr=off", "--proxy-addr=127.0.0.1:", "--route=/ answer=200:hello") // the shell has removed $PORT
+		// as if a shell had expanded $PORT to nothing
+		pingdPath(t), "--role=proxy", "--admin-addr=off", "--proxy-addr=127.0.0.1:", "--route=/ answer=200:hello")
 	url := "http://" + p.Proxy + "/"
 	awaitBody(t, url, "hello")
 	testkit.Await(t, func(ctx context.Context) error {
-		text, err := get("http://" + p.Admin + "/status")(ctx)
+		text, err := getter("http://" + p.Admin + "/status")(ctx)
 		if strings.Count(text, `"state": "serving"`)+strings.Count(text, `"state":"serving"`) == 2 {
 			return nil
 		}
-		return fmt.Errorf("not two copies that serve: %.2000s %w", text, err)
+		return fmt.Errorf("want two serving instances: %.2000s %w", text, err)
 	})
-	replaced := make(chan error, 1)
+	reloaded := make(chan error, 1)
 	go func() {
-		out, err := exec.CommandContext(testkit.Context(t), pingd(t), "reload", "--admin-addr="+p.Admin).CombinedOutput()
+		out, err := exec.CommandContext(testkit.Context(t), pingdPath(t), "reload", "--admin-addr="+p.Admin).CombinedOutput()
 		if err != nil {
 			err = fmt.Errorf("%w: %s", err, out)
 		}
-		replaced <- err
+		reloaded <- err
 	}()
 	for n := 0; ; n++ {
 		select {
-		case err := <-replaced:
+		case err := <-reloaded:
 			if err != nil {
 				t.Error(err)
 			}
-			t.Logf("%d requests meanwhile", n)
+			t.Logf("%d requests during the reload", n)
 			return
 		default:
 		}
@@ -63,7 +64,8 @@ func TestOwnApplication(t *testing.T) {
 	}
 }
 
-// haproxyConfig is the usual file for three servers. The fourth is for the successor of one of them.
+// haproxyConfig is a typical HAProxy configuration for three backends. The fourth backend is the
+// port of a replacement instance.
 const haproxyConfig = `global
     log 127.0.0.1 local0
     maxconn 4096
@@ -89,8 +91,9 @@ backend webserver
     server app4 127.0.0.1:%d check inter 200 rise 2 fall 5
 `
 
-// startImported starts a proxy with what haproxyConfig becomes for servers at these ports.
-func startImported(t *testing.T, lab *procs.Lab, ports []any) (addr string) {
+// startImportedProxy converts haproxyConfig, with backends at the given ports, to pingd's settings
+// and starts a proxy with them.
+func startImportedProxy(t *testing.T, lab *procs.Lab, ports []any) (addr string) {
 	t.Helper()
 	addr, err := lab.Addr()
 	if err != nil {
@@ -103,15 +106,16 @@ func startImported(t *testing.T, lab *procs.Lab, ports []any) (addr string) {
 	if err := os.WriteFile(settings, []byte(mustRun(t, "import", cfg)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := lab.Start(testkit.Context(t), procs.Spec{Name: "front", Path: pingd(t), Args: []string{"--config=" + settings, "--admin-addr=off"}}); err != nil {
+	if _, err := lab.Start(testkit.Context(t), procs.Spec{Name: "front", Path: pingdPath(t), Args: []string{"--config=" + settings, "--admin-addr=off"}}); err != nil {
 		t.Fatal(err)
 	}
 	return addr
 }
 
-// The stack of HAProxy, gunicorn, Django and Redis with Sentinel moves to pingd with its files as
-// they are: no request fails while its applications are killed one by one, and replaced.
-func TestUsualStack(t *testing.T) {
+// A typical stack of HAProxy, gunicorn, Django and Redis with Sentinel runs on pingd with unchanged
+// files. No request fails while the application's instances are killed one by one and then
+// reloaded.
+func TestImportedHAProxyStack(t *testing.T) {
 	if out, err := exec.CommandContext(testkit.Context(t), clients.DebianPython, "-c", "import django, redis.sentinel, gunicorn").CombinedOutput(); err != nil {
 		t.Fatalf("install the Debian packages gunicorn, python3-django and python3-redis: %s", out)
 	}
@@ -120,17 +124,18 @@ func TestUsualStack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var ports [4]any // of the copies, and of one's successor
-	for i, first := 0, testkit.Ports(t, len(ports)); i < len(ports); i++ {
-		ports[i] = first + i
+	var ports [4]any // three instances and one replacement
+	firstPort := testkit.Ports(t, len(ports))
+	for i := range ports {
+		ports[i] = firstPort + i
 	}
 	stack := startSingle(t, lab, "stack", "store,proxy,monitor", "run", "--copies=3", fmt.Sprintf("--app-ports=%d", ports[0]), "--",
 		clients.DebianPython, "-B", "-m", "gunicorn", "--preload", "--chdir="+files, "visits:application", "-b", "127.0.0.1:$PORT")
 
-	front := startImported(t, lab, ports[:])
+	front := startImportedProxy(t, lab, ports[:])
 
-	// serving waits until all copies do, or those that have taken the place of others.
-	serving := func(ended map[int]bool) (pids []int) {
+	// awaitServing waits until all instances are serving and none of them is in oldPIDs.
+	awaitServing := func(oldPIDs map[int]bool) (pids []int) {
 		testkit.Await(t, func(ctx context.Context) error {
 			var s struct {
 				Copies []struct {
@@ -141,7 +146,7 @@ func TestUsualStack(t *testing.T) {
 			err := roleStatus(ctx, stack.Admin, "program", &s)
 			pids = nil
 			for _, c := range s.Copies {
-				if c.State != "serving" || ended[c.PID] {
+				if c.State != "serving" || oldPIDs[c.PID] {
 					err = fmt.Errorf("%s, process %d: %s", c.Name, c.PID, c.State)
 				}
 				pids = append(pids, c.PID)
@@ -150,33 +155,37 @@ func TestUsualStack(t *testing.T) {
 		})
 		return pids
 	}
-	first := serving(nil)
-	var load []*getting
+	initialPIDs := awaitServing(nil)
+	var load []*getLoad
 	for _, url := range []string{"http://" + front + "/", "http://" + stack.Proxy + "/master"} {
-		testkit.Await(t, func(ctx context.Context) error { _, err := get(url)(ctx); return err })
-		load = append(load, startGettingOver(t, &http.Transport{MaxIdleConnsPerHost: 2}, 2, url, ""))
+		testkit.Await(t, func(ctx context.Context) error { _, err := getter(url)(ctx); return err })
+		load = append(load, startGetLoadWith(t, &http.Transport{MaxIdleConnsPerHost: 2}, 2, url, ""))
 	}
 	for _, g := range load {
-		g.mayCut.Store(1) // a busy machine may pause gunicorn between head and text for longer than the proxy waits
+		// On a busy machine, gunicorn may stall between the headers and the body for longer than
+		// the proxy waits.
+		g.allowedTruncations.Store(1)
 	}
-	ended, again := map[int]bool{}, []int(nil)
-	for i, pid := range first {
+	oldPIDs := map[int]bool{}
+	var replacementPIDs []int
+	for i, pid := range initialPIDs {
 		if err := syscall.Kill(-pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		switch ended[pid] = true; i {
+		oldPIDs[pid] = true
+		switch i {
 		case 0:
-			load[0].more(t, 20) // two are left, and then one
+			load[0].awaitResponses(t, 20) // two instances are left, and after the next kill only one
 		case 1:
-			again = serving(ended)
+			replacementPIDs = awaitServing(oldPIDs)
 		}
 	}
 	if err := stack.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	for _, pid := range again {
-		ended[pid] = true
-		serving(ended)
+	for _, pid := range replacementPIDs {
+		oldPIDs[pid] = true
+		awaitServing(oldPIDs)
 	}
 	for _, g := range load {
 		g.check(t)

@@ -19,14 +19,15 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// Strangers bring ten times as many connections and requests as each port allows. The store of
-// the same process goes on, its operator reaches it, and enough descriptors remain.
-func TestCrowdsLeaveDescriptorsToTheStore(t *testing.T) {
+// Unauthenticated clients open ten times as many connections and requests as each port allows. The
+// store in the same process keeps working, the operator can reach it, and enough file descriptors
+// remain.
+func TestConnectionFloodLeavesDescriptorsForTheStore(t *testing.T) {
 	const limit = 1000
 	prlimit := testkit.Need(t, "prlimit", "util-linux")
 	needRedisCLI(t)
 	lab := procs.ForTest(t)
-	app, err := net.Listen("tcp", "127.0.0.1:0") // takes requests and answers none
+	app, err := net.Listen("tcp", "127.0.0.1:0") // a backend that never responds
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,13 +46,14 @@ func TestCrowdsLeaveDescriptorsToTheStore(t *testing.T) {
 		"--backend="+app.Addr().String(), "--proxy-tcp="+tcp+"="+app.Addr().String())
 	testkit.Await(t, procs.RespondsOK("http://"+p.Admin+"/readyz"))
 
-	ctx, leave := context.WithCancel(t.Context())
-	var crowd sync.WaitGroup
-	defer crowd.Wait()
-	defer leave()
-	// What a port allows with so few files, times ten. A test of the command has those of nodes and operators.
+	ctx, stopFlood := context.WithCancel(t.Context())
+	var flood sync.WaitGroup
+	defer flood.Wait()
+	defer stopFlood()
+	// Each number is ten times the port's limit at this file limit. The Raft and admin ports are
+	// covered by a test below cmd/pingd.
 	for addr, n := range map[string]int{p.Proxy: 400, tcp: 400, p.Counter: 300, p.Redis: 1800, p.Sentinel: 600} {
-		crowd.Go(func() {
+		flood.Go(func() {
 			for range n {
 				if conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr); err == nil {
 					defer conn.Close()
@@ -66,7 +68,7 @@ func TestCrowdsLeaveDescriptorsToTheStore(t *testing.T) {
 		tr.Protocols.SetUnencryptedHTTP2(true)
 		defer tr.CloseIdleConnections()
 		for range 100 {
-			crowd.Go(func() {
+			flood.Go(func() {
 				req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.Proxy, nil)
 				if err != nil {
 					t.Error(err)
@@ -78,7 +80,7 @@ func TestCrowdsLeaveDescriptorsToTheStore(t *testing.T) {
 			})
 		}
 	}
-	most := 0
+	peak := 0
 	for began, n := time.Now(), 0; time.Since(began) < 500*time.Millisecond || n < 5; n++ {
 		if got := redisCLI(t, p.Redis, "SET", "k", strconv.Itoa(n)); got != "OK" {
 			t.Errorf("SET: %q", got)
@@ -87,13 +89,13 @@ func TestCrowdsLeaveDescriptorsToTheStore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		most = max(most, len(open))
+		peak = max(peak, len(open))
 	}
-	if most > limit-50 {
-		t.Errorf("%d of %d descriptors were taken", most, limit)
+	if peak > limit-50 {
+		t.Errorf("%d of %d descriptors were in use", peak, limit)
 	}
 	if log := p.Tail(1000); strings.Contains(log, "too many open files") {
 		t.Error(log)
 	}
-	t.Logf("up to %d descriptors", most)
+	t.Logf("up to %d descriptors", peak)
 }
