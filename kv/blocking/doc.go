@@ -67,7 +67,6 @@
 //	queued    atLeader  a follower sends the command to the leader
 //	queued    done      the client leaves or times out, a check of its keys fails, or the leader drops it
 //	due       running   the attempt that was due starts
-//	due       atLeader  a follower sends a new command that has become due in the meantime
 //	due       done      the client disconnects, a stream read times out, or the leader drops it
 //	running   queued    the attempt found nothing, or was not applied
 //	running   due       the same, but another attempt is needed; or the outcome is unknown

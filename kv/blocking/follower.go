@@ -16,11 +16,14 @@ const maxAtLeader = 3000
 
 // sendToLeader sends a pop to the leader's queues. It returns false if the pop has to wait on this
 // node for now, in which case a later round sends it. The caller holds m.mu.
+//
+// A due pop makes its attempt first. Its token may be in doubt, and the leader would queue the pop
+// without looking for an element that is already stored under the token.
 func (m *Manager) sendToLeader(w *waiter) bool {
 	if w.state == stateDone || w.state == stateAtLeader {
 		return true
 	}
-	if w.idle() && !m.leaderTooOld && m.numAtLeader < maxAtLeader {
+	if w.state == stateQueued && !m.leaderTooOld && m.numAtLeader < maxAtLeader {
 		if w.pop.token == noToken {
 			w.pop.token = ownToken
 			w.pop.once = m.tokens.newOncePrefix()

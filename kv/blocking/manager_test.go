@@ -229,6 +229,55 @@ func TestPopMovesToTheNextLeader(t *testing.T) {
 	})
 }
 
+// lostElementStore is the store of a follower. The leader pops an element for the first request,
+// but the response is lost. Later requests find the list empty and wait forever.
+type lostElementStore struct {
+	*fakeStore
+	manager *Manager
+	checked atomic.Bool // IsLeader has been called
+	asked   atomic.Bool // AskLeader has been called
+}
+
+// IsLeader delays its first caller, which is startPop, while a round sends the pop to the leader.
+func (s *lostElementStore) IsLeader() bool {
+	if !s.checked.Swap(true) {
+		s.manager.LeaderChanged()
+		time.Sleep(roundDelay / 2)
+	}
+	return false
+}
+
+func (s *lostElementStore) AskLeader(request []byte, then func([]byte, error)) error {
+	if s.asked.Swap(true) {
+		return nil
+	}
+	pop, _ := s.manager.decodeWaitRequest(request[1:])
+	_ = s.Do(context.Background(), []engine.Command{command("RPUSH k a"), pop.command(pop.args)}, &engine.Replies{})
+	return loseResponse(then)
+}
+
+// A round may send a new pop to the leader before the client's own goroutine does. If the outcome
+// is unknown, that goroutine must not send the pop again: the leader would not look for an element
+// under the token, so the client would stay blocked although it has one.
+func TestPopWithATokenInDoubtIsNotSentToTheLeader(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		store := &lostElementStore{fakeStore: newFakeStore()}
+		m := NewManager(store, nil)
+		store.manager = m
+		runManager(t, m)
+		w := newPopWaiter("BLPOP k 0")
+		var reply string
+		w.deliver = func(r []byte) { reply = string(r) }
+		m.startPop(t.Context(), w)
+		time.Sleep(time.Second)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if want := "*2\r\n$1\r\nk\r\n$1\r\na\r\n"; reply != want {
+			t.Errorf("got %q in state %s, want %q", reply, stateNames[w.state], want)
+		}
+	})
+}
+
 // steppingDownStore is the leader until IsLeader has been called once.
 type steppingDownStore struct{ *fakeStore }
 
