@@ -32,6 +32,18 @@ func TestSummarizeCommand(t *testing.T) {
 	}
 }
 
+// A full store puts PINGD.FULL before a script, even if the client has wrapped it in ONCE. The
+// summary shows the script's command and hides the token.
+func TestSummaryLooksThroughNestedWrappers(t *testing.T) {
+	c := command("PINGD.FULL", "ONCE", "hunter2", "1000", "FCALL", "f", "1", "k")
+	if got, want := commandName(&c), "FCALL"; got != want {
+		t.Errorf("name: got %s, want %s", got, want)
+	}
+	if got, want := summarizeCommand(&c), "FCALL f 1 k"; got != want {
+		t.Errorf("summary: got %s, want %s", got, want)
+	}
+}
+
 // No command with any number of arguments makes the summary long, unprintable or panic.
 func TestSummaryOfEveryCommandIsBounded(t *testing.T) {
 	if testing.Short() {
