@@ -65,8 +65,8 @@ func TestErrorPages(t *testing.T) {
 		}
 		c := plainClient(t)
 		testkit.Eventually(t, "the page is read again", func() bool { _, body := getWithHeaders(t, c, p, "h", "/shop"); return body == "Back soon" })
-		if err := p.Maintain(t.Context(), Maintenance{Open: true}); err != nil || len(p.router.Closed()) > 0 {
-			t.Error(err, p.router.Closed())
+		if err := p.Maintain(t.Context(), Maintenance{Open: true}); err != nil || len(p.router.Closures()) > 0 {
+			t.Error(err, p.router.Closures())
 		}
 		expectPage("GET", "/api/v2/x", "", 503, html, large)
 	})

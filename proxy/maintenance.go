@@ -30,7 +30,7 @@ var errInvalidClosure = errors.New("invalid maintenance request")
 func (p *Proxy) Maintain(ctx context.Context, m Maintenance) error {
 	reopenAll := m.Open && m.At == ""
 	if !reopenAll {
-		c, err := m.Check()
+		c, err := m.Normalize()
 		if err != nil {
 			return fmt.Errorf("%w: %w", errInvalidClosure, err)
 		}
@@ -42,7 +42,7 @@ func (p *Proxy) Maintain(ctx context.Context, m Maintenance) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var closures []Closure
-	for _, c := range p.router.Closed() {
+	for _, c := range p.router.Closures() {
 		if c.At != m.At && m.At != "" {
 			closures = append(closures, c)
 		}
@@ -61,7 +61,7 @@ func (p *Proxy) maintainInStore(ctx context.Context, m Maintenance) error {
 	case m.At != "":
 		return p.peerSync.OpenSite(ctx, m.At)
 	}
-	for _, c := range p.router.Closed() {
+	for _, c := range p.router.Closures() {
 		if err := p.peerSync.OpenSite(ctx, c.At); err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func (p *Proxy) maintainInStore(ctx context.Context, m Maintenance) error {
 // addMaintenanceAPI adds GET and POST /maintenance to the operators' API.
 func (p *Proxy) addMaintenanceAPI(mux *http.ServeMux) {
 	mux.HandleFunc("GET /maintenance", func(w http.ResponseWriter, _ *http.Request) {
-		list := slices.Clone(p.router.Closed())
+		list := slices.Clone(p.router.Closures())
 		slices.SortFunc(list, func(a, b Closure) int { return cmp.Compare(a.At, b.At) })
 		writeJSON(w, list)
 	})

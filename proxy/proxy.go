@@ -139,7 +139,7 @@ func (p *Proxy) exchangeConfig(router exchange.Router) (exchangeCfg exchange.Con
 		Retry:  exchange.RetryPolicy{Connects: cfg.Retries, Replays: min(cfg.Retries, 1)},
 		Budget: exchange.NewRetryBudget(cfg.RetryPercent, 100), Trusted: cfg.Trusted, Logger: p.log, Record: p.record,
 	}
-	if exchangeCfg.Pages, err = p.router.Pages(cfg.Errors); err != nil {
+	if exchangeCfg.Pages, err = p.router.LoadPages(cfg.Errors); err != nil {
 		return exchangeCfg, fmt.Errorf("error pages: %w", err)
 	}
 	if !cfg.NoVia {
@@ -213,13 +213,13 @@ func (p *Proxy) newHistory() *requestHistory {
 // initSync sets up the exchange of state with the other proxies.
 func (p *Proxy) initSync() (err error) {
 	cfg := peers.Config{
-		Name: p.cfg.Name, Store: p.cfg.Store, Sets: map[string]*upstream.Set{}, Limit: p.rateLimiter, Router: p.router, Every: rateReportInterval, Secrets: p.cfg.Secrets, Logger: p.log,
+		Name: p.cfg.Name, Store: p.cfg.Store, Sets: map[string]*upstream.Set{}, Limit: p.rateLimiter, Router: p.router, ReportInterval: rateReportInterval, Secrets: p.cfg.Secrets, Logger: p.log,
 	}
 	for _, s := range p.services {
 		cfg.Sets[s.Name] = s.Set
 	}
 	if p.tls != nil {
-		cfg.Tickets = func(k tlscert.TicketKeys) {
+		cfg.OnTicketKeys = func(k tlscert.TicketKeys) {
 			p.tls.cfg.SetSessionTicketKeys(k.Secrets())
 			p.tls.http3.SetSessionTicketKeys(k.Secrets())
 		}

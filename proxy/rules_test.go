@@ -22,7 +22,7 @@ func parseRoute(t *testing.T, text string) Route {
 		t.Fatal(err)
 	}
 	r := Route{Pattern: s.Pattern, Rules: s.Rules, If: s.If, Guard: s.Guard, Errors: s.Errors, Files: s.Files}
-	if !s.Default() {
+	if !s.UsesDefaultService() {
 		r.Service = Service{Name: s.Name, Source: Static(s.Servers)}
 	}
 	return r

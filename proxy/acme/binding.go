@@ -50,7 +50,7 @@ func readBinding(path string) (*acme.ExternalAccountBinding, error) {
 }
 
 func parseBinding(data []byte) (*acme.ExternalAccountBinding, error) {
-	text, err := tlscert.Text(data)
+	text, err := tlscert.DecodeText(data)
 	if err != nil {
 		return nil, err
 	}

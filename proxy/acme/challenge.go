@@ -58,7 +58,7 @@ func (r *Renewer) authorize(ctx context.Context, client *acme.Client, url string
 
 // completeChallenge publishes the response to a challenge and waits for the CA to validate it.
 func (r *Renewer) completeChallenge(ctx context.Context, client *acme.Client, url, name string, c *acme.Challenge) error {
-	key, value, target, err := r.challengeResponse(client, name, c)
+	key, value, target, err := r.prepareResponse(client, name, c)
 	if err != nil {
 		return fmt.Errorf("prepare the response to challenge %s: %w", c.Type, err)
 	}
@@ -75,9 +75,9 @@ func (r *Renewer) completeChallenge(ctx context.Context, client *acme.Client, ur
 	return nil
 }
 
-// challengeResponse returns the key and value under which the response to a challenge is stored,
-// and the address to which the CA will connect.
-func (r *Renewer) challengeResponse(client *acme.Client, name string, c *acme.Challenge) (key, value, target string, err error) {
+// prepareResponse returns the key and value under which the response to a challenge is stored, and
+// the address to which the CA will connect.
+func (r *Renewer) prepareResponse(client *acme.Client, name string, c *acme.Challenge) (key, value, target string, err error) {
 	if c.Type == challengeHTTP01 {
 		value, err = client.HTTP01ChallengeResponse(c.Token)
 		return tokenPrefix + c.Token, value, "http://" + name + "/.well-known/acme-challenge/", err
@@ -118,10 +118,10 @@ func (r *Renewer) publishResponse(ctx context.Context, key, value string) error 
 	case <-ctx.Done():
 		return fmt.Errorf("publish the challenge response: %w", ctx.Err())
 	}
-	others := time.NewTimer(r.propagationDelay)
-	defer others.Stop()
+	propagation := time.NewTimer(r.propagationDelay)
+	defer propagation.Stop()
 	select {
-	case <-others.C:
+	case <-propagation.C:
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("publish the challenge response: %w", ctx.Err())

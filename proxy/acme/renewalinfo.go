@@ -52,7 +52,7 @@ func certificateID(c *x509.Certificate) string {
 // and records the results in the shared schedule.
 func (r *Renewer) updateRenewalTimes(ctx context.Context, now time.Time) {
 	r.mu.Lock()
-	plan := r.schedule.clone()
+	updated := r.schedule.clone()
 	ids := map[string]string{}
 	for _, name := range r.cfg.Names {
 		c := r.certs[name]
@@ -60,7 +60,7 @@ func (r *Renewer) updateRenewalTimes(ctx context.Context, now time.Time) {
 			continue
 		}
 		id := certificateID(c.Leaf)
-		if e := plan[name]; id != "" && (e.Certificate != id || now.Unix() >= e.Ask) {
+		if e := updated[name]; id != "" && (e.Certificate != id || now.Unix() >= e.AskAt) {
 			ids[name] = id
 		}
 	}
@@ -71,19 +71,19 @@ func (r *Renewer) updateRenewalTimes(ctx context.Context, now time.Time) {
 	err := r.withStoreLock(ctx, func(ctx context.Context) error {
 		url, err := r.renewalInfoURL(ctx)
 		for name, id := range ids {
-			e := plan[name]
+			e := updated[name]
 			if e.Certificate != id {
-				e.Certificate, e.Renew = id, 0
+				e.Certificate, e.RenewAt = id, 0
 			}
-			e.Ask = now.Add(defaultRecheckInterval).Unix()
+			e.AskAt = now.Add(defaultRecheckInterval).Unix()
 			if err == nil && url != "" {
 				if err := r.fetchRenewalTime(ctx, url+"/"+id, &e, now); err != nil {
 					r.log.Debug("the CA did not suggest a renewal time", "name", name, "err", err)
 				}
 			}
-			plan[name] = e
+			updated[name] = e
 		}
-		r.setSchedule(ctx, plan, true)
+		r.setSchedule(ctx, updated, true)
 		return err
 	})
 	if err != nil && !errors.Is(err, errLocked) {
@@ -100,7 +100,7 @@ func (r *Renewer) renewalInfoURL(ctx context.Context) (string, error) {
 	return strings.TrimSuffix(directory.RenewalInfo, "/"), err
 }
 
-// fetchRenewalTime fetches the suggested renewal window of a certificate and sets e.Renew to a
+// fetchRenewalTime fetches the suggested renewal window of a certificate and sets e.RenewAt to a
 // random time in it. It keeps the previous time if that is still in the window.
 func (r *Renewer) fetchRenewalTime(ctx context.Context, url string, e *scheduleEntry, now time.Time) error {
 	var info struct {
@@ -116,14 +116,14 @@ func (r *Renewer) fetchRenewalTime(ctx context.Context, url string, e *scheduleE
 		return errNoRenewalTime
 	}
 	if seconds, err := strconv.Atoi(header.Get("Retry-After")); err == nil {
-		e.Ask = now.Add(min(max(time.Duration(seconds)*time.Second, time.Minute), 24*time.Hour)).Unix()
+		e.AskAt = now.Add(min(max(time.Duration(seconds)*time.Second, time.Minute), 24*time.Hour)).Unix()
 	}
-	if e.Renew >= from && e.Renew < to {
+	if e.RenewAt >= from && e.RenewAt < to {
 		return nil
 	}
-	e.Renew = from + mathrand.Int64N(to-from) //nolint:gosec // spreads load, no secret
+	e.RenewAt = from + mathrand.Int64N(to-from) //nolint:gosec // spreads load, no secret
 	if info.ExplanationURL != "" {
-		r.log.Warn("the CA suggests a new renewal time for a certificate and has published an explanation", "read", info.ExplanationURL, "renewal", time.Unix(e.Renew, 0).UTC())
+		r.log.Warn("the CA suggests a new renewal time for a certificate and has published an explanation", "read", info.ExplanationURL, "renewal", time.Unix(e.RenewAt, 0).UTC())
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func (r *Renewer) placeOrder(ctx context.Context, client *acme.Client, name stri
 	e, c := r.schedule[name], r.certs[name]
 	r.mu.Unlock()
 	key, ok := client.Key.(*ecdsa.PrivateKey)
-	if !ok || c == nil || e.Renew == 0 || e.Certificate != certificateID(c.Leaf) {
+	if !ok || c == nil || e.RenewAt == 0 || e.Certificate != certificateID(c.Leaf) {
 		return client.AuthorizeOrder(ctx, acme.DomainIDs(name))
 	}
 	dir, err := client.Discover(ctx)
@@ -179,7 +179,8 @@ func (r *Renewer) placeOrder(ctx context.Context, client *acme.Client, name stri
 	order, err := client.AuthorizeOrder(ctx, acme.DomainIDs(name))
 	client.HTTPClient = original
 	var refused *acme.Error
-	// for example, the certificate was already replaced
+	// If the CA refuses, for example because the certificate was already replaced, place an
+	// ordinary order.
 	if errors.As(err, &refused) && refused.StatusCode != http.StatusTooManyRequests {
 		return client.AuthorizeOrder(ctx, acme.DomainIDs(name))
 	}
@@ -195,18 +196,18 @@ type replacesTransport struct {
 }
 
 // RoundTrip implements http.RoundTripper.
-func (r *replacesTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	next := r.next
+func (t *replacesTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	next := t.next
 	if next == nil {
 		next = http.DefaultTransport
 	}
-	if req.Method != http.MethodPost || req.URL.String() != r.orderURL {
+	if req.Method != http.MethodPost || req.URL.String() != t.orderURL {
 		return next.RoundTrip(req)
 	}
 	text, err := io.ReadAll(req.Body)
 	_ = req.Body.Close()
 	if err == nil {
-		text, err = r.addReplaces(text)
+		text, err = t.addReplaces(text)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("add \"replaces\" to the order: %w", err)
@@ -220,7 +221,7 @@ func (r *replacesTransport) RoundTrip(req *http.Request) (*http.Response, error)
 
 // addReplaces adds "replaces" to the payload of a signed order (a JWS, RFC 7515 section 7.2.2) and
 // returns the order with a new signature.
-func (r *replacesTransport) addReplaces(text []byte) ([]byte, error) {
+func (t *replacesTransport) addReplaces(text []byte) ([]byte, error) {
 	var signed struct {
 		Protected string `json:"protected"`
 		Payload   string `json:"payload"`
@@ -237,13 +238,13 @@ func (r *replacesTransport) addReplaces(text []byte) ([]byte, error) {
 	if err := json.Unmarshal(payload, &order); err != nil {
 		return nil, err
 	}
-	order["replaces"] = r.certID
+	order["replaces"] = t.certID
 	if payload, err = json.Marshal(order); err != nil {
 		return nil, err
 	}
 	signed.Payload = base64.RawURLEncoding.EncodeToString(payload)
 	digest := sha256.Sum256([]byte(signed.Protected + "." + signed.Payload))
-	a, b, err := ecdsa.Sign(rand.Reader, r.key, digest[:])
+	a, b, err := ecdsa.Sign(rand.Reader, t.key, digest[:])
 	if err != nil {
 		return nil, err
 	}

@@ -244,8 +244,8 @@ func (r *Renewer) reencryptKeys(ctx context.Context) {
 	}
 }
 
-// dueNames returns the names whose certificates should be ordered now, sorted by their number of
-// consecutive failures.
+// dueNames returns the names whose certificates should be ordered now. The names with the fewest
+// consecutive failures come first.
 func (r *Renewer) dueNames(now time.Time) (names []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -253,7 +253,7 @@ func (r *Renewer) dueNames(now time.Time) (names []string) {
 		return nil
 	}
 	for _, name := range r.cfg.Names {
-		if r.schedule.isDue(name, r.certs[name], now) && now.Unix() >= r.schedule[name].Next {
+		if r.schedule.isDue(name, r.certs[name], now) && now.Unix() >= r.schedule[name].RetryAt {
 			names = append(names, name)
 		}
 	}
@@ -305,8 +305,8 @@ func (r *Renewer) renew(ctx context.Context, name string) {
 	err := tlscert.ErrNoSecret
 	recorded := false
 	if r.box.HasSecret() {
-		err = r.withStoreLock(ctx, func(ordering context.Context) error {
-			err := r.obtainCertificate(ordering, name)
+		err = r.withStoreLock(ctx, func(orderCtx context.Context) error {
+			err := r.obtainCertificate(orderCtx, name)
 			if ctx.Err() == nil {
 				r.recordResult(ctx, name, err, true)
 			}
@@ -327,30 +327,30 @@ func (r *Renewer) renew(ctx context.Context, name string) {
 // blocks an account whose orders fail too often.
 func (r *Renewer) recordResult(ctx context.Context, name string, err error, share bool) {
 	r.mu.Lock()
-	plan := r.schedule.clone()
+	updated := r.schedule.clone()
 	if err == nil {
-		delete(plan, name)
+		delete(updated, name)
 		r.log.Info("certificate obtained", "name", name, "authority", r.cfg.Directory)
 	} else {
-		wait := plan.recordFailure(name, time.Now(), err)
+		wait := updated.recordFailure(name, time.Now(), err)
 		r.log.Error("could not obtain a certificate", "name", name, "authority", r.cfg.Directory, "err", err, "again_in", wait)
 	}
 	r.mu.Unlock()
-	r.setSchedule(ctx, plan, share)
+	r.setSchedule(ctx, updated, share)
 }
 
 // setSchedule replaces this proxy's schedule. If share is true, it also writes the schedule to the
 // store.
-func (r *Renewer) setSchedule(ctx context.Context, plan schedule, share bool) {
+func (r *Renewer) setSchedule(ctx context.Context, updated schedule, share bool) {
 	r.mu.Lock()
-	r.schedule = plan
+	r.schedule = updated
 	r.mu.Unlock()
 	if !share {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	if err := r.cfg.Store.Set(ctx, scheduleKey, plan.String(), 0); err != nil {
+	if err := r.cfg.Store.Set(ctx, scheduleKey, updated.String(), 0); err != nil {
 		r.log.Warn("could not share the certificate renewal schedule with other proxies", "err", err)
 	}
 }

@@ -30,17 +30,17 @@ import (
 
 // fakeStore is an in-memory Store.
 type fakeStore struct {
-	mu     sync.Mutex
-	values map[string]string
-	fn     func(map[string]string)
-	lost   bool
+	mu          sync.Mutex
+	values      map[string]string
+	onChange    func(map[string]string)
+	unavailable bool
 }
 
-var errStoreDown = errors.New("the store is lost")
+var errStoreDown = errors.New("the store is unavailable")
 
 func (s *fakeStore) Watch(ctx context.Context, _ string, fn func(map[string]string)) error {
 	s.mu.Lock()
-	s.fn = fn
+	s.onChange = fn
 	s.notifyWatch()
 	s.mu.Unlock()
 	<-ctx.Done()
@@ -48,19 +48,19 @@ func (s *fakeStore) Watch(ctx context.Context, _ string, fn func(map[string]stri
 }
 
 func (s *fakeStore) notifyWatch() {
-	own := map[string]string{}
+	snapshot := map[string]string{}
 	for k, v := range s.values {
-		own[k] = v
+		snapshot[k] = v
 	}
-	if s.fn != nil {
-		s.fn(own)
+	if s.onChange != nil {
+		s.onChange(snapshot)
 	}
 }
 
 func (s *fakeStore) Set(_ context.Context, key, value string, _ time.Duration) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lost {
+	if s.unavailable {
 		return errStoreDown
 	}
 	s.values[key] = value
@@ -70,9 +70,9 @@ func (s *fakeStore) Set(_ context.Context, key, value string, _ time.Duration) e
 
 func (s *fakeStore) Add(ctx context.Context, key, value string, life time.Duration) (bool, error) {
 	s.mu.Lock()
-	_, there := s.values[key]
+	_, exists := s.values[key]
 	s.mu.Unlock()
-	if there {
+	if exists {
 		return false, nil
 	}
 	return true, s.Set(ctx, key, value, life)
@@ -101,12 +101,12 @@ func newTestRenewer(t *testing.T, store *fakeStore, change func(*Config)) *Renew
 	if change != nil {
 		change(&cfg)
 	}
-	k, err := NewRenewer(cfg)
+	r, err := NewRenewer(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.propagationDelay = time.Millisecond
-	return k
+	r.propagationDelay = time.Millisecond
+	return r
 }
 
 func mustSeal(t *testing.T, box *tlscert.SecretBox, plain string) string {
@@ -118,15 +118,15 @@ func mustSeal(t *testing.T, box *tlscert.SecretBox, plain string) string {
 	return sealed
 }
 
-// certificate returns a certificate for name that is valid for 90 days.
-func certificate(t *testing.T, name string, from time.Time) []byte {
+// newCertificatePEM returns a private key and a certificate for name that is valid for 90 days.
+func newCertificatePEM(t *testing.T, name string, from time.Time) []byte {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	like := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{name}, NotBefore: from, NotAfter: from.Add(90 * 24 * time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, like, like, &key.PublicKey, key)
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{name}, NotBefore: from, NotAfter: from.Add(90 * 24 * time.Hour)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func certificate(t *testing.T, name string, from time.Time) []byte {
 	return text
 }
 
-func TestDue(t *testing.T) {
+func TestRenewalAndRetryTimes(t *testing.T) {
 	begins := time.Unix(1e9, 0)
 	ends := begins.Add(90 * 24 * time.Hour)
 	for days, want := range map[int]bool{-1: false, 0: false, 59: false, 61: true, 89: true, 91: true} {
@@ -155,46 +155,46 @@ func TestDue(t *testing.T) {
 // TestApplyStore: a proxy uses the certificates in the store that it can decrypt.
 func TestApplyStore(t *testing.T) {
 	store := &fakeStore{values: map[string]string{}}
-	k := newTestRenewer(t, store, nil)
+	r := newTestRenewer(t, store, nil)
 	now := time.Now()
-	if names := k.dueNames(now); names != nil {
+	if names := r.dueNames(now); names != nil {
 		t.Errorf("%v are due before the store has been read", names)
 	}
-	put := func(k *Renewer, name string, from time.Time) {
-		store.values[certPrefix+name] = mustSeal(t, k.box, string(certificate(t, name, from)))
+	put := func(r *Renewer, name string, from time.Time) {
+		store.values[certPrefix+name] = mustSeal(t, r.box, string(newCertificatePEM(t, name, from)))
 	}
-	put(k, "a.example.org", now.Add(-80*24*time.Hour))
-	put(k, "b.example.org", now)
-	put(k, "c.example.org", now) // no longer configured
+	put(r, "a.example.org", now.Add(-80*24*time.Hour))
+	put(r, "b.example.org", now)
+	put(r, "c.example.org", now) // no longer configured
 	store.values[tokenPrefix+"tok"] = "tok.answer"
-	k.applyStore(store.values)
-	if names := k.dueNames(now); len(names) != 1 || names[0] != "a.example.org" || k.isFresh("a.example.org") || !k.isFresh("b.example.org") {
+	r.applyStore(store.values)
+	if names := r.dueNames(now); len(names) != 1 || names[0] != "a.example.org" || r.isFresh("a.example.org") || !r.isFresh("b.example.org") {
 		t.Errorf("%v are due", names)
 	}
-	if a, ok := k.ChallengeResponse("tok"); a != "tok.answer" || !ok {
+	if a, ok := r.ChallengeResponse("tok"); a != "tok.answer" || !ok {
 		t.Errorf("response %q", a)
 	}
-	if _, ok := k.ChallengeResponse("other"); ok {
+	if _, ok := r.ChallengeResponse("other"); ok {
 		t.Error("a response for an unknown token")
 	}
 	for _, name := range []string{"a.example.org", "b.example.org"} {
-		c, err := k.cfg.Certificates.Get(&tls.ClientHelloInfo{ServerName: name})
+		c, err := r.cfg.Certificates.Get(&tls.ClientHelloInfo{ServerName: name})
 		if err != nil || c.Leaf.DNSNames[0] != name {
 			t.Errorf("%s: %v, %v", name, c, err)
 		}
 	}
-	if n := len(k.cfg.Certificates.List()); n != 2 {
+	if n := len(r.cfg.Certificates.List()); n != 2 {
 		t.Errorf("%d certificates", n)
 	}
 	// One certificate is encrypted with another secret and one is damaged. Their last readable
 	// versions stay in use.
 	put(newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"guess"} }), "b.example.org", now)
 	store.values[certPrefix+"a.example.org"] = "junk"
-	k.applyStore(store.values)
-	if names := k.dueNames(now); len(names) != 1 || len(k.cfg.Certificates.List()) != 2 {
+	r.applyStore(store.values)
+	if names := r.dueNames(now); len(names) != 1 || len(r.cfg.Certificates.List()) != 2 {
 		t.Errorf("%v are due", names)
 	}
-	fresh := startRenewer(t, store)
+	fresh := newLoadedRenewer(t, store)
 	if names := fresh.dueNames(now); len(names) != 2 || len(fresh.cfg.Certificates.List()) != 0 {
 		t.Errorf("%v are due after a restart", names)
 	}
@@ -204,68 +204,69 @@ func TestApplyStore(t *testing.T) {
 // order is made while another proxy holds the lock.
 func TestCAFails(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		asked := 0
-		authority := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			asked++
+		requests := 0
+		ca := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			requests++
 			http.Error(w, "closed today", http.StatusForbidden)
 		}))
 		store := &fakeStore{values: map[string]string{}}
-		k := newTestRenewer(t, store, func(c *Config) { c.Directory, c.HTTP = authority.URL, simhttp.Client(t) })
-		k.applyStore(store.values)
-		store.fn = k.applyStore
+		r := newTestRenewer(t, store, func(c *Config) { c.Directory, c.HTTP = ca.URL, simhttp.Client(t) })
+		r.applyStore(store.values)
+		store.onChange = r.applyStore
 
 		store.values[lockKey] = "p2"
-		k.renew(t.Context(), "a.example.org")
-		if asked != 0 || len(k.dueNames(time.Now())) != 2 {
+		r.renew(t.Context(), "a.example.org")
+		if requests != 0 || len(r.dueNames(time.Now())) != 2 {
 			t.Error("ordered while another proxy holds the lock")
 		}
 		delete(store.values, lockKey)
-		k.renew(t.Context(), "a.example.org")
-		if names := k.dueNames(time.Now()); asked == 0 || len(names) != 1 || names[0] != "b.example.org" {
-			t.Errorf("asked %d times, %v are due", asked, names)
+		r.renew(t.Context(), "a.example.org")
+		if names := r.dueNames(time.Now()); requests == 0 || len(names) != 1 || names[0] != "b.example.org" {
+			t.Errorf("%d requests to the CA, %v are due", requests, names)
 		}
-		if names := k.dueNames(time.Now().Add(time.Minute + time.Second)); len(names) != 2 {
+		if names := r.dueNames(time.Now().Add(time.Minute + time.Second)); len(names) != 2 {
 			t.Errorf("%v are due a minute later", names)
 		}
 		if _, locked := store.values[lockKey]; locked || store.values[accountKey] == "" {
 			t.Errorf("%v", store.values)
 		}
 		// The account stays the same.
-		first, err := k.loadAccountKey(t.Context())
-		again, err2 := startRenewer(t, store).loadAccountKey(t.Context())
+		first, err := r.loadAccountKey(t.Context())
+		again, err2 := newLoadedRenewer(t, store).loadAccountKey(t.Context())
 		if err != nil || err2 != nil || !first.Public().(*ecdsa.PublicKey).Equal(again.Public()) {
 			t.Errorf("another account: %v, %v", err, err2)
 		}
-		store.lost = true
-		k.renew(t.Context(), "b.example.org")
-		if len(k.dueNames(time.Now())) != 0 {
-			t.Error("an unavailable store is asked again at once")
+		store.unavailable = true
+		r.renew(t.Context(), "b.example.org")
+		if len(r.dueNames(time.Now())) != 0 {
+			t.Error("the order is retried at once although the store is unavailable")
 		}
 	})
 }
 
-func startRenewer(t *testing.T, store *fakeStore) *Renewer {
-	k := newTestRenewer(t, store, nil)
-	k.applyStore(store.values)
-	return k
+// newLoadedRenewer returns a Renewer that has read the contents of store, as after a restart.
+func newLoadedRenewer(t *testing.T, store *fakeStore) *Renewer {
+	r := newTestRenewer(t, store, nil)
+	r.applyStore(store.values)
+	return r
 }
 
 // TestDamagedAccount: an account key that cannot be read, for example because the secret was
 // replaced without a transition, is replaced.
 func TestDamagedAccount(t *testing.T) {
 	store := &fakeStore{values: map[string]string{}}
-	k := newTestRenewer(t, store, nil)
+	r := newTestRenewer(t, store, nil)
 	elsewhere := newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"forgotten"} })
 	if _, err := elsewhere.loadAccountKey(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{"junk", mustSeal(t, k.box, "junk"), store.values[accountKey]} {
-		k.sealedAccountKey = text
-		key, err := k.loadAccountKey(t.Context())
+	for _, text := range []string{"junk", mustSeal(t, r.box, "junk"), store.values[accountKey]} {
+		r.sealedAccountKey = text
+		key, err := r.loadAccountKey(t.Context())
 		if err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
-		if again, err := k.loadAccountKey(t.Context()); err != nil || !key.Public().(*ecdsa.PublicKey).Equal(again.Public()) || store.values[accountKey] != k.sealedAccountKey {
+		if again, err := r.loadAccountKey(t.Context()); err != nil || !key.Public().(*ecdsa.PublicKey).Equal(again.Public()) || store.values[accountKey] != r.sealedAccountKey {
 			t.Errorf("the new key is not kept: %v", err)
 		}
 	}
@@ -279,13 +280,13 @@ func TestReseal(t *testing.T) {
 		if _, err := before.loadAccountKey(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		store.values[certPrefix+"a.example.org"] = mustSeal(t, before.box, string(certificate(t, "a.example.org", time.Now())))
-		k := startRenewer(t, store)
-		k.reencryptKeys(t.Context())
+		store.values[certPrefix+"a.example.org"] = mustSeal(t, before.box, string(newCertificatePEM(t, "a.example.org", time.Now())))
+		r := newLoadedRenewer(t, store)
+		r.reencryptKeys(t.Context())
 		after := newTestRenewer(t, store, func(c *Config) { c.Secrets.Cluster = []string{"s"} })
 		after.applyStore(store.values)
 		if !after.isFresh("a.example.org") {
-			t.Error("the certificate cannot be read with the present secret alone")
+			t.Error("the certificate cannot be read with the current secret alone")
 		}
 		if _, err := after.decryptAccountKey(store.values[accountKey]); err != nil {
 			t.Error(err)
@@ -301,32 +302,32 @@ func TestReseal(t *testing.T) {
 func TestNoCertificateWithoutSecret(t *testing.T) {
 	var log strings.Builder
 	store := &fakeStore{values: map[string]string{}}
-	k := newTestRenewer(t, store, func(c *Config) {
+	r := newTestRenewer(t, store, func(c *Config) {
 		c.Secrets, c.Logger = tlscert.Secrets{}, slog.New(slog.NewTextHandler(&log, nil))
 	})
-	k.applyStore(store.values)
-	k.renew(t.Context(), "a.example.org")
+	r.applyStore(store.values)
+	r.renew(t.Context(), "a.example.org")
 	if !strings.Contains(log.String(), "--secret-file=FILE") || len(store.values) != 0 {
 		t.Errorf("%v\n%s", store.values, log.String())
 	}
 }
 
-// TestPublishWaits: publish returns when the response has come back from the store, or the
-// context has ended.
+// TestPublishWaits: publishResponse returns when the response has come back from the store, or when
+// the context is done.
 func TestPublishWaits(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := &fakeStore{values: map[string]string{}}
-		k := newTestRenewer(t, store, nil)
+		r := newTestRenewer(t, store, nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := k.publishResponse(ctx, tokenPrefix+"t", "a"); !errors.Is(err, context.Canceled) {
+		if err := r.publishResponse(ctx, tokenPrefix+"t", "a"); !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
-		store.fn = k.applyStore
-		if err := k.publishResponse(t.Context(), tokenPrefix+"t2", "a2"); err != nil {
+		store.onChange = r.applyStore
+		if err := r.publishResponse(t.Context(), tokenPrefix+"t2", "a2"); err != nil {
 			t.Error(err)
 		}
-		if a, _ := k.ChallengeResponse("t2"); a != "a2" {
+		if a, _ := r.ChallengeResponse("t2"); a != "a2" {
 			t.Errorf("%q", a)
 		}
 	})
@@ -345,15 +346,15 @@ func TestStoreUnavailableAtShutdown(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		authority := simhttp.NewServer(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		ca := simhttp.NewServer(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			stop()
 			<-r.Context().Done()
 		}))
-		k := newTestRenewer(t, nil, func(c *Config) {
-			c.Store, c.Directory, c.HTTP = unreachableStore{&fakeStore{values: map[string]string{}}}, authority.URL, simhttp.Client(t)
+		r := newTestRenewer(t, nil, func(c *Config) {
+			c.Store, c.Directory, c.HTTP = unreachableStore{&fakeStore{values: map[string]string{}}}, ca.URL, simhttp.Client(t)
 		})
 		began := time.Now()
-		k.renew(ctx, "a.example.org")
+		r.renew(ctx, "a.example.org")
 		if took := time.Since(began); took != cleanupTimeout {
 			t.Errorf("the order ended after %v, want %v", took, cleanupTimeout)
 		}
@@ -362,16 +363,16 @@ func TestStoreUnavailableAtShutdown(t *testing.T) {
 
 // TestChallengeTypes: both challenges take turns, unless one is configured.
 func TestChallengeTypes(t *testing.T) {
-	k := newTestRenewer(t, &fakeStore{values: map[string]string{}}, nil)
+	r := newTestRenewer(t, &fakeStore{values: map[string]string{}}, nil)
 	for failed, want := range []string{challengeHTTP01, challengeTLSALPN01, challengeHTTP01, challengeTLSALPN01} {
-		k.schedule = schedule{"a.example.org": {Failed: failed}}
-		if got := k.challengeTypes("a.example.org"); len(got) != 2 || got[0] != want {
+		r.schedule = schedule{"a.example.org": {Failed: failed}}
+		if got := r.challengeTypes("a.example.org"); len(got) != 2 || got[0] != want {
 			t.Errorf("after %d failures: %v", failed, got)
 		}
 	}
 	for _, kind := range []string{challengeHTTP01, challengeTLSALPN01} {
-		k.cfg.Challenge = kind
-		if got := k.challengeTypes("a.example.org"); len(got) != 1 || got[0] != kind {
+		r.cfg.Challenge = kind
+		if got := r.challengeTypes("a.example.org"); len(got) != 1 || got[0] != kind {
 			t.Errorf("%s: %v", kind, got)
 		}
 	}
@@ -382,16 +383,16 @@ func TestChallengeTypes(t *testing.T) {
 func TestTLSALPNChallenge(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := &fakeStore{values: map[string]string{}}
-		k, other := newTestRenewer(t, store, nil), newTestRenewer(t, store, nil)
+		r, other := newTestRenewer(t, store, nil), newTestRenewer(t, store, nil)
 		account, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 		if err != nil {
 			t.Fatal(err)
 		}
-		key, value, asks, err := k.challengeResponse(&acme.Client{Key: account}, "a.example.org", &acme.Challenge{Type: challengeTLSALPN01, Token: "tok"})
-		if err != nil || !strings.HasPrefix(value, "sealed:") || asks != "a.example.org:443" {
-			t.Fatalf("%q, %q, %v", value, asks, err)
+		key, value, target, err := r.prepareResponse(&acme.Client{Key: account}, "a.example.org", &acme.Challenge{Type: challengeTLSALPN01, Token: "tok"})
+		if err != nil || !strings.HasPrefix(value, "sealed:") || target != "a.example.org:443" {
+			t.Fatalf("%q, %q, %v", value, target, err)
 		}
-		show := func(protos ...string) (*tls.Certificate, string, error) {
+		handshake := func(protos ...string) (*tls.Certificate, string, error) {
 			a, b := net.Pipe()
 			defer a.Close()
 			defer b.Close()
@@ -407,29 +408,29 @@ func TestTLSALPNChallenge(t *testing.T) {
 			s := client.ConnectionState()
 			return &tls.Certificate{Leaf: s.PeerCertificates[0]}, s.NegotiatedProtocol, <-failed
 		}
-		store.values[certPrefix+"a.example.org"] = mustSeal(t, k.box, string(certificate(t, "a.example.org", time.Now())))
+		store.values[certPrefix+"a.example.org"] = mustSeal(t, r.box, string(newCertificatePEM(t, "a.example.org", time.Now())))
 		other.applyStore(store.values)
-		if c, _, err := show(tlscert.ProtocolACME); err == nil {
-			t.Errorf("a proof without a challenge: %v", c.Leaf.DNSNames)
+		if c, _, err := handshake(tlscert.ProtocolACME); err == nil {
+			t.Errorf("a challenge certificate before the challenge: %v", c.Leaf.DNSNames)
 		}
 		store.values[key] = value
 		store.values[proofPrefix+"elsewhere.example.org"] = value
 		other.applyStore(store.values)
-		isProof := func(c *tls.Certificate) bool {
+		isChallengeCert := func(c *tls.Certificate) bool {
 			return slices.ContainsFunc(c.Leaf.Extensions, func(e pkix.Extension) bool { return e.Id.String() == "1.3.6.1.5.5.7.1.31" })
 		}
-		if c, proto, err := show(tlscert.ProtocolACME); err != nil || !isProof(c) || proto != tlscert.ProtocolACME {
-			t.Errorf("no proof: %v, %q", err, proto)
+		if c, proto, err := handshake(tlscert.ProtocolACME); err != nil || !isChallengeCert(c) || proto != tlscert.ProtocolACME {
+			t.Errorf("no challenge certificate: %v, %q", err, proto)
 		}
 		for _, protos := range [][]string{nil, {"h2"}, {"http/1.1", tlscert.ProtocolACME}} {
-			if c, proto, err := show(protos...); err != nil || isProof(c) || proto == tlscert.ProtocolACME {
+			if c, proto, err := handshake(protos...); err != nil || isChallengeCert(c) || proto == tlscert.ProtocolACME {
 				t.Errorf("%v: %v, %q", protos, err, proto)
 			}
 		}
 		delete(store.values, key)
 		other.applyStore(store.values)
-		if _, _, err := show(tlscert.ProtocolACME); err == nil {
-			t.Error("a proof after the challenge")
+		if _, _, err := handshake(tlscert.ProtocolACME); err == nil {
+			t.Error("a challenge certificate after the challenge")
 		}
 	})
 }
@@ -459,7 +460,7 @@ func FuzzParseBinding(f *testing.F) {
 	f.Add("kid-1 zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W")
 	f.Add("[b64MacKey: zWNDZM6eQGHWpSRTPal5eA==\nkeyId: kid-1]")
 	f.Fuzz(func(t *testing.T, text string) {
-		plain, _ := tlscert.Text([]byte(text))
+		plain, _ := tlscert.DecodeText([]byte(text))
 		if b, err := parseBinding([]byte(text)); err == nil && (b.KID == "" || !strings.Contains(plain, b.KID) || len(b.Key) < 16) {
 			t.Errorf("%q: %+v", text, b)
 		}
@@ -473,7 +474,7 @@ func TestSharedFailures(t *testing.T) {
 		t.Skip("slow under the race detector")
 	}
 	testkit.Simulate(t, func(t *testing.T) {
-		authority := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ca := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/limited" {
 				w.Header().Set("Retry-After", "7200")
 				w.Header().Set("Content-Type", "application/problem+json")
@@ -484,23 +485,25 @@ func TestSharedFailures(t *testing.T) {
 			http.Error(w, "closed today", http.StatusForbidden)
 		}))
 		store := &fakeStore{values: map[string]string{}}
-		one := newTestRenewer(t, store, func(c *Config) { c.Directory, c.HTTP = authority.URL, simhttp.Client(t) })
+		one := newTestRenewer(t, store, func(c *Config) { c.Directory, c.HTTP = ca.URL, simhttp.Client(t) })
 		one.applyStore(store.values)
 		one.renew(t.Context(), "a.example.org")
 		now := time.Now()
-		other := startRenewer(t, store)
+		other := newLoadedRenewer(t, store)
 		if names := other.dueNames(now); len(names) != 1 || names[0] != "b.example.org" {
 			t.Errorf("%v are due at another proxy", names)
 		}
-		other.cfg.Directory, other.cfg.HTTP = authority.URL, simhttp.Client(t)
-		if other.renew(t.Context(), "a.example.org"); other.schedule["a.example.org"].Failed != 2 {
+		other.cfg.Directory, other.cfg.HTTP = ca.URL, simhttp.Client(t)
+		other.renew(t.Context(), "a.example.org")
+		if other.schedule["a.example.org"].Failed != 2 {
 			t.Errorf("%+v after two failures", other.schedule)
 		}
-		other.cfg.Directory = authority.URL + "/limited"
-		if other.renew(t.Context(), "b.example.org"); other.schedule["b.example.org"].Next < now.Add(time.Hour).Unix() {
+		other.cfg.Directory = ca.URL + "/limited"
+		other.renew(t.Context(), "b.example.org")
+		if other.schedule["b.example.org"].RetryAt < now.Add(time.Hour).Unix() {
 			t.Errorf("%+v after too many requests", other.schedule)
 		}
-		if n := len(startRenewer(t, store).dueNames(now.Add(59 * time.Minute))); n != 1 {
+		if n := len(newLoadedRenewer(t, store).dueNames(now.Add(59 * time.Minute))); n != 1 {
 			t.Errorf("%d are due in an hour", n)
 		}
 
@@ -509,18 +512,18 @@ func TestSharedFailures(t *testing.T) {
 		for i := range 200 {
 			names = append(names, strconv.Itoa(i))
 		}
-		k := newTestRenewer(t, &fakeStore{}, func(c *Config) { c.Names = names })
-		k.storeLoaded, k.schedule = true, schedule{}
-		orders, late := 0, false
+		r := newTestRenewer(t, &fakeStore{}, func(c *Config) { c.Names = names })
+		r.storeLoaded, r.schedule = true, schedule{}
+		orders, lastNameOrdered := 0, false
 		for minute := range 600 {
 			at := now.Add(time.Duration(minute) * time.Minute)
-			for _, name := range k.dueNames(at) {
+			for _, name := range r.dueNames(at) {
 				switch {
-				case !k.mayOrder(at):
+				case !r.mayOrder(at):
 				case name == names[199]:
-					late = true
+					lastNameOrdered = true
 				default:
-					k.schedule.recordFailure(name, at, errStoreDown)
+					r.schedule.recordFailure(name, at, errStoreDown)
 					orders++
 				}
 			}
@@ -528,8 +531,8 @@ func TestSharedFailures(t *testing.T) {
 				t.Errorf("%d orders in three hours", orders)
 			}
 		}
-		if !late {
-			t.Error("names that fail keep another from its turn")
+		if !lastNameOrdered {
+			t.Error("the failing names starve the last name")
 		}
 	})
 }
@@ -543,7 +546,7 @@ func TestRenewalTime(t *testing.T) {
 	if id := certificateID(leaf); id != "AQI.AIdlQyE" {
 		t.Errorf("identifier %s", id)
 	}
-	for _, k := range []struct {
+	for _, tc := range []struct {
 		renew, at int64 // hours
 		id        string
 		want      bool
@@ -558,12 +561,12 @@ func TestRenewalTime(t *testing.T) {
 		{200, 89, certificateID(leaf), false},
 		{200, 91, certificateID(leaf), true},
 	} {
-		plan := schedule{"a": {Certificate: k.id, Renew: begins.Add(time.Duration(k.renew) * time.Hour).Unix()}}
-		if k.renew == 0 {
+		plan := schedule{"a": {Certificate: tc.id, RenewAt: begins.Add(time.Duration(tc.renew) * time.Hour).Unix()}}
+		if tc.renew == 0 {
 			plan = nil
 		}
-		if got := plan.isDue("a", c, begins.Add(time.Duration(k.at)*time.Hour)); got != k.want {
-			t.Errorf("%+v: %v", k, got)
+		if got := plan.isDue("a", c, begins.Add(time.Duration(tc.at)*time.Hour)); got != tc.want {
+			t.Errorf("%+v: %v", tc, got)
 		}
 	}
 	if s := parseSchedule("damaged"); len(s) != 0 || s == nil {

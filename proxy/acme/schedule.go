@@ -20,13 +20,13 @@ type schedule map[string]scheduleEntry
 
 // scheduleEntry records when to order the certificate for one name. Times are in Unix seconds.
 type scheduleEntry struct {
-	Failed int   `json:"failed,omitempty"` // consecutive failures
-	At     int64 `json:"at,omitempty"`     // time of the last failure
-	Next   int64 `json:"next,omitempty"`   // earliest time of the next order
-	// Certificate is the certificateID of the certificate to which Renew and Ask refer.
+	Failed   int   `json:"failed,omitempty"` // consecutive failures
+	FailedAt int64 `json:"at,omitempty"`     // time of the last failure
+	RetryAt  int64 `json:"next,omitempty"`   // earliest time of the next order
+	// Certificate is the certificateID of the certificate to which RenewAt and AskAt refer.
 	Certificate string `json:"certificate,omitempty"`
-	Renew       int64  `json:"renew,omitempty"` // renewal time suggested by the CA, or 0
-	Ask         int64  `json:"ask,omitempty"`   // when to ask the CA again
+	RenewAt     int64  `json:"renew,omitempty"` // renewal time suggested by the CA, or 0
+	AskAt       int64  `json:"ask,omitempty"`   // when to ask the CA again
 }
 
 // parseSchedule parses a schedule from the store. It returns an empty schedule for invalid text.
@@ -49,10 +49,10 @@ func (s schedule) isDue(name string, c *tls.Certificate, now time.Time) bool {
 		return true
 	}
 	notBefore, notAfter := c.Leaf.NotBefore, c.Leaf.NotAfter
-	if e := s[name]; e.Renew > 0 && e.Certificate == certificateID(c.Leaf) {
+	if e := s[name]; e.RenewAt > 0 && e.Certificate == certificateID(c.Leaf) {
 		// Renew when a tenth of the lifetime is left at the latest, even if the CA suggests a later
 		// time.
-		return now.Unix() >= e.Renew || now.After(notAfter.Add(-notAfter.Sub(notBefore)/10))
+		return now.Unix() >= e.RenewAt || now.After(notAfter.Add(-notAfter.Sub(notBefore)/10))
 	}
 	return needsRenewal(notBefore, notAfter, now)
 }
@@ -64,7 +64,7 @@ const maxFailing = 50
 // recentFailures returns the number of names whose orders failed within the last hour.
 func (s schedule) recentFailures(now time.Time) (n int) {
 	for _, e := range s {
-		if e.Failed > 0 && e.At > now.Add(-time.Hour).Unix() {
+		if e.Failed > 0 && e.FailedAt > now.Add(-time.Hour).Unix() {
 			n++
 		}
 	}
@@ -77,7 +77,7 @@ func (s schedule) recentFailures(now time.Time) (n int) {
 func (s schedule) recordFailure(name string, now time.Time, err error) (wait time.Duration) {
 	e := s[name]
 	e.Failed++
-	e.At = now.Unix()
+	e.FailedAt = now.Unix()
 	s[name] = e
 	wait = max(retryDelay(e.Failed), time.Duration(s.recentFailures(now)-1)*2*time.Minute)
 	var refused *acme.Error
@@ -86,7 +86,7 @@ func (s schedule) recordFailure(name string, now time.Time, err error) (wait tim
 			wait = max(wait, time.Hour, retryAfter)
 		}
 	}
-	e.Next = now.Add(wait).Unix()
+	e.RetryAt = now.Add(wait).Unix()
 	s[name] = e
 	return wait
 }

@@ -140,7 +140,9 @@ func (a *authServer) newSubrequest(ctx context.Context, q *exchange.Query) *http
 	req.Host = string(q.Request.Host(q.Buf))
 	q.Request.Each(q.Buf, func(name, value []byte) bool {
 		key := http.CanonicalHeaderKey(string(name))
-		if !slices.Contains(unforwardedHeaders, key) && !strings.HasPrefix(key, "X-Forwarded-") && !strings.HasPrefix(key, "X-Original-") && !strings.HasPrefix(key, "If-") {
+		describesRequest := strings.HasPrefix(key, "X-Forwarded-") || strings.HasPrefix(key, "X-Original-") // set below
+		conditional := strings.HasPrefix(key, "If-")
+		if !slices.Contains(unforwardedHeaders, key) && !describesRequest && !conditional {
 			req.Header.Add(key, string(value))
 		}
 		return true

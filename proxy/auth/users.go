@@ -63,13 +63,13 @@ var newlineNormalizer = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 // line.
 func parseUsers(path string, text []byte) (list map[string]*user, errs []error) {
 	list = map[string]*user{}
-	plain, err := tlscert.Text(text)
+	plain, err := tlscert.DecodeText(text)
 	if err != nil {
 		return list, []error{fmt.Errorf("%s: %w", path, err)}
 	}
-	n := 0
+	lineNumber := 0
 	for line := range strings.Lines(newlineNormalizer.Replace(plain)) {
-		n++
+		lineNumber++
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue
@@ -77,11 +77,11 @@ func parseUsers(path string, text []byte) (list map[string]*user, errs []error) 
 		name, hash, ok := strings.Cut(line, ":")
 		hash, _, _ = strings.Cut(hash, ":") // a comment may follow
 		if !ok || name == "" || !http1.IsValue(name) {
-			errs = append(errs, fmt.Errorf("%s, line %d is not NAME:PASSWORD; add users with: htpasswd -B %[1]s NAME", path, n))
+			errs = append(errs, fmt.Errorf("%s, line %d is not NAME:PASSWORD; add users with: htpasswd -B %[1]s NAME", path, lineNumber))
 			continue
 		}
 		if err := checkHash(hash); err != nil {
-			errs = append(errs, fmt.Errorf("%s, line %d: the password of %s %w; set it again with: htpasswd -B %[1]s %[3]s", path, n, name, err))
+			errs = append(errs, fmt.Errorf("%s, line %d: the password of %s %w; set it again with: htpasswd -B %[1]s %[3]s", path, lineNumber, name, err))
 			continue
 		}
 		if list[name] == nil { // as in Apache and nginx, the first line for a name wins
@@ -115,17 +115,17 @@ func checkHash(hash string) error {
 // is needed because programs truncate the file before they write it. Invalid lines are logged and
 // skipped. If the file cannot be read, the previous users stay valid.
 func (u *userFile) reload(log *slog.Logger) {
-	now := stampOf(u.path)
-	stable := now == u.lastSeen
-	u.lastSeen = now
-	if now == u.loaded || !stable {
+	current := stampOf(u.path)
+	stable := current == u.lastSeen
+	u.lastSeen = current
+	if current == u.loaded || !stable {
 		return
 	}
 	text, err := os.ReadFile(u.path)
-	if stampOf(u.path) != now {
+	if stampOf(u.path) != current {
 		return
 	}
-	u.loaded = now
+	u.loaded = current
 	if err != nil {
 		log.Error("could not reload the htpasswd file; keeping the previous users", "err", err)
 		return

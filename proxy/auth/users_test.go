@@ -24,10 +24,10 @@ func bcryptOf(t testing.TB, password string) string {
 
 func TestParseUsers(t *testing.T) {
 	hash := bcryptOf(t, "x")
-	y := strings.Replace(hash, "$2a$", "$2y$", 1)
-	list, wrong := parseUsers("f", []byte("\ufeff# staff\r\nanna:"+y+"\r\n\r\n  bob:"+hash+":a comment \nanna:"+hash+"\njürgen:"+hash))
-	if len(wrong) > 0 || len(list) != 3 || string(list["anna"].hash) != y || string(list["bob"].hash) != hash || list["jürgen"] == nil {
-		t.Errorf("%v, %v", list, wrong)
+	hash2y := strings.Replace(hash, "$2a$", "$2y$", 1)
+	list, errs := parseUsers("f", []byte("\ufeff# staff\r\nanna:"+hash2y+"\r\n\r\n  bob:"+hash+":a comment \nanna:"+hash+"\njürgen:"+hash))
+	if len(errs) > 0 || len(list) != 3 || string(list["anna"].hash) != hash2y || string(list["bob"].hash) != hash || list["jürgen"] == nil {
+		t.Errorf("%v, %v", list, errs)
 	}
 	for text, want := range map[string]string{
 		"anna:$apr1$abc$def":        "f, line 1: the password of anna is not hashed with bcrypt; set it again with: htpasswd -B f anna",
@@ -40,8 +40,8 @@ func TestParseUsers(t *testing.T) {
 		"b\x00o\x00b\x00:\x00$\x00": "the password of bob",
 		"\xff\xfeb":                 "save it as UTF-8",
 	} {
-		if _, wrong := parseUsers("f", []byte(text)); len(wrong) != 1 || !strings.Contains(wrong[0].Error(), want) {
-			t.Errorf("%q: %v", text, wrong)
+		if _, errs := parseUsers("f", []byte(text)); len(errs) != 1 || !strings.Contains(errs[0].Error(), want) {
+			t.Errorf("%q: %v", text, errs)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestHalfWrittenUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	look := func(want ...string) {
+	reloadAndExpect := func(want ...string) {
 		t.Helper()
 		u.reload(slog.New(slog.DiscardHandler))
 		if got := slices.Sorted(maps.Keys(*u.byName.Load())); !slices.Equal(got, want) {
@@ -72,23 +72,25 @@ func TestHalfWrittenUsers(t *testing.T) {
 		}
 	}
 	write() // the writer truncates the file first
-	look("anna")
+	reloadAndExpect("anna")
 	write("bob", "carl")
-	look("anna")
-	look("bob", "carl")
+	reloadAndExpect("anna")
+	reloadAndExpect("bob", "carl")
 	write() // the last user was deleted
-	look("bob", "carl")
-	look()
+	reloadAndExpect("bob", "carl")
+	reloadAndExpect()
 }
 
+// FuzzCredentials checks that parsed credentials survive a round trip, and that parseUsers returns
+// only valid users.
 func FuzzCredentials(f *testing.F) {
 	f.Add("Basic YW5uYTp4", "anna:$2y$05$abc")
-	f.Fuzz(func(t *testing.T, field, file string) {
-		name, password, ok := parseBasicAuth([]byte(field))
+	f.Fuzz(func(t *testing.T, header, file string) {
+		name, password, ok := parseBasicAuth([]byte(header))
 		if ok {
 			again := "Basic " + base64.StdEncoding.EncodeToString([]byte(string(name)+":"+string(password)))
 			if n, p, _ := parseBasicAuth([]byte(again)); string(n) != string(name) || string(p) != string(password) || strings.Contains(string(name), ":") {
-				t.Fatalf("%q: %q, %q", field, name, password)
+				t.Fatalf("%q: %q, %q", header, name, password)
 			}
 		}
 		list, _ := parseUsers("f", []byte(file))

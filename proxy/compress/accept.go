@@ -32,7 +32,7 @@ func (w *weight) lowerTo(q weight) {
 
 // parse adds the value of one Accept-Encoding header. A client that sends a malformed header gets
 // uncompressed responses.
-func (p *acceptEncoding) parse(list []byte) {
+func (a *acceptEncoding) parse(list []byte) {
 	for more := true; more; {
 		var item []byte
 		item, list, more = bytes.Cut(list, []byte(","))
@@ -47,28 +47,28 @@ func (p *acceptEncoding) parse(list []byte) {
 			q, ok = parseWeight(bytes.TrimLeft(param, " \t"))
 		}
 		if !ok || !http1.IsToken(coding) {
-			p.malformed = true
+			a.malformed = true
 			return
 		}
 		if c := codingOf(coding); c != 0 {
-			p.codings[c].lowerTo(q)
+			a.codings[c].lowerTo(q)
 		} else if foldEqual(coding, "identity") {
-			p.identity.lowerTo(q)
+			a.identity.lowerTo(q)
 		} else if string(coding) == "*" {
-			p.wildcard.lowerTo(q)
+			a.wildcard.lowerTo(q)
 		}
 	}
 }
 
 // best returns the offered coding with the highest weight, or the first of them if there is a tie.
 // It returns 0 if the client accepts none of them or prefers no compression.
-func (p *acceptEncoding) best(offered []Coding) (best Coding) {
-	if p.malformed {
+func (a *acceptEncoding) best(offered []Coding) (best Coding) {
+	if a.malformed {
 		return 0
 	}
-	threshold := max(p.orWildcard(p.identity), minAcceptableWeight)
+	threshold := max(a.orWildcard(a.identity), minAcceptableWeight)
 	for _, c := range offered {
-		if q := p.orWildcard(p.codings[c]); q >= threshold {
+		if q := a.orWildcard(a.codings[c]); q >= threshold {
 			best, threshold = c, q+1
 		}
 	}
@@ -76,9 +76,9 @@ func (p *acceptEncoding) best(offered []Coding) (best Coding) {
 }
 
 // orWildcard returns w, or the weight of "*" if w is not set.
-func (p *acceptEncoding) orWildcard(w weight) weight {
+func (a *acceptEncoding) orWildcard(w weight) weight {
 	if w == 0 {
-		return p.wildcard
+		return a.wildcard
 	}
 	return w
 }

@@ -31,9 +31,9 @@ type encoder interface {
 // codings describes each Coding. The settings are chosen so that no coding needs more CPU time per
 // byte than the standard library's gzip at level 4.
 var codings = [...]struct {
-	name   string
-	memory int64 // of one encoder, in multiples of a gzip encoder's 1.1 MiB
-	start  func(w io.Writer, level int) (encoder, error)
+	name       string
+	memory     int64 // of one encoder, in multiples of a gzip encoder's 1.1 MiB
+	newEncoder func(w io.Writer, level int) (encoder, error)
 }{
 	Gzip: {"gzip", 1, func(w io.Writer, level int) (encoder, error) { return gzip.NewWriterLevel(w, level) }},
 	Brotli: {"br", 3, func(w io.Writer, _ int) (encoder, error) {

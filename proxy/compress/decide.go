@@ -47,14 +47,14 @@ func (c *Compressor) Decide(req *http1.Request, reqBuf []byte, resp *http1.Respo
 	case t.noTransform || t.contentTypes != 1 || !c.isCompressible(t.mediaType):
 		return Decision{}
 	}
-	v := Decision{Vary: !t.hasVary}
+	d := Decision{Vary: !t.hasVary}
 	// HTTP/1.0 has no chunked encoding, so the client could not distinguish the end of a compressed
 	// body from a lost connection.
 	if req.Method != http1.HEAD && req.Minor() > 0 {
-		v.Coding = c.chooseCoding(req, reqBuf)
-		v.Weak = v.Coding != 0 && isStrongETag(t.etag)
+		d.Coding = c.chooseCoding(req, reqBuf)
+		d.Weak = d.Coding != 0 && isStrongETag(t.etag)
 	}
-	return v
+	return d
 }
 
 // addHeader records one response header. The switch on the length of the name avoids most
@@ -93,12 +93,12 @@ func (t *responseTraits) addHeader(name, value []byte) {
 // chooseCoding returns the best coding that the client accepts. It returns 0 for a range request
 // and for a request with Cache-Control: no-transform.
 func (c *Compressor) chooseCoding(req *http1.Request, buf []byte) Coding {
-	var p acceptEncoding
+	var accept acceptEncoding
 	allowed := true
 	req.Each(buf, func(name, value []byte) bool {
 		switch {
 		case foldEqual(name, "accept-encoding"):
-			p.parse(value)
+			accept.parse(value)
 		case foldEqual(name, "range"), foldEqual(name, "cache-control") && containsFold(value, "no-transform"):
 			allowed = false
 		}
@@ -107,7 +107,7 @@ func (c *Compressor) chooseCoding(req *http1.Request, buf []byte) Coding {
 	if !allowed {
 		return 0
 	}
-	return p.best(c.options.Codings)
+	return accept.best(c.options.Codings)
 }
 
 // isCompressible reports whether Options.Types includes a media type.

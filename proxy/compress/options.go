@@ -26,7 +26,7 @@ type Options struct {
 }
 
 const (
-	defaultMin     = 1 << 10
+	defaultMinSize = 1 << 10
 	defaultLevel   = 5
 	defaultStreams = 256
 )
@@ -113,7 +113,7 @@ func (o Options) withDefaults() Options {
 		o.Codings = []Coding{Gzip}
 	}
 	if o.MinSize == 0 {
-		o.MinSize = defaultMin
+		o.MinSize = defaultMinSize
 	}
 	if len(o.Types) == 0 {
 		o.Types = defaultTypes

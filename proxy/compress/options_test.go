@@ -55,6 +55,6 @@ func TestParse(t *testing.T) {
 
 func TestNewRefusesLevels(t *testing.T) {
 	if _, err := New(Options{Level: 99}); err == nil {
-		t.Error("level 99")
+		t.Error("level 99 is accepted")
 	}
 }

@@ -29,7 +29,7 @@ type Stats struct {
 func New(o Options) (*Compressor, error) {
 	c := &Compressor{options: o.withDefaults()}
 	for _, coding := range c.options.Codings {
-		if _, err := codings[coding].start(nil, c.options.Level); err != nil {
+		if _, err := codings[coding].newEncoder(nil, c.options.Level); err != nil {
 			return nil, fmt.Errorf("compress with %s at level %d: %w", coding, c.options.Level, err)
 		}
 	}
@@ -74,7 +74,7 @@ func (c *Compressor) Writer(coding Coding) *Writer {
 	w, ok := c.free[coding].Get().(*Writer)
 	if !ok {
 		w = &Writer{c: c, coding: coding}
-		w.encoder, _ = codings[coding].start(&w.out, c.options.Level) // cannot fail: New has checked the level
+		w.encoder, _ = codings[coding].newEncoder(&w.out, c.options.Level) // cannot fail: New has checked the level
 	}
 	return w
 }

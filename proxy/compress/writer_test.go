@@ -48,7 +48,7 @@ func eachCoding(t *testing.T, test func(t *testing.T, coding Coding)) {
 func TestWriter(t *testing.T) { eachCoding(t, testWriter) }
 
 func testWriter(t *testing.T, coding Coding) {
-	c := compressor(t, Options{Codings: []Coding{coding}})
+	c := newCompressor(t, Options{Codings: []Coding{coding}})
 	for round := range 3 {
 		w := c.Writer(coding)
 		w.Write([]byte("hello "))
@@ -85,7 +85,7 @@ func testWriter(t *testing.T, coding Coding) {
 func TestEmptyBody(t *testing.T) {
 	eachCoding(t, func(t *testing.T, coding Coding) {
 		for _, flushed := range []bool{false, true} {
-			w := compressor(t, Options{}).Writer(coding)
+			w := newCompressor(t, Options{}).Writer(coding)
 			var got []byte
 			if flushed {
 				w.Flush()
@@ -101,36 +101,38 @@ func TestEmptyBody(t *testing.T) {
 	})
 }
 
-// TestMemory: Writers of all codings share one limit.
-func TestMemory(t *testing.T) {
-	c := compressor(t, Options{Streams: 4, Codings: []Coding{Gzip, Brotli, Zstd}})
+// Writers of all codings share one limit. Brotli counts as 3 streams, Zstandard as 2 and gzip as 1.
+func TestCodingsShareStreamLimit(t *testing.T) {
+	c := newCompressor(t, Options{Streams: 4, Codings: []Coding{Gzip, Brotli, Zstd}})
 	a, b := c.Writer(Brotli), c.Writer(Gzip)
 	if a == nil || b == nil || c.Writer(Gzip) != nil {
-		t.Fatal("4 streams are not one of Brotli and one of gzip")
+		t.Fatal("4 streams should allow exactly one Brotli and one gzip Writer")
 	}
 	a.Release()
-	if a = c.Writer(Zstd); a == nil || c.Writer(Zstd) != nil {
-		t.Fatal("the rest is not one of Zstandard")
+	a = c.Writer(Zstd)
+	if a == nil || c.Writer(Zstd) != nil {
+		t.Fatal("the 3 free streams should allow exactly one Zstandard Writer")
 	}
 	a.Release()
 	b.Release()
-	if w := compressor(t, Options{Streams: 1}).Writer(Brotli); w == nil {
+	if w := newCompressor(t, Options{Streams: 1}).Writer(Brotli); w == nil {
 		t.Error("streams=1 allows no Brotli at all")
 	}
 }
 
-// TestStreams: the number of concurrent Writers is limited.
-func TestStreams(t *testing.T) {
-	c := compressor(t, Options{Streams: 2})
+// The number of concurrent Writers is limited.
+func TestStreamLimit(t *testing.T) {
+	c := newCompressor(t, Options{Streams: 2})
 	a, b := c.Writer(Gzip), c.Writer(Gzip)
 	if a == nil || b == nil || c.Writer(Gzip) != nil || c.Writer(Gzip) != nil {
-		t.Fatal("fewer than two Writers")
+		t.Fatal("2 streams should allow exactly two Writers")
 	}
 	if s := c.Stats(); s.Busy != 2 || s.Passed != 2 {
 		t.Errorf("%+v", s)
 	}
 	a.Release()
-	if a = c.Writer(Gzip); a == nil {
+	a = c.Writer(Gzip)
+	if a == nil {
 		t.Fatal("no Writer after one was released")
 	}
 	a.Release()
@@ -152,7 +154,7 @@ func TestStreams(t *testing.T) {
 	}
 }
 
-// BenchmarkWriter: a body needs no allocation once there are Writers.
+// BenchmarkWriter shows that a body needs no allocation once the pool has a Writer.
 func BenchmarkWriter(b *testing.B) {
 	for _, coding := range []Coding{Gzip, Brotli, Zstd} {
 		b.Run(coding.String(), func(b *testing.B) { benchmarkWriter(b, coding) })
@@ -160,7 +162,7 @@ func BenchmarkWriter(b *testing.B) {
 }
 
 func benchmarkWriter(b *testing.B, coding Coding) {
-	c := compressor(b, Options{})
+	c := newCompressor(b, Options{})
 	text := []byte(strings.Repeat("some text ", 1000))
 	b.SetBytes(int64(len(text)))
 	b.ReportAllocs()

@@ -174,7 +174,7 @@ func (p *Plan) FillReply(o *http1.Reply, r *Record, extra []byte) []byte {
 	}
 	extra = append(extra[:0], p.listenerHeaders...)
 	if setCookie {
-		extra = sticky.AppendField(extra, p.Cookie, r.Server.Mark(), p.secure)
+		extra = sticky.AppendSetCookie(extra, p.Cookie, r.Server.Mark(), p.secure)
 	}
 	o.Extra = extra
 	return extra

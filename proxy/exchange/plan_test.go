@@ -205,7 +205,7 @@ func TestCookieOfReply(t *testing.T) {
 			memory = p.FillReply(&reply, &Record{Server: server}, memory)
 			want := ""
 			if c.want {
-				want = string(sticky.AppendField(nil, c.cookie, server.Mark(), c.secure))
+				want = string(sticky.AppendSetCookie(nil, c.cookie, server.Mark(), c.secure))
 			}
 			if string(reply.Extra) != want || cap(memory) == 0 {
 				t.Errorf("%q, want %q", reply.Extra, want)

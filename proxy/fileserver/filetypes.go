@@ -120,7 +120,8 @@ var contentCodings = []struct {
 // types that are never compressed, so that such files have only one cache entry.
 func acceptedCodings(q *exchange.Query, path []byte) (all codingSet) {
 	last := path[bytes.LastIndexByte(path, '/')+1:]
-	if t, known := fileTypes[string(last[bytes.LastIndexByte(last, '.')+1:])]; known && !t.compressible {
+	ext := last[bytes.LastIndexByte(last, '.')+1:]
+	if t, known := fileTypes[string(ext)]; known && !t.compressible {
 		return 0
 	}
 	rest := q.Request.Value(q.Buf, "accept-encoding")
@@ -129,7 +130,8 @@ func acceptedCodings(q *exchange.Query, path []byte) (all codingSet) {
 		item, rest, more = bytes.Cut(rest, []byte(","))
 		name, weight, _ := bytes.Cut(item, []byte(";"))
 		weight = bytes.TrimSpace(weight)
-		if bytes.HasPrefix(weight, []byte("q=0")) && len(bytes.Trim(weight[3:], ".0")) == 0 {
+		refused := bytes.HasPrefix(weight, []byte("q=0")) && len(bytes.Trim(weight[3:], ".0")) == 0 // q=0, q=0.0, ...
+		if refused {
 			continue
 		}
 		for _, c := range contentCodings {

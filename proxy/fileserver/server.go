@@ -47,12 +47,12 @@ type Config struct {
 	IndexScript string
 }
 
-// Check returns an error if the directory or the fallback file cannot be opened. f may be nil.
-func (f *Config) Check() error {
-	if f == nil {
+// Check returns an error if the directory or the fallback file cannot be opened. c may be nil.
+func (c *Config) Check() error {
+	if c == nil {
 		return nil
 	}
-	_, err := Open(f, 0)
+	_, err := Open(c, 0)
 	return err
 }
 
@@ -154,9 +154,9 @@ func (s *Server) Run(ctx context.Context, log *slog.Logger) {
 // switches a symbolic link. It then evicts idle entries, and compares the entries that were used
 // since their last validation with the file system.
 func (s *Server) revalidate(log *slog.Logger, now time.Duration) {
-	opened, err := s.root.Load().Stat(".")
-	current, err2 := os.Stat(s.Dir)
-	if err2 == nil && (err != nil || !os.SameFile(opened, current)) {
+	opened, openedErr := s.root.Load().Stat(".")
+	current, currentErr := os.Stat(s.Dir)
+	if currentErr == nil && (openedErr != nil || !os.SameFile(opened, current)) {
 		if err := s.openRoot(); err != nil {
 			log.Error("could not reopen the directory of a route; serving the previous directory", "err", err)
 		}
@@ -178,7 +178,8 @@ func (s *Server) revalidate(log *slog.Logger, now time.Duration) {
 		case now-used > idleExpiry:
 			s.setCached(key, nil)
 		case used > time.Duration(old.validatedAt.Load()):
-			fresh := s.lookup(key[:len(key)-1], codingSet(key[len(key)-1]))
+			path, accepted := key[:len(key)-1], codingSet(key[len(key)-1])
+			fresh := s.lookup(path, accepted)
 			if fresh.redirect == old.redirect && fresh.sameFile(old) && !old.compressionSkipped && !old.listing {
 				old.validatedAt.Store(int64(now))
 				continue
@@ -230,22 +231,23 @@ func (s *Server) lookup(path string, accepted codingSet) *entry {
 		return e
 	}
 	info, err := s.stat(name)
-	hasIndexScript := err == nil && info.IsDir() && s.IndexScript != "" && s.exists(urlpath.Join(name, s.IndexScript))
+	isDir := err == nil && info.IsDir()
+	hasIndexScript := isDir && s.IndexScript != "" && s.exists(urlpath.Join(name, s.IndexScript))
 	switch {
-	case err == nil && info.IsDir() && s.prefixLen+len(path) > 0 && !strings.HasSuffix(path, "/"):
+	case isDir && s.prefixLen+len(path) > 0 && !strings.HasSuffix(path, "/"): // the trailing slash is missing
 		e.redirect = hasIndexScript || s.Listing || s.exists(urlpath.Join(name, indexPage))
 		if e.redirect {
 			return e
 		}
-	case hasIndexScript:
+	case hasIndexScript: // the backends run the script
 		return e
-	case err == nil && info.IsDir() && s.Listing && !s.exists(urlpath.Join(name, indexPage)):
+	case isDir && s.Listing && !s.exists(urlpath.Join(name, indexPage)):
 		e.name, e.info, e.listing = cmp.Or(name, "."), info, true
 		return e
-	case err == nil && info.IsDir():
+	case isDir:
 		name = urlpath.Join(name, indexPage)
 		info, err = s.stat(name)
-	case err == nil && strings.HasSuffix(path, "/"):
+	case err == nil && strings.HasSuffix(path, "/"): // a file was requested as a directory
 		err = fs.ErrNotExist
 	}
 	if (err != nil || !info.Mode().IsRegular()) && s.Fallback != "" && !isAsset(name) {
@@ -436,7 +438,8 @@ func (s *Server) getEntry(path []byte, accepted codingSet, q *exchange.Query, by
 		return nil
 	}
 	name := string(key)
-	// many clients may miss at once when a popular file changes
+	// Many clients may miss the cache at once when a popular file changes, so they share one
+	// lookup.
 	result, _, _ := s.lookups.Do(name, func() (any, error) {
 		e := s.lookup(name[:len(name)-1], accepted)
 		switch {
@@ -493,7 +496,8 @@ func (s *Server) Serve(q *exchange.Query, p *exchange.Plan, target []byte) bool 
 			return true
 		}
 		var err error
-		if r.Source, err = s.openFile(e, r.Offset, retry); err == nil {
+		r.Source, err = s.openFile(e, r.Offset, retry)
+		if err == nil {
 			return true
 		}
 		p.File = exchange.File{}
@@ -509,6 +513,6 @@ var errUnreadable = &http1.Error{Status: 503, Reason: "the file cannot be read"}
 var redirectToDirectory = &http1.Error{Status: 308, Reason: "redirecting to another URL"}
 
 // IsScript reports whether name may be a script or a copy of one, such as config.php.bak.
-func (f *Config) IsScript(name string) bool {
-	return f.IndexScript != "" && strings.Contains(strings.ToLower(name), strings.ToLower(urlpath.Ext(f.IndexScript)))
+func (c *Config) IsScript(name string) bool {
+	return c.IndexScript != "" && strings.Contains(strings.ToLower(name), strings.ToLower(urlpath.Ext(c.IndexScript)))
 }

@@ -16,7 +16,9 @@ func FuzzFileName(f *testing.F) {
 		if !ok {
 			return
 		}
-		if name != "" && name != "." && !filepath.IsLocal(name) || strings.Contains("/"+strings.Replace(name+"/", ".well-known/", "", 1), "/.") && name != "." {
+		escapes := name != "" && name != "." && !filepath.IsLocal(name)
+		hidden := name != "." && strings.Contains("/"+strings.Replace(name+"/", ".well-known/", "", 1), "/.")
+		if escapes || hidden {
 			t.Fatalf("%q is %q", path, name)
 		}
 	})
@@ -30,7 +32,9 @@ func FuzzRange(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string, size int64) {
 		size = max(size, -size, 0)
 		from, to, ok := parseRange(text, size)
-		if ok && from < size && (from < 0 || to <= from || to > size) || ok && from > size && !strings.Contains(text, "-") {
+		outsideFile := from < size && (from < 0 || to <= from || to > size)
+		malformed := from > size && !strings.Contains(text, "-")
+		if ok && (outsideFile || malformed) {
 			t.Fatalf("%q of %d: %d to %d", text, size, from, to)
 		}
 	})

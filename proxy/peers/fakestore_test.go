@@ -17,13 +17,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type fakeStore struct {
 	mu     sync.Mutex
 	values map[string]string
-	ends   map[string]time.Time
-	wake   map[chan struct{}]string
-	lost   bool // unavailable
+	expiry map[string]time.Time
+	// the wake-up channel of each watch, and its prefix
+	watchers    map[chan struct{}]string
+	unavailable bool
 }
 
 func newFakeStore() *fakeStore {
-	return &fakeStore{values: map[string]string{}, ends: map[string]time.Time{}, wake: map[chan struct{}]string{}}
+	return &fakeStore{values: map[string]string{}, expiry: map[string]time.Time{}, watchers: map[chan struct{}]string{}}
 }
 
 func (m *fakeStore) currentValues(prefix string) map[string]string {
@@ -31,7 +32,7 @@ func (m *fakeStore) currentValues(prefix string) map[string]string {
 	defer m.mu.Unlock()
 	out := map[string]string{}
 	for k, v := range m.values {
-		if e := m.ends[k]; !e.IsZero() && !time.Now().Before(e) {
+		if e := m.expiry[k]; !e.IsZero() && !time.Now().Before(e) {
 			delete(m.values, k)
 			continue
 		}
@@ -45,9 +46,9 @@ func (m *fakeStore) currentValues(prefix string) map[string]string {
 func (m *fakeStore) Watch(ctx context.Context, prefix string, fn func(map[string]string)) error {
 	wake := make(chan struct{}, 1)
 	m.mu.Lock()
-	m.wake[wake] = prefix
+	m.watchers[wake] = prefix
 	m.mu.Unlock()
-	defer func() { m.mu.Lock(); delete(m.wake, wake); m.mu.Unlock() }()
+	defer func() { m.mu.Lock(); delete(m.watchers, wake); m.mu.Unlock() }()
 	tick := time.NewTicker(5 * time.Second) // for expired keys
 	defer tick.Stop()
 	var last map[string]string
@@ -68,20 +69,20 @@ func (m *fakeStore) Watch(ctx context.Context, prefix string, fn func(map[string
 func (m *fakeStore) Set(ctx context.Context, key, value string, life time.Duration) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.lost {
+	if m.unavailable {
 		return context.DeadlineExceeded
 	}
 	m.values[key] = value
-	delete(m.ends, key)
+	delete(m.expiry, key)
 	if life > 0 {
-		m.ends[key] = time.Now().Add(life)
+		m.expiry[key] = time.Now().Add(life)
 	}
 	m.notifyWatchers(key)
 	return nil
 }
 
 func (m *fakeStore) notifyWatchers(key string) {
-	for c, prefix := range m.wake {
+	for c, prefix := range m.watchers {
 		if strings.HasPrefix(key, prefix) {
 			select {
 			case c <- struct{}{}:
@@ -92,7 +93,7 @@ func (m *fakeStore) notifyWatchers(key string) {
 }
 
 func (m *fakeStore) Add(ctx context.Context, key, value string, life time.Duration) (bool, error) {
-	if _, there := m.currentValues(key)[key]; there {
+	if _, exists := m.currentValues(key)[key]; exists {
 		return false, nil
 	}
 	return true, m.Set(ctx, key, value, life)
@@ -110,11 +111,11 @@ func (m *fakeStore) Delete(_ context.Context, key string) error {
 func (m *fakeStore) expiryOf(key string) time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.ends[key]
+	return m.expiry[key]
 }
 
-func (m *fakeStore) setUnavailable(lost bool) {
+func (m *fakeStore) setUnavailable(unavailable bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.lost = lost
+	m.unavailable = unavailable
 }

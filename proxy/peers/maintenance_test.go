@@ -40,7 +40,7 @@ func TestMaintenance(t *testing.T) {
 		_ = store.Set(t.Context(), maintenancePrefix+"/x/", "soon", 0)
 		_, late := start("c")
 		for _, r := range []*router.Router{b, late} {
-			if got := r.Closed(); len(got) != 2 || !reflect.DeepEqual(got[0], shop) && !reflect.DeepEqual(got[1], shop) {
+			if got := r.Closures(); len(got) != 2 || (!reflect.DeepEqual(got[0], shop) && !reflect.DeepEqual(got[1], shop)) {
 				t.Errorf("%+v", got)
 			}
 		}
@@ -48,7 +48,7 @@ func TestMaintenance(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if got := b.Closed(); len(got) != 1 || !reflect.DeepEqual(got[0], shop) {
+		if got := b.Closures(); len(got) != 1 || !reflect.DeepEqual(got[0], shop) {
 			t.Errorf("%+v", got)
 		}
 	})

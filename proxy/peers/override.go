@@ -14,8 +14,8 @@ import (
 // renews it daily.
 const overrideTTL = 30 * 24 * time.Hour
 
-// errOverride is returned for an invalid override.
-var errOverride = errors.New("invalid backend override")
+// errInvalidOverride is returned for an override that cannot be parsed or is out of range.
+var errInvalidOverride = errors.New("invalid backend override")
 
 // overrideJSON is the stored form of an upstream.Override.
 type overrideJSON struct {
@@ -36,12 +36,12 @@ func encodeOverride(o upstream.Override) string {
 func parseOverride(text string) (o upstream.Override, err error) {
 	var d overrideJSON
 	if err := json.Unmarshal([]byte(text), &d); err != nil {
-		return o, fmt.Errorf("%w: %w", errOverride, err)
+		return o, fmt.Errorf("%w: %w", errInvalidOverride, err)
 	}
 	o.Drain = d.Drain
 	if d.Weight != nil {
 		if *d.Weight < 0 || *d.Weight > 256 {
-			return o, fmt.Errorf("%w: weight %d is not between 0 and 256", errOverride, *d.Weight)
+			return o, fmt.Errorf("%w: weight %d is not between 0 and 256", errInvalidOverride, *d.Weight)
 		}
 		o.Weight, o.Weighted = *d.Weight, true
 	}
@@ -56,7 +56,7 @@ func parseOverrides(values map[string]string) (overrides map[string]map[string]u
 		service, server, ok := splitServerKey(rest)
 		o, err := parseOverride(text)
 		if !ok || err != nil {
-			errs[serversPrefix+rest] = errors.Join(err, errOverride)
+			errs[serversPrefix+rest] = errors.Join(err, errInvalidOverride)
 			continue
 		}
 		if overrides[service] == nil {
@@ -80,7 +80,8 @@ func UpdateOverride(ctx context.Context, store Store, service, server string, ch
 		current, _ = parseOverride(values[key]) // an invalid override is replaced
 		stopWatch()
 	})
-	if err != nil && (ctx.Err() != nil || watchCtx.Err() == nil) {
+	stoppedByCallback := watchCtx.Err() != nil && ctx.Err() == nil
+	if err != nil && !stoppedByCallback {
 		return fmt.Errorf("read the override of backend %s: %w", server, err)
 	}
 	if current, err = change(current); err != nil {

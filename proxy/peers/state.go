@@ -104,34 +104,34 @@ type peerState struct {
 
 // update records the states in the store, which are keyed by proxy name. The first call also
 // returns the state that this proxy published before its restart.
-func (r *peerTable) update(values map[string]string, now time.Duration) (own proxyState) {
-	firstUpdate := r.peers == nil
+func (t *peerTable) update(values map[string]string, now time.Duration) (own proxyState) {
+	firstUpdate := t.peers == nil
 	if firstUpdate {
-		r.peers = map[string]peerState{}
+		t.peers = map[string]peerState{}
 	}
-	for name := range r.peers {
+	for name := range t.peers {
 		if _, present := values[name]; !present {
-			delete(r.peers, name)
+			delete(t.peers, name)
 		}
 	}
 	for name, text := range values {
-		if s, known := r.peers[name]; known && s.text == text {
+		if s, known := t.peers[name]; known && s.text == text {
 			continue
 		}
-		if name == r.self {
+		if name == t.self {
 			if firstUpdate {
 				own, _ = parseState(text) // an unreadable state is ignored
 			}
 			continue
 		}
-		r.peers[name] = peerState{text: text, changedAt: now}
+		t.peers[name] = peerState{text: text, changedAt: now}
 	}
 	return own
 }
 
 // liveStates returns the states of the proxies whose votes still count at now.
-func (r *peerTable) liveStates(now time.Duration) (states []proxyState) {
-	for _, s := range r.peers {
+func (t *peerTable) liveStates(now time.Duration) (states []proxyState) {
+	for _, s := range t.peers {
 		if now-s.changedAt > voteTTL {
 			continue
 		}

@@ -44,7 +44,7 @@ func TestStateIsBounded(t *testing.T) {
 	}
 	got, err := parseState(s.Encode())
 	if n := len(got.Down["a"]) + len(got.Down["b"]); err != nil || n != maxDown {
-		t.Errorf("%d servers, %v", n, err)
+		t.Errorf("%d backends, %v", n, err)
 	}
 	if _, err := parseState("{"); err == nil {
 		t.Error("an incomplete state is accepted")
@@ -53,32 +53,32 @@ func TestStateIsBounded(t *testing.T) {
 
 // TestPeerTable checks which proxies have a vote, and for how long.
 func TestPeerTable(t *testing.T) {
-	r := peerTable{self: "me"}
+	table := peerTable{self: "me"}
 	text := func(beat int64, down ...string) string {
 		return proxyState{Services: []string{"s"}, Down: map[string][]string{"s": down}, Beat: beat}.Encode()
 	}
-	voters := func(now time.Duration) int { return countVotes(r.liveStates(now)).voters["s"] }
-	own := r.update(map[string]string{"me": text(7, "x"), "old": text(1), "junk": "{"}, time.Hour)
+	voters := func(now time.Duration) int { return countVotes(table.liveStates(now)).voters["s"] }
+	own := table.update(map[string]string{"me": text(7, "x"), "old": text(1), "junk": "{"}, time.Hour)
 	if len(own.Down["s"]) != 1 || voters(time.Hour) != 1 {
 		t.Errorf("own %+v, %d voters", own, voters(time.Hour))
 	}
 	if n := voters(time.Hour + voteTTL + 1); n != 0 {
 		t.Error("a proxy that has stopped publishing still votes")
 	}
-	if own := r.update(map[string]string{"me": text(8, "y"), "old": text(2)}, 2*time.Hour); own.Down != nil || voters(2*time.Hour) != 1 {
+	if own := table.update(map[string]string{"me": text(8, "y"), "old": text(2)}, 2*time.Hour); own.Down != nil || voters(2*time.Hour) != 1 {
 		t.Errorf("wrong state from before the restart: %+v, %d voters", own, voters(2*time.Hour))
 	}
-	r.update(map[string]string{"old": text(2)}, 3*time.Hour) // nothing new
+	table.update(map[string]string{"old": text(2)}, 3*time.Hour) // nothing new
 	if voters(3*time.Hour) != 0 {
 		t.Error("an unchanged state renews a vote")
 	}
-	r.update(map[string]string{}, 3*time.Hour)
-	if len(r.peers) != 0 {
+	table.update(map[string]string{}, 3*time.Hour)
+	if len(table.peers) != 0 {
 		t.Error("removed proxies are remembered")
 	}
 }
 
-func TestKeys(t *testing.T) {
+func TestServerKeyRoundTrip(t *testing.T) {
 	for _, c := range [][2]string{{"app/servers", "app1"}, {"default", "127.0.0.1:80"}, {"shop.example.org/", "10.0.0.1:80"}, {"s", "a/b"}} {
 		rest := strings.TrimPrefix(serverKey(c[0], c[1]), serversPrefix)
 		service, server, ok := splitServerKey(rest)
@@ -87,7 +87,7 @@ func TestKeys(t *testing.T) {
 		}
 	}
 	if _, _, ok := splitServerKey("nothing"); ok {
-		t.Error("a key without a service")
+		t.Error("a key without a service is accepted")
 	}
 }
 
@@ -97,35 +97,35 @@ func TestOverrides(t *testing.T) {
 			t.Errorf("%+v became %+v, %v", o, got, err)
 		}
 	}
-	by, wrong := parseOverrides(map[string]string{"app/a": `{"drain":true}`, "app/b": `{"weight":3}`, "app/c": `{"weight":257}`, "app/d": "x", "e": `{}`})
+	got, errs := parseOverrides(map[string]string{"app/a": `{"drain":true}`, "app/b": `{"weight":3}`, "app/c": `{"weight":257}`, "app/d": "x", "e": `{}`})
 	want := map[string]map[string]upstream.Override{"app": {"a": {Drain: true}, "b": {Weighted: true, Weight: 3}}}
-	if !reflect.DeepEqual(by, want) || len(wrong) != 3 {
-		t.Errorf("%+v, wrong %v", by, wrong)
+	if !reflect.DeepEqual(got, want) || len(errs) != 3 {
+		t.Errorf("%+v, errors %v", got, errs)
 	}
-	for key, err := range wrong {
-		if !strings.HasPrefix(key, serversPrefix) || !errors.Is(err, errOverride) {
+	for key, err := range errs {
+		if !strings.HasPrefix(key, serversPrefix) || !errors.Is(err, errInvalidOverride) {
 			t.Errorf("%s: %v", key, err)
 		}
 	}
 }
 
-func TestUses(t *testing.T) {
-	uses := []ratelimit.Use{{Client: 1<<63 + 5, Count: 1<<32 - 1}, {Client: 0, Count: 1}}
-	number, got, err := parseUses(encodeUses(-42, uses))
+func TestUsageRoundTrip(t *testing.T) {
+	uses := []ratelimit.Usage{{Client: 1<<63 + 5, Count: 1<<32 - 1}, {Client: 0, Count: 1}}
+	number, got, err := parseUsage(encodeUsage(-42, uses))
 	if err != nil || number != -42 || !reflect.DeepEqual(got, uses) {
 		t.Errorf("%d %v %v", number, got, err)
 	}
-	if _, got, err := parseUses(encodeUses(0, nil)); err != nil || got != nil {
+	if _, got, err := parseUsage(encodeUsage(0, nil)); err != nil || got != nil {
 		t.Error(got, err)
 	}
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add(encodeUses(5, []ratelimit.Use{{Client: 9, Count: 3}}))
+	f.Add(encodeUsage(5, []ratelimit.Usage{{Client: 9, Count: 3}}))
 	f.Add(proxyState{Services: []string{"a"}, Down: map[string][]string{"a": {"b"}}}.Encode())
 	f.Add(encodeOverride(upstream.Override{Weighted: true, Weight: 3}))
 	f.Fuzz(func(t *testing.T, text string) {
-		if _, uses, err := parseUses(text); err == nil && len(uses) > ratelimit.MaxReported {
+		if _, uses, err := parseUsage(text); err == nil && len(uses) > ratelimit.MaxReported {
 			t.Fatal("an unbounded report is accepted")
 		}
 		if s, err := parseState(text); err == nil {

@@ -3,6 +3,7 @@ package peers
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -38,11 +39,12 @@ type Config struct {
 	Sets map[string]*upstream.Set
 	// Router, if not nil, receives the closures for maintenance.
 	Router *router.Router
-	// Limit, if not nil, is the rate limiter to share. Every is the interval between its reports.
-	Limit *ratelimit.Limiter
-	Every time.Duration
-	// Tickets, if not nil, is called with the TLS session ticket keys whenever they change.
-	Tickets func(tlscert.TicketKeys)
+	// Limit, if not nil, is the rate limiter to share. ReportInterval is the interval between the
+	// reports of its busy clients.
+	Limit          *ratelimit.Limiter
+	ReportInterval time.Duration
+	// OnTicketKeys, if not nil, is called with the TLS session ticket keys whenever they change.
+	OnTicketKeys func(tlscert.TicketKeys)
 	// Secrets encrypt the ticket keys in the store. Without a secret, each proxy keeps its own
 	// keys.
 	Secrets tlscert.Secrets
@@ -105,7 +107,7 @@ func (s *Sync) Run(ctx context.Context) {
 	if s.cfg.Router != nil {
 		wg.Go(func() { s.watch(ctx, maintenancePrefix, s.applyClosures) })
 	}
-	if s.cfg.Tickets != nil {
+	if s.cfg.OnTicketKeys != nil {
 		wg.Go(func() { s.watch(ctx, ticketsKey, s.applyTickets) })
 		wg.Go(func() { s.rotateTicketKeys(ctx) })
 	}
@@ -184,7 +186,7 @@ func (s *Sync) currentState(serving bool) proxyState {
 			st.Down[service] = sorted(down)
 		}
 	}
-	sorted(st.Services)
+	slices.Sort(st.Services)
 	return st
 }
 
@@ -213,12 +215,12 @@ func (s *Sync) applyVotes() {
 	s.mu.Lock()
 	states := s.peers.liveStates(s.cfg.Now())
 	s.mu.Unlock()
-	tally, alive := countVotes(states), len(states)
+	tally := countVotes(states)
 	for service, set := range s.cfg.Sets {
 		set.Votes(func(server string) health.Votes { return tally.Votes(service, server) })
 	}
 	if s.cfg.Limit != nil {
-		s.cfg.Limit.Share(s.cfg.Every, alive+1)
+		s.cfg.Limit.SetSharing(s.cfg.ReportInterval, len(states)+1)
 	}
 }
 
@@ -274,7 +276,7 @@ func (s *Sync) applyTickets(values map[string]string) {
 	s.ticketKeys, s.ticketKeysStale = keys, stale
 	s.mu.Unlock()
 	if len(keys) > 0 {
-		s.cfg.Tickets(keys)
+		s.cfg.OnTicketKeys(keys)
 	}
 }
 
@@ -303,13 +305,14 @@ func (s *Sync) rotateTicketKeys(ctx context.Context) {
 		case !changed:
 			continue
 		case !s.box.HasSecret(): // without encryption, the keys must stay out of the store
-			s.cfg.Tickets(keys)
+			s.cfg.OnTicketKeys(keys)
 			continue
 		}
 		text, err := keys.Encode()
 		if err == nil {
 			var sealed string
-			if sealed, err = s.box.Seal(text); err == nil {
+			sealed, err = s.box.Seal(text)
+			if err == nil {
 				s.trySet(ctx, ticketsKey, sealed, 2*24*time.Hour)
 			}
 		}
@@ -321,16 +324,16 @@ func (s *Sync) rotateTicketKeys(ctx context.Context) {
 
 // publishUsage publishes the request counts of busy clients.
 func (s *Sync) publishUsage(ctx context.Context) {
-	tick := time.NewTicker(s.cfg.Every)
+	tick := time.NewTicker(s.cfg.ReportInterval)
 	defer tick.Stop()
-	for number := time.Now().UnixNano(); ; number++ {
+	for sequence := time.Now().UnixNano(); ; sequence++ {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
 		if uses := s.cfg.Limit.Drain(); len(uses) > 0 {
-			s.trySet(ctx, ratePrefix+s.cfg.Name, encodeUses(number, uses), rateTTL)
+			s.trySet(ctx, ratePrefix+s.cfg.Name, encodeUsage(sequence, uses), rateTTL)
 		}
 	}
 }
@@ -345,11 +348,11 @@ func (s *Sync) applyUsage(values map[string]string, lastReport map[string]int64)
 	}
 	now := s.cfg.Now()
 	for proxy, text := range values {
-		number, uses, err := parseUses(text)
-		if err != nil || proxy == s.cfg.Name || lastReport[proxy] == number {
+		sequence, uses, err := parseUsage(text)
+		if err != nil || proxy == s.cfg.Name || lastReport[proxy] == sequence {
 			continue
 		}
-		lastReport[proxy] = number
+		lastReport[proxy] = sequence
 		for _, u := range uses {
 			s.cfg.Limit.Charge(u.Client, int(u.Count), now)
 		}

@@ -25,15 +25,15 @@ type testProxy struct {
 	limit  *ratelimit.Limiter
 	stop   func()
 	mu     sync.Mutex
-	broken map[string]bool // servers that it cannot connect to
+	broken map[string]bool // addresses that the proxy cannot connect to
 	keys   tlscert.TicketKeys
 	now    func() time.Duration
 }
 
-func (s *testProxy) setReachable(addr string, can bool) {
+func (s *testProxy) setReachable(addr string, reachable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.broken[addr] = !can
+	s.broken[addr] = !reachable
 }
 
 func (s *testProxy) dial(_ context.Context, addr string) (net.Conn, error) {
@@ -66,8 +66,8 @@ func startProxy(t *testing.T, store Store, name string) *testProxy {
 	s.limit = ratelimit.NewLimiter(ratelimit.Rate{Every: 10 * time.Millisecond, Burst: 100}, 1, 250*time.Millisecond, 1)
 	var err error
 	s.Sync, err = New(Config{
-		Name: name, Store: store, Sets: map[string]*upstream.Set{"app": s.set}, Limit: s.limit, Every: 250 * time.Millisecond, Now: s.now, Secrets: tlscert.Secrets{Cluster: []string{"s"}},
-		Tickets: func(k tlscert.TicketKeys) { s.mu.Lock(); s.keys = k; s.mu.Unlock() },
+		Name: name, Store: store, Sets: map[string]*upstream.Set{"app": s.set}, Limit: s.limit, ReportInterval: 250 * time.Millisecond, Now: s.now, Secrets: tlscert.Secrets{Cluster: []string{"s"}},
+		OnTicketKeys: func(k tlscert.TicketKeys) { s.mu.Lock(); s.keys = k; s.mu.Unlock() },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -75,7 +75,7 @@ func startProxy(t *testing.T, store Store, name string) *testProxy {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() { s.Run(ctx) })
-	synctest.Wait() // the store has answered
+	synctest.Wait() // the watches have delivered their first results
 	wg.Go(func() { s.set.Run(ctx) })
 	var list []upstream.Backend
 	for _, n := range []string{"a", "b", "c"} {
@@ -98,9 +98,10 @@ func advance(d time.Duration) {
 	synctest.Wait()
 }
 
-func expect(t *testing.T, what string, want health.State, sites ...*testProxy) {
+// expectState checks that backend "a" has the state want at each of the proxies.
+func expectState(t *testing.T, what string, want health.State, proxies ...*testProxy) {
 	t.Helper()
-	for i, s := range sites {
+	for i, s := range proxies {
 		if got := s.state("a"); got != want {
 			t.Errorf("%s: a is %v at proxy %d, want %v", what, got, i+1, want)
 		}
@@ -114,28 +115,28 @@ func TestQuorum(t *testing.T) {
 		store := newFakeStore()
 		p1, p2, p3 := startProxy(t, store, "p1"), startProxy(t, store, "p2"), startProxy(t, store, "p3")
 		advance(10 * time.Second)
-		expect(t, "all is well", health.Up, p1, p2, p3)
+		expectState(t, "all links work", health.Up, p1, p2, p3)
 
 		p1.setReachable("a:1", false)
 		advance(15 * time.Second)
-		expect(t, "one proxy's link is bad", health.Refusing, p1)
-		expect(t, "one proxy's link is bad", health.Up, p2, p3)
+		expectState(t, "one proxy's link is bad", health.Refusing, p1)
+		expectState(t, "one proxy's link is bad", health.Up, p2, p3)
 
 		p2.setReachable("a:1", false)
 		advance(15 * time.Second)
-		expect(t, "two of three cannot reach it", health.Down, p1, p2, p3)
+		expectState(t, "two of three cannot reach it", health.Down, p1, p2, p3)
 
 		p1.setReachable("a:1", true)
 		advance(15 * time.Second)
-		expect(t, "one of them can again", health.Up, p1, p3)
-		expect(t, "one of them can again", health.Refusing, p2)
+		expectState(t, "one of them can again", health.Up, p1, p3)
+		expectState(t, "one of them can again", health.Refusing, p2)
 
 		p1.stop()
 		advance(time.Second)
-		expect(t, "of two that are left one cannot reach it", health.Refusing, p2)
+		expectState(t, "one of the two remaining proxies cannot reach it", health.Refusing, p2)
 		p3.stop()
 		advance(time.Second)
-		expect(t, "alone it decides alone", health.Down, p2)
+		expectState(t, "the last proxy decides alone", health.Down, p2)
 	})
 }
 
@@ -143,29 +144,29 @@ func TestQuorum(t *testing.T) {
 func TestVotesExpire(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
-		_ = store.Set(t.Context(), statePrefix+"ghost", proxyState{Services: []string{"app"}, Beat: 1}.Encode(), stateTTL)
+		_ = store.Set(t.Context(), statePrefix+"crashed", proxyState{Services: []string{"app"}, Beat: 1}.Encode(), stateTTL)
 		p := startProxy(t, store, "p1")
 		p.setReachable("a:1", false)
 		advance(6 * time.Second) // five failed checks
-		expect(t, "the ghost may still think otherwise", health.Refusing, p)
+		expectState(t, "the crashed proxy still votes", health.Refusing, p)
 		advance(20 * time.Second)
-		expect(t, "the ghost is forgotten", health.Down, p)
+		expectState(t, "the vote of the crashed proxy has expired", health.Down, p)
 	})
 }
 
-// TestRestart: a restarted proxy still treats a server as down that it found down before.
+// TestRestart: a restarted proxy remembers which backends it found down.
 func TestRestart(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p := startProxy(t, store, "p1")
 		p.setReachable("a:1", false)
 		advance(15 * time.Second)
-		expect(t, "it went down", health.Down, p)
+		expectState(t, "it went down", health.Down, p)
 		p.stop()
-		p = startProxy(t, store, "p1") // the server is reachable now, but one passed check is not enough
-		expect(t, "right after the restart", health.Down, p)
+		p = startProxy(t, store, "p1") // the backend is reachable now, but one passed check is not enough
+		expectState(t, "right after the restart", health.Down, p)
 		advance(3 * time.Second)
-		expect(t, "after two passed checks", health.Up, p)
+		expectState(t, "after two passed checks", health.Up, p)
 	})
 }
 
@@ -234,7 +235,7 @@ func TestTicketKeys(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p1, p2 := startProxy(t, store, "p1"), startProxy(t, store, "p2")
-		first := func(s *testProxy) string {
+		newestKey := func(s *testProxy) string {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if len(s.keys) == 0 {
@@ -245,24 +246,24 @@ func TestTicketKeys(t *testing.T) {
 		advance(2 * time.Second)
 		p1.set.Update(nil) // simulating checks for four hours would take long
 		p2.set.Update(nil)
-		k := first(p1)
-		if k == "" || first(p2) != k {
-			t.Fatalf("%q and %q", k, first(p2))
+		k := newestKey(p1)
+		if k == "" || newestKey(p2) != k {
+			t.Fatalf("%q and %q", k, newestKey(p2))
 		}
 		if text := store.currentValues(ticketsKey)[ticketsKey]; !strings.HasPrefix(text, "sealed:") {
 			t.Errorf("%q", text)
 		}
 		advance(tlscert.RotateEvery + 2*time.Minute)
-		if first(p1) == k || first(p1) != first(p2) || string(p1.keys[len(p1.keys)-1].Secret) != k {
+		if newestKey(p1) == k || newestKey(p1) != newestKey(p2) || string(p1.keys[len(p1.keys)-1].Secret) != k {
 			t.Error("not rotated, not the same for all, or the old key was dropped")
 		}
 		p3 := startProxy(t, store, "p3")
-		if first(p3) != first(p1) {
+		if newestKey(p3) != newestKey(p1) {
 			t.Error("a new proxy has other keys")
 		}
 		_ = store.Set(t.Context(), ticketsKey, "open:AAAA", 0)
 		synctest.Wait()
-		if first(p3) != first(p1) || first(p1) == "" {
+		if newestKey(p3) != newestKey(p1) || newestKey(p1) == "" {
 			t.Error("unencrypted keys are accepted")
 		}
 	})
@@ -273,11 +274,11 @@ func TestTicketKeys(t *testing.T) {
 func TestSharedRateLimit(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
-		sites := []*testProxy{startProxy(t, store, "p1"), startProxy(t, store, "p2"), startProxy(t, store, "p3")}
+		proxies := []*testProxy{startProxy(t, store, "p1"), startProxy(t, store, "p2"), startProxy(t, store, "p3")}
 		advance(5 * time.Second)
 		got := 0
 		for ms := range 10_000 { // 1,000 requests a second
-			if s := sites[ms%3]; s.limit.Take(7, s.now()) == 0 {
+			if s := proxies[ms%3]; s.limit.Take(7, s.now()) == 0 {
 				got++
 			}
 			<-time.After(time.Millisecond)
@@ -292,7 +293,8 @@ func TestSharedRateLimit(t *testing.T) {
 	})
 }
 
-// TestWithoutStore: without the store the proxies go on, and overrides stay in effect.
+// TestWithoutStore: while the store is unavailable, a proxy decides alone. It publishes its state
+// when the store returns.
 func TestWithoutStore(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
@@ -300,7 +302,7 @@ func TestWithoutStore(t *testing.T) {
 		store.setUnavailable(true)
 		p.setReachable("a:1", false)
 		advance(time.Minute)
-		expect(t, "alone", health.Down, p)
+		expectState(t, "alone", health.Down, p)
 		store.setUnavailable(false)
 		advance(5 * time.Second)
 		if text := store.currentValues(statePrefix)[statePrefix+"p1"]; !strings.Contains(text, `"down":{"app":["a"]}`) {
@@ -308,7 +310,7 @@ func TestWithoutStore(t *testing.T) {
 		}
 		p.stop()
 		if text := fmt.Sprint(store.currentValues(statePrefix)); !strings.Contains(text, `"services":null`) || !strings.Contains(text, `"a"`) {
-			t.Errorf("after the end: %s", text)
+			t.Errorf("after the proxy has stopped: %s", text)
 		}
 	})
 }
@@ -318,7 +320,7 @@ func TestUpdateOverride(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
 		p := startProxy(t, store, "p1")
-		decide := func(change func(*upstream.Override)) {
+		update := func(change func(*upstream.Override)) {
 			t.Helper()
 			err := UpdateOverride(t.Context(), store, "app", "a", func(o upstream.Override) (upstream.Override, error) { change(&o); return o, nil })
 			if err != nil {
@@ -326,17 +328,17 @@ func TestUpdateOverride(t *testing.T) {
 			}
 			synctest.Wait()
 		}
-		decide(func(o *upstream.Override) { o.Weight, o.Weighted = 7, true })
-		decide(func(o *upstream.Override) { o.Drain = true })
+		update(func(o *upstream.Override) { o.Weight, o.Weighted = 7, true })
+		update(func(o *upstream.Override) { o.Drain = true })
 		if got := p.set.OverrideOf("a"); got != (upstream.Override{Drain: true, Weight: 7, Weighted: true}) {
 			t.Errorf("%+v", got)
 		}
-		no := errors.New("no")
-		err := UpdateOverride(t.Context(), store, "app", "a", func(o upstream.Override) (upstream.Override, error) { return upstream.Override{}, no })
-		if !errors.Is(err, no) || !p.set.OverrideOf("a").Drain {
+		errRejected := errors.New("no")
+		err := UpdateOverride(t.Context(), store, "app", "a", func(o upstream.Override) (upstream.Override, error) { return upstream.Override{}, errRejected })
+		if !errors.Is(err, errRejected) || !p.set.OverrideOf("a").Drain {
 			t.Errorf("%v, %+v", err, p.set.OverrideOf("a"))
 		}
-		decide(func(o *upstream.Override) { *o = upstream.Override{} })
+		update(func(o *upstream.Override) { *o = upstream.Override{} })
 		if len(store.currentValues(serversPrefix)) != 0 || p.set.OverrideOf("a") != (upstream.Override{}) {
 			t.Error("a deleted override is still in the store")
 		}

@@ -13,14 +13,14 @@ import (
 // rateTTL is the lifetime of a report of busy clients in the store.
 const rateTTL = 3 * time.Second
 
-// errReport is returned for an invalid report.
-var errReport = errors.New("invalid report of busy clients")
+// errInvalidReport is returned for a report that cannot be parsed.
+var errInvalidReport = errors.New("invalid report of busy clients")
 
-// encodeUses formats a report of busy clients as "NUMBER CLIENT:COUNT ...", with all numbers in
-// base 36. number must differ from that of the previous report.
-func encodeUses(number int64, uses []ratelimit.Use) string {
+// encodeUsage formats a report of busy clients as "SEQUENCE CLIENT:COUNT ...", with all numbers in
+// base 36. sequence must differ from the sequence number of the previous report.
+func encodeUsage(sequence int64, uses []ratelimit.Usage) string {
 	var b strings.Builder
-	b.WriteString(strconv.FormatInt(number, 36))
+	b.WriteString(strconv.FormatInt(sequence, 36))
 	for _, u := range uses {
 		b.WriteByte(' ')
 		b.WriteString(strconv.FormatUint(uint64(u.Client), 36))
@@ -30,23 +30,23 @@ func encodeUses(number int64, uses []ratelimit.Use) string {
 	return b.String()
 }
 
-// parseUses parses the result of encodeUses.
-func parseUses(text string) (number int64, uses []ratelimit.Use, err error) {
+// parseUsage parses the result of encodeUsage.
+func parseUsage(text string) (sequence int64, uses []ratelimit.Usage, err error) {
 	words := strings.Fields(text)
 	if len(words) == 0 || len(words) > ratelimit.MaxReported+1 {
-		return 0, nil, errReport
+		return 0, nil, errInvalidReport
 	}
-	if number, err = strconv.ParseInt(words[0], 36, 64); err != nil {
-		return 0, nil, fmt.Errorf("%w: %w", errReport, err)
+	if sequence, err = strconv.ParseInt(words[0], 36, 64); err != nil {
+		return 0, nil, fmt.Errorf("%w: %w", errInvalidReport, err)
 	}
 	for _, w := range words[1:] {
 		client, count, _ := strings.Cut(w, ":")
 		c, err1 := strconv.ParseUint(client, 36, 64)
 		n, err2 := strconv.ParseUint(count, 36, 32)
 		if err := errors.Join(err1, err2); err != nil {
-			return 0, nil, fmt.Errorf("%w: %w", errReport, err)
+			return 0, nil, fmt.Errorf("%w: %w", errInvalidReport, err)
 		}
-		uses = append(uses, ratelimit.Use{Client: ratelimit.Client(c), Count: uint32(n)})
+		uses = append(uses, ratelimit.Usage{Client: ratelimit.Client(c), Count: uint32(n)})
 	}
-	return number, uses, nil
+	return sequence, uses, nil
 }

@@ -31,51 +31,51 @@ func ParseVersion(s string) (Version, error) {
 // String returns the text that ParseVersion parses. Off is empty.
 func (v Version) String() string { return [...]string{"", "v1", "v2"}[min(v, V2)] }
 
-// Append appends the header for a connection from src to dst. Addresses of different
-// families are written as IPv6, invalid ones as unknown.
+// Append appends the header for a connection from src to dst. If the addresses are of different
+// families, both are written as IPv6. If either is invalid, the header has no addresses.
 func (v Version) Append(b []byte, src, dst netip.AddrPort) []byte {
 	known := src.IsValid() && dst.IsValid()
-	s, d := src.Addr().Unmap().WithZone(""), dst.Addr().Unmap().WithZone("")
-	isIPv4 := known && s.Is4() && d.Is4()
+	srcIP, dstIP := src.Addr().Unmap().WithZone(""), dst.Addr().Unmap().WithZone("")
+	isIPv4 := known && srcIP.Is4() && dstIP.Is4()
 	switch {
 	case v == V1 && !known:
 		return append(b, "PROXY UNKNOWN\r\n"...)
 	case v == V1:
-		return appendText(b, s, d, src.Port(), dst.Port(), isIPv4)
+		return appendText(b, srcIP, dstIP, src.Port(), dst.Port(), isIPv4)
 	case v == V2 && !known:
 		const noAddresses = 0 // the high and low byte of the length
 		return append(append(b, v2Signature...), commandLocal, familyUnspecified, noAddresses, noAddresses)
 	case v == V2:
-		return appendBinary(b, s, d, src.Port(), dst.Port(), isIPv4)
+		return appendBinary(b, srcIP, dstIP, src.Port(), dst.Port(), isIPv4)
 	}
 	return b
 }
 
-func appendText(b []byte, s, d netip.Addr, sport, dport uint16, isIPv4 bool) []byte {
+func appendText(b []byte, src, dst netip.Addr, srcPort, dstPort uint16, isIPv4 bool) []byte {
 	if isIPv4 {
 		b = append(b, "PROXY TCP4 "...)
 	} else {
 		b = append(b, "PROXY TCP6 "...)
-		s, d = netip.AddrFrom16(s.As16()), netip.AddrFrom16(d.As16())
+		src, dst = netip.AddrFrom16(src.As16()), netip.AddrFrom16(dst.As16())
 	}
-	b = append(s.AppendTo(b), ' ')
-	b = append(d.AppendTo(b), ' ')
-	b = strconv.AppendUint(b, uint64(sport), 10)
+	b = append(src.AppendTo(b), ' ')
+	b = append(dst.AppendTo(b), ' ')
+	b = strconv.AppendUint(b, uint64(srcPort), 10)
 	b = append(b, ' ')
-	b = strconv.AppendUint(b, uint64(dport), 10)
+	b = strconv.AppendUint(b, uint64(dstPort), 10)
 	return append(b, '\r', '\n')
 }
 
-func appendBinary(b []byte, s, d netip.Addr, sport, dport uint16, isIPv4 bool) []byte {
+func appendBinary(b []byte, src, dst netip.Addr, srcPort, dstPort uint16, isIPv4 bool) []byte {
 	b = append(b, v2Signature...)
 	if isIPv4 {
 		b = append(b, commandProxy, familyTCP4, 0, tcp4AddressesLen)
-		b = append(append(b, s.AsSlice()...), d.AsSlice()...)
+		b = append(append(b, src.AsSlice()...), dst.AsSlice()...)
 	} else {
-		s16, d16 := s.As16(), d.As16()
+		s16, d16 := src.As16(), dst.As16()
 		b = append(b, commandProxy, familyTCP6, 0, tcp6AddressesLen)
 		b = append(append(b, s16[:]...), d16[:]...)
 	}
-	b = binary.BigEndian.AppendUint16(b, sport)
-	return binary.BigEndian.AppendUint16(b, dport)
+	b = binary.BigEndian.AppendUint16(b, srcPort)
+	return binary.BigEndian.AppendUint16(b, dstPort)
 }

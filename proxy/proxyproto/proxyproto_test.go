@@ -13,37 +13,38 @@ import (
 	"pingd/integration/testkit"
 )
 
-func ports(src, dst string) Header {
+func headerFor(src, dst string) Header {
 	return Header{netip.MustParseAddrPort(src), netip.MustParseAddrPort(dst)}
 }
 
+// Version 2 headers without the signature.
 var (
-	four = "\x21\x11\x00\x0c\xc0\x00\x02\x01\xc0\x00\x02\x02\xdc\x04\x01\xbb"
-	six  = "\x21\x21\x00\x24" + strings.Repeat("\x20\x01\x0d\xb8\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01", 2) + "\xdc\x04\x01\xbb"
+	v2TCP4 = "\x21\x11\x00\x0c\xc0\x00\x02\x01\xc0\x00\x02\x02\xdc\x04\x01\xbb"
+	v2TCP6 = "\x21\x21\x00\x24" + strings.Repeat("\x20\x01\x0d\xb8\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01", 2) + "\xdc\x04\x01\xbb"
 )
 
-var good = []struct {
+var validHeaders = []struct {
 	bytes string
 	want  Header
 }{
-	{"PROXY TCP4 192.0.2.1 192.0.2.2 56324 443\r\n", ports("192.0.2.1:56324", "192.0.2.2:443")},
-	{"PROXY TCP4 192.0.2.1 192.0.2.2 0 65535\r\n", ports("192.0.2.1:0", "192.0.2.2:65535")},
-	{"PROXY TCP6 2001:db8::1 2001:db8::2 56324 443\r\n", ports("[2001:db8::1]:56324", "[2001:db8::2]:443")},
-	{"PROXY TCP6 ::ffff:192.0.2.1 ::ffff:192.0.2.2 1 2\r\n", ports("192.0.2.1:1", "192.0.2.2:2")},
+	{"PROXY TCP4 192.0.2.1 192.0.2.2 56324 443\r\n", headerFor("192.0.2.1:56324", "192.0.2.2:443")},
+	{"PROXY TCP4 192.0.2.1 192.0.2.2 0 65535\r\n", headerFor("192.0.2.1:0", "192.0.2.2:65535")},
+	{"PROXY TCP6 2001:db8::1 2001:db8::2 56324 443\r\n", headerFor("[2001:db8::1]:56324", "[2001:db8::2]:443")},
+	{"PROXY TCP6 ::ffff:192.0.2.1 ::ffff:192.0.2.2 1 2\r\n", headerFor("192.0.2.1:1", "192.0.2.2:2")},
 	{"PROXY UNKNOWN\r\n", Header{}},
 	{"PROXY UNKNOWN ffff:f...f:ffff what ever 1 2\r\n", Header{}},
-	{v2Signature + four, ports("192.0.2.1:56324", "192.0.2.2:443")},
-	{v2Signature + "\x21\x11\x00\x12" + four[4:] + "\x04\x00\x03abc", ports("192.0.2.1:56324", "192.0.2.2:443")}, // with an extension
-	{v2Signature + six, ports("[2001:db8::1]:56324", "[2001:db8::1]:443")},
+	{v2Signature + v2TCP4, headerFor("192.0.2.1:56324", "192.0.2.2:443")},
+	{v2Signature + "\x21\x11\x00\x12" + v2TCP4[4:] + "\x04\x00\x03abc", headerFor("192.0.2.1:56324", "192.0.2.2:443")}, // with an extension
+	{v2Signature + v2TCP6, headerFor("[2001:db8::1]:56324", "[2001:db8::1]:443")},
 	{v2Signature + "\x20\x00\x00\x00", Header{}},                            // LOCAL
-	{v2Signature + "\x20\x11\x00\x0c" + four[4:], Header{}},                 // LOCAL: the addresses are ignored
+	{v2Signature + "\x20\x11\x00\x0c" + v2TCP4[4:], Header{}},               // LOCAL: the addresses are ignored
 	{v2Signature + "\x21\x00\x00\x00", Header{}},                            // UNSPEC
-	{v2Signature + "\x21\x12\x00\x0c" + four[4:], Header{}},                 // UDP
+	{v2Signature + "\x21\x12\x00\x0c" + v2TCP4[4:], Header{}},               // UDP
 	{v2Signature + "\x21\x31\x00\xd8" + strings.Repeat("x", 216), Header{}}, // UNIX
 }
 
 func TestParse(t *testing.T) {
-	for _, c := range good {
+	for _, c := range validHeaders {
 		got, n, err := Parse([]byte(c.bytes + "GET / HTTP/1.1\r\n"))
 		if got != c.want || n != len(c.bytes) || err != nil {
 			t.Errorf("%q: %+v, %d bytes, %v", c.bytes, got, n, err)
@@ -63,8 +64,8 @@ func TestMalformed(t *testing.T) {
 		"PROXY TCP4 192.0.2.1 192.0.2.2 1 65536\r\n", "PROXY TCP4 192.0.2.1 192.0.2.2 01 2\r\n", "PROXY TCP4 192.0.2.1 192.0.2.2 -1 2\r\n",
 		"PROXY TCP4 2001:db8::1 2001:db8::2 1 2\r\n", "PROXY TCP6 192.0.2.1 192.0.2.2 1 2\r\n", "PROXY TCP6 fe80::1%eth0 fe80::2 1 2\r\n",
 		"PROXY TCP5 192.0.2.1 192.0.2.2 1 2\r\n", "PROXY tcp4 192.0.2.1 192.0.2.2 1 2\r\n", "PROXY TCP4 192.0.2.256 192.0.2.2 1 2\r\n",
-		"PROXY UNKNOWN" + strings.Repeat("x", 200), "\r\n\r\nGET", v2Signature + "\x11\x11\x00\x0c" + four[4:], v2Signature + "\x22\x11\x00\x0c",
-		v2Signature + "\x21\x11\x00\x04abcd", v2Signature + "\x21\x21\x00\x0c" + four[4:], v2Signature + "\x21\x41\x00\x00", v2Signature + "\x21\x13\x00\x00",
+		"PROXY UNKNOWN" + strings.Repeat("x", 200), "\r\n\r\nGET", v2Signature + "\x11\x11\x00\x0c" + v2TCP4[4:], v2Signature + "\x22\x11\x00\x0c",
+		v2Signature + "\x21\x11\x00\x04abcd", v2Signature + "\x21\x21\x00\x0c" + v2TCP4[4:], v2Signature + "\x21\x41\x00\x00", v2Signature + "\x21\x13\x00\x00",
 		v2Signature + "\x21\x11\xff\xff",
 	} {
 		got, n, err := Parse([]byte(s))
@@ -85,8 +86,8 @@ func TestAppend(t *testing.T) {
 		{V1, "[2001:db8::1]:56324", "192.0.2.2:443", "PROXY TCP6 2001:db8::1 ::ffff:192.0.2.2 56324 443\r\n"},
 		{V1, "[fe80::1%eth0]:1", "[fe80::2]:2", "PROXY TCP6 fe80::1 fe80::2 1 2\r\n"},
 		{V1, "", "192.0.2.2:443", "PROXY UNKNOWN\r\n"},
-		{V2, "192.0.2.1:56324", "192.0.2.2:443", v2Signature + four},
-		{V2, "[2001:db8::1]:56324", "[2001:db8::1]:443", v2Signature + six},
+		{V2, "192.0.2.1:56324", "192.0.2.2:443", v2Signature + v2TCP4},
+		{V2, "[2001:db8::1]:56324", "[2001:db8::1]:443", v2Signature + v2TCP6},
 		{V2, "192.0.2.1:56324", "", v2Signature + "\x20\x00\x00\x00"},
 		{Off, "192.0.2.1:56324", "192.0.2.2:443", ""},
 	} {
@@ -112,7 +113,7 @@ func TestVersion(t *testing.T) {
 // FuzzParse: no data is accepted both as a header and as the start of a request, headers do
 // not exceed maxLen, and parsed headers can be written again.
 func FuzzParse(f *testing.F) {
-	for _, c := range good {
+	for _, c := range validHeaders {
 		f.Add([]byte(c.bytes))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -137,18 +138,18 @@ func FuzzParse(f *testing.F) {
 // TestAccept sends a header and data in pieces of all sizes.
 func TestAccept(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		text := good[0].bytes + "hello"
+		text := validHeaders[0].bytes + "hello"
 		for size := 1; size <= len(text); size++ {
-			here, there := net.Pipe()
+			server, client := net.Pipe()
 			go func() {
 				for rest := text; len(rest) > 0; {
 					n := min(size, len(rest))
-					_, _ = io.WriteString(there, rest[:n])
+					_, _ = io.WriteString(client, rest[:n])
 					rest = rest[n:]
 				}
-				_ = there.Close()
+				_ = client.Close()
 			}()
-			c, err := Accept(here, time.Now().Add(10*time.Second))
+			c, err := Accept(server, time.Now().Add(10*time.Second))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -159,22 +160,22 @@ func TestAccept(t *testing.T) {
 			_ = c.Close()
 		}
 		for _, text := range []string{"GET / HTTP/1.1\r\n", "PROXY TCP4 1.2"} {
-			here, there := net.Pipe()
-			go func() { _, _ = io.WriteString(there, text); _ = there.Close() }()
-			if _, err := Accept(here, time.Now().Add(10*time.Second)); !errors.Is(err, ErrMalformed) {
+			server, client := net.Pipe()
+			go func() { _, _ = io.WriteString(client, text); _ = client.Close() }()
+			if _, err := Accept(server, time.Now().Add(10*time.Second)); !errors.Is(err, ErrMalformed) {
 				t.Errorf("%q: %v", text, err)
 			}
-			_ = here.Close()
+			_ = server.Close()
 		}
-		here, there := net.Pipe()
-		defer there.Close()
+		server, client := net.Pipe()
+		defer client.Close()
 		began := time.Now()
-		if _, err := Accept(here, began.Add(10*time.Second)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != 10*time.Second {
+		if _, err := Accept(server, began.Add(10*time.Second)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != 10*time.Second {
 			t.Errorf("a silent client: %v after %v", err, time.Since(began))
 		}
-		local := &Conn{Conn: here}
-		if local.RemoteAddr() != here.RemoteAddr() || local.LocalAddr() != here.LocalAddr() || local.NetConn() != here || local.CloseWrite() != nil {
-			t.Error("a LOCAL header must leave the connection's addresses")
+		local := &Conn{Conn: server}
+		if local.RemoteAddr() != server.RemoteAddr() || local.LocalAddr() != server.LocalAddr() || local.NetConn() != server || local.CloseWrite() != nil {
+			t.Error("a LOCAL header must leave the connection's addresses unchanged")
 		}
 	})
 }

@@ -63,94 +63,95 @@ type entry struct {
 	used   uint32        // requests in that period
 }
 
-// NewLimiter returns an empty Limiter. A random seed makes it unpredictable which clients
-// share a set. every is the time between two calls of Drain, proxies the number of proxies
-// that share the limit: a client is reported if it uses more than half of this proxy's
-// share.
-func NewLimiter(rate Rate, seed uint64, every time.Duration, proxies int) *Limiter {
-	t := &Limiter{rate: rate, seed: seed, sets: make([]set, numSets)}
-	t.Share(every, proxies)
-	return t
+// NewLimiter returns an empty Limiter. A random seed makes it unpredictable which clients share a
+// set. For drainInterval and proxies, see SetSharing.
+func NewLimiter(rate Rate, seed uint64, drainInterval time.Duration, proxies int) *Limiter {
+	l := &Limiter{rate: rate, seed: seed, sets: make([]set, numSets)}
+	l.SetSharing(drainInterval, proxies)
+	return l
 }
 
-// Share changes the threshold for reporting a client; see NewLimiter.
-func (t *Limiter) Share(every time.Duration, proxies int) {
-	t.reportThreshold.Store(uint32(max(1, every/(t.rate.Every*time.Duration(2*max(proxies, 1))))))
+// SetSharing tells the Limiter the time between two calls of Drain and the number of proxies that
+// share the limit. Drain reports a client that uses more than half of this proxy's share of the
+// rate.
+func (l *Limiter) SetSharing(drainInterval time.Duration, proxies int) {
+	l.reportThreshold.Store(uint32(max(1, drainInterval/(l.rate.Every*time.Duration(2*max(proxies, 1))))))
 }
 
 // Take counts a request of client at now, the time since any fixed start. It returns 0 if
 // the request is allowed, otherwise the time until one would be.
-func (t *Limiter) Take(client Client, now time.Duration) (wait time.Duration) {
-	s := t.setFor(client)
+func (l *Limiter) Take(client Client, now time.Duration) (wait time.Duration) {
+	s := l.setFor(client)
 	s.mu.Lock()
 	e := s.findOrInsert(client)
-	fullAt := max(e.fullAt, now) + t.rate.Every
-	wait = fullAt - now - t.rate.maxDebt()
+	fullAt := max(e.fullAt, now) + l.rate.Every
+	wait = fullAt - now - l.rate.maxDebt()
 	if wait > 0 {
 		s.mu.Unlock()
 		return wait
 	}
 	e.fullAt = fullAt
-	if p := t.period.Load(); e.period != p {
+	if p := l.period.Load(); e.period != p {
 		e.period, e.used = p, 0
 	}
 	e.used++
-	becameBusy := e.used == t.reportThreshold.Load()
+	becameBusy := e.used == l.reportThreshold.Load()
 	s.mu.Unlock()
 	if becameBusy {
-		t.mu.Lock()
-		if len(t.busy) < MaxReported {
-			t.busy = append(t.busy, client)
+		l.mu.Lock()
+		if len(l.busy) < MaxReported {
+			l.busy = append(l.busy, client)
 		}
-		t.mu.Unlock()
+		l.mu.Unlock()
 	}
 	return 0
 }
 
 // Wait returns the same delay as Take, but does not count a request.
-func (t *Limiter) Wait(client Client, now time.Duration) (wait time.Duration) {
-	s := t.setFor(client)
+func (l *Limiter) Wait(client Client, now time.Duration) (wait time.Duration) {
+	s := l.setFor(client)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.entries {
 		if e := &s.entries[i]; e.key == client {
-			return max(0, max(e.fullAt, now)+t.rate.Every-now-t.rate.maxDebt())
+			return max(0, max(e.fullAt, now)+l.rate.Every-now-l.rate.maxDebt())
 		}
 	}
 	return 0
 }
 
 // Charge counts n requests that another proxy admitted.
-func (t *Limiter) Charge(client Client, n int, now time.Duration) {
-	s := t.setFor(client)
+func (l *Limiter) Charge(client Client, n int, now time.Duration) {
+	s := l.setFor(client)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.findOrInsert(client)
 	// The debt may exceed that of an empty bucket, because the requests at all proxies count. The
 	// limit protects against absurd reports.
-	n = min(n, maxDebtInBuckets*t.rate.Burst)
-	e.fullAt = min(max(e.fullAt, now)+t.rate.Every*time.Duration(n), now+maxDebtInBuckets*t.rate.maxDebt())
+	n = min(n, maxDebtInBuckets*l.rate.Burst)
+	e.fullAt = min(max(e.fullAt, now)+l.rate.Every*time.Duration(n), now+maxDebtInBuckets*l.rate.maxDebt())
 }
 
-// Use is the number of admitted requests of one client.
-type Use struct {
+// Usage is the number of admitted requests of one client.
+type Usage struct {
 	Client Client
 	Count  uint32
 }
 
-// Drain returns the clients that were busy since the last call.
-func (t *Limiter) Drain() []Use {
-	t.mu.Lock()
-	busy := t.busy
-	t.busy = nil
-	t.mu.Unlock()
-	uses := make([]Use, 0, len(busy))
-	period := t.period.Add(1) - 1
+// Drain returns the clients that were busy since the last call, with their request counts, and
+// starts a new period.
+func (l *Limiter) Drain() []Usage {
+	l.mu.Lock()
+	busy := l.busy
+	l.busy = nil
+	l.mu.Unlock()
+	uses := make([]Usage, 0, len(busy))
+	period := l.period.Add(1) - 1
 	for _, client := range busy {
-		s := t.setFor(client)
+		s := l.setFor(client)
 		s.mu.Lock()
 		if e := s.findOrInsert(client); e.period == period && e.used > 0 {
-			uses = append(uses, Use{client, e.used})
+			uses = append(uses, Usage{client, e.used})
 			e.used = 0
 		}
 		s.mu.Unlock()
@@ -158,8 +159,8 @@ func (t *Limiter) Drain() []Use {
 	return uses
 }
 
-func (t *Limiter) setFor(client Client) *set {
-	return &t.sets[balance.Mix(uint64(client)^t.seed)%numSets]
+func (l *Limiter) setFor(client Client) *set {
+	return &l.sets[balance.Mix(uint64(client)^l.seed)%numSets]
 }
 
 // findOrInsert returns the entry of client. If there is none, it replaces the entry with the least

@@ -12,10 +12,10 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the command line sets the flag
 }
 
-const every = 250 * time.Millisecond
+const drainEvery = 250 * time.Millisecond
 
 func client(n int) Client {
 	return ClientOf(netip.AddrFrom4([4]byte{10, byte(n >> 16), byte(n >> 8), byte(n)}))
@@ -56,69 +56,69 @@ func FuzzParseRate(f *testing.F) {
 		if r.Every <= 0 || r.Burst < 1 || r.maxDebt() <= 0 || r.maxDebt() > maxRefill {
 			t.Fatalf("%q: %+v", text, r)
 		}
-		tab := NewLimiter(r, 1, time.Second, 1)
+		limiter := NewLimiter(r, 1, time.Second, 1)
 		const now = 10 * 365 * 24 * time.Hour // of uptime
-		tab.Charge(1, 1<<30, now)
-		if wait := tab.Take(1, now); wait <= 0 {
+		limiter.Charge(1, 1<<30, now)
+		if wait := limiter.Take(1, now); wait <= 0 {
 			t.Fatalf("%q: a client with %d requests at other proxies is let through", text, 1<<30)
 		}
-		if wait := tab.Take(2, now); wait != 0 {
+		if wait := limiter.Take(2, now); wait != 0 {
 			t.Fatalf("%q: the first request waits for %v", text, wait)
 		}
 	})
 }
 
-func TestKeys(t *testing.T) {
+func TestClientOf(t *testing.T) {
 	key := func(s string) Client { return ClientOf(netip.MustParseAddr(s)) }
 	if key("2001:db8::1") != key("2001:db8::ffff:2") || key("2001:db8:0:1::1") == key("2001:db8::1") {
-		t.Error("a client is not a /64")
+		t.Error("an IPv6 client is not identified by its /64 network")
 	}
 	if key("10.0.0.1") == key("10.0.0.2") || key("10.0.0.1") != key("::ffff:10.0.0.1") {
-		t.Error("IPv4")
+		t.Error("an IPv4 client is not identified by its address")
 	}
 }
 
 // TestBucket follows the bucket of one client.
 func TestBucket(t *testing.T) {
-	tab := NewLimiter(Rate{100 * time.Millisecond, 5}, 1, every, 1)
+	limiter := NewLimiter(Rate{100 * time.Millisecond, 5}, 1, drainEvery, 1)
 	now := time.Hour
 	for i := range 5 {
-		if w := tab.Take(client(1), now); w != 0 {
+		if w := limiter.Take(client(1), now); w != 0 {
 			t.Fatalf("request %d of the burst must wait %v", i, w)
 		}
 	}
-	if w := tab.Take(client(1), now); w != 100*time.Millisecond {
+	if w := limiter.Take(client(1), now); w != 100*time.Millisecond {
 		t.Errorf("wait %v", w)
 	}
-	if w := tab.Take(client(2), now); w != 0 {
+	if w := limiter.Take(client(2), now); w != 0 {
 		t.Error("another client is limited")
 	}
 	now += 100 * time.Millisecond
-	if tab.Take(client(1), now) != 0 || tab.Take(client(1), now) == 0 {
+	if limiter.Take(client(1), now) != 0 || limiter.Take(client(1), now) == 0 {
 		t.Error("not exactly one more request after its refill time")
 	}
 	now += time.Minute
 	for range 5 {
-		if tab.Take(client(1), now) != 0 {
+		if limiter.Take(client(1), now) != 0 {
 			t.Fatal("the bucket was not refilled")
 		}
 	}
-	if tab.Take(client(1), now) == 0 {
+	if limiter.Take(client(1), now) == 0 {
 		t.Error("the bucket overflowed")
 	}
 }
 
-// TestAgainstTokens compares the limiter with a plain token bucket.
-func TestAgainstTokens(t *testing.T) {
+// The limiter behaves like a plain token bucket.
+func TestAgainstTokenBucket(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := Rate{time.Duration(rapid.IntRange(1, 1000).Draw(t, "every")) * time.Millisecond, rapid.IntRange(1, 20).Draw(t, "burst")}
-		tab := NewLimiter(rate, rapid.Uint64().Draw(t, "seed"), every, 1)
+		limiter := NewLimiter(rate, rapid.Uint64().Draw(t, "seed"), drainEvery, 1)
 		now, tokens := time.Hour, rate.maxDebt()
 		for range rapid.IntRange(1, 100).Draw(t, "requests") {
 			gap := time.Duration(rapid.IntRange(0, 500).Draw(t, "gap")) * time.Millisecond
 			now += gap
 			tokens = min(tokens+gap, rate.maxDebt())
-			wait := tab.Take(7, now)
+			wait := limiter.Take(7, now)
 			if (wait == 0) != (tokens >= rate.Every) || wait != max(0, rate.Every-tokens) {
 				t.Fatalf("wait %v with %v of tokens at %+v", wait, tokens, rate)
 			}
@@ -129,17 +129,17 @@ func TestAgainstTokens(t *testing.T) {
 	})
 }
 
-// TestMemoryIsFixed: a million addresses neither grow the table nor block a first request,
-// and a client that asks all the time is still limited.
+// TestMemoryIsFixed: a million addresses neither grow the table nor block a first request, and a
+// busy client is still limited.
 func TestMemoryIsFixed(t *testing.T) {
-	tab := NewLimiter(Rate{100 * time.Millisecond, 10}, 42, every, 1)
+	limiter := NewLimiter(Rate{100 * time.Millisecond, 10}, 42, drainEvery, 1)
 	now, refused := time.Hour, 0
 	for i := range 1_000_000 {
 		now += time.Microsecond
-		if tab.Take(client(i), now) != 0 {
+		if limiter.Take(client(i), now) != 0 {
 			t.Fatal("a client's first request is refused")
 		}
-		if i%100 == 0 && tab.Take(client(1<<23), now) != 0 { // 10,000 requests in a second
+		if i%100 == 0 && limiter.Take(client(1<<23), now) != 0 { // 10,000 requests in a second
 			refused++
 		}
 	}
@@ -152,25 +152,25 @@ func TestMemoryIsFixed(t *testing.T) {
 // proxy.
 func TestShared(t *testing.T) {
 	rate := Rate{10 * time.Millisecond, 100}
-	var tabs []*Limiter
+	var limiters []*Limiter
 	for i := range 3 {
-		tabs = append(tabs, NewLimiter(rate, uint64(i), every, 3))
+		limiters = append(limiters, NewLimiter(rate, uint64(i), drainEvery, 3))
 	}
 	now, got, slow := time.Hour, 0, 0
 	for ms := range 10_000 {
 		now += time.Millisecond
-		if tabs[ms%3].Take(client(1), now) == 0 { // 1,000 requests a second
+		if limiters[ms%3].Take(client(1), now) == 0 { // 1,000 requests a second
 			got++
 		}
-		if ms%100 == 0 && tabs[ms/100%3].Take(client(2), now) == 0 {
+		if ms%100 == 0 && limiters[ms/100%3].Take(client(2), now) == 0 {
 			slow++
 		}
-		if time.Duration(ms+1)*time.Millisecond%every != 0 {
+		if time.Duration(ms+1)*time.Millisecond%drainEvery != 0 {
 			continue
 		}
-		for i, from := range tabs {
+		for i, from := range limiters {
 			for _, u := range from.Drain() {
-				for j, to := range tabs {
+				for j, to := range limiters {
 					if i != j {
 						to.Charge(u.Client, int(u.Count), now)
 					}
@@ -188,36 +188,36 @@ func TestShared(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	tab := NewLimiter(Rate{time.Millisecond, 1000}, 1, every, 1) // a client is reported at 125 requests per period
+	limiter := NewLimiter(Rate{time.Millisecond, 1000}, 1, drainEvery, 1) // a client is reported at 125 requests per period
 	for range 124 {
-		tab.Take(client(1), time.Hour)
+		limiter.Take(client(1), time.Hour)
 	}
 	for range 300 {
-		tab.Take(client(2), time.Hour)
+		limiter.Take(client(2), time.Hour)
 	}
-	if got := fmt.Sprint(tab.Drain()); got != fmt.Sprint([]Use{{client(2), 300}}) {
+	if got := fmt.Sprint(limiter.Drain()); got != fmt.Sprint([]Usage{{client(2), 300}}) {
 		t.Error(got)
 	}
-	tab.Take(client(1), time.Hour) // the previous period does not count
-	if got := tab.Drain(); len(got) != 0 {
+	limiter.Take(client(1), time.Hour) // the previous period does not count
+	if got := limiter.Drain(); len(got) != 0 {
 		t.Error(got)
 	}
 	for i := range 3 * MaxReported {
 		for range 125 {
-			tab.Take(client(100+i), 2*time.Hour)
+			limiter.Take(client(100+i), 2*time.Hour)
 		}
 	}
-	if got := len(tab.Drain()); got != MaxReported {
+	if got := len(limiter.Drain()); got != MaxReported {
 		t.Errorf("%d clients reported", got)
 	}
-	tab.Charge(client(9), 1<<30, time.Hour)
-	if w := tab.Take(client(9), time.Hour); w <= 0 || w > 10*time.Second {
+	limiter.Charge(client(9), 1<<30, time.Hour)
+	if w := limiter.Take(client(9), time.Hour); w <= 0 || w > 10*time.Second {
 		t.Errorf("wait of %v for requests at other proxies", w)
 	}
 }
 
 func TestTakeInParallel(t *testing.T) {
-	tab := NewLimiter(Rate{time.Hour, 1000}, 1, every, 1)
+	limiter := NewLimiter(Rate{time.Hour, 1000}, 1, drainEvery, 1)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	got := 0
@@ -225,10 +225,10 @@ func TestTakeInParallel(t *testing.T) {
 		wg.Go(func() {
 			mine := 0
 			for range 500 {
-				if tab.Take(client(1), time.Hour) == 0 {
+				if limiter.Take(client(1), time.Hour) == 0 {
 					mine++
 				}
-				tab.Drain()
+				limiter.Drain()
 			}
 			mu.Lock()
 			got += mine
@@ -242,9 +242,9 @@ func TestTakeInParallel(t *testing.T) {
 }
 
 func BenchmarkTake(b *testing.B) {
-	tab := NewLimiter(Rate{time.Microsecond, 1000}, 1, every, 1)
+	limiter := NewLimiter(Rate{time.Microsecond, 1000}, 1, drainEvery, 1)
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
-		tab.Take(client(i&0xffff), time.Duration(i))
+		limiter.Take(client(i&0xffff), time.Duration(i))
 	}
 }

@@ -102,14 +102,15 @@ func BalanceNames() (names []string) {
 	return names
 }
 
-// joinAlgorithms joins the texts of all algorithms with commas, and puts last before the final one.
-func joinAlgorithms(last string, text func(algorithm) string) string {
+// joinAlgorithms joins the texts of all algorithms with commas, except that lastSeparator comes
+// before the final text.
+func joinAlgorithms(lastSeparator string, text func(algorithm) string) string {
 	all := make([]string, len(algorithms))
 	for i, a := range algorithms {
 		all[i] = text(a)
 	}
 	end := len(all) - 1
-	return strings.Join(all[:end], ", ") + last + all[end]
+	return strings.Join(all[:end], ", ") + lastSeparator + all[end]
 }
 
 // String returns b in the form that ParseBalance accepts.

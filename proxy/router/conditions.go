@@ -98,8 +98,8 @@ func (c *Conditions) setOption(key, v string) (known bool, err error) {
 	case "if-client":
 		for text := range strings.SplitSeq(v, ",") {
 			p, err := netip.ParsePrefix(text)
-			if a, err2 := netip.ParseAddr(text); err2 == nil {
-				p, err = netip.PrefixFrom(a.Unmap(), a.Unmap().BitLen()), nil
+			if addr, addrErr := netip.ParseAddr(text); addrErr == nil {
+				p, err = netip.PrefixFrom(addr.Unmap(), addr.Unmap().BitLen()), nil
 			}
 			if err != nil {
 				return true, fmt.Errorf("%q is not an IP address or a network, such as 10.0.0.0/8", text)
@@ -153,11 +153,13 @@ func (c *Conditions) Listeners() []string {
 // match reports whether a request satisfies the conditions. path is the request's path without the
 // query.
 func (c *Conditions) match(q *exchange.Query, path []byte) bool {
-	if len(c.paths)+len(c.pathRegexps) > 0 && !slices.ContainsFunc(c.paths, func(g glob) bool { return g.match(path) }) &&
-		!slices.ContainsFunc(c.pathRegexps, func(re *regexp.Regexp) bool { return re.Match(path) }) {
+	matchesGlob := func(g glob) bool { return g.match(path) }
+	matchesRegexp := func(re *regexp.Regexp) bool { return re.Match(path) }
+	hasPathCondition := len(c.paths)+len(c.pathRegexps) > 0
+	if hasPathCondition && !slices.ContainsFunc(c.paths, matchesGlob) && !slices.ContainsFunc(c.pathRegexps, matchesRegexp) {
 		return false
 	}
-	if len(c.rewriteRegexps) > 0 && !slices.ContainsFunc(c.rewriteRegexps, func(re *regexp.Regexp) bool { return re.Match(path) }) {
+	if len(c.rewriteRegexps) > 0 && !slices.ContainsFunc(c.rewriteRegexps, matchesRegexp) {
 		return false
 	}
 	if len(c.methods) > 0 && !slices.Contains(c.methods, string(q.Request.MethodBytes(q.Buf))) {

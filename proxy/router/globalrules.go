@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// maxConditionalRules limits the "*" routes with conditions to the bits of mergeKey.matched.
+	// maxConditionalRules limits the number of "*" routes with conditions, because each needs one
+	// bit of mergeKey.matched.
 	maxConditionalRules = 64
 	// maxCachedMerges limits the size of globalRules.merged.
 	maxCachedMerges = 4096
@@ -22,8 +23,8 @@ type conditionalRules struct {
 	rules *exchange.Rules
 }
 
-// globalRules holds the rules of the routes with the pattern "*" (Every), which apply to all
-// requests in addition to the rules of the matching route.
+// globalRules holds the rules of the routes with the pattern "*" (GlobalPattern), which apply to
+// all requests in addition to the rules of the matching route.
 //
 // The unconditional rules are merged into each route once, by extractGlobalRules. The conditional
 // rules depend on the request, so they are merged on demand and the results are cached.
@@ -45,34 +46,34 @@ type mergeKey struct {
 // extractGlobalRules removes the "*" routes from c and merges their unconditional rules into the
 // remaining routes and the default service. It copies the services that it changes.
 func (c *Config) extractGlobalRules() *globalRules {
-	e := &globalRules{routeRules: map[*exchange.Rules]*exchange.Rules{}}
+	g := &globalRules{routeRules: map[*exchange.Rules]*exchange.Rules{}}
 	for _, r := range c.Routes {
 		switch {
-		case r.Pattern != Every:
-		case r.If != nil && len(e.conditional) < maxConditionalRules:
-			e.conditional = append(e.conditional, conditionalRules{r.If, r.To.Rules})
-		case r.If == nil && e.unconditional == nil:
-			e.unconditional = r.To.Rules
+		case r.Pattern != GlobalPattern:
+		case r.If != nil && len(g.conditional) < maxConditionalRules:
+			g.conditional = append(g.conditional, conditionalRules{r.If, r.To.Rules})
+		case r.If == nil && g.unconditional == nil:
+			g.unconditional = r.To.Rules
 		}
 	}
-	if e.unconditional == nil && e.conditional == nil {
-		return e
+	if g.unconditional == nil && g.conditional == nil {
+		return g
 	}
-	c.Routes = slices.DeleteFunc(slices.Clone(c.Routes), func(r Route[*Service]) bool { return r.Pattern == Every })
+	c.Routes = slices.DeleteFunc(slices.Clone(c.Routes), func(r Route[*Service]) bool { return r.Pattern == GlobalPattern })
 	for i := range c.Routes {
-		to := *c.Routes[i].To
-		own := to.Rules
-		to.Rules = mergeRules(own, e.unconditional)
-		e.routeRules[to.Rules] = own
-		c.Routes[i].To = &to
+		service := *c.Routes[i].To
+		own := service.Rules
+		service.Rules = mergeRules(own, g.unconditional)
+		g.routeRules[service.Rules] = own
+		c.Routes[i].To = &service
 	}
 	if c.Default != nil {
-		to := *c.Default
-		to.Rules = e.unconditional
-		c.Default = &to
+		service := *c.Default
+		service.Rules = g.unconditional
+		c.Default = &service
 	}
-	e.routeRules[e.unconditional] = nil
-	return e
+	g.routeRules[g.unconditional] = nil
+	return g
 }
 
 // mergeRules returns r combined with common, where r takes precedence. Both may be nil.
@@ -85,29 +86,29 @@ func mergeRules(r, common *exchange.Rules) *exchange.Rules {
 
 // addConditional returns rules combined with the conditional rules that the request matches. The
 // route's own rules take precedence, then the conditional rules, then the unconditional rules.
-func (e *globalRules) addConditional(rules *exchange.Rules, q *exchange.Query, target []byte) *exchange.Rules {
+func (g *globalRules) addConditional(rules *exchange.Rules, q *exchange.Query, target []byte) *exchange.Rules {
 	path, _, _ := bytes.Cut(target, []byte("?"))
 	key := mergeKey{rules: rules}
-	for i := range e.conditional {
-		if e.conditional[i].when.match(q, path) {
+	for i := range g.conditional {
+		if g.conditional[i].when.match(q, path) {
 			key.matched |= 1 << i
 		}
 	}
 	if key.matched == 0 {
 		return rules
 	}
-	if known, ok := e.merged.Load(key); ok {
+	if known, ok := g.merged.Load(key); ok {
 		return known.(*exchange.Rules)
 	}
-	all := e.routeRules[rules]
-	for i := range e.conditional {
+	all := g.routeRules[rules]
+	for i := range g.conditional {
 		if key.matched>>i&1 == 1 {
-			all = mergeRules(all, e.conditional[i].rules)
+			all = mergeRules(all, g.conditional[i].rules)
 		}
 	}
-	all = mergeRules(all, e.unconditional)
-	if e.mergeCount.Add(1) <= maxCachedMerges {
-		e.merged.Store(key, all)
+	all = mergeRules(all, g.unconditional)
+	if g.mergeCount.Add(1) <= maxCachedMerges {
+		g.merged.Store(key, all)
 	}
 	return all
 }

@@ -16,9 +16,9 @@ import (
 
 // requestWithPassword returns a request with basic authentication.
 func requestWithPassword(client, name, password string) testRequest {
-	a := get("Authorization: bAsic " + base64.StdEncoding.EncodeToString([]byte(name+":"+password)))
-	a.client, a.now = client, rawconn.Instant(time.Hour)
-	return a
+	req := get("Authorization: bAsic " + base64.StdEncoding.EncodeToString([]byte(name+":"+password)))
+	req.client, req.now = client, rawconn.Instant(time.Hour)
+	return req
 }
 
 // TestWrongPasswordsAreLimited: only clients that have failed must wait, and a cached password is
@@ -48,16 +48,16 @@ func TestWrongPasswordsAreLimited(t *testing.T) {
 		t.Error(p.Own)
 	}
 	if p := planFor(t, r, requestWithPassword("192.0.2.1", "anna", "right")); p.Set != s.Set {
-		t.Error("a remembered password is checked:", p.Own)
+		t.Error("a cached password is rejected:", p.Own)
 	}
-	plain := requestWithPassword("192.0.2.2", "anna", "right")
-	plain.plain = true
-	if p := planFor(t, r, plain); p.Set != s.Set {
-		t.Error("a remembered password is handed over")
+	inLoop := requestWithPassword("192.0.2.2", "anna", "right")
+	inLoop.inEventLoop = true
+	if p := planFor(t, r, inLoop); p.Set != s.Set {
+		t.Error("a request with a cached password leaves the event loop")
 	}
-	plain = requestWithPassword("192.0.2.2", "anna", "wrong")
-	plain.plain = true
-	if p := planFor(t, r, plain); !p.HandOver {
+	inLoop = requestWithPassword("192.0.2.2", "anna", "wrong")
+	inLoop.inEventLoop = true
+	if p := planFor(t, r, inLoop); !p.HandOver {
 		t.Error("a password would be checked in an event loop:", p.Own)
 	}
 }

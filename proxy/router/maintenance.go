@@ -9,7 +9,7 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// Closure is a part of the sites that is closed for maintenance.
+// Closure is a host and path that is closed for maintenance.
 type Closure struct {
 	// At is a host and path in the syntax of a route, such as "shop.example.org/", or "/" for
 	// everything.
@@ -38,8 +38,8 @@ func (c *Closure) parse() (r Route[[]netip.Prefix], err error) {
 	return r, err
 }
 
-// Check validates c and returns it with At in canonical form.
-func (c Closure) Check() (Closure, error) {
+// Normalize validates c and returns it with At in canonical form.
+func (c Closure) Normalize() (Closure, error) {
 	r, err := c.parse()
 	if err != nil {
 		return c, err
@@ -48,8 +48,8 @@ func (c Closure) Check() (Closure, error) {
 	return c, nil
 }
 
-// SetClosures replaces the parts of the sites that are closed for maintenance. It skips invalid
-// closures and returns an error for each of them.
+// SetClosures replaces the list of hosts and paths that are closed for maintenance. It skips
+// invalid closures and returns an error for each of them.
 func (r *Router) SetClosures(list []Closure) (errs []error) {
 	set := &closureSet{}
 	var entries []Route[[]netip.Prefix]
@@ -74,16 +74,15 @@ func (r *Router) SetClosures(list []Closure) (errs []error) {
 	return errs
 }
 
-// Closed returns the closures in effect. The result is never nil.
-func (r *Router) Closed() []Closure {
+// Closures returns the closures in effect. The result is never nil.
+func (r *Router) Closures() []Closure {
 	if set := r.closed.Load(); set != nil {
 		return set.list
 	}
 	return []Closure{}
 }
 
-// blocks reports whether the request is for a closed part of the sites and its client is not
-// exempt.
+// blocks reports whether the request is for a closed host and path, and its client is not exempt.
 func (c *closureSet) blocks(q *exchange.Query, path []byte) bool {
 	exempt, ok := c.table.Match(q.Request.Host(q.Buf), path, q)
 	return ok && !inNetworks(exempt, q.Client)

@@ -6,26 +6,26 @@ import (
 )
 
 // For an invalid value of any option, OptionError.Instead suggests a valid route.
-func TestWrongOptions(t *testing.T) {
-	with := map[string]string{ // the other options that an option requires
+func TestOptionErrorSuggestsValidRoute(t *testing.T) {
+	baseRoutes := map[string]string{ // for options that require other options
 		"answer": "/a", "redirect": "/a", "location": "/a", "fallback": "/a files=/srv", "listing": "/a files=/srv",
 		"auth-copy": "/a auth=http://10.0.0.5/", "auth-login": "/a auth=http://10.0.0.5/",
 	}
 	for key := range exampleValues {
 		route := "/a=/app/shop/"
-		if w, ok := with[key]; ok {
+		if w, ok := baseRoutes[key]; ok {
 			route = w
 		}
 		_, err := ParseSpec(route + " " + key + "=\x01%zz,")
-		var wrong *OptionError
-		if !errors.As(err, &wrong) {
+		var optionErr *OptionError
+		if !errors.As(err, &optionErr) {
 			t.Errorf("%s: %v", key, err)
 			continue
 		}
-		if right := wrong.Instead(route + " " + wrong.Word); right == route+" "+wrong.Word {
-			t.Errorf("%s: the same again", key)
-		} else if _, err := ParseSpec(right); err != nil {
-			t.Errorf("%s: %v", right, err)
+		if suggested := optionErr.Instead(route + " " + optionErr.Word); suggested == route+" "+optionErr.Word {
+			t.Errorf("%s: the suggestion is the invalid route itself", key)
+		} else if _, err := ParseSpec(suggested); err != nil {
+			t.Errorf("%s: %v", suggested, err)
 		}
 	}
 }

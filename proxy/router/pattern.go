@@ -15,9 +15,9 @@ type Pattern struct {
 	Path string
 }
 
-// Every is the pattern of the special route "*". Its Rules apply to every request, in addition to
-// the rules of the route that matches.
-var Every = Pattern{Host: "*"}
+// GlobalPattern is the pattern of the special route "*". Its Rules apply to every request, in
+// addition to the rules of the route that matches.
+var GlobalPattern = Pattern{Host: "*"}
 
 // ParsePattern parses "host/path", for example "shop.example.org/", "/api", "*.example.org/static"
 // or "[::1]/".

@@ -94,7 +94,7 @@ func New(cfg Config) (*Router, error) {
 		if route.To.guard, err = route.To.Guard.activate(r.auth); err != nil {
 			return nil, fmt.Errorf("route %s: auth: %w", route.Pattern, err)
 		}
-		if route.To.pages, err = r.Pages(route.To.Errors); err != nil {
+		if route.To.pages, err = r.LoadPages(route.To.Errors); err != nil {
 			return nil, fmt.Errorf("route %s: errors: %w", route.Pattern, err)
 		}
 		if f := withoutScripts(route.To.Files, cfg.Routes); f != nil {
@@ -110,9 +110,9 @@ func New(cfg Config) (*Router, error) {
 	return r, nil
 }
 
-// Pages loads the error pages at path, which Run then keeps up to date. It returns nil for an empty
-// path. Pages must be called before Run.
-func (r *Router) Pages(path string) (*exchange.Pages, error) {
+// LoadPages loads the error pages at path, which Run then keeps up to date. It returns nil for an
+// empty path. LoadPages must be called before Run.
+func (r *Router) LoadPages(path string) (*exchange.Pages, error) {
 	if path == "" {
 		return nil, nil
 	}
@@ -130,8 +130,9 @@ func (r *Router) Pages(path string) (*exchange.Pages, error) {
 // htpasswd file is loaded on the second check, so a change takes effect within a second.
 const reloadInterval = 500 * time.Millisecond
 
-// Run reloads changed error pages and htpasswd files and starts the goroutines of the file servers,
-// which all stop when ctx is done. It returns at once if there is nothing for it to reload.
+// Run starts the goroutines of the file servers, and then reloads changed error pages and htpasswd
+// files. All of this stops when ctx is done. Run returns early if there is nothing to reload, and
+// the file servers keep running.
 func (r *Router) Run(ctx context.Context, log *slog.Logger) {
 	tick := time.NewTicker(reloadInterval)
 	defer tick.Stop()
@@ -193,17 +194,18 @@ func (r *Router) route(q *exchange.Query, p *exchange.Plan) {
 	if ok && r.respondLocally(s, q, p, path) {
 		return
 	}
-	fallback := r.cfg.Default
+	defaultService := r.cfg.Default
 	if !ok {
-		s = fallback
+		s = defaultService
 	}
 	// With routes configured, default backends are optional. If there are none, the request is for an unknown site.
-	usesDefault := s != nil && fallback != nil && s.Set == fallback.Set
+	usesDefault := s != nil && defaultService != nil && s.Set == defaultService.Set
 	if s == nil || (usesDefault && len(r.cfg.Routes) > 0 && s.Set.Empty()) {
 		p.Own = exchange.ErrNoService
 		return
 	}
 	p.Service, p.Rules = s.Name, s.Rules
+	// An event loop (q.Plain) cannot serve backends with special protocols, such as TLS or FastCGI.
 	if q.Plain && s.Set.Special() {
 		p.HandOver = true
 		return

@@ -49,35 +49,36 @@ func newRoutes(t testing.TB, pairs map[string]*Service) (entries []Route[*Servic
 }
 
 // testRequest is a request from a client. By default it has no TLS and comes from an untrusted
-// address.
+// address. In text, "|" stands for CRLF.
 type testRequest struct {
 	text            string
 	client          string
 	trusted, secure bool
-	plain           bool
+	inEventLoop     bool
 	now             rawconn.Instant
 }
 
+// get returns a GET request with additional header lines.
 func get(lines ...string) testRequest {
 	return testRequest{text: "GET /a?b HTTP/1.1\r\nHost: x.example\r\n" + strings.Join(append(lines, ""), "\r\n") + "\r\n"}
 }
 
 // planFor returns the plan that r makes for a request.
-func planFor(t testing.TB, r *Router, a testRequest) *exchange.Plan {
+func planFor(t testing.TB, r *Router, request testRequest) *exchange.Plan {
 	t.Helper()
-	buf := []byte(strings.ReplaceAll(a.text, "|", "\r\n"))
+	buf := []byte(strings.ReplaceAll(request.text, "|", "\r\n"))
 	var req http1.Request
 	if n, err := req.Parse(buf); n != len(buf) || err != nil {
-		t.Fatalf("%q: %d, %v", a.text, n, err)
+		t.Fatalf("%q: %d, %v", request.text, n, err)
 	}
-	if a.client == "" {
-		a.client = "192.0.2.1"
+	if request.client == "" {
+		request.client = "192.0.2.1"
 	}
 	var p exchange.Plan
 	var rec exchange.Record
 	ids := exchange.NewIDs()
 	p.Make(&exchange.Config{Router: r, Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}, &ids, &exchange.Query{
-		Request: &req, Buf: buf, Client: []byte(a.client), Trusted: a.trusted, Secure: a.secure, Plain: a.plain, Now: a.now,
+		Request: &req, Buf: buf, Client: []byte(request.client), Trusted: request.trusted, Secure: request.secure, Plain: request.inEventLoop, Now: request.now,
 	}, &rec)
 	if rec.Service != p.Service {
 		t.Errorf("service %q in the record, %q in the plan", rec.Service, p.Service)
@@ -94,7 +95,7 @@ func newRouter(t testing.TB, cfg Config) *Router {
 	return r
 }
 
-func TestServices(t *testing.T) {
+func TestServiceSelection(t *testing.T) {
 	shop, api, rest := newService(t, "shop", "", "a:1"), newService(t, "api", "", "b:1"), newService(t, "rest", "")
 	r := newRouter(t, Config{Routes: newRoutes(t, map[string]*Service{"shop.example/": shop, "/api": api}), Default: rest})
 	for _, c := range []struct {
@@ -105,7 +106,7 @@ func TestServices(t *testing.T) {
 		{"GET /api/x HTTP/1.1|Host: shop.example||", shop.Set},
 		{"GET /api/x HTTP/1.1|Host: other||", api.Set},
 		{"GET http://shop.example/ HTTP/1.1|Host: ignored||", shop.Set},
-		{"GET /x HTTP/1.1|Host: other||", nil}, // the default has no servers
+		{"GET /x HTTP/1.1|Host: other||", nil}, // the default service has no backends
 		{"GET /api HTTP/1.0||", api.Set},
 	} {
 		p := planFor(t, r, testRequest{text: c.text})
@@ -119,7 +120,7 @@ func TestServices(t *testing.T) {
 	}
 	alone := newRouter(t, Config{Default: newService(t, "alone", "")})
 	if p := planFor(t, alone, get()); p.Set == nil {
-		t.Error("without routes the default service is not used if it has no servers")
+		t.Error("without routes the default service is not used if it has no backends")
 	}
 	if p := planFor(t, newRouter(t, Config{}), get()); p.Own != exchange.ErrNoService {
 		t.Error(p.Own)
@@ -157,26 +158,28 @@ func TestConditionalGlobalRules(t *testing.T) {
 	}
 }
 
-func TestHandOver(t *testing.T) {
+// A request for an HTTP/2 backend leaves the event loop, and is charged to the rate limit only
+// afterwards.
+func TestEngineSwitch(t *testing.T) {
 	grpc := newService(t, "grpc", "", "a:1", "b:1 proto=h2")
-	tab := ratelimit.NewLimiter(ratelimit.Rate{Every: time.Hour, Burst: 1}, 1, time.Second, 1)
-	r := newRouter(t, Config{Default: grpc, Limit: tab})
-	a := get()
-	a.plain = true
+	limiter := ratelimit.NewLimiter(ratelimit.Rate{Every: time.Hour, Burst: 1}, 1, time.Second, 1)
+	r := newRouter(t, Config{Default: grpc, Limit: limiter})
+	req := get()
+	req.inEventLoop = true
 	for range 3 {
-		if p := planFor(t, r, a); !p.HandOver || p.Own == errRateLimited {
-			t.Fatal("not handed over, or rate-limited before")
+		if p := planFor(t, r, req); !p.HandOver || p.Own == errRateLimited {
+			t.Fatal("the request stays in the event loop, or is rate-limited there")
 		}
 	}
-	a.plain = false
-	if p := planFor(t, r, a); p.HandOver || p.Set != grpc.Set {
-		t.Error("handed over twice")
+	req.inEventLoop = false
+	if p := planFor(t, r, req); p.HandOver || p.Set != grpc.Set {
+		t.Error("the goroutine engine does not serve the request")
 	}
 }
 
-func TestLimit(t *testing.T) {
+func TestRateLimit(t *testing.T) {
 	s := newService(t, "s", "", "a:1")
-	fresh := func() *Router {
+	newLimitedRouter := func() *Router {
 		return newRouter(t, Config{Default: s, Limit: ratelimit.NewLimiter(ratelimit.Rate{Every: 10 * time.Second, Burst: 1}, 1, time.Second, 1)})
 	}
 	from := func(client string, trusted bool, lines ...string) testRequest {
@@ -184,7 +187,7 @@ func TestLimit(t *testing.T) {
 		a.client, a.trusted, a.now = client, trusted, rawconn.Instant(time.Hour)
 		return a
 	}
-	r := fresh()
+	r := newLimitedRouter()
 	if p := planFor(t, r, from("192.0.2.1", false)); p.Set == nil {
 		t.Error(p.Own)
 	}
@@ -192,10 +195,10 @@ func TestLimit(t *testing.T) {
 	if p.Own != errRateLimited || p.RetryAfter != 10 {
 		t.Errorf("%v, retry after %d", p.Own, p.RetryAfter)
 	}
-	var a exchange.OwnResponse
-	a.Status, a.Reason = p.Own.Status, p.Own.Reason
-	p.Annotate(&a, p.Own)
-	if text := string(a.Append(nil)); !strings.HasPrefix(text, "HTTP/1.1 429 Too Many Requests\r\n") || !strings.Contains(text, "\r\nRetry-After: 10\r\n") || !strings.Contains(text, "\r\nX-Request-Id: ") {
+	var resp exchange.OwnResponse
+	resp.Status, resp.Reason = p.Own.Status, p.Own.Reason
+	p.Annotate(&resp, p.Own)
+	if text := string(resp.Append(nil)); !strings.HasPrefix(text, "HTTP/1.1 429 Too Many Requests\r\n") || !strings.Contains(text, "\r\nRetry-After: 10\r\n") || !strings.Contains(text, "\r\nX-Request-Id: ") {
 		t.Errorf("%q", text)
 	}
 	for _, c := range []struct {
@@ -213,18 +216,18 @@ func TestLimit(t *testing.T) {
 		{"unparsable address from a trusted proxy", from("10.0.0.1", true, "X-Forwarded-For: 9.9.9.9, what"), from("10.0.0.1", true, "X-Forwarded-For: what"), true},
 		{"without an address", from("pipe", false), from("socket", false), true},
 	} {
-		r := fresh()
+		r := newLimitedRouter()
 		planFor(t, r, c.a)
 		if got := planFor(t, r, c.b).Own == errRateLimited; got != c.same {
-			t.Errorf("%s: one client %v, want %v", c.name, got, c.same)
+			t.Errorf("%s: counted as the same client: %v, want %v", c.name, got, c.same)
 		}
 	}
 }
 
 func TestRedirect(t *testing.T) {
 	s := newService(t, "s", "", "a:1")
-	answers := map[string]string{"tok-1": "tok-1.print"}
-	cfg := Config{Default: s, RedirectPort: 443, Challenge: func(token string) (string, bool) { a, ok := answers[token]; return a, ok }}
+	responses := map[string]string{"tok-1": "tok-1.print"}
+	cfg := Config{Default: s, RedirectPort: 443, Challenge: func(token string) (string, bool) { a, ok := responses[token]; return a, ok }}
 	r := newRouter(t, cfg)
 	cfg.RedirectPort = 8443
 	other := newRouter(t, cfg)
@@ -263,9 +266,9 @@ func TestRedirect(t *testing.T) {
 		t.Error("a request that reached a trusted proxy over TLS is redirected because of Forwarded")
 	}
 	p := planFor(t, r, testRequest{text: "GET /.well-known/acme-challenge/tok-1 HTTP/1.1|Host: x||"})
-	a := exchange.OwnResponse{Status: p.Own.Status}
-	p.Annotate(&a, p.Own)
-	if text := string(a.Append(nil)); !strings.HasPrefix(text, "HTTP/1.1 200 OK\r\n") || !strings.HasSuffix(text, "\r\n\r\ntok-1.print") || !strings.Contains(text, "Content-Length: 11\r\n") {
+	resp := exchange.OwnResponse{Status: p.Own.Status}
+	p.Annotate(&resp, p.Own)
+	if text := string(resp.Append(nil)); !strings.HasPrefix(text, "HTTP/1.1 200 OK\r\n") || !strings.HasSuffix(text, "\r\n\r\ntok-1.print") || !strings.Contains(text, "Content-Length: 11\r\n") {
 		t.Errorf("%q", text)
 	}
 	if p := planFor(t, r, testRequest{text: "GET /.well-known/acme-challenge/tok-2 HTTP/1.1|Host: x||"}); p.Own != redirectToHTTPS {
@@ -299,7 +302,7 @@ func TestHashKeys(t *testing.T) {
 	}
 }
 
-func TestCookie(t *testing.T) {
+func TestStickyCookie(t *testing.T) {
 	s := newService(t, "s", "", "a:1", "b:1")
 	s.Cookie = "srv"
 	r := newRouter(t, Config{Default: s})
@@ -310,12 +313,13 @@ func TestCookie(t *testing.T) {
 	}
 	rec := exchange.Record{Server: b}
 	var reply http1.Reply
-	if p.FillReply(&reply, &rec, nil); len(reply.Extra) > 0 {
+	p.FillReply(&reply, &rec, nil)
+	if len(reply.Extra) > 0 {
 		t.Errorf("a valid cookie is set again: %q", reply.Extra)
 	}
 	p = planFor(t, r, get("Cookie: srv=0123456789abcdef"))
 	if p.Want.Prefer != nil {
-		t.Error("an unknown cookie value selects a server")
+		t.Error("an unknown cookie value selects a backend")
 	}
 	p.FillReply(&reply, &rec, nil)
 	if !strings.HasPrefix(string(reply.Extra), "Set-Cookie: srv="+string(b.Mark()[:])+"; ") || strings.Contains(string(reply.Extra), "Secure") {
@@ -324,7 +328,8 @@ func TestCookie(t *testing.T) {
 	a := get()
 	a.secure = true
 	p = planFor(t, r, a)
-	if p.FillReply(&reply, &rec, nil); !strings.Contains(string(reply.Extra), "; Secure") {
+	p.FillReply(&reply, &rec, nil)
+	if !strings.Contains(string(reply.Extra), "; Secure") {
 		t.Errorf("%q", reply.Extra)
 	}
 }

@@ -43,8 +43,8 @@ type Spec struct {
 	Files *fileserver.Config
 }
 
-// Default reports whether the route has no backends of its own and uses the default service.
-func (s *Spec) Default() bool { return s.Prefix == "" && s.Servers == nil }
+// UsesDefaultService reports whether the route has no backends of its own.
+func (s *Spec) UsesDefaultService() bool { return s.Prefix == "" && s.Servers == nil }
 
 // ParseSpec parses the value of --route, which has one of two forms:
 //
@@ -71,7 +71,7 @@ func ParseSpec(text string) (s Spec, err error) {
 	}
 	backendOptions := strings.Join(o.backendOptions, " ")
 	switch {
-	case s.Pattern == Every && s.invalidAsGlobal():
+	case s.Pattern == GlobalPattern && s.invalidAsGlobal():
 		return Spec{}, errGlobalRoute
 	case target == "default" && backendOptions == "" && s.Balance == (Balance{}) && s.Cookie == "":
 		return s, nil
@@ -98,7 +98,7 @@ func (s *Spec) parseFirstWord(words []string) (target string, err error) {
 		return "", fmt.Errorf("%q has no target; use %s=/app/shop/ for backends that register in the store, or %[2]s=10.0.0.5:8000 for a fixed backend", words[0], pattern)
 	}
 	if words[0] == "*" {
-		s.Pattern = Every
+		s.Pattern = GlobalPattern
 		return "", nil
 	}
 	s.Pattern, err = ParsePattern(pattern)
@@ -109,7 +109,11 @@ func (s *Spec) parseFirstWord(words []string) (target string, err error) {
 // only rules that can be added to any other route.
 func (s *Spec) invalidAsGlobal() bool {
 	r := s.Rules
-	return r == nil || r.Own != nil || r.Cut+len(r.Path)+len(r.Rewrite) > 0 || s.Guard != nil || s.Files != nil || s.Errors != ""
+	if r == nil {
+		return true
+	}
+	changesPath := r.Cut+len(r.Path)+len(r.Rewrite) > 0
+	return changesPath || r.Own != nil || s.Guard != nil || s.Files != nil || s.Errors != ""
 }
 
 // splitWords splits a route at white space. A word in double quotes may contain spaces.
@@ -174,7 +178,7 @@ func (s *Spec) parseTarget(target, backendOptions string) error {
 	return nil
 }
 
-// Same reports whether two specs with the same Name define the same service.
-func (s *Spec) Same(o *Spec) bool {
+// SameService reports whether two specs with the same Name define the same service.
+func (s *Spec) SameService(o *Spec) bool {
 	return s.Prefix == o.Prefix && s.Balance == o.Balance && s.Cookie == o.Cookie
 }

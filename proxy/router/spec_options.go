@@ -228,7 +228,8 @@ var redirectResponses = func() map[int]*http1.Error {
 func parseRedirect(v string) (response *http1.Error, to string, err error) {
 	status := http.StatusPermanentRedirect
 	if code, to, ok := strings.Cut(v, ":"); ok && len(code) == 3 {
-		if status, err = strconv.Atoi(code); err != nil || redirectResponses[status] == nil {
+		status, err = strconv.Atoi(code)
+		if err != nil || redirectResponses[status] == nil {
 			return nil, "", fmt.Errorf("%q is not a redirect status; use 301, 302, 303, 307 or 308", code)
 		}
 		v = to

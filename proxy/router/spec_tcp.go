@@ -36,7 +36,7 @@ func ParseTCP(text string) (addr string, s Spec, err error) {
 		return "", s, err
 	}
 	s.ServerNames, s.Direct = names, directAddr
-	if s.Rules != nil || s.If != nil || s.Guard != nil || s.Errors != "" || s.Files != nil || s.Default() {
+	if s.Rules != nil || s.If != nil || s.Guard != nil || s.Errors != "" || s.Files != nil || s.UsesDefaultService() {
 		return "", s, fmt.Errorf("rules and conditions apply only to HTTP routes; a TCP listener looks like %s=10.0.0.5:5432", addr)
 	}
 	if s.Cookie != "" {

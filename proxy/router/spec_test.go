@@ -30,11 +30,11 @@ func TestParseSpec(t *testing.T) {
 		t.Errorf("%+v, %+v, %v", s, s.Rules, err)
 	}
 	s, err = ParseSpec("/ timeout-silence=0s")
-	if err != nil || !s.Default() || s.Rules.SilenceTimeout != exchange.Forever || s.Name != "/" {
+	if err != nil || !s.UsesDefaultService() || s.Rules.SilenceTimeout != exchange.Forever || s.Name != "/" {
 		t.Errorf("%+v, %v", s, err)
 	}
 	s, err = ParseSpec("/ auth=/etc/my%20users auth-realm=Staff%20only burst=20 rate-limit=10/s")
-	if err != nil || !s.Default() || *s.Guard != (Guard{Users: "/etc/my users", Realm: "Staff only", Rate: ratelimit.Rate{Every: 100 * time.Millisecond, Burst: 20}}) {
+	if err != nil || !s.UsesDefaultService() || *s.Guard != (Guard{Users: "/etc/my users", Realm: "Staff only", Rate: ratelimit.Rate{Every: 100 * time.Millisecond, Burst: 20}}) {
 		t.Errorf("%+v, %v", s.Guard, err)
 	}
 	for text, want := range map[string]int64{"500": 500, "1k": 1 << 10, "10MB": 10 << 20, "2GiB": 2 << 30, "3B": 3} {
@@ -43,17 +43,38 @@ func TestParseSpec(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{
-		"/ auth=http://", "/ auth=http://{host}/x", "/ auth=f auth-copy=A", "/ auth=f auth-login=/x", "/ auth=http://a auth-copy=a,,b", "/ auth=http://a auth-copy=Content-Length", "/ auth=http://a auth-login=x",
-		"/ auth=", "*", "* answer=403", "* files=/srv", "* if-method=GET", "* path=/x", "*=10.0.0.1:80", "* balance=random", "/ answer=403 if-path=", "/ answer=403 if-path=a", "/ answer=403 if-path=/a,", "/ answer=403 if-header=A:%zz", "/ answer=403 if-header=A~%zz", "/ answer=403 if-header=A~(", "/ answer=403 if-header=~a", "/x redirect=300:/y", "/x redirect=30x:/y", "/x redirect=302:", "/x location=", "/x location=x", "/x location=300:/y", "/ errors=", "/ files=", "/ files=%zz", "/ fallback=/index.html", "/ files=/srv fallback=index.html", "/ errors=%zz", "/ max-body=", "/ max-body=0", "/ max-body=-1", "/ max-body=10x", "/ max-body=99999999999g", "/ max-body=k", "/ auth=%zz", "/ auth=f auth-realm=a%22b", "/ auth=f auth-realm=", "/ auth=f auth-realm=a%0ab", "/ rate-limit=10", "/ rate-limit=10/s burst=0", "/ burst=5",
+		// Patterns and targets.
+		"", "shop.example.org", "shop.example.org/", "shop.example.org/=", "shop.example.org=/app/", "a b=/x", "/=/", "/=//",
+		"/=host", "*.org/=/app/", "a.example path=/",
+		// Backend and balancing options.
+		"/=/app/ check=/x", "/ check=/x", "/=host:80 color=red", "/api balance=random", "/api sticky=a", "/=/app/ balance=x", "/=/app/ sticky=a;b",
+		// Authentication and rate limits.
+		"/ auth=", "/ auth=%zz", "/ auth=http://", "/ auth=http://{host}/x", "/ auth=f auth-copy=A", "/ auth=f auth-login=/x",
+		"/ auth=http://a auth-copy=a,,b", "/ auth=http://a auth-copy=Content-Length", "/ auth=http://a auth-login=x",
+		"/ auth=f auth-realm=a%22b", "/ auth=f auth-realm=", "/ auth=f auth-realm=a%0ab",
+		"/ rate-limit=10", "/ rate-limit=10/s burst=0", "/ burst=5",
+		// The route "*".
+		"*", "* answer=403", "* files=/srv", "* if-method=GET", "* path=/x", "*=10.0.0.1:80", "* balance=random", "* rewrite=^/a:/b",
+		// Conditions.
+		"/ answer=403 if-path=", "/ answer=403 if-path=a", "/ answer=403 if-path=/a,", "/ answer=403 if-path=~(",
+		"/ answer=403 if-header=A:%zz", "/ answer=403 if-header=A~%zz", "/ answer=403 if-header=A~(", "/ answer=403 if-header=~a",
 		"/a=/app/ if-method=", "/a=/app/ if-client=home", "/a=/app/ if-header=:1", "/a if-method=GET", "/a=/app/ if-color=red",
-		"/old=/app/ redirect=/new", "/old redirect=new", "/old redirect=https://a b", "/x answer=204:text", "/x answer=304", "/x answer=99", "/x answer=yes", "/x answer=200:%zz",
-		"/api=/app/ path=v2", "/api=/app/ path=a.example/v2", "/=/app/ path=/", "/ check=/x", "/api balance=random", "/api sticky=a", "a.example path=/",
-		"/ request-header=X", "/ request-header=-X:1", "/ request-header=Content-Length:1", "/ response-header=transfer_encoding:chunked", "/ request-header=A:b%0d%0aC:d",
-		"/ request-header=-Host", "/ timeout-response=5", "/=/app/ timeout-silence=-1s",
-		"", "shop.example.org", "shop.example.org/", "shop.example.org/=", "shop.example.org=/app/", "a b=/x", "/=/", "/=//", "/=/app/ check=/x",
-		"/ answer=403 if-path=~(", "/=/app/ rewrite=^/a", "/=/app/ rewrite=(:/a", "/=/app/ rewrite=(?=a):/a", "/=/app/ rewrite=^/a:/$1", "/=/app/ rewrite=^/a:/\x01", "/a=/app/ rewrite=^/a:/b path=/",
-		"/ rewrite=^/a:/b answer=403", "/ rewrite=^/a:/b location=/c", "/a files=/srv rewrite=^/a:/b", "* rewrite=^/a:/b",
-		"/=host", "/=host:80 color=red", "/=/app/ balance=x", "/=/app/ sticky=a;b", "*.org/=/app/",
+		// Redirects and fixed responses.
+		"/x redirect=300:/y", "/x redirect=30x:/y", "/x redirect=302:", "/x location=", "/x location=x", "/x location=300:/y",
+		"/old=/app/ redirect=/new", "/old redirect=new", "/old redirect=https://a b",
+		"/x answer=204:text", "/x answer=304", "/x answer=99", "/x answer=yes", "/x answer=200:%zz",
+		// Static files and error pages.
+		"/ errors=", "/ errors=%zz", "/ files=", "/ files=%zz", "/ fallback=/index.html", "/ files=/srv fallback=index.html",
+		// Sizes and timeouts.
+		"/ max-body=", "/ max-body=0", "/ max-body=-1", "/ max-body=10x", "/ max-body=99999999999g", "/ max-body=k",
+		"/ timeout-response=5", "/=/app/ timeout-silence=-1s",
+		// Headers.
+		"/ request-header=X", "/ request-header=-X:1", "/ request-header=Content-Length:1", "/ response-header=transfer_encoding:chunked",
+		"/ request-header=A:b%0d%0aC:d", "/ request-header=-Host",
+		// Paths and rewrites.
+		"/api=/app/ path=v2", "/api=/app/ path=a.example/v2", "/=/app/ path=/",
+		"/=/app/ rewrite=^/a", "/=/app/ rewrite=(:/a", "/=/app/ rewrite=(?=a):/a", "/=/app/ rewrite=^/a:/$1", "/=/app/ rewrite=^/a:/\x01",
+		"/a=/app/ rewrite=^/a:/b path=/", "/ rewrite=^/a:/b answer=403", "/ rewrite=^/a:/b location=/c", "/a files=/srv rewrite=^/a:/b",
 	} {
 		if s, err := ParseSpec(bad); err == nil {
 			t.Errorf("%q became %+v", bad, s)
@@ -70,8 +91,8 @@ func TestSameService(t *testing.T) {
 		return &s
 	}
 	a := parse("a.example.org/=/app/x/ balance=random")
-	if !a.Same(parse("/x=/app/x balance=random")) || a.Same(parse("/x=/app/x")) || a.Same(parse("/x=/app/x balance=random sticky=c")) {
-		t.Error("Same does not distinguish services")
+	if !a.SameService(parse("/x=/app/x balance=random")) || a.SameService(parse("/x=/app/x")) || a.SameService(parse("/x=/app/x balance=random sticky=c")) {
+		t.Error("SameService does not distinguish services")
 	}
 }
 
@@ -83,7 +104,9 @@ func FuzzParseSpec(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if !s.Default() && (s.Prefix == "") == (len(s.Servers) == 0) || s.Name == "" || s.Prefix != "" && (!strings.HasPrefix(s.Prefix, "/") || !strings.HasSuffix(s.Prefix, "/")) {
+		hasOneSource := (s.Prefix == "") != (len(s.Servers) == 0)
+		validPrefix := s.Prefix == "" || (strings.HasPrefix(s.Prefix, "/") && strings.HasSuffix(s.Prefix, "/"))
+		if (!s.UsesDefaultService() && !hasOneSource) || s.Name == "" || !validPrefix {
 			t.Fatalf("%q became %+v", text, s)
 		}
 	})
@@ -94,7 +117,7 @@ func TestQuotedOptions(t *testing.T) {
 	if err != nil || s.Rules.Text != "a b\n" || len(s.Rules.Response) != 2 {
 		t.Errorf("%+v, %v", s.Rules, err)
 	}
-	if s, err := ParseSpec("example.org/=default"); err != nil || !s.Default() || s.Rules != nil {
+	if s, err := ParseSpec("example.org/=default"); err != nil || !s.UsesDefaultService() || s.Rules != nil {
 		t.Errorf("%+v, %v", s, err)
 	}
 	for _, bad := range []string{`/ "answer=200:a b`, `/ "answer=200:a" b"`, "/=default weight=2", "/=default balance=random"} {

@@ -64,9 +64,9 @@ func newTable[T any](entries []Route[T]) (*table[T], error) {
 			seen[e.Pattern] = true
 		}
 		p := pathRoute[T]{e.Pattern.Path, e.If, e.To}
-		switch end, isWild := strings.CutPrefix(e.Pattern.Host, "*"); {
+		switch suffix, isWild := strings.CutPrefix(e.Pattern.Host, "*"); {
 		case isWild:
-			wild[end] = append(wild[end], p)
+			wild[suffix] = append(wild[suffix], p)
 		case e.Pattern.Host == "":
 			t.anyHost = append(t.anyHost, p)
 		default:
@@ -77,9 +77,9 @@ func newTable[T any](entries []Route[T]) (*table[T], error) {
 		sortByPrecedence(paths)
 	}
 	sortByPrecedence(t.anyHost)
-	for end, paths := range wild {
+	for suffix, paths := range wild {
 		sortByPrecedence(paths)
-		t.wildcards = append(t.wildcards, wildcardHost[T]{end, paths})
+		t.wildcards = append(t.wildcards, wildcardHost[T]{suffix, paths})
 	}
 	slices.SortFunc(t.wildcards, func(a, b wildcardHost[T]) int { return cmp.Compare(len(b.suffix), len(a.suffix)) })
 	return t, nil
@@ -114,7 +114,8 @@ func (t *table[T]) Match(host, target []byte, q *exchange.Query) (to T, ok bool)
 			return to, true
 		}
 		for i := range t.wildcards {
-			if w := &t.wildcards[i]; len(name) > len(w.suffix) && string(name[len(name)-len(w.suffix):]) == w.suffix {
+			w := &t.wildcards[i]
+			if len(name) > len(w.suffix) && string(name[len(name)-len(w.suffix):]) == w.suffix {
 				if to, ok := matchPath(w.paths, target, q); ok {
 					return to, true
 				}
@@ -130,7 +131,8 @@ func matchPath[T any](paths []pathRoute[T], target []byte, q *exchange.Query) (t
 		p := &paths[i]
 		n := len(p.prefix)
 		hasPrefix := len(target) >= n && string(target[:n]) == p.prefix
-		if n != 0 && (!hasPrefix || (len(target) > n && target[n] != '/')) {
+		matchesSegments := hasPrefix && (len(target) == n || target[n] == '/')
+		if n != 0 && !matchesSegments {
 			continue
 		}
 		if p.when == nil || p.when.match(q, target) {

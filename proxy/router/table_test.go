@@ -15,7 +15,7 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the command line sets the flag
 }
 
 // tableOf returns a table whose targets are the patterns themselves.
@@ -117,8 +117,8 @@ func TestDuplicateRoute(t *testing.T) {
 	}
 }
 
-// TestAgainstSearch compares Match with a search that follows the comment of table literally.
-func TestAgainstSearch(t *testing.T) {
+// Match agrees with a linear search that follows the comment of table literally.
+func TestMatchAgainstLinearSearch(t *testing.T) {
 	hosts := []string{"", "a.x.org", "b.x.org", "*.x.org", "*.a.x.org"}
 	paths := []string{"", "/p", "/p/q", "/pq"}
 	rapid.Check(t, func(t *rapid.T) {
@@ -147,18 +147,20 @@ func TestAgainstSearch(t *testing.T) {
 			if e.Path != "" && target != e.Path && !strings.HasPrefix(target, e.Path+"/") {
 				continue
 			}
-			if best == nil || rank(e, host) > rank(best, host) || rank(e, host) == rank(best, host) && len(e.Path) > len(best.Path) {
+			if best == nil || hostRank(e, host) > hostRank(best, host) || (hostRank(e, host) == hostRank(best, host) && len(e.Path) > len(best.Path)) {
 				best = e
 			}
 		}
 		got, ok := tab.Match([]byte(host), []byte(target), nil)
-		if ok != (best != nil) || ok && got != *best {
+		if ok != (best != nil) || (ok && got != *best) {
 			t.Fatalf("%s%s goes to %v, want %v", host, target, got, best)
 		}
 	})
 }
 
-func rank(p *Pattern, host string) int {
+// hostRank orders the patterns that match host: the exact name first, then wildcards by length,
+// then any host.
+func hostRank(p *Pattern, host string) int {
 	switch p.Host {
 	case host:
 		return 1000

@@ -54,10 +54,10 @@ func Find(header []byte, name string) []byte {
 	return nil
 }
 
-// AppendField appends the Set-Cookie header line for m. The cookie lasts for the browser session,
-// and scripts cannot read it. If secure is true, it has SameSite=None, so that it is also sent when
-// another site embeds this one. Browsers allow that setting only over TLS.
-func AppendField(dst []byte, name string, m *Mark, secure bool) []byte {
+// AppendSetCookie appends the Set-Cookie header line for m. The cookie lasts for the browser
+// session, and scripts cannot read it. If secure is true, it has SameSite=None, so that it is also
+// sent when another site embeds this one. Browsers allow that setting only over TLS.
+func AppendSetCookie(dst []byte, name string, m *Mark, secure bool) []byte {
 	dst = append(dst, "Set-Cookie: "...)
 	dst = append(dst, name...)
 	dst = append(dst, '=')

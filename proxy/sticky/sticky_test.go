@@ -13,7 +13,7 @@ func TestMarks(t *testing.T) {
 	}
 	for _, b := range []Mark{MarkOf([]byte("key"), "app", "two"), MarkOf([]byte("key"), "app2", "one"), MarkOf([]byte("other"), "app", "one"), MarkOf([]byte("key"), "app\x00one", "")} {
 		if a == b {
-			t.Error("two servers have one mark")
+			t.Error("two backends have the same mark")
 		}
 	}
 	if strings.Trim(string(a[:]), "0123456789abcdef") != "" {
@@ -22,7 +22,7 @@ func TestMarks(t *testing.T) {
 }
 
 func TestFind(t *testing.T) {
-	for _, c := range []struct{ field, want string }{
+	for _, c := range []struct{ header, want string }{
 		{"srv=abc", "abc"},
 		{"a=1; srv=abc; b=2", "abc"},
 		{"a=1;srv=abc", "abc"},
@@ -37,24 +37,24 @@ func TestFind(t *testing.T) {
 		{"", ""},
 		{";;;", ""},
 	} {
-		if got := string(Find([]byte(c.field), "srv")); got != c.want {
-			t.Errorf("%q: %q, want %q", c.field, got, c.want)
+		if got := string(Find([]byte(c.header), "srv")); got != c.want {
+			t.Errorf("%q: %q, want %q", c.header, got, c.want)
 		}
 	}
 }
 
-// TestAppendField: net/http reads the same cookie.
-func TestAppendField(t *testing.T) {
+// net/http parses the header into the expected cookie.
+func TestAppendSetCookie(t *testing.T) {
 	m := MarkOf(nil, "s", "a")
-	sites := map[bool]http.SameSite{false: http.SameSiteLaxMode, true: http.SameSiteNoneMode}
+	wantSameSite := map[bool]http.SameSite{false: http.SameSiteLaxMode, true: http.SameSiteNoneMode}
 	for _, secure := range []bool{false, true} {
-		line := string(AppendField(nil, "srv", &m, secure))
+		line := string(AppendSetCookie(nil, "srv", &m, secure))
 		value, ok := strings.CutPrefix(strings.TrimSuffix(line, "\r\n"), "Set-Cookie: ")
 		c, err := http.ParseSetCookie(value)
 		if err != nil || !ok {
 			t.Fatalf("%q: %v", line, err)
 		}
-		if c.Name != "srv" || c.Value != string(m[:]) || c.Path != "/" || !c.HttpOnly || c.SameSite != sites[secure] || c.Secure != secure || !c.Expires.IsZero() || c.MaxAge != 0 {
+		if c.Name != "srv" || c.Value != string(m[:]) || c.Path != "/" || !c.HttpOnly || c.SameSite != wantSameSite[secure] || c.Secure != secure || !c.Expires.IsZero() || c.MaxAge != 0 {
 			t.Errorf("%+v", c)
 		}
 		if got := Find([]byte(c.Name+"="+c.Value), "srv"); string(got) != string(m[:]) {
@@ -78,12 +78,12 @@ func TestCheckName(t *testing.T) {
 
 func FuzzFind(f *testing.F) {
 	f.Add("a=1; srv=abc", "srv")
-	f.Fuzz(func(t *testing.T, field, name string) {
+	f.Fuzz(func(t *testing.T, header, name string) {
 		if CheckName(name) != nil {
 			return
 		}
-		if v := Find([]byte(field), name); v != nil && !strings.Contains(field, name+"="+string(v)) {
-			t.Fatalf("%q has no %s=%s", field, name, v)
+		if v := Find([]byte(header), name); v != nil && !strings.Contains(header, name+"="+string(v)) {
+			t.Fatalf("%q has no %s=%s", header, name, v)
 		}
 	})
 }

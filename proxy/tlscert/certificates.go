@@ -32,31 +32,31 @@ type nameIndex struct {
 
 // New returns an empty set of certificates.
 func New() *Certificates {
-	b := &Certificates{sources: map[string][]*tls.Certificate{}}
-	b.current.Store(&nameIndex{})
-	return b
+	set := &Certificates{sources: map[string][]*tls.Certificate{}}
+	set.current.Store(&nameIndex{})
+	return set
 }
 
 // Replace replaces the certificates of a source. If several sources have a certificate for
 // a name, the source that was added first takes precedence. Its first certificate is the
 // default for clients without a server name.
-func (b *Certificates) Replace(source string, certs []*tls.Certificate) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if _, known := b.sources[source]; !known {
-		b.sourceOrder = append(b.sourceOrder, source)
+func (set *Certificates) Replace(source string, certs []*tls.Certificate) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if _, known := set.sources[source]; !known {
+		set.sourceOrder = append(set.sourceOrder, source)
 	}
-	b.sources[source] = certs
-	x := &nameIndex{names: map[string][]*tls.Certificate{}}
-	for _, s := range b.sourceOrder {
-		for _, c := range b.sources[s] {
-			x.all = append(x.all, c)
+	set.sources[source] = certs
+	index := &nameIndex{names: map[string][]*tls.Certificate{}}
+	for _, s := range set.sourceOrder {
+		for _, c := range set.sources[s] {
+			index.all = append(index.all, c)
 			for _, n := range namesOf(c.Leaf) {
-				x.names[n] = append(x.names[n], c)
+				index.names[n] = append(index.names[n], c)
 			}
 		}
 	}
-	b.current.Store(x)
+	set.current.Store(index)
 }
 
 // namesOf returns the names in a certificate, in lower case.
@@ -76,18 +76,18 @@ func namesOf(leaf *x509.Certificate) (names []string) {
 // Get implements tls.Config.GetCertificate. It looks for a certificate for the requested name, then
 // for a matching wildcard, and then falls back to the first certificate. In each step it prefers a
 // key type that the client supports.
-func (b *Certificates) Get(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	x := b.current.Load()
+func (set *Certificates) Get(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	index := set.current.Load()
 	name := strings.ToLower(strings.TrimSuffix(hello.ServerName, "."))
-	if c := firstSupported(hello, x.names[name]); c != nil {
+	if c := firstSupported(hello, index.names[name]); c != nil {
 		return c, nil
 	}
 	if _, parent, ok := strings.Cut(name, "."); ok {
-		if c := firstSupported(hello, x.names["*."+parent]); c != nil {
+		if c := firstSupported(hello, index.names["*."+parent]); c != nil {
 			return c, nil
 		}
 	}
-	if c := firstSupported(hello, x.all); c != nil {
+	if c := firstSupported(hello, index.all); c != nil {
 		return c, nil
 	}
 	return nil, errNoCertificate
@@ -117,12 +117,12 @@ type Info struct {
 }
 
 // List describes all certificates.
-func (b *Certificates) List() []Info {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (set *Certificates) List() []Info {
+	set.mu.Lock()
+	defer set.mu.Unlock()
 	infos := []Info{}
-	for _, s := range b.sourceOrder {
-		for _, c := range b.sources[s] {
+	for _, s := range set.sourceOrder {
+		for _, c := range set.sources[s] {
 			infos = append(infos, Info{Names: namesOf(c.Leaf), Source: s, Issuer: c.Leaf.Issuer.String(), Ends: c.Leaf.NotAfter})
 		}
 	}

@@ -64,7 +64,7 @@ func testPair(t testing.TB, useRSA bool, names ...string) (certificate, key []by
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw})
 }
 
-func write(t testing.TB, path string, parts ...[]byte) string {
+func writeFile(t testing.TB, path string, parts ...[]byte) string {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
@@ -75,11 +75,11 @@ func write(t testing.TB, path string, parts ...[]byte) string {
 	return path
 }
 
-// loadPath loads a path as at the start of a proxy.
+// loadPath loads a path in the same way as a proxy at startup.
 func loadPath(path string) ([]*tls.Certificate, error) {
-	b := New()
-	_, err := NewFiles(b, []string{path}, slog.New(slog.DiscardHandler))
-	return b.sources[path], err
+	set := New()
+	_, err := NewFiles(set, []string{path}, slog.New(slog.DiscardHandler))
+	return set.sources[path], err
 }
 
 func TestLoad(t *testing.T) {
@@ -87,19 +87,19 @@ func TestLoad(t *testing.T) {
 	c1, k1 := testPair(t, false, "one.example")
 	c2, k2 := testPair(t, false, "two.example")
 	ca, _ := testPair(t, false, "authority")
-	both := write(t, filepath.Join(dir, "a.pem"), k1, c1, ca)
-	crt := write(t, filepath.Join(dir, "b.crt"), c2)
-	write(t, filepath.Join(dir, "b.key"), k2)
-	bot := write(t, filepath.Join(dir, "live", "fullchain.pem"), c1, ca)
-	write(t, filepath.Join(dir, "live", "privkey.pem"), k1)
-	write(t, filepath.Join(dir, "live", "chain.pem"), ca)
-	write(t, filepath.Join(dir, "ca.pem"), ca) // without a key: not a server's certificate
-	write(t, filepath.Join(dir, "dhparam.pem"), []byte("-----BEGIN DH PARAMETERS-----\nAAAA\n-----END DH PARAMETERS-----\n"))
-	write(t, filepath.Join(dir, "README"), []byte("hello"))
-	haproxy := write(t, filepath.Join(t.TempDir(), "x.pem"), c1)
-	write(t, haproxy+".key", k1)
+	both := writeFile(t, filepath.Join(dir, "a.pem"), k1, c1, ca)
+	crt := writeFile(t, filepath.Join(dir, "b.crt"), c2)
+	writeFile(t, filepath.Join(dir, "b.key"), k2)
+	certbot := writeFile(t, filepath.Join(dir, "live", "fullchain.pem"), c1, ca)
+	writeFile(t, filepath.Join(dir, "live", "privkey.pem"), k1)
+	writeFile(t, filepath.Join(dir, "live", "chain.pem"), ca)
+	writeFile(t, filepath.Join(dir, "ca.pem"), ca) // without a key: not a server's certificate
+	writeFile(t, filepath.Join(dir, "dhparam.pem"), []byte("-----BEGIN DH PARAMETERS-----\nAAAA\n-----END DH PARAMETERS-----\n"))
+	writeFile(t, filepath.Join(dir, "README"), []byte("hello"))
+	haproxy := writeFile(t, filepath.Join(t.TempDir(), "x.pem"), c1)
+	writeFile(t, haproxy+".key", k1)
 	for path, want := range map[string]string{
-		both: "one.example", crt: "two.example", bot: "one.example", haproxy: "one.example", filepath.Join(dir, "live"): "one.example", dir: "one.example two.example one.example",
+		both: "one.example", crt: "two.example", certbot: "one.example", haproxy: "one.example", filepath.Join(dir, "live"): "one.example", dir: "one.example two.example one.example",
 	} {
 		certs, err := loadPath(path)
 		var got []string
@@ -110,7 +110,7 @@ func TestLoad(t *testing.T) {
 			t.Errorf("%s: %v, %v", path, got, err)
 		}
 	}
-	alone := write(t, filepath.Join(t.TempDir(), "alone.pem"), c1)
+	alone := writeFile(t, filepath.Join(t.TempDir(), "alone.pem"), c1)
 	if _, err := loadPath(alone); !errors.Is(err, errNoKey) {
 		t.Error(err)
 	}
@@ -120,29 +120,31 @@ func TestLoad(t *testing.T) {
 	if _, err := loadPath(filepath.Join(dir, "nowhere")); !errors.Is(err, os.ErrNotExist) {
 		t.Error(err)
 	}
-	if _, err := loadPath(write(t, filepath.Join(t.TempDir(), "wrong.pem"), c1, k2)); err == nil {
-		t.Error("another certificate's key is accepted")
+	if _, err := loadPath(writeFile(t, filepath.Join(t.TempDir(), "wrong.pem"), c1, k2)); err == nil {
+		t.Error("the key of another certificate is accepted")
 	}
 }
 
-// handshakeCert returns the name in the certificate that a client gets from b.
-func handshakeCert(t testing.TB, b *Certificates, name string, change func(*tls.Config)) string {
+// handshakeCert performs a handshake for the server name with set. It returns "COMMON-NAME
+// PROTOCOL" for the certificate and the ALPN protocol that the client gets, or "error". change, if
+// not nil, modifies the client's configuration.
+func handshakeCert(t testing.TB, set *Certificates, name string, change func(*tls.Config)) string {
 	t.Helper()
-	here, there := net.Pipe()
+	clientConn, serverConn := net.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		srv := tls.Server(there, b.Config())
+		srv := tls.Server(serverConn, set.Config())
 		done <- srv.Handshake()
 		_, _ = io.Copy(io.Discard, srv)
-		_ = there.Close()
+		_ = serverConn.Close()
 	}()
 	cfg := &tls.Config{ServerName: name, InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}}
 	if change != nil {
 		change(cfg)
 	}
-	c := tls.Client(here, cfg)
+	c := tls.Client(clientConn, cfg)
 	err := c.Handshake()
-	_ = here.Close()
+	_ = clientConn.Close()
 	<-done
 	if err != nil {
 		return "error"
@@ -151,22 +153,24 @@ func handshakeCert(t testing.TB, b *Certificates, name string, change func(*tls.
 	return s.PeerCertificates[0].Subject.CommonName + " " + s.NegotiatedProtocol
 }
 
-func withNames(t testing.TB, names ...[]string) *Certificates {
+// newCertificatesFor returns a set with one certificate for each list of names. A certificate has
+// an RSA key if its first name begins with "rsa".
+func newCertificatesFor(t testing.TB, names ...[]string) *Certificates {
 	t.Helper()
-	b := New()
+	set := New()
 	for i, n := range names {
 		c, k := testPair(t, strings.HasPrefix(n[0], "rsa"), n...)
-		x, err := loadPath(write(t, filepath.Join(t.TempDir(), "c.pem"), c, k))
+		certs, err := loadPath(writeFile(t, filepath.Join(t.TempDir(), "c.pem"), c, k))
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.Replace(string(rune('z'-i)), x)
+		set.Replace(string(rune('z'-i)), certs)
 	}
-	return b
+	return set
 }
 
-func TestNames(t *testing.T) {
-	b := withNames(t, []string{"first.example"}, []string{"two.example", "*.two.example"}, []string{"www.two.example"}, []string{"10.0.0.1"})
+func TestCertificateSelectionByName(t *testing.T) {
+	set := newCertificatesFor(t, []string{"first.example"}, []string{"two.example", "*.two.example"}, []string{"www.two.example"}, []string{"10.0.0.1"})
 	for name, want := range map[string]string{
 		"first.example":     "first.example h2",
 		"FIRST.example":     "first.example h2",
@@ -178,11 +182,11 @@ func TestNames(t *testing.T) {
 		"first.example.org": "first.example h2",
 		"":                  "first.example h2",
 	} {
-		if got := handshakeCert(t, b, name, nil); got != want {
-			t.Errorf("%q is shown %q, want %q", name, got, want)
+		if got := handshakeCert(t, set, name, nil); got != want {
+			t.Errorf("%q gets %q, want %q", name, got, want)
 		}
 	}
-	if infos := b.List(); len(infos) != 4 || infos[0].Names[0] != "first.example" || infos[3].Names[0] != "10.0.0.1" || infos[1].Ends.Before(time.Now()) {
+	if infos := set.List(); len(infos) != 4 || infos[0].Names[0] != "first.example" || infos[3].Names[0] != "10.0.0.1" || infos[1].Ends.Before(time.Now()) {
 		t.Errorf("%+v", infos)
 	}
 	if got := handshakeCert(t, New(), "x", nil); got != "error" {
@@ -190,13 +194,13 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestBothKindsOfKey: a client gets a certificate whose kind of key it supports.
-func TestBothKindsOfKey(t *testing.T) {
-	b := withNames(t, []string{"ecdsa", "x.example"}, []string{"rsa", "x.example"})
-	if got := handshakeCert(t, b, "x.example", nil); got != "ecdsa h2" {
+// A client gets a certificate whose key type it supports.
+func TestCertificateSelectionByKeyType(t *testing.T) {
+	set := newCertificatesFor(t, []string{"ecdsa", "x.example"}, []string{"rsa", "x.example"})
+	if got := handshakeCert(t, set, "x.example", nil); got != "ecdsa h2" {
 		t.Error(got)
 	}
-	if got := handshakeCert(t, b, "x.example", func(c *tls.Config) {
+	if got := handshakeCert(t, set, "x.example", func(c *tls.Config) {
 		c.MaxVersion, c.CipherSuites = tls.VersionTLS12, []uint16{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256}
 	}); got != "rsa h2" {
 		t.Error(got)
@@ -204,7 +208,7 @@ func TestBothKindsOfKey(t *testing.T) {
 }
 
 func TestRefusedHandshakes(t *testing.T) {
-	b := withNames(t, []string{"rsa"})
+	set := newCertificatesFor(t, []string{"rsa"})
 	for name, change := range map[string]func(*tls.Config){
 		"TLS 1.1": func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS10, tls.VersionTLS11 },
 		"CBC": func(c *tls.Config) {
@@ -215,11 +219,11 @@ func TestRefusedHandshakes(t *testing.T) {
 		},
 		"other protocol": func(c *tls.Config) { c.NextProtos = []string{"smtp"} },
 	} {
-		if got := handshakeCert(t, b, "rsa", change); got != "error" {
+		if got := handshakeCert(t, set, "rsa", change); got != "error" {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
-	if got := handshakeCert(t, b, "rsa", func(c *tls.Config) { c.NextProtos = nil }); got != "rsa " {
+	if got := handshakeCert(t, set, "rsa", func(c *tls.Config) { c.NextProtos = nil }); got != "rsa " {
 		t.Error(got)
 	}
 }
@@ -227,42 +231,38 @@ func TestRefusedHandshakes(t *testing.T) {
 func TestReload(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "c.crt")
 	key := strings.TrimSuffix(path, ".crt") + ".key"
-	put := func(name string) (c, k []byte) {
-		c, k = testPair(t, false, name)
-		return c, k
-	}
-	c1, k1 := put("old.example")
-	write(t, path, c1)
-	write(t, key, k1)
-	b := New()
+	c1, k1 := testPair(t, false, "old.example")
+	writeFile(t, path, c1)
+	writeFile(t, key, k1)
+	set := New()
 	var log bytes.Buffer
-	f, err := NewFiles(b, []string{path}, slog.New(slog.NewTextHandler(&log, nil)))
+	f, err := NewFiles(set, []string{path}, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.reload()
 	if log.Len() > 0 {
-		t.Errorf("nothing has changed: %s", &log)
+		t.Errorf("a reload without changes logs: %s", &log)
 	}
-	c2, k2 := put("new.example")
-	write(t, path, c2)
+	c2, k2 := testPair(t, false, "new.example")
+	writeFile(t, path, c2)
 	f.reload()
-	if got := handshakeCert(t, b, "", nil); got != "old.example h2" || !strings.Contains(log.String(), "stays in use") {
+	if got := handshakeCert(t, set, "", nil); got != "old.example h2" || !strings.Contains(log.String(), "stays in use") {
 		t.Errorf("certificate without its new key: %s, %s", got, &log)
 	}
-	write(t, key, k2)
+	writeFile(t, key, k2)
 	f.reload()
-	if got := handshakeCert(t, b, "", nil); got != "new.example h2" {
+	if got := handshakeCert(t, set, "", nil); got != "new.example h2" {
 		t.Errorf("replaced: %s, %s", got, &log)
 	}
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
 	f.reload()
-	if got := handshakeCert(t, b, "", nil); got != "new.example h2" {
+	if got := handshakeCert(t, set, "", nil); got != "new.example h2" {
 		t.Errorf("removed: %s", got)
 	}
-	if _, err := NewFiles(b, []string{path}, slog.New(slog.DiscardHandler)); err == nil {
+	if _, err := NewFiles(set, []string{path}, slog.New(slog.DiscardHandler)); err == nil {
 		t.Error("a missing file is accepted at startup")
 	}
 }

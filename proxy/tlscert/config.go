@@ -17,15 +17,15 @@ var cipherSuites = []uint16{
 const ProtocolACME = "acme-tls/1"
 
 // Config returns a server configuration for TLS 1.2 and 1.3 that offers HTTP/2 and HTTP/1.1 and
-// uses the certificates in b. A handshake for ProtocolACME gets a certificate from
+// uses the certificates in set. A handshake for ProtocolACME gets a certificate from
 // SetChallengeCerts instead.
-func (b *Certificates) Config() *tls.Config {
+func (set *Certificates) Config() *tls.Config {
 	challengeConfig := &tls.Config{
-		MinVersion: tls.VersionTLS12, CipherSuites: cipherSuites, GetCertificate: b.getChallengeCert,
+		MinVersion: tls.VersionTLS12, CipherSuites: cipherSuites, GetCertificate: set.getChallengeCert,
 		NextProtos: []string{ProtocolACME}, SessionTicketsDisabled: true,
 	}
 	return &tls.Config{
-		MinVersion: tls.VersionTLS12, CipherSuites: cipherSuites, GetCertificate: b.Get,
+		MinVersion: tls.VersionTLS12, CipherSuites: cipherSuites, GetCertificate: set.Get,
 		NextProtos: []string{"h2", "http/1.1"},
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			if len(hello.SupportedProtos) == 1 && hello.SupportedProtos[0] == ProtocolACME {
@@ -38,14 +38,14 @@ func (b *Certificates) Config() *tls.Config {
 
 // SetChallengeCerts replaces the certificates for tls-alpn-01 challenges. The keys of the map are
 // host names.
-func (b *Certificates) SetChallengeCerts(certs map[string]*tls.Certificate) {
-	b.challengeCerts.Store(&certs)
+func (set *Certificates) SetChallengeCerts(certs map[string]*tls.Certificate) {
+	set.challengeCerts.Store(&certs)
 }
 
 // getChallengeCert returns the certificate for a tls-alpn-01 challenge. If no challenge is pending,
 // the handshake fails, because no other certificate would satisfy the CA.
-func (b *Certificates) getChallengeCert(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	if certs := b.challengeCerts.Load(); certs != nil {
+func (set *Certificates) getChallengeCert(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if certs := set.challengeCerts.Load(); certs != nil {
 		if c := (*certs)[strings.ToLower(hello.ServerName)]; c != nil {
 			return c, nil
 		}

@@ -107,7 +107,7 @@ func parseContents(file string, data []byte) (c contents, err error) {
 // order mark, indentation and Windows line endings. It also removes quotes and expands literal \n,
 // which appear in text copied from JSON or from an environment variable.
 func normalizePEM(data []byte) []byte {
-	text, _ := Text(data) // a truncated last character does not matter here
+	text, _ := DecodeText(data) // a truncated last character does not matter here
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n", `\r\n`, "\n", `\n`, "\n", `"`, "").Replace(text)
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
@@ -126,17 +126,18 @@ var (
 // parseDER parses certificates or one private key in DER. For container formats that it cannot
 // read, the error explains how to convert the file.
 func parseDER(file string, data []byte) (c contents, err error) {
-	if c.certs, err = x509.ParseCertificates(data); err == nil {
+	c.certs, err = x509.ParseCertificates(data)
+	if err == nil {
 		return c, nil
 	}
 	if key, err := parseKey(data); err == nil {
 		return contents{keys: []crypto.Signer{key}}, nil
 	}
-	head := data[:min(len(data), 24)]
+	start := data[:min(len(data), 24)]
 	switch {
-	case bytes.Contains(head, oidSignedData):
+	case bytes.Contains(start, oidSignedData):
 		return contents{}, errPKCS7(file, " -inform DER")
-	case bytes.Contains(head, pfxVersion):
+	case bytes.Contains(start, pfxVersion):
 		return contents{}, fmt.Errorf("certificate and key are in a PKCS #12 file; convert it with: openssl pkcs12 -in %s -nodes -out %s", shellQuote(file), shellQuote(withExtension(file, ".pem")))
 	}
 	return contents{}, fmt.Errorf("truncated or damaged: %w", err)
@@ -172,9 +173,11 @@ func withExtension(file, ext string) string {
 
 // shellQuote quotes a file name for the shell if necessary.
 func shellQuote(file string) string {
-	if !strings.ContainsFunc(file, func(r rune) bool {
-		return !strings.ContainsRune("/._-+@%", r) && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
-	}) {
+	needsQuoting := func(r rune) bool {
+		alphanumeric := ('0' <= r && r <= '9') || ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
+		return !alphanumeric && !strings.ContainsRune("/._-+@%", r)
+	}
+	if !strings.ContainsFunc(file, needsQuoting) {
 		return file
 	}
 	return "'" + strings.ReplaceAll(file, "'", `'\''`) + "'"

@@ -64,21 +64,21 @@ type loadFailure struct {
 	hasPrevious bool // the file's previous certificate stays in use
 }
 
-// Named splits a value of --proxy-cert, "PATH [key=FILE]", into the certificate's path and the
-// optional key file.
-func Named(text string) (path, key string) {
+// SplitKeyOption splits a value of --proxy-cert, "PATH [key=FILE]", into the certificate's path and
+// the optional key file.
+func SplitKeyOption(text string) (path, key string) {
 	path, key, _ = strings.Cut(text, " key=")
 	return strings.TrimSpace(path), strings.TrimSpace(key)
 }
 
-// NewFiles loads the certificates at paths into set. Each path has the syntax that Named accepts.
-// Unusable files are logged. NewFiles fails only if no certificate at all can be loaded.
+// NewFiles loads the certificates at paths into set. Each path has the syntax that SplitKeyOption
+// accepts. Unusable files are logged. NewFiles fails only if no certificate at all can be loaded.
 func NewFiles(set *Certificates, paths []string, log *slog.Logger) (*Files, error) {
 	f := &Files{certs: set, log: log}
 	var failures []loadFailure
 	loaded := 0
 	for _, text := range paths {
-		path, key := Named(text)
+		path, key := SplitKeyOption(text)
 		if IsSelfSigned(path) {
 			c, err := newSelfSigned(time.Now())
 			if err != nil {
@@ -88,17 +88,17 @@ func NewFiles(set *Certificates, paths []string, log *slog.Logger) (*Files, erro
 			set.Replace(path, []*tls.Certificate{c})
 			continue
 		}
-		d := &watchedPath{path: path, keyFile: key, pairs: map[string]*loadedPair{}}
-		f.paths = append(f.paths, d)
-		certs, _, bad := d.load()
+		w := &watchedPath{path: path, keyFile: key, pairs: map[string]*loadedPair{}}
+		f.paths = append(f.paths, w)
+		certs, _, bad := w.load()
 		loaded += len(certs)
 		failures = append(failures, bad...)
 		set.Replace(path, certs)
 	}
 	if loaded == 0 && len(paths) > 0 {
 		var errs []error
-		for _, t := range failures[:min(len(failures), maxReportedErrors)] {
-			errs = append(errs, fmt.Errorf("load certificate %s: %w", t.file, t.err))
+		for _, failure := range failures[:min(len(failures), maxReportedErrors)] {
+			errs = append(errs, fmt.Errorf("load certificate %s: %w", failure.file, failure.err))
 		}
 		return nil, errors.Join(errs...)
 	}
@@ -129,78 +129,78 @@ func (f *Files) Run(ctx context.Context) {
 // anyPathChanged reports whether a configured file or directory has changed since it was loaded. It
 // does not check the files inside a directory.
 func (f *Files) anyPathChanged() bool {
-	return slices.ContainsFunc(f.paths, func(d *watchedPath) bool { return stampOf(d.path) != d.stamp })
+	return slices.ContainsFunc(f.paths, func(w *watchedPath) bool { return stampOf(w.path) != w.stamp })
 }
 
 // reload loads the files that have changed.
 func (f *Files) reload() {
-	for _, d := range f.paths {
-		certs, changed, bad := d.load()
+	for _, w := range f.paths {
+		certs, changed, bad := w.load()
 		f.logFailures(bad)
 		if changed {
-			f.certs.Replace(d.path, certs)
-			f.log.Info("certificates replaced", "path", d.path, "count", len(certs))
+			f.certs.Replace(w.path, certs)
+			f.log.Info("certificates replaced", "path", w.path, "count", len(certs))
 		}
 	}
 }
 
 // logFailures logs the files that cannot be used.
 func (f *Files) logFailures(failures []loadFailure) {
-	for i, t := range failures {
+	for i, failure := range failures {
 		if i == maxReportedErrors {
 			f.log.Warn("further certificates cannot be used", "count", len(failures)-i)
 			return
 		}
 		consequence := "clients that ask for its names get another certificate"
-		if t.hasPrevious {
+		if failure.hasPrevious {
 			consequence = "the previous one stays in use"
 		}
-		f.log.Warn("a certificate cannot be used: "+consequence, "file", t.file, "err", t.err)
+		f.log.Warn("a certificate cannot be used: "+consequence, "file", failure.file, "err", failure.err)
 	}
 }
 
 // load reads the files that have changed since the last call. It returns all certificates of the
 // path, whether they have changed, and the failures that have not been reported before.
-func (d *watchedPath) load() (certs []*tls.Certificate, changed bool, failures []loadFailure) {
-	d.stamp = stampOf(d.path)
-	files, err := findFilePairs(d.path)
-	single := len(files) == 1 && files[0].cert == d.path
+func (w *watchedPath) load() (certs []*tls.Certificate, changed bool, failures []loadFailure) {
+	w.stamp = stampOf(w.path)
+	files, err := findFilePairs(w.path)
+	single := len(files) == 1 && files[0].cert == w.path
 	switch {
-	case d.keyFile == "" || err != nil:
+	case w.keyFile == "" || err != nil:
 	case single:
-		files[0].key = d.keyFile
+		files[0].key = w.keyFile
 	default:
 		files, err = nil, errKeyForDirectory
 	}
 	next := make(map[string]*loadedPair, len(files))
-	for _, s := range files {
-		current := loadedPair{certStamp: stampOf(s.cert)} // before reading, so that a concurrent change is noticed later
-		if s.key != "" {
-			current.keyStamp = stampOf(s.key)
+	for _, pair := range files {
+		current := loadedPair{certStamp: stampOf(pair.cert)} // before reading, so that a concurrent change is noticed later
+		if pair.key != "" {
+			current.keyStamp = stampOf(pair.key)
 		}
-		p := d.pairs[s.cert]
-		if p == nil {
-			p = &loadedPair{}
+		state := w.pairs[pair.cert]
+		if state == nil {
+			state = &loadedPair{}
 		}
 		// Always retry a failed file, because fixing its permissions does not change its stamp.
-		if p.certStamp != current.certStamp || p.keyStamp != current.keyStamp || p.lastError != "" {
-			c, err := s.load()
+		if state.certStamp != current.certStamp || state.keyStamp != current.keyStamp || state.lastError != "" {
+			c, err := pair.load()
 			switch {
 			case err == nil:
 				current.lastGood, changed = c, true
-			case !single && p.lastGood == nil && isAuxiliaryFile(s, err): // ignore it silently
+			case !single && state.lastGood == nil && isAuxiliaryFile(pair, err): // ignore it silently
 			default:
-				current.lastGood = p.lastGood
+				current.lastGood = state.lastGood
 				current.lastError = err.Error()
-				if current.lastError != p.lastError {
-					failures = append(failures, loadFailure{file: s.cert, err: err, hasPrevious: p.lastGood != nil})
+				if current.lastError != state.lastError {
+					failures = append(failures, loadFailure{file: pair.cert, err: err, hasPrevious: state.lastGood != nil})
 				}
 			}
-			p = &current
+			state = &current
 		}
-		next[s.cert] = p
-		if p.lastGood != nil {
-			certs = append(certs, p.lastGood)
+		next[pair.cert] = state
+		if state.lastGood != nil {
+			certs = append(certs, state.lastGood)
 		}
 	}
 	if err == nil && len(certs) == 0 && len(failures) == 0 {
@@ -208,30 +208,30 @@ func (d *watchedPath) load() (certs []*tls.Certificate, changed bool, failures [
 	}
 	// If no certificate is left, keep the previous state: the directory may be in the middle of
 	// being replaced.
-	if len(certs) > 0 || len(d.pairs) == 0 {
-		for file, p := range d.pairs {
+	if len(certs) > 0 || len(w.pairs) == 0 {
+		for file, p := range w.pairs {
 			removed := p.lastGood != nil && next[file] == nil
 			changed = changed || removed
 		}
-		d.pairs = next
+		w.pairs = next
 	}
 	problem := ""
 	if err != nil && len(certs) == 0 {
 		problem = err.Error()
 	}
-	if problem != "" && problem != d.lastError {
-		failures = append(failures, loadFailure{file: d.path, err: err, hasPrevious: len(d.pairs) > 0})
+	if problem != "" && problem != w.lastError {
+		failures = append(failures, loadFailure{file: w.path, err: err, hasPrevious: len(w.pairs) > 0})
 	}
-	d.lastError = problem
+	w.lastError = problem
 	return certs, changed && len(certs) > 0, failures
 }
 
 // isAuxiliaryFile reports whether a file that failed to load with err is not meant to be a server
 // certificate, but is, for example, a CA certificate, a separate key or Diffie-Hellman parameters.
-func isAuxiliaryFile(s filePair, err error) bool {
-	if s.key != "" || (!errors.Is(err, errNoKey) && !errors.Is(err, errNoCertificateFile)) {
+func isAuxiliaryFile(pair filePair, err error) bool {
+	if pair.key != "" || (!errors.Is(err, errNoKey) && !errors.Is(err, errNoCertificateFile)) {
 		return false
 	}
-	c, err := readContents(s.cert)
+	c, err := readContents(pair.cert)
 	return err == nil && (len(c.certs) == 0 || c.certs[0].IsCA)
 }

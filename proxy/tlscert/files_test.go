@@ -20,11 +20,11 @@ import (
 	"unicode/utf16"
 )
 
-// watch loads dir, and returns a buffer that receives the log from then on.
-func watch(t testing.TB, b *Certificates, dir string) (*Files, *bytes.Buffer) {
+// loadFilesWithLog loads dir into set, and returns the buffer that receives the log.
+func loadFilesWithLog(t testing.TB, set *Certificates, dir string) (*Files, *bytes.Buffer) {
 	t.Helper()
 	log := new(bytes.Buffer)
-	f, err := NewFiles(b, []string{dir}, slog.New(slog.NewTextHandler(log, nil)))
+	f, err := NewFiles(set, []string{dir}, slog.New(slog.NewTextHandler(log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,46 +37,47 @@ func watch(t testing.TB, b *Certificates, dir string) (*Files, *bytes.Buffer) {
 func TestBadPairAffectsOnlyItself(t *testing.T) {
 	c1, k1 := testPair(t, false, "a.example")
 	c2, k2 := testPair(t, false, "b.example")
-	for name, spoil := range map[string]func(dir string){
-		"key of another certificate": func(dir string) { write(t, filepath.Join(dir, "b.key"), k1) },
-		"cut off":                    func(dir string) { write(t, filepath.Join(dir, "b.crt"), c2[:len(c2)/2]) },
-		"empty":                      func(dir string) { write(t, filepath.Join(dir, "b.crt")) },
+	for name, damage := range map[string]func(dir string){
+		"key of another certificate": func(dir string) { writeFile(t, filepath.Join(dir, "b.key"), k1) },
+		"truncated":                  func(dir string) { writeFile(t, filepath.Join(dir, "b.crt"), c2[:len(c2)/2]) },
+		"empty":                      func(dir string) { writeFile(t, filepath.Join(dir, "b.crt")) },
 		"without a key":              func(dir string) { _ = os.Remove(filepath.Join(dir, "b.key")) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, b := t.TempDir(), New()
-			write(t, filepath.Join(dir, "a.pem"), c1, k1)
-			write(t, filepath.Join(dir, "b.crt"), c2)
-			write(t, filepath.Join(dir, "b.key"), k2)
-			f, log := watch(t, b, dir)
-			spoil(dir)
+			dir, set := t.TempDir(), New()
+			writeFile(t, filepath.Join(dir, "a.pem"), c1, k1)
+			writeFile(t, filepath.Join(dir, "b.crt"), c2)
+			writeFile(t, filepath.Join(dir, "b.key"), k2)
+			f, log := loadFilesWithLog(t, set, dir)
+			damage(dir)
 			f.reload()
 			f.reload()
 			if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "b.crt") || !strings.Contains(log.String(), "the previous one stays") {
-				t.Errorf("not one line: %s", log)
+				t.Errorf("want exactly one line about b.crt, got: %s", log)
 			}
 			renewed, k := testPair(t, false, "renewed", "a.example")
-			write(t, filepath.Join(dir, "a.pem"), renewed, k)
+			writeFile(t, filepath.Join(dir, "a.pem"), renewed, k)
 			f.reload()
 			for server, want := range map[string]string{"a.example": "renewed h2", "b.example": "b.example h2"} {
-				if got := handshakeCert(t, b, server, nil); got != want {
-					t.Errorf("%s is shown %s", server, got)
+				if got := handshakeCert(t, set, server, nil); got != want {
+					t.Errorf("%s gets the certificate %s", server, got)
 				}
 			}
-			started := New()
-			if _, log := watch(t, started, dir); handshakeCert(t, started, "a.example", nil) != "renewed h2" || !strings.Contains(log.String(), "b.crt") {
-				t.Errorf("after a new start: %s", log)
+			restarted := New()
+			_, restartLog := loadFilesWithLog(t, restarted, dir)
+			if handshakeCert(t, restarted, "a.example", nil) != "renewed h2" || !strings.Contains(restartLog.String(), "b.crt") {
+				t.Errorf("after a restart: %s", restartLog)
 			}
-			write(t, filepath.Join(dir, "b.crt"), c2)
-			write(t, filepath.Join(dir, "b.key"), k2)
+			writeFile(t, filepath.Join(dir, "b.crt"), c2)
+			writeFile(t, filepath.Join(dir, "b.key"), k2)
 			log.Reset()
 			f.reload()
 			if strings.Contains(log.String(), "WARN") || !strings.Contains(log.String(), "replaced") {
-				t.Errorf("mended: %s", log)
+				t.Errorf("after the repair: %s", log)
 			}
 			_ = os.Remove(filepath.Join(dir, "b.crt"))
 			f.reload()
-			if got := handshakeCert(t, b, "b.example", nil); got != "renewed h2" {
+			if got := handshakeCert(t, set, "b.example", nil); got != "renewed h2" {
 				t.Errorf("removed: %s", got)
 			}
 		})
@@ -87,20 +88,21 @@ func TestBadPairAffectsOnlyItself(t *testing.T) {
 func TestUnchangedFilesAreNotRead(t *testing.T) {
 	c, k := testPair(t, false, "a.example")
 	dir := t.TempDir()
-	file := write(t, filepath.Join(dir, "a.pem"), c, k)
-	f, log := watch(t, New(), dir)
+	file := writeFile(t, filepath.Join(dir, "a.pem"), c, k)
+	f, log := loadFilesWithLog(t, New(), dir)
 	info, err := os.Stat(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, file, bytes.Repeat([]byte("x"), int(info.Size())))
+	writeFile(t, file, bytes.Repeat([]byte("x"), int(info.Size())))
 	if err := os.Chtimes(file, time.Time{}, info.ModTime()); err != nil {
 		t.Fatal(err)
 	}
-	if f.reload(); log.Len() > 0 || f.anyPathChanged() {
-		t.Errorf("it was read: %s", log)
+	f.reload()
+	if log.Len() > 0 || f.anyPathChanged() {
+		t.Errorf("the file was reread: %s", log)
 	}
-	if err := os.Rename(write(t, filepath.Join(t.TempDir(), "b.pem"), c, k), filepath.Join(dir, "b.pem")); err != nil {
+	if err := os.Rename(writeFile(t, filepath.Join(t.TempDir(), "b.pem"), c, k), filepath.Join(dir, "b.pem")); err != nil {
 		t.Fatal(err)
 	}
 	if !f.anyPathChanged() {
@@ -108,11 +110,11 @@ func TestUnchangedFilesAreNotRead(t *testing.T) {
 	}
 }
 
-// chain returns a certificate for name, its intermediate and root CA certificates, and its key, all
-// in PEM.
-func chain(t testing.TB, name string) (leaf, middle, root, key []byte) {
+// newChain returns a certificate for name, its intermediate and root CA certificates, and its key,
+// all in PEM.
+func newChain(t testing.TB, name string) (leaf, middle, root, key []byte) {
 	t.Helper()
-	var above *x509.Certificate
+	var issuer *x509.Certificate
 	var signer *ecdsa.PrivateKey
 	var out [][]byte
 	for i, cn := range []string{"root", "middle", name} {
@@ -124,14 +126,14 @@ func chain(t testing.TB, name string) (leaf, middle, root, key []byte) {
 			SerialNumber: big.NewInt(int64(i + 1)), Subject: pkix.Name{CommonName: cn}, IsCA: i < 2, BasicConstraintsValid: true,
 			NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), DNSNames: []string{cn},
 		}
-		if above == nil {
-			above, signer = c, k
+		if issuer == nil {
+			issuer, signer = c, k
 		}
-		der, err := x509.CreateCertificate(rand.Reader, c, above, k.Public(), signer)
+		der, err := x509.CreateCertificate(rand.Reader, c, issuer, k.Public(), signer)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if above, err = x509.ParseCertificate(der); err != nil {
+		if issuer, err = x509.ParseCertificate(der); err != nil {
 			t.Fatal(err)
 		}
 		signer = k
@@ -146,7 +148,7 @@ func chain(t testing.TB, name string) (leaf, middle, root, key []byte) {
 
 func joined(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
 
-func der(text []byte) []byte { b, _ := pem.Decode(text); return b.Bytes }
+func pemToDER(text []byte) []byte { b, _ := pem.Decode(text); return b.Bytes }
 
 func asUTF16(text []byte) []byte {
 	out := []byte{0xff, 0xfe}
@@ -158,7 +160,7 @@ func asUTF16(text []byte) []byte {
 
 // TestFileFormats: every supported format yields the certificate with its chain in order.
 func TestFileFormats(t *testing.T) {
-	leaf, middle, root, key := chain(t, "a.example")
+	leaf, middle, root, key := newChain(t, "a.example")
 	all := joined(key, leaf, middle, root)
 	replaced := func(old, by string) []byte { return bytes.ReplaceAll(all, []byte(old), []byte(by)) }
 	for name, files := range map[string]map[string][]byte{
@@ -171,19 +173,19 @@ func TestFileFormats(t *testing.T) {
 		"UTF-16":               {"a.pem": asUTF16(all)},
 		"indented":             {"a.pem": joined([]byte("    "), replaced("\n", "\n    "))},
 		"from JSON":            {"a.pem": joined([]byte(`"`), replaced("\n", `\n`), []byte(`"`))},
-		"key beside":           {"a.crt": joined(leaf, middle, root), "a.key": key},
+		"separate key file":    {"a.crt": joined(leaf, middle, root), "a.key": key},
 		"upper case":           {"A.CRT": joined(leaf, middle, root), "A.KEY": key},
 		"Windows' extension":   {"a.cer": joined(leaf, middle, root), "a.key": key},
-		"of most manuals":      {"cert.pem": joined(leaf, middle, root), "key.pem": key},
+		"cert.pem and key.pem": {"cert.pem": joined(leaf, middle, root), "key.pem": key},
 		"Kubernetes":           {"tls.crt": joined(leaf, middle, root), "tls.key": key},
-		"DER":                  {"a.der": joined(der(leaf), der(middle), der(root)), "a.key": der(key)},
-		"old one before it":    {"a.pem": joined(olderCertificateFor(t, key), leaf, middle, root, key)},
+		"DER":                  {"a.der": joined(pemToDER(leaf), pemToDER(middle), pemToDER(root)), "a.key": pemToDER(key)},
+		"expired one first":    {"a.pem": joined(olderCertificateFor(t, key), leaf, middle, root, key)},
 		"curve before the key": {"a.pem": joined([]byte("-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n"), all)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			for file, text := range files {
-				write(t, filepath.Join(dir, file), text)
+				writeFile(t, filepath.Join(dir, file), text)
 			}
 			certs, err := loadPath(dir)
 			if err != nil || len(certs) != 1 {
@@ -207,7 +209,7 @@ func TestFileFormats(t *testing.T) {
 // olderCertificateFor returns a certificate for the same key that expires earlier.
 func olderCertificateFor(t testing.TB, key []byte) []byte {
 	t.Helper()
-	k, err := x509.ParseECPrivateKey(der(key))
+	k, err := x509.ParseECPrivateKey(pemToDER(key))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -221,19 +223,19 @@ func olderCertificateFor(t testing.TB, key []byte) []byte {
 
 // TestFilesThatNeedConversion: the error contains the command that converts the file.
 func TestFilesThatNeedConversion(t *testing.T) {
-	leaf, _, _, key := chain(t, "a.example")
-	locked := pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: der(key)})
-	lockedBefore := pem.EncodeToMemory(&pem.Block{
-		Type: "RSA PRIVATE KEY", Bytes: der(key), Headers: map[string]string{"Proc-Type": "4,ENCRYPTED", "DEK-Info": "AES-256-CBC,00"},
+	leaf, _, _, key := newChain(t, "a.example")
+	encrypted := pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: pemToDER(key)})
+	legacyEncrypted := pem.EncodeToMemory(&pem.Block{
+		Type: "RSA PRIVATE KEY", Bytes: pemToDER(key), Headers: map[string]string{"Proc-Type": "4,ENCRYPTED", "DEK-Info": "AES-256-CBC,00"},
 	})
 	pkcs7 := joined([]byte{0x30, 0x82, 1, 0}, oidSignedData)
 	for _, c := range []struct {
 		files map[string][]byte
 		want  string
 	}{
-		{map[string][]byte{"a.crt": leaf, "a.key": locked}, "openssl pkey -in DIR/a.key -out DIR/a.crt.key"},
-		{map[string][]byte{"a b.crt": leaf, "a b.key": lockedBefore}, "openssl pkey -in 'DIR/a b.key' -out 'DIR/a b.crt.key'"},
-		{map[string][]byte{"a.pem": joined(leaf, locked)}, "openssl pkey -in DIR/a.pem -out DIR/a.pem.key"},
+		{map[string][]byte{"a.crt": leaf, "a.key": encrypted}, "openssl pkey -in DIR/a.key -out DIR/a.crt.key"},
+		{map[string][]byte{"a b.crt": leaf, "a b.key": legacyEncrypted}, "openssl pkey -in 'DIR/a b.key' -out 'DIR/a b.crt.key'"},
+		{map[string][]byte{"a.pem": joined(leaf, encrypted)}, "openssl pkey -in DIR/a.pem -out DIR/a.pem.key"},
 		{map[string][]byte{"a.pfx": {0x30, 0x82, 1, 0, 2, 1, 3}}, "openssl pkcs12 -in DIR/a.pfx -nodes -out DIR/a.pem"},
 		{map[string][]byte{"a.p7b": pkcs7}, "openssl pkcs7 -print_certs -inform DER -in DIR/a.p7b -out DIR/a.crt"},
 		{map[string][]byte{"a.p7b": pem.EncodeToMemory(&pem.Block{Type: "PKCS7", Bytes: pkcs7})}, "openssl pkcs7 -print_certs -in DIR/a.p7b -out DIR/a.crt"},
@@ -242,7 +244,7 @@ func TestFilesThatNeedConversion(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		for file, text := range c.files {
-			write(t, filepath.Join(dir, file), text)
+			writeFile(t, filepath.Join(dir, file), text)
 		}
 		want := strings.ReplaceAll(c.want, "DIR", dir)
 		if _, err := loadPath(dir); err == nil || !strings.Contains(err.Error(), want) {
@@ -251,16 +253,16 @@ func TestFilesThatNeedConversion(t *testing.T) {
 	}
 	// The suggested command for an encrypted key works, because its output file takes precedence.
 	dir := t.TempDir()
-	write(t, filepath.Join(dir, "a.pem"), leaf, locked)
-	write(t, filepath.Join(dir, "a.pem.key"), key)
+	writeFile(t, filepath.Join(dir, "a.pem"), leaf, encrypted)
+	writeFile(t, filepath.Join(dir, "a.pem.key"), key)
 	if _, err := loadPath(dir); err != nil {
 		t.Error(err)
 	}
 }
 
 func FuzzContents(f *testing.F) {
-	leaf, middle, _, key := chain(f, "a.example")
-	for _, seed := range [][]byte{leaf, joined(leaf, middle, key), der(leaf), der(key), asUTF16(key), leaf[:100]} {
+	leaf, middle, _, key := newChain(f, "a.example")
+	for _, seed := range [][]byte{leaf, joined(leaf, middle, key), pemToDER(leaf), pemToDER(key), asUTF16(key), leaf[:100]} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -282,10 +284,10 @@ func BenchmarkUnchangedFiles(b *testing.B) {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			dir := b.TempDir()
 			for i := range n {
-				write(b, filepath.Join(dir, fmt.Sprintf("%d.crt", i)), c)
-				write(b, filepath.Join(dir, fmt.Sprintf("%d.key", i)), k)
+				writeFile(b, filepath.Join(dir, fmt.Sprintf("%d.crt", i)), c)
+				writeFile(b, filepath.Join(dir, fmt.Sprintf("%d.key", i)), k)
 			}
-			f, _ := watch(b, New(), dir)
+			f, _ := loadFilesWithLog(b, New(), dir)
 			b.ReportAllocs()
 			for b.Loop() {
 				f.reload()
@@ -296,20 +298,20 @@ func BenchmarkUnchangedFiles(b *testing.B) {
 
 // TestExplicitKeyFile: key= names the key file, and both files are reloaded.
 func TestExplicitKeyFile(t *testing.T) {
-	dir, b := t.TempDir(), New()
+	dir, set := t.TempDir(), New()
 	cert, key := filepath.Join(dir, "a.pem"), filepath.Join(dir, "secret.txt")
 	c, k := testPair(t, false, "a.example")
-	write(t, cert, c)
-	write(t, key, k)
-	f, _ := watch(t, b, cert+" key="+key)
-	if got := handshakeCert(t, b, "a.example", nil); got != "a.example h2" {
+	writeFile(t, cert, c)
+	writeFile(t, key, k)
+	f, _ := loadFilesWithLog(t, set, cert+" key="+key)
+	if got := handshakeCert(t, set, "a.example", nil); got != "a.example h2" {
 		t.Error(got)
 	}
 	c, k = testPair(t, false, "renewed", "a.example")
-	write(t, cert, c)
-	write(t, key, k)
+	writeFile(t, cert, c)
+	writeFile(t, key, k)
 	f.reload()
-	if got := handshakeCert(t, b, "a.example", nil); got != "renewed h2" {
+	if got := handshakeCert(t, set, "a.example", nil); got != "renewed h2" {
 		t.Error(got)
 	}
 	if _, err := NewFiles(New(), []string{dir + " key=" + key}, slog.New(slog.DiscardHandler)); !errors.Is(err, errKeyForDirectory) {

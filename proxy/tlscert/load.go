@@ -60,14 +60,14 @@ func findFilePairs(path string) ([]filePair, error) {
 		case mayHoldCertificate(file, names) && (isSymlink || e.Type().IsRegular()):
 			found = append(found, filePair{file, firstExisting(keyNames(file), names)})
 		case isSymlink || e.IsDir(): // certbot has a subdirectory for each certificate
-			s := filePair{filepath.Join(file, "fullchain.pem"), filepath.Join(file, "privkey.pem")}
-			if _, err := os.Stat(s.cert); err != nil {
+			pair := filePair{filepath.Join(file, "fullchain.pem"), filepath.Join(file, "privkey.pem")}
+			if _, err := os.Stat(pair.cert); err != nil {
 				continue
 			}
-			if _, err := os.Stat(s.key); errors.Is(err, fs.ErrNotExist) {
-				s.key = ""
+			if _, err := os.Stat(pair.key); errors.Is(err, fs.ErrNotExist) {
+				pair.key = ""
 			}
-			found = append(found, s)
+			found = append(found, pair)
 		}
 	}
 	slices.SortFunc(found, func(a, b filePair) int { return strings.Compare(a.cert, b.cert) })
@@ -128,8 +128,8 @@ func firstExisting(wanted []string, names map[string]bool) string {
 }
 
 // load loads a certificate with its key.
-func (s filePair) load() (*tls.Certificate, error) {
-	c, err := readContents(s.cert)
+func (p filePair) load() (*tls.Certificate, error) {
+	c, err := readContents(p.cert)
 	if err != nil {
 		return nil, err
 	}
@@ -138,25 +138,25 @@ func (s filePair) load() (*tls.Certificate, error) {
 	}
 	keys, encryptedKeyFile := c.keys, ""
 	if c.hasEncryptedKey {
-		encryptedKeyFile = s.cert
+		encryptedKeyFile = p.cert
 	}
-	if len(keys) == 0 && s.key != "" {
-		keyFile, err := readContents(s.key)
+	if len(keys) == 0 && p.key != "" {
+		keyFile, err := readContents(p.key)
 		if err != nil {
-			return nil, fmt.Errorf("key file %s: %w", s.key, err)
+			return nil, fmt.Errorf("key file %s: %w", p.key, err)
 		}
 		keys = keyFile.keys
 		if keyFile.hasEncryptedKey {
-			encryptedKeyFile = s.key
+			encryptedKeyFile = p.key
 		}
 	}
 	switch {
 	case len(keys) > 0:
 		return buildChain(c.certs, keys)
 	case encryptedKeyFile != "":
-		return nil, fmt.Errorf("its private key needs a passphrase; to save it without one: openssl pkey -in %s -out %s", shellQuote(encryptedKeyFile), shellQuote(s.cert+".key"))
+		return nil, fmt.Errorf("its private key needs a passphrase; to save it without one: openssl pkey -in %s -out %s", shellQuote(encryptedKeyFile), shellQuote(p.cert+".key"))
 	}
-	return nil, fmt.Errorf("%w (%s)", errNoKey, strings.Join(keyNames(s.cert)[:2], ", "))
+	return nil, fmt.Errorf("%w (%s)", errNoKey, strings.Join(keyNames(p.cert)[:2], ", "))
 }
 
 // buildChain finds the first certificate that matches one of keys, and returns it with the other
@@ -185,6 +185,7 @@ func buildChain(certs []*x509.Certificate, keys []crypto.Signer) (*tls.Certifica
 	}
 	out := &tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: private, Leaf: leaf}
 	for last := leaf; len(rest) > 0; {
+		// Append the issuer of the last certificate or, if it is missing, the next certificate in the file.
 		i := max(0, slices.IndexFunc(rest, func(c *x509.Certificate) bool { return string(c.RawSubject) == string(last.RawIssuer) }))
 		last = rest[i]
 		out.Certificate = append(out.Certificate, last.Raw)

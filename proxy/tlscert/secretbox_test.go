@@ -36,16 +36,16 @@ func TestSeal(t *testing.T) {
 	if got, err := newTestBox(t, "certificates", "secret").Open(text); err != nil || string(got) != "private" {
 		t.Errorf("%q, %v", got, err)
 	}
-	without := newTestBox(t, "certificates")
+	noSecret := newTestBox(t, "certificates")
 	for name, open := range map[string]func() ([]byte, error){
-		"another secret":       func() ([]byte, error) { return newTestBox(t, "certificates", "other").Open(text) },
-		"another purpose":      func() ([]byte, error) { return newTestBox(t, "tickets", "secret").Open(text) },
-		"no secret":            func() ([]byte, error) { return without.Open(text) },
-		"damaged":              func() ([]byte, error) { return a.Open(text[:len(text)-8] + "AAAAAAA=") },
-		"cut":                  func() ([]byte, error) { return a.Open(text[:20]) },
-		"empty":                func() ([]byte, error) { return a.Open("") },
-		"in the clear":         func() ([]byte, error) { return a.Open(unsealed) },
-		"what is not of a box": func() ([]byte, error) { return without.OpenAny("private") },
+		"another secret":  func() ([]byte, error) { return newTestBox(t, "certificates", "other").Open(text) },
+		"another purpose": func() ([]byte, error) { return newTestBox(t, "tickets", "secret").Open(text) },
+		"no secret":       func() ([]byte, error) { return noSecret.Open(text) },
+		"damaged":         func() ([]byte, error) { return a.Open(text[:len(text)-8] + "AAAAAAA=") },
+		"truncated":       func() ([]byte, error) { return a.Open(text[:20]) },
+		"empty":           func() ([]byte, error) { return a.Open("") },
+		"unencrypted":     func() ([]byte, error) { return a.Open(unsealed) },
+		"no known prefix": func() ([]byte, error) { return noSecret.OpenAny("private") },
 	} {
 		if got, err := open(); !errors.Is(err, errDecrypt) {
 			t.Errorf("%s: %q, %v", name, got, err)
@@ -55,16 +55,16 @@ func TestSeal(t *testing.T) {
 
 // Without a secret, nothing is sealed, but unencrypted values from earlier versions can be read.
 func TestNothingPrivateInTheClear(t *testing.T) {
-	without := newTestBox(t, "certificates")
-	if text, err := without.Seal([]byte("private")); !errors.Is(err, ErrNoSecret) || text != "" || !strings.Contains(err.Error(), "--secret-file=") {
+	noSecret := newTestBox(t, "certificates")
+	if text, err := noSecret.Seal([]byte("private")); !errors.Is(err, ErrNoSecret) || text != "" || !strings.Contains(err.Error(), "--secret-file=") {
 		t.Errorf("%q, %v", text, err)
 	}
-	for _, b := range []*SecretBox{without, newTestBox(t, "certificates", "secret")} {
+	for _, b := range []*SecretBox{noSecret, newTestBox(t, "certificates", "secret")} {
 		if got, err := b.OpenAny(unsealed); err != nil || string(got) != "private" {
 			t.Errorf("%q, %v", got, err)
 		}
 	}
-	if got, err := without.Open(unsealed); err != nil || string(got) != "private" {
+	if got, err := noSecret.Open(unsealed); err != nil || string(got) != "private" {
 		t.Errorf("%q, %v", got, err)
 	}
 	own, err := NewSecretBox(Secrets{Own: "of this machine"}, "certificates")
@@ -92,7 +92,7 @@ func TestSecretBoxReseal(t *testing.T) {
 		t.Errorf("%q", text)
 	}
 	if text, stale := next.Reseal(mustSeal(t, old, "private")); stale {
-		t.Errorf("renewed without its secret: %q", text)
+		t.Errorf("resealed without the secret that opens it: %q", text)
 	}
 }
 

@@ -12,11 +12,11 @@ import (
 // precedence.
 func TestSelfSigned(t *testing.T) {
 	t.Chdir(t.TempDir())
-	book := New()
-	if _, err := NewFiles(book, []string{SelfSigned}, slog.New(slog.DiscardHandler)); err != nil {
+	set := New()
+	if _, err := NewFiles(set, []string{SelfSigned}, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
-	c, err := book.Get(&tls.ClientHelloInfo{})
+	c, err := set.Get(&tls.ClientHelloInfo{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,21 +26,21 @@ func TestSelfSigned(t *testing.T) {
 		if _, err := c.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: name}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if got := handshakeCert(t, book, name, nil); got != "pingd self-signed h2" {
+		if got := handshakeCert(t, set, name, nil); got != "pingd self-signed h2" {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
 	if other, err := newSelfSigned(c.Leaf.NotBefore); err != nil || other.Leaf.SerialNumber.Cmp(c.Leaf.SerialNumber) == 0 {
-		t.Errorf("two certificates have one number: %v", err)
+		t.Errorf("two certificates have the same serial number: %v", err)
 	}
 	cert, key := testPair(t, false, "file.example")
 	if err := os.WriteFile(SelfSigned, append(cert, key...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := NewFiles(book, []string{SelfSigned}, slog.New(slog.DiscardHandler)); err != nil {
+	if _, err := NewFiles(set, []string{SelfSigned}, slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatal(err)
 	}
-	if got := handshakeCert(t, book, "file.example", nil); got != "file.example h2" {
+	if got := handshakeCert(t, set, "file.example", nil); got != "file.example h2" {
 		t.Errorf("a file of that name: %s", got)
 	}
 }

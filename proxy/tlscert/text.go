@@ -10,10 +10,10 @@ import (
 // ErrHalfCharacter is returned for UTF-16 text with an odd number of bytes.
 var ErrHalfCharacter = errors.New("the file ends in the middle of a UTF-16 character; save it as UTF-8")
 
-// Text decodes the contents of a text file to UTF-8. It removes a byte order mark and converts
-// UTF-16, both of which Windows tools produce. All code that reads certificates, htpasswd files or
-// settings uses it.
-func Text(data []byte) (string, error) {
+// DecodeText decodes the contents of a text file to UTF-8. It removes a byte order mark and
+// converts UTF-16, both of which Windows tools produce. All code that reads certificates, htpasswd
+// files or settings uses it.
+func DecodeText(data []byte) (string, error) {
 	order := detectUTF16(data)
 	if order == nil {
 		return strings.TrimPrefix(string(data), "\ufeff"), nil

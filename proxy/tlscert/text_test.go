@@ -8,7 +8,7 @@ import (
 	"unicode/utf16"
 )
 
-// FuzzText: Text returns the same string for every encoding of a file.
+// FuzzText: DecodeText returns the same string for every encoding of a file.
 func FuzzText(f *testing.F) {
 	for _, text := range []string{"", "a", "role = proxy\r\n", "name = Zürich # 東京", "\x00\x00", "\ufeffa"} {
 		f.Add(text)
@@ -20,20 +20,20 @@ func FuzzText(f *testing.F) {
 			for _, u := range units {
 				data = order.AppendUint16(data, u)
 			}
-			if got, err := Text(data); err != nil || got != string([]rune(text)) {
+			if got, err := DecodeText(data); err != nil || got != string([]rune(text)) {
 				t.Errorf("%q is %q, %v", data, got, err)
 			}
-			if _, err := Text(append(data, 'a')); !errors.Is(err, ErrHalfCharacter) {
+			if _, err := DecodeText(append(data, 'a')); !errors.Is(err, ErrHalfCharacter) {
 				t.Errorf("half a character: %v", err)
 			}
 		}
-		_, _ = Text([]byte(text))
+		_, _ = DecodeText([]byte(text))
 	})
 }
 
 // Some programs omit the byte order mark. Random bytes, as in a secret, must not be taken for
 // UTF-16.
-func TestTextWithoutMark(t *testing.T) {
+func TestDecodeTextWithoutByteOrderMark(t *testing.T) {
 	for data, want := range map[string]string{
 		"a\x00 \x00=\x00\x71\x67\n\x00": "a =東\n",
 		"\x00a\x00\n":                   "a\n",
@@ -41,11 +41,11 @@ func TestTextWithoutMark(t *testing.T) {
 		"\x00a\x01\x00\x17\x00\x99\x12": "\x00a\x01\x00\x17\x00\x99\x12",
 		"\xef\xbb\xbfa\n":               "a\n",
 	} {
-		if got, err := Text([]byte(data)); err != nil || got != want {
+		if got, err := DecodeText([]byte(data)); err != nil || got != want {
 			t.Errorf("%q is %q, %v", data, got, err)
 		}
 	}
-	if got, err := Text(slices.Concat([]byte("a\x00b\x00"), []byte("c"))); got != "ab" || err == nil {
+	if got, err := DecodeText(slices.Concat([]byte("a\x00b\x00"), []byte("c"))); got != "ab" || err == nil {
 		t.Errorf("cut off: %q, %v", got, err)
 	}
 }

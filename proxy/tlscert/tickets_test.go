@@ -10,7 +10,7 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the command line sets the flag
 }
 
 func TestRotate(t *testing.T) {
@@ -34,13 +34,13 @@ func TestRotate(t *testing.T) {
 	}
 }
 
-// TestRotation: however often Rotate is called, the newest key is young enough, the number
-// of keys is bounded, and tickets stay valid long enough.
-func TestRotation(t *testing.T) {
+// However often Rotate is called, the newest key is young enough, the number of keys is bounded,
+// and no expired key remains.
+func TestRotateInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 		var k TicketKeys
-		for range rapid.IntRange(1, 60).Draw(t, "looks") {
+		for range rapid.IntRange(1, 60).Draw(t, "rotations") {
 			now = now.Add(time.Duration(rapid.IntRange(1, 600).Draw(t, "minutes")) * time.Minute)
 			k, _ = k.Rotate(now)
 			if len(k) == 0 || len(k) > maxKeys || now.Sub(k[0].Made) >= RotateEvery || now.Sub(k[len(k)-1].Made) >= keyLifetime {

@@ -91,7 +91,7 @@ func (t *TLS) config(host string) (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("tls-ca: %w", err)
 		}
-		plain, err := tlscert.Text(text)
+		plain, err := tlscert.DecodeText(text)
 		if err != nil {
 			return nil, fmt.Errorf("tls-ca=%s: %w", t.CA, err)
 		}

@@ -102,7 +102,7 @@ func (m *model) readConfigFile(name string, read func(string) ([]byte, error)) m
 		m.problems = append(m.problems, unreadableFileProblem("config", name, err))
 		return nil
 	}
-	plain, err := tlscert.Text(text)
+	plain, err := tlscert.DecodeText(text)
 	if err != nil {
 		m.problems = append(m.problems, unreadableFileProblem("config", name, err))
 		return nil

@@ -355,7 +355,7 @@ func (v *validator) checkRoutes() {
 			continue
 		case s.If == nil && unconditional[s.Pattern.String()]:
 			v.invalid("route", text, "another route is for "+s.Pattern.String()+" as well, and neither has a condition", strings.TrimSpace(text)+" if-client=10.0.0.0/8")
-		case sameService && !first.Same(&s):
+		case sameService && !first.SameService(&s):
 			v.invalid("route", text, "another route to "+s.Prefix+" has different options, but both routes are the same service", s.Pattern.String()+"="+s.Prefix)
 		case s.Prefix != "" && s.Prefix == o.Prefix:
 			v.invalid("route", text, "these are the backends of --prefix, which receive all requests that match no route", s.Pattern.String()+"=/app/other/")

@@ -31,7 +31,7 @@ const byteOrderMark = "\ufeff"
 
 // parseSecret parses the contents of a secret file, which may be in UTF-8 or UTF-16.
 func parseSecret(text []byte) (Secret, error) {
-	plain, err := tlscert.Text(text)
+	plain, err := tlscert.DecodeText(text)
 	s := NewSecret(plain)
 	if strings.HasPrefix(string(text), byteOrderMark) && s.Set() {
 		// Older nodes read the mark as part of the password, so accept that form too.

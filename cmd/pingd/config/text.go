@@ -8,5 +8,5 @@ func ReadText(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return tlscert.Text(text)
+	return tlscert.DecodeText(text)
 }

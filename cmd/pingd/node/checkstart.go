@@ -69,7 +69,7 @@ func CheckStart(o config.Options, tryBind func(addr string) error) (warnings []s
 func filesReadAtStart(o config.Options) []string {
 	files := []string{o.Config, o.TLSCert, o.TLSKey, o.TLSCa, o.ErrorPages, o.MonitorSMTPFile}
 	for _, text := range o.ProxyCert {
-		if cert, key := tlscert.Named(text); !tlscert.IsSelfSigned(cert) {
+		if cert, key := tlscert.SplitKeyOption(text); !tlscert.IsSelfSigned(cert) {
 			files = append(files, cert, key)
 		}
 	}

@@ -136,7 +136,7 @@ func (p *process) setParsedProxySettings(cfg *proxy.Config) (err error) {
 func (p *process) addProxyRoutes(cfg *proxy.Config) {
 	for _, s := range p.opts.Routes() {
 		r := proxy.Route{Pattern: s.Pattern, Rules: s.Rules, If: s.If, Guard: s.Guard, Errors: s.Errors, Files: s.Files}
-		if !s.Default() {
+		if !s.UsesDefaultService() {
 			r.Service = p.service(&s)
 		}
 		cfg.Routes = append(cfg.Routes, r)

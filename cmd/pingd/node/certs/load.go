@@ -104,7 +104,7 @@ func readFile(flag, name string) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("--tls-%s=%s: %w", flag, name, err)
 	}
-	plain, err := tlscert.Text(text)
+	plain, err := tlscert.DecodeText(text)
 	if err != nil {
 		return nil, fmt.Errorf("--tls-%s=%s: %w", flag, name, err)
 	}
