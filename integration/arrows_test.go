@@ -16,8 +16,9 @@ import (
 	"testing"
 )
 
-// arrows lists the imports between packages of this module that are permitted. A folder
-// stands for itself and all folders below it, except those with a line of their own.
+// arrows lists, for each directory of this module, the directories that it may import. They are the
+// arrows of the dependency graph. An entry covers a directory and all directories below it, except
+// the ones that have their own entry.
 var arrows = map[string][]string{
 	"cmd/pingd":             {"cmd/pingd", "proxy", "kv", "kv/acl", "kv/backup", "kv/engine", "kv/replica", "kv/client", "kv/resp", "kv/socket", "counter", "sentinel", "monitor", "monitor/clusterstatus"},
 	"integration":           {"integration", "kv", "kv/client", "monitor"},
@@ -54,7 +55,7 @@ var libraryUsers = map[string][]string{
 	"github.com/shirou/gopsutil": {"monitor"},
 	"github.com/alecthomas/kong": {"cmd/pingd", "integration"},
 	"github.com/gomodule/redigo": {"kv/client"},
-	"github.com/redis/go-redis":  {}, // tests only: its size in the binary is 8 MB
+	"github.com/redis/go-redis":  {}, // only for tests, because it would add 8 MB to the binary
 	"github.com/tidwall/redcon":  {"kv/resp"},
 	"math/rand":                  {"proxy", "kv/backoff", "kv/replica", "kv/client", "kv/server", "counter", "monitor", "sentinel", "cmd/pingd", "integration"},
 }
@@ -95,8 +96,8 @@ func listPackages(t *testing.T) []listedPackage {
 	return all
 }
 
-// arrowsOf returns the longest key of arrows that folder lies in, "" if there is none.
-func arrowsOf(folder string) string {
+// arrowsKey returns the key of the entry in arrows that covers folder, or "" if there is none.
+func arrowsKey(folder string) string {
 	for ; folder != "."; folder = path.Dir(folder) {
 		if _, ok := arrows[folder]; ok {
 			return folder
@@ -110,21 +111,21 @@ func isBelow(folder string, parents ...string) bool {
 	return slices.ContainsFunc(parents, func(p string) bool { return folder == p || strings.HasPrefix(folder, p+"/") })
 }
 
-// An import that is not an arrow ties two parts of the program together, so that neither can
-// be changed or understood alone.
+// Packages import only what the tables above allow. Any other import would tie two parts of the
+// program together, so that neither could be changed or understood alone.
 func TestArrowsBetweenPackages(t *testing.T) {
 	t.Parallel()
 	for _, p := range listPackages(t) {
 		from, ok := strings.CutPrefix(p.ImportPath, "pingd/")
-		at := arrowsOf(from)
-		if !ok || at == "" {
+		key := arrowsKey(from)
+		if !ok || key == "" {
 			t.Errorf("package %s is not in the table of arrows", p.ImportPath)
 			continue
 		}
 		for _, imported := range p.Imports {
 			to, ours := strings.CutPrefix(imported, "pingd/")
-			if ours && !permitted(at, to) && !slices.Contains(sharedLeaves, to) {
-				t.Errorf("%s may not import %s: there is no arrow from %s", from, to, at)
+			if ours && !isImportAllowed(key, to) && !slices.Contains(sharedLeaves, to) {
+				t.Errorf("%s may not import %s: there is no arrow from %s", from, to, key)
 			}
 			if isBelow(from, "cmd/pingd/node") && isBelow(to, "cmd/pingd/cli") {
 				t.Errorf("%s may not import %s: the daemon does not depend on the command line", from, to)
@@ -141,11 +142,12 @@ func TestArrowsBetweenPackages(t *testing.T) {
 	}
 }
 
-// permitted reports whether the packages of line at may import folder to. The line that to
-// belongs to must be listed, so that an arrow to "kv" does not permit "kv/replica".
-func permitted(at, to string) bool {
-	return slices.ContainsFunc(arrows[at], func(a string) bool {
-		return arrowsOf(to) == a || at == a && isBelow(to, a)
+// isImportAllowed reports whether the packages that the entry key covers may import the directory
+// to. The entry that covers to must itself be listed, so that an arrow to "kv" does not allow
+// "kv/replica".
+func isImportAllowed(key, to string) bool {
+	return slices.ContainsFunc(arrows[key], func(a string) bool {
+		return arrowsKey(to) == a || (key == a && isBelow(to, a))
 	})
 }
 
@@ -164,7 +166,8 @@ func testsContain(t *testing.T, p listedPackage, code string) bool {
 	})
 }
 
-// A test that draws other cases in each run may fail for a change that broke nothing.
+// Property tests must fix their seed. A test that draws different cases in each run may fail for a
+// change that broke nothing.
 func TestRandomCasesAreFixed(t *testing.T) {
 	t.Parallel()
 	for _, p := range listPackages(t) {

@@ -17,12 +17,12 @@ import (
 )
 
 var (
-	block = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
-	begin = regexp.MustCompile(`(?m)^ *((?:\$ )?)pingd( .*)?$`)
-	chain = regexp.MustCompile(` (?:\||&&|>) `)
+	shellBlockPattern = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
+	pingdLinePattern  = regexp.MustCompile(`(?m)^ *((?:\$ )?)pingd( .*)?$`)
+	pipeOrRedirect    = regexp.MustCompile(` (?:\||&&|>) `)
 )
 
-// Users paste commands from the documents: each must be valid as it is written.
+// Every pingd command in the documentation is valid as written, because users paste these commands.
 func TestCommandsInDocumentsAreValid(t *testing.T) {
 	t.Parallel()
 	binary, dir := buildPingd(t), t.TempDir()
@@ -33,23 +33,23 @@ func TestCommandsInDocumentsAreValid(t *testing.T) {
 	type command struct{ document, line string }
 	var commands []command
 	var script strings.Builder
-	for name, text := range documents(t) {
-		for _, b := range block.FindAllStringSubmatch(text, -1) {
-			whole := strings.ReplaceAll(b[2], "\\\n", " ") // lines that go on in the next one
-			for _, line := range begin.FindAllStringSubmatch(whole, -1) {
+	for name, text := range readAllDocuments(t) {
+		for _, b := range shellBlockPattern.FindAllStringSubmatch(text, -1) {
+			joined := strings.ReplaceAll(b[2], "\\\n", " ") // join continuation lines
+			for _, line := range pingdLinePattern.FindAllStringSubmatch(joined, -1) {
 				if b[1] == "console" && line[1] == "" {
 					continue // output
 				}
-				args := chain.Split(strings.ReplaceAll(line[2], "/etc/pingd.secret", secret), 2)[0]
+				args := pipeOrRedirect.Split(strings.ReplaceAll(line[2], "/etc/pingd.secret", secret), 2)[0]
 				if strings.Contains(args, "--config") || strings.Contains(args, "--check ") {
-					continue // the file has its own test; --check shows a mistake
+					continue // the configuration file has its own test, and examples with --check show mistakes
 				}
 				commands = append(commands, command{name, line[0]})
 				fmt.Fprintf(&script, "printf '%%s\\0' %s\nprintf '\\n'\n", args)
 			}
 		}
 	}
-	// A shell splits the words, because of quotes and comments.
+	// Let a shell split the words, so that quotes and comments are handled correctly.
 	words, err := exec.CommandContext(testkit.Context(t), "sh", "-c", script.String()).Output()
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,8 @@ func TestCommandsInDocumentsAreValid(t *testing.T) {
 		if c.document == "docs/security.md" {
 			check.Env = append(check.Env, "PINGD_SECRET=stands for the certificates of the lines before")
 		}
-		// Files of the document, such as certificates, are missing on this machine.
+		// Ignore errors about files that the document mentions, such as certificates, which this
+		// machine lacks.
 		out, _ := check.CombinedOutput()
 		if status := check.ProcessState.ExitCode(); status != 0 && status != 1 && !bytes.Contains(out, []byte("no such file or directory")) {
 			t.Errorf("%s: %s: %s", c.document, c.line, out)
@@ -77,25 +78,25 @@ func TestCommandsInDocumentsAreValid(t *testing.T) {
 	}
 }
 
-// ownFlags returns the flags of pingd and its subcommands, from their help.
-func ownFlags(t *testing.T) map[string]bool {
+// pingdFlags returns the flags of pingd and its subcommands, from their help.
+func pingdFlags(t *testing.T) map[string]bool {
 	t.Helper()
 	binary := buildPingd(t)
 	flag, flags := regexp.MustCompile(`(?m)^  (--[a-z][a-z0-9-]*)`), map[string]bool{"--help": true}
-	ask := func(args ...string) string {
+	helpOf := func(args ...string) string {
 		out, err := exec.CommandContext(testkit.Context(t), binary, append(args, "--help")...).Output()
 		if err != nil {
 			t.Fatal(err)
 		}
 		return string(out)
 	}
-	help := ask()
+	help := helpOf()
 	_, rest, _ := strings.Cut(help, "\ncommands:\n")
 	commands, _, _ := strings.Cut(rest, "\n\n")
 	texts := []string{help}
 	for line := range strings.Lines(commands) {
 		if name, _, _ := strings.Cut(strings.TrimPrefix(line, "  "), " "); name != "" {
-			texts = append(texts, ask(name))
+			texts = append(texts, helpOf(name))
 		}
 	}
 	for _, text := range texts {
@@ -109,7 +110,7 @@ func ownFlags(t *testing.T) map[string]bool {
 	return flags
 }
 
-// otherFlags are flags of other programs, by a text that their line contains.
+// otherFlags lists flags of other programs. They are accepted on lines that contain the key.
 var otherFlags = map[string]string{
 	"aws ec2":     "--allow-reassignment --private-ip-addresses --network-interface-id",
 	"docker":      "--build --scale --target --volumes",
@@ -124,23 +125,25 @@ var otherFlags = map[string]string{
 	"useradd":     "--system --user-group --home-dir --no-create-home",
 }
 
-// benchmark matches commands of bench, which has its own test.
-var benchmark = regexp.MustCompile("[`/]bench ")
+// benchCommand matches commands of bench, which has its own test.
+var benchCommand = regexp.MustCompile("[`/]bench ")
 
-// A flag that does not exist would stop a user who follows a document.
+// Every flag that the documentation mentions exists.
 func TestFlagsInDocumentsExist(t *testing.T) {
 	t.Parallel()
-	flag, own, found := regexp.MustCompile(`(?:^|[^a-zA-Z0-9-])(--[a-z][a-z0-9-]*)`), ownFlags(t), map[string]int{}
-	for name, text := range documents(t) {
+	flag, pingdFlagSet, found := regexp.MustCompile(`(?:^|[^a-zA-Z0-9-])(--[a-z][a-z0-9-]*)`), pingdFlags(t), map[string]int{}
+	for name, text := range readAllDocuments(t) {
 		for line := range strings.Lines(text) {
-			if name == "docs/benchmarks.md" || benchmark.MatchString(line) || strings.HasPrefix(line, "```") {
+			if name == "docs/benchmarks.md" || benchCommand.MatchString(line) || strings.HasPrefix(line, "```") {
 				continue
 			}
 			for _, f := range flag.FindAllStringSubmatch(line, -1) {
 				found[name]++
-				known := own[f[1]]
+				known := pingdFlagSet[f[1]]
 				for program, flags := range otherFlags {
-					known = known || strings.Contains(line, program) && slices.Contains(strings.Fields(flags), f[1])
+					if strings.Contains(line, program) && slices.Contains(strings.Fields(flags), f[1]) {
+						known = true
+					}
 				}
 				if !known {
 					t.Errorf("%s: no program has a flag %s: %s", name, f[1], line)
@@ -148,8 +151,8 @@ func TestFlagsInDocumentsExist(t *testing.T) {
 			}
 		}
 	}
-	for name, least := range map[string]int{"README.md": 10, "docs/operations.md": 40, "docs/migration.md": 40, "docs/proxy.md": 30} {
-		if found[name] < least {
+	for name, atLeast := range map[string]int{"README.md": 10, "docs/operations.md": 40, "docs/migration.md": 40, "docs/proxy.md": 30} {
+		if found[name] < atLeast {
 			t.Errorf("%s: only %d flags found", name, found[name])
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"pingd/monitor/alert"
 )
 
-func document(t *testing.T, name string) string {
+func readDocument(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", name))
 	if err != nil {
@@ -23,8 +23,8 @@ func document(t *testing.T, name string) string {
 	return string(text)
 }
 
-// documents returns the text of the README and of all pages below docs, by name.
-func documents(t *testing.T) map[string]string {
+// readAllDocuments returns the text of the README and of all pages below docs, by name.
+func readAllDocuments(t *testing.T) map[string]string {
 	t.Helper()
 	names := []string{"README.md"}
 	for _, pattern := range []string{"../docs/*.md", "../docs/decisions/*.md"} {
@@ -38,7 +38,7 @@ func documents(t *testing.T) map[string]string {
 	}
 	texts := map[string]string{}
 	for _, name := range names {
-		texts[name] = document(t, name)
+		texts[name] = readDocument(t, name)
 	}
 	if len(texts) < 15 {
 		t.Fatalf("only %d documents found", len(texts))
@@ -50,9 +50,9 @@ func documents(t *testing.T) map[string]string {
 func TestLinksInDocuments(t *testing.T) {
 	t.Parallel()
 	link, heading := regexp.MustCompile(`\]\(([^):# ]*)(?:#([^) ]*))?\)`), regexp.MustCompile(`(?m)^#+ (.*)$`)
-	drop := regexp.MustCompile(`[^a-z0-9 _-]`)
+	notInAnchor := regexp.MustCompile(`[^a-z0-9 _-]`)
 	var found int
-	for name, text := range documents(t) {
+	for name, text := range readAllDocuments(t) {
 		for _, l := range link.FindAllStringSubmatch(text, -1) {
 			found++
 			to := name
@@ -66,9 +66,9 @@ func TestLinksInDocuments(t *testing.T) {
 			if l[2] == "" {
 				continue
 			}
-			// Anchors as GitHub makes them from headings.
-			if !slices.ContainsFunc(heading.FindAllStringSubmatch(document(t, to), -1), func(h []string) bool {
-				return strings.ReplaceAll(drop.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == l[2]
+			// Derive anchors from headings as GitHub does.
+			if !slices.ContainsFunc(heading.FindAllStringSubmatch(readDocument(t, to), -1), func(h []string) bool {
+				return strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == l[2]
 			}) {
 				t.Errorf("%s: %s has no heading for #%s", name, to, l[2])
 			}
@@ -79,8 +79,8 @@ func TestLinksInDocuments(t *testing.T) {
 	}
 }
 
-// A promise is worth as much as the test that holds it: every test that a document names
-// exists, and so does every mutant of the simulation.
+// Every test and every mutant of the simulation that the documentation names exists. The
+// documentation cites them as evidence for its guarantees.
 func TestTestsInDocumentsExist(t *testing.T) {
 	t.Parallel()
 	exists, declared := map[string]bool{}, regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -98,8 +98,8 @@ func TestTestsInDocumentsExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	named, mutant := regexp.MustCompile("`(Test[A-Z]\\w+)`"), regexp.MustCompile(`mutant "([^"]+)"`)
-	mutants, found := document(t, "kv/replica/sim/mutants_test.go"), 0
-	for name, text := range documents(t) {
+	mutants, found := readDocument(t, "kv/replica/sim/mutants_test.go"), 0
+	for name, text := range readAllDocuments(t) {
 		for _, n := range named.FindAllStringSubmatch(text, -1) {
 			found++
 			if !exists[n[1]] {
@@ -117,11 +117,11 @@ func TestTestsInDocumentsExist(t *testing.T) {
 	}
 }
 
-// An operator who gets an alert finds in docs/alerts.md what to do. The documents name no
-// alert that does not exist.
+// docs/alerts.md explains every built-in alert, and the documentation names no alert that does not
+// exist.
 func TestEveryAlertIsExplained(t *testing.T) {
 	t.Parallel()
-	text := document(t, "docs/alerts.md")
+	text := readDocument(t, "docs/alerts.md")
 	explained, known := map[string]bool{}, map[string]bool{}
 	for line := range strings.Lines(text) {
 		if first, _, ok := strings.Cut(strings.TrimPrefix(line, "| "), " | "); ok && strings.HasPrefix(line, "| `") {
@@ -138,18 +138,18 @@ func TestEveryAlertIsExplained(t *testing.T) {
 	}
 	for name := range explained {
 		if !known[name] {
-			t.Errorf("docs/alerts.md explains %s, which is no alert", name)
+			t.Errorf("docs/alerts.md explains %s, which is not an alert", name)
 		}
 	}
-	if count := fmt.Sprintf("\nThere are %d built-in rules", len(known)); !strings.Contains(document(t, "docs/monitoring.md"), count) {
+	if count := fmt.Sprintf("\nThere are %d built-in rules", len(known)); !strings.Contains(readDocument(t, "docs/monitoring.md"), count) {
 		t.Errorf("docs/monitoring.md does not say that%s", count[1:])
 	}
 	// Words with underscores are names of alerts, except rule_files, a key of Prometheus.
-	like := regexp.MustCompile("`([0-9a-z]+(?:_[0-9a-z]+)+)`")
+	alertName := regexp.MustCompile("`([0-9a-z]+(?:_[0-9a-z]+)+)`")
 	for _, name := range []string{"docs/alerts.md", "docs/operations.md", "docs/monitoring.md"} {
-		for _, m := range like.FindAllStringSubmatch(document(t, name), -1) {
+		for _, m := range alertName.FindAllStringSubmatch(readDocument(t, name), -1) {
 			if !known[m[1]] && m[1] != "rule_files" {
-				t.Errorf("%s: %s is no alert", name, m[1])
+				t.Errorf("%s: %s is not an alert", name, m[1])
 			}
 		}
 	}

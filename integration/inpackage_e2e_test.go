@@ -14,8 +14,9 @@ import (
 	"time"
 )
 
-// TestInPackages runs the end-to-end tests that need the unexported names of a package, and so cannot
-// be in this folder. That makes "go test -tags e2e ./integration/..." the complete tier.
+// TestInPackages runs the end-to-end tests that need the unexported names of a package and
+// therefore cannot live in this directory. As a result, "go test -tags e2e ./integration/..." runs
+// the complete tier.
 func TestInPackages(t *testing.T) {
 	patterns := inPackageTests(t)
 	if len(patterns) < 10 {
@@ -51,17 +52,17 @@ func inPackageTests(t *testing.T) map[string]string {
 	for _, pkg := range parseTests(t, "e2e") {
 		var dir string
 		var added []string
-		all := false
+		runAll := false
 		for name, file := range pkg.files {
 			dir = path.Dir(name)
-			all = all || calls(file, "testkit.InBothTiers")
+			runAll = runAll || callsAny(file, "testkit.InBothTiers")
 			if !firstTier[name] {
 				added = append(added, testNames(file)...)
 			}
 		}
 		switch {
 		case isBelow(dir, "integration"):
-		case all:
+		case runAll:
 			patterns[dir] = "."
 		case len(added) > 0:
 			patterns[dir] = "^(" + strings.Join(added, "|") + ")$"

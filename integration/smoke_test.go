@@ -20,7 +20,7 @@ func buildPingd(t *testing.T) string {
 	return binary
 }
 
-// The real binary starts as the whole stack, counts a visit, and still has that visit after kill -9.
+// The real binary starts with all roles, counts a visit, and still has that visit after kill -9.
 func TestVisitSurvivesKill(t *testing.T) {
 	binary, lab := buildPingd(t), procs.ForTest(t)
 	args := []string{"--data=" + t.TempDir(), "--monitor-docker=off"}

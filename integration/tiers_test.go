@@ -83,7 +83,8 @@ func parseTests(t *testing.T, tags ...string) (packages []testPackage) {
 	return packages
 }
 
-// qualifiedName returns "a.b" for such an expression, the name of an identifier, and otherwise "".
+// qualifiedName returns "a" for an identifier, "a.b" for a selector on an identifier, and "" for
+// any other node.
 func qualifiedName(node ast.Node) string {
 	switch node := node.(type) {
 	case *ast.Ident:
@@ -124,8 +125,8 @@ func TestFirstTierUsesFakeTime(t *testing.T) {
 	}
 }
 
-// realTimeUses lists where tests use one of timeFunctions outside of fake time, themselves or through
-// functions of the package's test files. It does not follow methods.
+// realTimeUses lists the calls of timeFunctions that tests make outside of fake time, directly or
+// through functions in the package's test files. It does not follow method calls.
 func (pkg testPackage) realTimeUses() (uses []string) {
 	functions := map[string]*ast.FuncDecl{}
 	for path, file := range pkg.files {
@@ -135,13 +136,15 @@ func (pkg testPackage) realTimeUses() (uses []string) {
 			}
 		}
 	}
-	// A function that calls one of fakeTimeFunctions is taken to run its function arguments there.
+	// Assume that a function that calls one of fakeTimeFunctions runs its function arguments in
+	// fake time.
 	wrappers := slices.Clone(fakeTimeFunctions)
 	for grew := true; grew; {
 		grew = false
 		for name, function := range functions {
-			if !slices.Contains(wrappers, name) && calls(function, wrappers...) {
-				wrappers, grew = append(wrappers, name), true
+			if !slices.Contains(wrappers, name) && callsAny(function, wrappers...) {
+				wrappers = append(wrappers, name)
+				grew = true
 			}
 		}
 	}
@@ -173,8 +176,8 @@ func (pkg testPackage) realTimeUses() (uses []string) {
 	return uses
 }
 
-// calls reports whether one of the named functions is called within root.
-func calls(root ast.Node, names ...string) bool {
+// callsAny reports whether one of the named functions is called within root.
+func callsAny(root ast.Node, names ...string) bool {
 	for node := range ast.Preorder(root) {
 		if call, ok := node.(*ast.CallExpr); ok && slices.Contains(names, qualifiedName(call.Fun)) {
 			return true
@@ -194,7 +197,7 @@ func TestNoTestSkips(t *testing.T) {
 				case *ast.FuncDecl:
 					return !strings.HasPrefix(node.Name.Name, "Fuzz") && !strings.HasPrefix(node.Name.Name, "Benchmark")
 				case *ast.IfStmt:
-					return !calls(node.Cond, "testing.Short")
+					return !callsAny(node.Cond, "testing.Short")
 				case *ast.SelectorExpr:
 					skips := slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, node.Sel.Name) && qualifiedName(node.X) != "resp"
 					if at := pkg.fset.Position(node.Pos()).String(); skips && !reported[at] {

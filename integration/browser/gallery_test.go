@@ -7,11 +7,11 @@ import (
 	"testing"
 )
 
-// TestGallery takes the pictures in docs from a running monitor:
+// TestGallery takes the screenshots in docs from a running monitor:
 //
 //	PINGD_TEST_GALLERY=http://127.0.0.1:19999/ go test -tags e2e,gallery -run TestGallery -artifacts ./integration/browser
 //
-// PINGD_TEST_GALLERY_SECRET is its secret, if it has one.
+// Set PINGD_TEST_GALLERY_SECRET if the monitor requires a secret.
 func TestGallery(t *testing.T) {
 	address := os.Getenv("PINGD_TEST_GALLERY")
 	if address == "" {

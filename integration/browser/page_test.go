@@ -27,26 +27,27 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// shown is a running monitor of a simulated cluster, and the URL of its page.
-type shown struct {
+// testMonitor is a running monitor of a simulated cluster, and the URL of its page.
+type testMonitor struct {
 	*monitor.Monitor
-	c   *demo.Cluster
-	url string
+	cluster *demo.Cluster
+	url     string
 }
 
-// show runs a monitor that has ten minutes of the simulated cluster's history.
-func show(t *testing.T, change func(*monitor.Config, *demo.Cluster)) shown {
+// startMonitor starts a monitor that has ten minutes of the simulated cluster's history. If change
+// is not nil, it can modify the configuration and the cluster first.
+func startMonitor(t *testing.T, change func(*monitor.Config, *demo.Cluster)) testMonitor {
 	t.Helper()
-	born := time.Now().Truncate(time.Second).Add(-600 * time.Second)
-	c := demo.New(born)
-	var remembered []cluster.State
-	for at := born; at.Before(time.Now()); at = at.Add(time.Second) {
-		remembered = append(remembered, c.At(at))
+	start := time.Now().Truncate(time.Second).Add(-600 * time.Second)
+	c := demo.New(start)
+	var history []cluster.State
+	for at := start; at.Before(time.Now()); at = at.Add(time.Second) {
+		history = append(history, c.At(at))
 	}
 	cfg := monitor.Config{
 		Name: "h1", Version: "test", Cluster: c.State, Rules: []alert.Rule{}, Engine: "off",
 		Past: func(_ context.Context, from, to time.Time) (out []cluster.State, err error) {
-			for _, s := range remembered {
+			for _, s := range history {
 				if !s.Time.Before(from) && !s.Time.After(to) {
 					out = append(out, s)
 				}
@@ -72,7 +73,7 @@ func show(t *testing.T, change func(*monitor.Config, *demo.Cluster)) shown {
 		}
 		srv.Close()
 	})
-	return shown{m, c, srv.URL + "/"}
+	return testMonitor{m, c, srv.URL + "/"}
 }
 
 func alertRules(t *testing.T, lines ...string) []alert.Rule {
@@ -89,35 +90,35 @@ func alertRules(t *testing.T, lines ...string) []alert.Rule {
 }
 
 const (
-	// firstChart is the promised time from the request of the page to its first chart.
-	firstChart = 1500 * time.Millisecond
-	// newLeader is the promised time from a change of leader to its name on the page.
-	newLeader = 2 * time.Second
-	drawn     = `document.querySelectorAll("#charts .legend td").length > 20 && document.querySelector("#lead").textContent === "★ h1"`
-	evil      = `<img src=x onerror=document.title='broken'>`
+	// maxFirstChartTime is the promised time from the request of the page to its first chart.
+	maxFirstChartTime = 1500 * time.Millisecond
+	// maxNewLeaderTime is the promised time from a change of leader to its name on the page.
+	maxNewLeaderTime = 2 * time.Second
+	pageIsDrawn      = `document.querySelectorAll("#charts .legend td").length > 20 && document.querySelector("#lead").textContent === "★ h1"`
+	xssPayload       = `<img src=x onerror=document.title='broken'>`
 )
 
-// An operator sees the state of the cluster on one page soon after it is opened. The page loads
-// nothing from other hosts, and a hostile name of a server runs no script in it.
+// The page shows the state of the cluster soon after it is opened. It loads nothing from other
+// hosts, and markup in the name of a node is never executed.
 func TestPage(t *testing.T) {
-	s := show(t, func(cfg *monitor.Config, c *demo.Cluster) {
+	s := startMonitor(t, func(cfg *monitor.Config, c *demo.Cluster) {
 		cfg.Inspect.Requests = func(context.Context) ([]api.Request, error) {
-			return []api.Request{{ID: "7", Time: time.Now(), Method: "GET", Path: "/" + evil, Status: 502, MS: 12, Why: "h3: no response in time", Steps: []string{"0 ms first byte", "12 ms ended"}}}, nil
+			return []api.Request{{ID: "7", Time: time.Now(), Method: "GET", Path: "/" + xssPayload, Status: 502, MS: 12, Why: "h3: no response in time", Steps: []string{"0 ms first byte", "12 ms ended"}}}, nil
 		}
 		cfg.Inspect.Slow = func(context.Context) ([]api.SlowCommand, error) {
-			return []api.SlowCommand{{Time: time.Now(), Store: "h1", MS: 31, Command: "KEYS " + evil}, {Command: "GET /pingd/", Own: true}}, nil
+			return []api.SlowCommand{{Time: time.Now(), Store: "h1", MS: 31, Command: "KEYS " + xssPayload}, {Command: "GET /pingd/", Own: true}}, nil
 		}
 		cfg.Inspect.Keys = func(context.Context) (api.KeySizes, error) {
-			return api.KeySizes{Seen: 7, Total: 7, Done: true, Types: []api.KeyType{{Type: "hash", Keys: 7, Bytes: 4096, Largest: []api.Key{{Name: evil, Bytes: 2048}}}}}, nil
+			return api.KeySizes{Seen: 7, Total: 7, Done: true, Types: []api.KeyType{{Type: "hash", Keys: 7, Bytes: 4096, Largest: []api.Key{{Name: xssPayload, Bytes: 2048}}}}}, nil
 		}
 		cfg.Inspect.Log = func(_ context.Context, name string) (api.LogLines, error) {
-			return api.LogLines{Of: name, Lines: []string{"of " + name, evil}, Programs: []string{"h1-8001"}}, nil
+			return api.LogLines{Of: name, Lines: []string{"of " + name, xssPayload}, Programs: []string{"h1-8001"}}, nil
 		}
 		cfg.Inspect.Troubles = func(context.Context) ([]cluster.Event, error) {
-			return []cluster.Event{{Time: time.Now(), Kind: "log", Severity: cluster.Warn, Text: "h2: " + evil}}, nil
+			return []cluster.Event{{Time: time.Now(), Kind: "log", Severity: cluster.Warn, Text: "h2: " + xssPayload}}, nil
 		}
 		c.Change(func(s *cluster.State) {
-			for _, name := range []string{evil, strings.Repeat("long", 125), "\u202eturned"} {
+			for _, name := range []string{xssPayload, strings.Repeat("long", 125), "\u202eturned"} {
 				s.Counters = append(s.Counters, cluster.Counter{Name: name, Alive: true, Visits: 1})
 				s.Nodes = append(s.Nodes, cluster.Node{Name: name, Alive: true, Version: name})
 			}
@@ -126,13 +127,13 @@ func TestPage(t *testing.T) {
 	b := Start(t, 1440, 900)
 	b.Blank()
 	b.Open(s.url + "?theme=dark")
-	b.Wait(drawn)
-	testkit.CheckDuration(t, "from the request to the first chart", b.Millis(`performance.getEntriesByName("first chart")[0].startTime`), firstChart)
+	b.Wait(pageIsDrawn)
+	testkit.CheckDuration(t, "from the request to the first chart", b.Millis(`performance.getEntriesByName("first chart")[0].startTime`), maxFirstChartTime)
 	if n := len(b.Requests()); n > 4 {
 		t.Errorf("%d requests, at most 4 are promised: %q", n, b.Requests())
 	}
-	if bad := b.Foreign(s.url); len(bad) > 0 {
-		t.Errorf("requests to other hosts: %q", bad)
+	if foreign := b.Foreign(s.url); len(foreign) > 0 {
+		t.Errorf("requests to other hosts: %q", foreign)
 	}
 	for _, tc := range [][2]string{
 		{`document.documentElement.dataset.theme`, "dark"},
@@ -141,7 +142,8 @@ func TestPage(t *testing.T) {
 		{`document.querySelector(".lead b").textContent`, "h1"},
 		{`[...document.querySelectorAll(".node b")].some(b => b.textContent.startsWith("<img"))`, "true"},
 		{`document.documentElement.scrollWidth <= innerWidth`, "true"},
-		{`document.body.textContent.includes("\u202e")`, "false"}, // would turn what is behind the name
+		// this character would reverse the text after the name
+		{`document.body.textContent.includes("\u202e")`, "false"},
 		{`document.querySelector('canvas[aria-label^="Requests"]').getAttribute("aria-label").includes("h1")`, "true"},
 		{`[...document.querySelectorAll("#t-backends th")].some(h => h.textContent === "retries")`, "true"},
 		{`document.querySelectorAll("#t-backends tbody .act, #t-backends [type=checkbox]").length`, "0"}, // no actions without --monitor-actions
@@ -153,10 +155,11 @@ func TestPage(t *testing.T) {
 	}
 	b.Wait(`[...document.querySelectorAll("#log li")].some(l => l.textContent.includes("h1 is the leader"))`) // from the history
 	b.Shot("dark.png")
-	b.Eval(`[...document.querySelectorAll("button.tile")].find(e => e.textContent.startsWith("Errors")).click()`) // a click opens what is behind
+	// a click opens the details
+	b.Eval(`[...document.querySelectorAll("button.tile")].find(e => e.textContent.startsWith("Errors")).click()`)
 	b.Wait(`document.querySelector("#found pre")?.textContent === "request 7\n0 ms first byte\n12 ms ended"`)
 	for title, want := range map[string]string{
-		"Slow commands": "KEYS " + evil, "Largest keys": "2.0 KiB" + evil, "Past alerts": "none recently",
+		"Slow commands": "KEYS " + xssPayload, "Largest keys": "2.0 KiB" + xssPayload, "Past alerts": "none recently",
 	} {
 		b.Eval(`[...document.querySelectorAll("#lists button")].find(e => e.textContent === "` + title + `").click()`)
 		b.Wait(`document.querySelector("#found").textContent.replaceAll("\u202f", " ").includes(` + strconv.Quote(want) + `)`)
@@ -164,20 +167,20 @@ func TestPage(t *testing.T) {
 	b.Eval(`document.querySelector("#col-store .node.lead").click()`)
 	b.Wait(`document.getElementById("card").open && document.querySelector("#card code").textContent === "pingd transfer h1"`)
 	b.Shot("card.png")
-	b.Wait(`document.querySelector("#card pre").textContent === ` + strconv.Quote("of h1\n"+evil))
+	b.Wait(`document.querySelector("#card pre").textContent === ` + strconv.Quote("of h1\n"+xssPayload))
 	b.Eval(`[...document.querySelectorAll("#card .act")].find(e => e.textContent === "h1-8001").click()`)
 	b.Wait(`document.querySelector("#card pre").textContent.startsWith("of h1-8001")`)
 	b.Shot("card.png")
 	b.Eval(`document.getElementById("card").close(); document.getElementById("log-panel").scrollIntoView()`)
-	b.Wait(`document.querySelector("#log").textContent.includes(` + strconv.Quote("h2: "+evil) + `)`) // from a log
+	b.Wait(`document.querySelector("#log").textContent.includes(` + strconv.Quote("h2: "+xssPayload) + `)`) // from a log
 	b.Eval(`scrollTo(0, 0)`)
 	b.Eval(`document.getElementById("theme").click()`)
 	b.Wait(`document.documentElement.dataset.theme === "light"`)
 	b.Shot("light.png")
 
-	s.c.Lead("h2")
+	s.cluster.Lead("h2")
 	took := b.Wait(`document.querySelector("#lead").textContent === "★ h2" && document.querySelector(".lead b").textContent === "h2"`)
-	testkit.CheckDuration(t, "from a failover to the new leader's name", took, newLeader)
+	testkit.CheckDuration(t, "from a failover to the new leader's name", took, maxNewLeaderTime)
 	b.Size(320, 2400) // as with a zoom of 400 % in a window of 1280
 	b.Wait(`innerWidth === 320 && document.documentElement.scrollWidth <= 320`)
 	b.Size(360, 2400)
@@ -188,31 +191,32 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// An operator can search the past: zoom, ranges, keys, a filter, and a URL to share.
+// An operator can explore the history by zooming, choosing a range, using keyboard shortcuts and
+// filtering the log, and can share the view as a URL.
 func TestPageNavigation(t *testing.T) {
-	s := show(t, nil)
+	s := startMonitor(t, nil)
 	b := Start(t, 1440, 900)
 	b.Open(s.url)
-	b.Wait(drawn)
+	b.Wait(pageIsDrawn)
 	b.Eval(`document.getElementById("timeline").scrollIntoView({block: "center"})`)
 	y, err := strconv.ParseFloat(b.Eval(`(() => { const r = document.getElementById("timeline").getBoundingClientRect(); return r.top + r.height / 2; })()`), 64)
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := func(kind string, x float64) {
+	mouse := func(kind string, x float64) {
 		t.Helper()
 		b.Call("Input.dispatchMouseEvent", map[string]any{"type": kind, "x": x, "y": y, "button": "left", "buttons": 1, "clickCount": 1}, nil)
 	}
-	at("mousePressed", 400)
-	at("mouseMoved", 600)
-	at("mouseMoved", 800)
-	at("mouseReleased", 800)
+	mouse("mousePressed", 400)
+	mouse("mouseMoved", 600)
+	mouse("mouseMoved", 800)
+	mouse("mouseReleased", 800)
 	b.Wait(`location.hash.includes("span=") && location.hash.includes("end=") && document.getElementById("live").textContent === "paused"`)
-	held := b.Eval(`location.hash`)
+	hash := b.Eval(`location.hash`)
 	b.Call("Page.reload", nil, nil)
 	b.Wait(`document.getElementById("live")?.textContent === "paused" && document.querySelectorAll("#charts .legend td").length > 20`)
-	if got := b.Eval(`location.hash`); got != held {
-		t.Errorf("the URL was %s, and is %s after a reload", held, got)
+	if got := b.Eval(`location.hash`); got != hash {
+		t.Errorf("the URL was %s, and is %s after a reload", hash, got)
 	}
 	b.Eval(`document.activeElement.blur()`)
 	press := func(k, want string) {
@@ -239,27 +243,29 @@ func TestPageNavigation(t *testing.T) {
 
 // An operator sees dead nodes and alerts on the page, and can silence an alert.
 func TestPageAlerts(t *testing.T) {
-	s := show(t, func(cfg *monitor.Config, _ *demo.Cluster) {
+	s := startMonitor(t, func(cfg *monitor.Config, _ *demo.Cluster) {
 		cfg.Actions = true
 		cfg.Rules = alertRules(t, "node_dead: nodes.dead warn > 0", "backend_down: backend.*.up crit < 1", "quorum_at_risk: raft.margin warn < 1")
-		cfg.Operator = drains{}
+		cfg.Operator = refusingOperator{}
 	})
 	b := Start(t, 1440, 900)
 	b.Open(s.url + "?theme=dark")
-	b.Wait(drawn)
+	b.Wait(pageIsDrawn)
 	b.Eval(`kept = ["#latest button", "#log button", "#col-store .node", "#t-backends td button", "#t-hosts button"].map(q => document.querySelector(q))`)
-	s.c.Break("h3", true)
+	s.cluster.Break("h3", true)
 	b.Wait(`document.querySelector("#word").textContent === "h3 is down, visits go on" && document.querySelectorAll("#alert-list .events li").length === 3`)
 	for _, tc := range [][2]string{
 		{`document.querySelector("#why").textContent.startsWith("writes stop if one more store fails; start pingd there")`, "true"},
-		{`document.querySelectorAll("#alert-list>li").length`, "1"}, // one cause
+		{`document.querySelectorAll("#alert-list>li").length`, "1"}, // the three alerts have one cause
 		{`document.querySelector("#alert-list .grow").textContent`, "h3 is not responding (store, proxy, counter, sentinel, monitor)"},
 		{`[...document.querySelectorAll("#alert-list li:first-child code")].map(e => e.textContent).join("; ")`, "systemctl start pingd; pingd replace h3 NEW"},
 		{`document.querySelector("#bell").textContent`, "1 alert"},
 		{`document.title.startsWith("h3 is down")`, "true"},
-		{`kept.filter(e => !e.isConnected).map(e => e.outerHTML).join()`, ""}, // what goes takes the focus with it
+		// replacing an element would lose the keyboard focus
+		{`kept.filter(e => !e.isConnected).map(e => e.outerHTML).join()`, ""},
 		{`[...document.querySelectorAll(".node.bad .st")].some(e => e.textContent === "✕ DEAD")`, "true"},
-		{`[...document.querySelectorAll("#t-backends tbody .act")].filter(e => e.textContent === "drain").length`, "3"}, // a row for each server
+		// one row per backend
+		{`[...document.querySelectorAll("#t-backends tbody .act")].filter(e => e.textContent === "drain").length`, "3"},
 	} {
 		if got := b.Eval(tc[0]); got != tc[1] {
 			t.Errorf("%s = %q, want %q", tc[0], got, tc[1])
@@ -269,9 +275,10 @@ func TestPageAlerts(t *testing.T) {
 	b.Wait(`document.querySelector("#latest").textContent.includes("deployed 1.4")`)
 	b.Eval(`document.querySelector("#alert-list summary").click()`)
 	b.Shot("trouble.png")
-	readable(t, b)
-	if got := b.Eval(`document.querySelector("#card code").textContent`); got != "systemctl start pingd" { // of the dead store
-		t.Errorf("its card says to type %s", got)
+	checkAccessibility(t, b)
+	// the card of the dead store
+	if got := b.Eval(`document.querySelector("#card code").textContent`); got != "systemctl start pingd" {
+		t.Errorf("the card suggests the command %q", got)
 	}
 	b.Eval(`document.querySelector("#alert-list .act").click()`)
 	b.Wait(`document.querySelectorAll("#alert-list .events li.off").length === 1 && document.querySelectorAll("#silences li").length === 1`)
@@ -279,10 +286,12 @@ func TestPageAlerts(t *testing.T) {
 	b.Wait(`document.querySelectorAll("#silences li").length === 0`)
 	b.Eval(`[...document.querySelectorAll("#t-backends tbody .act")].find(e => e.textContent === "drain").click()`)
 	b.Wait(`document.querySelector("#note").textContent === "not yet"`)
-	// Both that are up. The table may be drawn anew in between, and then takes no click.
+	// Select both backends that are up. Retry, because a click is lost if the table is redrawn at
+	// that moment.
 	b.Wait(`[...document.querySelectorAll("#t-backends [type=checkbox]")].slice(1).every(e => e.checked || e.click()) &&
 		document.querySelector("#t-backends .tools").textContent.includes("2 selected")`)
-	b.Eval(`window.confirm = q => { window.asked = q; return true; }; document.querySelector("#t-backends .tools .act").click()`) // drains both that are up
+	// drains both backends
+	b.Eval(`window.confirm = q => { window.asked = q; return true; }; document.querySelector("#t-backends .tools .act").click()`)
 	b.Wait(`window.asked?.startsWith("No backend would be left")`)
 	b.Wait(`document.querySelector("#note").textContent.startsWith("2 backends were not changed. h")`)
 	b.Eval(`[...document.querySelectorAll("#t-backends .act")].find(e => e.textContent === "by proxy").click()`)
@@ -293,28 +302,28 @@ func TestPageAlerts(t *testing.T) {
 	b.Wait(`document.documentElement.scrollWidth <= 360`)
 	b.Eval(`[...document.querySelectorAll("#jumps button")].at(-1).click()`)
 	b.Wait(`document.querySelector("#log-panel").getBoundingClientRect().top < innerHeight`)
-	bad := slices.DeleteFunc(b.Console(), func(line string) bool { // this monitor has no logs
+	unexpected := slices.DeleteFunc(b.Console(), func(line string) bool { // this monitor has no logs
 		return strings.Contains(line, "/api/v1/troubles") || strings.Contains(line, "/api/v1/log")
 	})
-	if len(bad) != 3 { // the browser logs the refused requests
-		t.Errorf("console: %s", strings.Join(bad, "\n"))
+	if len(unexpected) != 3 { // the browser logs the refused requests
+		t.Errorf("console: %s", strings.Join(unexpected, "\n"))
 	}
 }
 
 // faults changes what a simulated cluster reports, and can freeze its monitor.
 type faults struct {
-	mu     sync.Mutex
-	share  uint64 // percent of the answers that are errors
-	last   map[string]uint64
-	errors map[string]uint64
-	change func(*cluster.State) // nil: nothing else
-	frozen chan struct{}        // blocks every answer until it is closed; nil: none
+	mu           sync.Mutex
+	errorPercent uint64 // percentage of the responses that are errors
+	lastRequests map[string]uint64
+	errors       map[string]uint64
+	change       func(*cluster.State) // a further change, or nil
+	frozen       chan struct{}        // if not nil, blocks every response until it is closed
 }
 
-func (f *faults) set(share uint64, change func(*cluster.State)) {
+func (f *faults) set(errorPercent uint64, change func(*cluster.State)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.share, f.change = share, change
+	f.errorPercent, f.change = errorPercent, change
 }
 
 func (f *faults) apply(s *cluster.State) {
@@ -322,10 +331,10 @@ func (f *faults) apply(s *cluster.State) {
 	defer f.mu.Unlock()
 	for i := range s.Proxies {
 		p := &s.Proxies[i]
-		if before, known := f.last[p.Name]; known {
-			f.errors[p.Name] += (p.Requests - before) * f.share / 100
+		if before, known := f.lastRequests[p.Name]; known {
+			f.errors[p.Name] += (p.Requests - before) * f.errorPercent / 100
 		}
-		f.last[p.Name] = p.Requests
+		f.lastRequests[p.Name] = p.Requests
 		p.Errors += f.errors[p.Name]
 	}
 	if f.change != nil {
@@ -335,13 +344,13 @@ func (f *faults) apply(s *cluster.State) {
 
 func withoutLeader(s *cluster.State) { s.Leader = "" }
 
-func withoutServer(s *cluster.State) {
+func withOneBackendDown(s *cluster.State) {
 	for i := range s.Proxies {
 		s.Proxies[i].Backends[2].State, s.Proxies[i].Backends[2].Check = "DOWN", "L4CON connection refused"
 	}
 }
 
-func withoutServers(s *cluster.State) {
+func withAllBackendsDown(s *cluster.State) {
 	for i := range s.Proxies {
 		for j := range s.Proxies[i].Backends {
 			s.Proxies[i].Backends[j].State, s.Proxies[i].Backends[j].Check = "DOWN", "L4CON connection refused"
@@ -360,7 +369,7 @@ func (f *faults) freeze(on bool) {
 	}
 }
 
-func (f *faults) wait() {
+func (f *faults) waitWhileFrozen() {
 	f.mu.Lock()
 	frozen := f.frozen
 	f.mu.Unlock()
@@ -369,57 +378,62 @@ func (f *faults) wait() {
 	}
 }
 
-// slowWriter waits before each write while its monitor is frozen.
-type slowWriter struct {
+// freezableWriter blocks each write while the monitor is frozen.
+type freezableWriter struct {
 	http.ResponseWriter
 	f *faults
 }
 
-func (w slowWriter) Write(b []byte) (int, error) { w.f.wait(); return w.ResponseWriter.Write(b) }
+func (w freezableWriter) Write(b []byte) (int, error) {
+	w.f.waitWhileFrozen()
+	return w.ResponseWriter.Write(b)
+}
 
-func (w slowWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w freezableWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// An operator reads in the first line whether visitors are served, in each kind of outage.
+// In each kind of outage, the page's headline says whether clients are being served.
 func TestOutages(t *testing.T) {
-	f := &faults{last: map[string]uint64{}, errors: map[string]uint64{}}
-	s := show(t, func(cfg *monitor.Config, c *demo.Cluster) {
-		cfg.Rules = alertRules(t, "10min_cpu_usage: cpu.busy warn > -1 quiet") // a build keeps the host busy all the time
+	f := &faults{lastRequests: map[string]uint64{}, errors: map[string]uint64{}}
+	s := startMonitor(t, func(cfg *monitor.Config, c *demo.Cluster) {
+		// always fires, as on a host that a build keeps busy
+		cfg.Rules = alertRules(t, "10min_cpu_usage: cpu.busy warn > -1 quiet")
 		cfg.Cluster = func(ctx context.Context) (cluster.State, error) {
 			state, err := c.State(ctx)
 			f.apply(&state)
 			return state, err
 		}
 	})
-	var streams atomic.Int32 // that were asked for
+	var streams atomic.Int32 // the number of requests for the event stream
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/api/v1/stream" {
 			streams.Add(1)
 		}
-		f.wait()
-		s.Handler().ServeHTTP(slowWriter{w, f}, r)
+		f.waitWhileFrozen()
+		s.Handler().ServeHTTP(freezableWriter{w, f}, r)
 	}))
 	t.Cleanup(srv.Close)
 	b := Start(t, 1440, 900)
-	const later = `(() => { const now = performance.now.bind(performance); performance.now = () => now() + 5000; })()` // five seconds pass
+	// by five seconds
+	const advanceClock = `(() => { const now = performance.now.bind(performance); performance.now = () => now() + 5000; })()`
 	b.Open(srv.URL + "/?theme=dark")
-	b.Wait(drawn)
+	b.Wait(pageIsDrawn)
 	for _, tc := range []struct {
 		name           string
 		begin, end     func()
 		headline, sign string
 	}{
-		{"the leader is killed", func() { s.c.Break("h1", true); s.c.Lead("h2") }, func() { s.c.Break("h1", false) }, "h1 is down, visits go on", "!"},
-		{"every second visitor gets an error", func() { f.set(50, nil) }, func() { f.set(0, nil) }, "Some requests are failing", "!"},
-		{"a server is killed", func() { f.set(0, withoutServer) }, func() { f.set(0, nil) }, "h3 is down, visits go on", "!"},
+		{"the leader is killed", func() { s.cluster.Break("h1", true); s.cluster.Lead("h2") }, func() { s.cluster.Break("h1", false) }, "h1 is down, visits go on", "!"},
+		{"half of the requests fail", func() { f.set(50, nil) }, func() { f.set(0, nil) }, "Some requests are failing", "!"},
+		{"a backend is killed", func() { f.set(0, withOneBackendDown) }, func() { f.set(0, nil) }, "h3 is down, visits go on", "!"},
 		{"the stores have no leader", func() { f.set(0, withoutLeader) }, func() { f.set(0, nil) }, "Writes are unavailable", "✕"},
-		{"no server is up", func() { f.set(0, withoutServers) }, func() { f.set(0, nil) }, "Requests are failing", "✕"},
-		{"both proxies die", func() { s.c.Break("h1", true); s.c.Break("h2", true); s.c.Lead("h3") }, func() { s.c.Break("h1", false); s.c.Break("h2", false) }, "The service is unreachable", "✕"},
-		{"all visitors get errors", func() { f.set(100, nil) }, func() { f.set(0, nil) }, "Requests are failing", "✕"},
-		{"the monitor hangs", func() { f.freeze(true); b.Eval(later) }, func() { f.freeze(false) }, "No data since", "…"},
+		{"no backend is up", func() { f.set(0, withAllBackendsDown) }, func() { f.set(0, nil) }, "Requests are failing", "✕"},
+		{"both proxies die", func() { s.cluster.Break("h1", true); s.cluster.Break("h2", true); s.cluster.Lead("h3") }, func() { s.cluster.Break("h1", false); s.cluster.Break("h2", false) }, "The service is unreachable", "✕"},
+		{"all requests fail", func() { f.set(100, nil) }, func() { f.set(0, nil) }, "Requests are failing", "✕"},
+		{"the monitor hangs", func() { f.freeze(true); b.Eval(advanceClock) }, func() { f.freeze(false) }, "No data since", "…"},
 	} {
 		tc.begin()
 		b.Wait(`document.querySelector("#word").textContent.startsWith("` + tc.headline + `") && document.querySelector("#sign").textContent === "` + tc.sign + `"`)
-		if tc.sign != "…" { // the same words for curl
+		if tc.sign != "…" { // the text version for curl has the same headline
 			w := httptest.NewRecorder()
 			s.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1/?format=text", nil))
 			if first, _, _ := strings.Cut(w.Body.String(), "\n"); !strings.Contains(first, tc.headline) {
@@ -431,13 +445,13 @@ func TestOutages(t *testing.T) {
 				t.Errorf("%s: %q", tc.name, got)
 			}
 			b.Shot("lost.png")
-			asked := streams.Load()
-			b.Eval(later)
-			testkit.Eventually(t, "a new stream", func() bool { return streams.Load() != asked })
-			b.Eval(later)
-			b.Eval(later) // a greeting may take ten seconds over a slow line
+			streamsBefore := streams.Load()
+			b.Eval(advanceClock)
+			testkit.Eventually(t, "a new stream", func() bool { return streams.Load() != streamsBefore })
+			b.Eval(advanceClock)
+			b.Eval(advanceClock) // the first event may take ten seconds over a slow link
 			b.Wait(`new Promise(ok => setTimeout(() => ok(true), 1100))`)
-			if got := streams.Load() - asked; got != 1 {
+			if got := streams.Load() - streamsBefore; got != 1 {
 				t.Errorf("the page asked %d times for a new stream, want once", got)
 			}
 		}
@@ -449,16 +463,17 @@ func TestOutages(t *testing.T) {
 	}
 }
 
-// drains refuses every action with a reason.
-type drains struct{}
+// refusingOperator rejects every action with a reason.
+type refusingOperator struct{}
 
-func (drains) Can() (drain, weight bool)                    { return true, true }
-func (drains) Drain(context.Context, string, bool) error    { return errors.New("not yet") }
-func (drains) SetWeight(context.Context, string, int) error { return errors.New("not yet") }
+func (refusingOperator) Can() (drain, weight bool) { return true, true }
+func (refusingOperator) Drain(context.Context, string, bool) error { return errors.New("not yet") }
+
+func (refusingOperator) SetWeight(context.Context, string, int) error { return errors.New("not yet") }
 
 // The page is useful without a cluster, for a monitor that watches only its host.
 func TestOneHost(t *testing.T) {
-	s := show(t, func(cfg *monitor.Config, _ *demo.Cluster) { cfg.Cluster, cfg.Past = nil, nil })
+	s := startMonitor(t, func(cfg *monitor.Config, _ *demo.Cluster) { cfg.Cluster, cfg.Past = nil, nil })
 	b := Start(t, 1440, 900)
 	b.Open(s.url + "?theme=dark")
 	b.Wait(`document.querySelector("#word").textContent === "Healthy" && document.querySelector("#lead").textContent === "h1"`)

@@ -7,42 +7,77 @@ import (
 	"testing"
 )
 
-// faintTexts is JavaScript that lists all visible texts with a contrast below 4.5 against what is
-// behind them, which WCAG 2 demands (level AA). Texts in canvases are judged by the colours they use.
-const faintTexts = `(() => {
-	const g = Object.assign(document.createElement("canvas"), { width: 1, height: 1 }).getContext("2d", { willReadFrequently: true });
-	const memo = (f, all = new Map()) => (x) => all.has(x) ? all.get(x) : all.set(x, f(x)).get(x);
-	const rgba = memo((c) => { g.clearRect(0, 0, 1, 1); g.fillStyle = c; g.fillRect(0, 0, 1, 1); const p = g.getImageData(0, 0, 1, 1).data; return [p[0], p[1], p[2], p[3] / 255]; });
-	const over = (top, under) => [0, 1, 2].map((i) => top[i] * top[3] + under[i] * (1 - top[3])).concat(1);
-	const light = (c) => { const [r, g, b] = c.map((v) => (v /= 255) <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4); return 0.2126 * r + 0.7152 * g + 0.0722 * b; };
-	const contrast = (a, b) => { const [x, y] = [light(a), light(b)].sort((p, q) => q - p); return (x + 0.05) / (y + 0.05); };
-	const seeThrough = memo((e) => !!e && (getComputedStyle(e).opacity < 1 || seeThrough(e.parentElement)));
-	const behind = memo((e) => { // all colours that an element may have behind its text
-		if (!e) return [rgba("Canvas")];
-		const s = getComputedStyle(e), colours = [s.backgroundColor, ...(s.backgroundImage.match(/(color|rgba?)\([^()]*\)/g) || [])].map(rgba).filter((c) => c[3] > 0);
-		const under = behind(e.parentElement);
-		return colours.length ? colours.flatMap((c) => under.map((u) => over(c, u))) : under;
+// lowContrastTexts is JavaScript that lists all visible texts whose contrast with their background
+// is below 4.5, the minimum of WCAG 2 level AA. For text in a canvas, it checks the colours that
+// the charts use.
+const lowContrastTexts = `(() => {
+	const MIN_CONTRAST = 4.5;
+	const memoize = (f, cache = new Map()) => (x) => cache.has(x) ? cache.get(x) : cache.set(x, f(x)).get(x);
+
+	// rgba converts any CSS colour to [red, green, blue, alpha] by painting it on a canvas.
+	const pixel = Object.assign(document.createElement("canvas"), { width: 1, height: 1 }).getContext("2d", { willReadFrequently: true });
+	const rgba = memoize((colour) => {
+		pixel.clearRect(0, 0, 1, 1);
+		pixel.fillStyle = colour;
+		pixel.fillRect(0, 0, 1, 1);
+		const p = pixel.getImageData(0, 0, 1, 1).data;
+		return [p[0], p[1], p[2], p[3] / 255];
 	});
-	const found = new Map();
-	const judge = (colour, back, what) => {
-		const worst = Math.min(...back.map((b) => contrast(over(rgba(colour), b), b)));
-		if (worst < 4.5) found.set(what.replace(/\d+/g, "0"), worst.toFixed(2));
+	const blend = (top, under) => [0, 1, 2].map((i) => top[i] * top[3] + under[i] * (1 - top[3])).concat(1);
+
+	// These two formulas are defined by WCAG 2.
+	const luminance = (colour) => {
+		const [r, g, b] = colour.map((v) => v / 255).map((v) => v <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4);
+		return 0.2126 * r + 0.7152 * g + 0.0722 * b;
 	};
-	const place = (e) => (e.parentElement?.id ? "#" + e.parentElement.id + ">" : "") + e.tagName.toLowerCase() + (e.id ? "#" + e.id : "") + (typeof e.className === "string" && e.className ? "." + e.className.trim().replaceAll(" ", ".") : "");
-	const alike = new Set();
+	const contrast = (a, b) => {
+		const [lighter, darker] = [luminance(a), luminance(b)].sort((p, q) => q - p);
+		return (lighter + 0.05) / (darker + 0.05);
+	};
+
+	const isTranslucent = memoize((e) => !!e && (getComputedStyle(e).opacity < 1 || isTranslucent(e.parentElement)));
+	// backgrounds returns all colours that may appear behind an element's text.
+	const backgrounds = memoize((e) => {
+		if (!e) return [rgba("Canvas")];
+		const style = getComputedStyle(e);
+		const gradientStops = style.backgroundImage.match(/(color|rgba?)\([^()]*\)/g) || [];
+		const colours = [style.backgroundColor, ...gradientStops].map(rgba).filter((c) => c[3] > 0);
+		const under = backgrounds(e.parentElement);
+		return colours.length ? colours.flatMap((c) => under.map((u) => blend(c, u))) : under;
+	});
+
+	const problems = new Map();
+	const checkContrast = (colour, backgroundColours, what) => {
+		const worst = Math.min(...backgroundColours.map((b) => contrast(blend(rgba(colour), b), b)));
+		if (worst < MIN_CONTRAST) problems.set(what.replace(/\d+/g, "0"), worst.toFixed(2));
+	};
+	const selector = (e) => {
+		const parent = e.parentElement?.id ? "#" + e.parentElement.id + ">" : "";
+		const id = e.id ? "#" + e.id : "";
+		const classes = typeof e.className === "string" && e.className ? "." + e.className.trim().replaceAll(" ", ".") : "";
+		return parent + e.tagName.toLowerCase() + id + classes;
+	};
+
+	// Check only one visible element of each kind.
+	const checkedKinds = new Set();
 	for (const e of document.querySelectorAll("body, body :not(svg, svg *)")) {
-		const kind = place(e) + e.parentElement.className + e.hidden;
-		if (alike.has(kind) || !e.checkVisibility({ visibilityProperty: true })) continue;
-		alike.add(kind);
-		const says = [...e.childNodes].some((n) => n.nodeType === 3 && n.data.trim()), s = getComputedStyle(e);
-		if (says) judge(s.color, behind(e), place(e));
-		for (const p of ["::before", "::after"]) if (!/^(none|normal|"")$/.test(getComputedStyle(e, p).content)) judge(getComputedStyle(e, p).color, behind(e), place(e) + p);
-		if (e.placeholder) judge(getComputedStyle(e, "::placeholder").color, behind(e), place(e) + "::placeholder");
-		if (says && seeThrough(e)) found.set(place(e), "opacity");
+		const kind = selector(e) + e.parentElement.className + e.hidden;
+		if (checkedKinds.has(kind) || !e.checkVisibility({ visibilityProperty: true })) continue;
+		checkedKinds.add(kind);
+		const hasText = [...e.childNodes].some((n) => n.nodeType === Node.TEXT_NODE && n.data.trim());
+		if (hasText) checkContrast(getComputedStyle(e).color, backgrounds(e), selector(e));
+		for (const pseudo of ["::before", "::after"]) {
+			const style = getComputedStyle(e, pseudo);
+			if (!/^(none|normal|"")$/.test(style.content)) checkContrast(style.color, backgrounds(e), selector(e) + pseudo);
+		}
+		if (e.placeholder) checkContrast(getComputedStyle(e, "::placeholder").color, backgrounds(e), selector(e) + "::placeholder");
+		if (hasText && isTranslucent(e)) problems.set(selector(e), "opacity");
 	}
-	const root = getComputedStyle(document.documentElement), panel = [rgba(root.getPropertyValue("--panel"))];
-	for (const v of ["text", "dim", "faint", "bad"]) judge(root.getPropertyValue("--" + v), panel, "canvas --" + v);
-	return [...found].map(([what, how]) => how + " " + what).join("\n");
+
+	const root = getComputedStyle(document.documentElement);
+	const panel = [rgba(root.getPropertyValue("--panel"))];
+	for (const name of ["text", "dim", "faint", "bad"]) checkContrast(root.getPropertyValue("--" + name), panel, "canvas --" + name);
+	return [...problems].map(([what, how]) => how + " " + what).join("\n");
 })()`
 
 // skippedHeadings is JavaScript that lists headings that skip a level.
@@ -55,7 +90,8 @@ const blankCharts = `blankCharts = () => [...document.querySelectorAll("#charts 
 	return !c.getContext("2d").getImageData(0, 0, c.width, c.height).data.some((v) => v);
 }).map((a) => " " + a.querySelector("h3").textContent).join(); `
 
-// hiddenFocus is JavaScript that lists what can have the focus, but does not show it or is out of sight then.
+// hiddenFocus is JavaScript that lists the focusable elements that have no focus outline, or that
+// are out of view when they have the focus.
 const hiddenFocus = `(() => {
 	const bottom = document.querySelector("header").getBoundingClientRect().bottom;
 	return [...document.querySelectorAll("a[href],button,input,summary,[tabindex]")].filter((e) => {
@@ -66,17 +102,17 @@ const hiddenFocus = `(() => {
 	}).map((e) => e.outerHTML.slice(0, 200)).join("\n");
 })()`
 
-// readable checks that everybody can use the open page: in both themes, with a keyboard, a screen reader, less
-// motion and on paper.
-func readable(t *testing.T, b *Browser) {
+// checkAccessibility checks that the open page is usable in both themes, with a keyboard, with a
+// screen reader, with reduced motion and in print.
+func checkAccessibility(t *testing.T, b *Browser) {
 	t.Helper()
 	b.Call("Emulation.setFocusEmulationEnabled", map[string]any{"enabled": true}, nil)
-	dead, theme := `document.querySelector("#col-store .bad").click()`, `document.getElementById("theme").click()`
+	openDeadStore, toggleTheme := `document.querySelector("#col-store .bad").click()`, `document.getElementById("theme").click()`
 	for _, tc := range [...]struct{ what, js, want string }{
-		{"texts with too little contrast, dark", dead + `, ` + faintTexts, ""},
-		{"texts with too little contrast, light", theme + `, ` + faintTexts, ""},
-		{"texts with too little contrast, without news", `document.body.classList.add("lost"), ` + faintTexts, ""},
-		{"the theme", theme + `, document.getElementById("card").close(), document.documentElement.dataset.theme`, "dark"},
+		{"texts with too little contrast, dark", openDeadStore + `, ` + lowContrastTexts, ""},
+		{"texts with too little contrast, light", toggleTheme + `, ` + lowContrastTexts, ""},
+		{"texts with too little contrast, after the connection is lost", `document.body.classList.add("lost"), ` + lowContrastTexts, ""},
+		{"the theme", toggleTheme + `, document.getElementById("card").close(), document.documentElement.dataset.theme`, "dark"},
 		{"headings that skip a level", skippedHeadings, ""},
 		{"elements that do not show that they have the focus", hiddenFocus, ""},
 		{"the theme and the blank charts on paper", `dispatchEvent(new Event("beforeprint")), document.documentElement.dataset.theme + blankCharts()`, "light"},
@@ -89,7 +125,7 @@ func readable(t *testing.T, b *Browser) {
 	}
 	b.Call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]any{{"name": "prefers-reduced-motion", "value": "reduce"}}}, nil)
 	if got := b.Eval(`document.getAnimations().length`); got != "0" {
-		t.Errorf("%s animations although the user wants less motion", got)
+		t.Errorf("%s animations although the user prefers reduced motion", got)
 	}
 	var tree struct {
 		Nodes []struct {

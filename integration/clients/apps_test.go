@@ -14,32 +14,32 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// Applications whose libraries keep queues, locks and limits in Redis, with their own Lua
-// scripts and blocking commands: Go's in apps/golang, a module of its own, npm's in apps/node,
-// and those of Debian packages.
+// These applications use libraries that keep queues, locks and rate limits in Redis, with their own
+// Lua scripts and blocking commands. The Go programs are in apps/golang, which is a separate
+// module, and the Node.js programs are in apps/node. The others use libraries from Debian packages.
 
-// application is a program that exits with 0 once its work on a server is done, whose URL it
-// gets as its last argument.
+// application is a program that takes the URL of a store as its last argument, and exits with
+// status 0 if its work succeeds.
 type application struct {
 	name    string
 	command func(t *testing.T) *exec.Cmd
 }
 
 var applications = []application{
-	{"Asynq", golang("asynq")},
-	{"redislock", golang("redislock")},
-	{"BullMQ", node("queue.mjs")},
-	{"rate-limiter-flexible", node("limiter.mjs")},
-	{"Redlock", node("redlock.mjs")},
-	{"Celery", debian("python3-celery", DebianPython, "-c", "import celery, redis", "apps/python/orders.py")},
-	{"Sidekiq", debian("ruby-sidekiq", "/usr/bin/ruby", "-e", "require 'sidekiq'", "apps/ruby/mails.rb")},
+	{"Asynq", goApplication("asynq")},
+	{"redislock", goApplication("redislock")},
+	{"BullMQ", nodeApplication("queue.mjs")},
+	{"rate-limiter-flexible", nodeApplication("limiter.mjs")},
+	{"Redlock", nodeApplication("redlock.mjs")},
+	{"Celery", debianApplication("python3-celery", DebianPython, "-c", "import celery, redis", "apps/python/orders.py")},
+	{"Sidekiq", debianApplication("ruby-sidekiq", "/usr/bin/ruby", "-e", "require 'sidekiq'", "apps/ruby/mails.rb")},
 }
 
-// TestApplications runs the applications side by side on a cluster of three stores. Each talks
-// to a store of its own, so that leader and followers both serve some.
+// TestApplications runs the applications concurrently on a cluster of three stores. They are spread
+// over the stores, so that both the leader and the followers serve some of them.
 func TestApplications(t *testing.T) {
 	lab := procs.ForTest(t)
-	program, err := binary()
+	program, err := buildPingd()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,47 +66,47 @@ func TestApplications(t *testing.T) {
 	})
 }
 
-// applicationTime returns a context that bounds one application, the download of its libraries
-// included.
-func applicationTime(t *testing.T) context.Context {
+// applicationContext returns a context with a timeout for one application, including the download
+// of its libraries.
+func applicationContext(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), npmTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func golang(name string) func(*testing.T) *exec.Cmd {
+func goApplication(name string) func(*testing.T) *exec.Cmd {
 	return func(t *testing.T) *exec.Cmd {
 		t.Helper()
-		path, err := procs.Build(applicationTime(t), t.TempDir(), "integration/clients/apps/golang/"+name)
+		path, err := procs.Build(applicationContext(t), t.TempDir(), "integration/clients/apps/golang/"+name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return exec.CommandContext(applicationTime(t), path)
+		return exec.CommandContext(applicationContext(t), path)
 	}
 }
 
-func node(script string) func(*testing.T) *exec.Cmd {
+func nodeApplication(script string) func(*testing.T) *exec.Cmd {
 	return func(t *testing.T) *exec.Cmd {
 		t.Helper()
-		program, libraries, err := NPM(applicationTime(t), "apps/node")
+		program, libraries, err := NPM(applicationContext(t), "apps/node")
 		if err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.CommandContext(applicationTime(t), program, filepath.Join("apps/node", script))
+		cmd := exec.CommandContext(applicationContext(t), program, filepath.Join("apps/node", script))
 		cmd.Env = append(os.Environ(), "NODE_PATH="+filepath.Join(libraries, "node_modules"))
 		return cmd
 	}
 }
 
-// debian is a script whose interpreter finds the libraries of a Debian package; option and
-// probe load them.
-func debian(name, interpreter, option, probe, script string) func(*testing.T) *exec.Cmd {
+// debianApplication runs a script whose libraries come from the Debian package name. It first
+// checks that they are installed, by running the interpreter with option and probe.
+func debianApplication(name, interpreter, option, probe, script string) func(*testing.T) *exec.Cmd {
 	return func(t *testing.T) *exec.Cmd {
 		t.Helper()
-		if exec.CommandContext(applicationTime(t), interpreter, option, probe).Run() != nil {
+		if exec.CommandContext(applicationContext(t), interpreter, option, probe).Run() != nil {
 			t.Fatal("install the Debian package " + name)
 		}
-		return exec.CommandContext(applicationTime(t), interpreter, script)
+		return exec.CommandContext(applicationContext(t), interpreter, script)
 	}
 }

@@ -20,27 +20,27 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// built is the directory of the pingd that is built once for all tests.
-var built string
+// buildDir holds the pingd binary, which is built once for all tests.
+var buildDir string
 
-var binary = sync.OnceValues(func() (string, error) { return procs.Build(context.Background(), built, "cmd/pingd") })
+var buildPingd = sync.OnceValues(func() (string, error) { return procs.Build(context.Background(), buildDir, "cmd/pingd") })
 
 func TestMain(m *testing.M) {
 	var err error
-	if built, err = os.MkdirTemp("", "pingd-clients-"); err != nil {
+	if buildDir, err = os.MkdirTemp("", "pingd-clients-"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
-		_ = os.RemoveAll(built)
+		_ = os.RemoveAll(buildDir)
 		os.Exit(code)
 	}))
 }
 
 const secret = "correct horse"
 
-// find prepares a library. If it is missing the test fails.
-func find(t *testing.T, dir, name string) *Library {
+// mustFindLibrary prepares a library, and fails the test if the library is missing.
+func mustFindLibrary(t *testing.T, dir, name string) *Library {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), npmTimeout) // the first time needs a download
 	defer cancel()
@@ -51,11 +51,11 @@ func find(t *testing.T, dir, name string) *Library {
 	return l
 }
 
-// stores starts a cluster; password may be empty.
-func stores(t *testing.T, n int, password string, args ...string) *procs.Cluster {
+// startStores starts a cluster of n stores. The password may be empty.
+func startStores(t *testing.T, n int, password string, args ...string) *procs.Cluster {
 	t.Helper()
 	lab := procs.ForTest(t)
-	path, err := binary()
+	path, err := buildPingd()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,83 +66,84 @@ func stores(t *testing.T, n int, password string, args ...string) *procs.Cluster
 	return cluster
 }
 
-// start starts three stores with a password and returns them with their Sentinel addresses.
-func start(t *testing.T, args ...string) (*procs.Cluster, Target) {
+// startCluster starts three stores with a password and returns them with their Sentinel addresses.
+func startCluster(t *testing.T, args ...string) (*procs.Cluster, Target) {
 	t.Helper()
-	cluster := stores(t, 3, secret, args...)
+	cluster := startStores(t, 3, secret, args...)
 	if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	to := Target{Master: "master", Password: secret}
+	target := Target{Master: "master", Password: secret}
 	for _, n := range cluster.Stores {
-		to.Sentinels = append(to.Sentinels, n.Sentinel)
+		target.Sentinels = append(target.Sentinels, n.Sentinel)
 	}
-	return cluster, to
+	return cluster, target
 }
 
-// every lists the features that all libraries have; some also have client-side caching.
-var every = []string{
+// commonFeatures lists the features that are tested with every library. Some libraries also have
+// client-side caching.
+var commonFeatures = []string{
 	"discovery", "write_and_read", "replica_read", "pipeline", "multi", "watch_conflict", "pubsub", "scan", "wrong_password",
 }
 
-// Applications keep working when pingd replaces Redis: each library does what they do, given
-// nothing but the Sentinels' addresses, and loses no acknowledged increment in fail-overs.
+// Applications keep working when pingd replaces Redis. Given only the Sentinels' addresses, each
+// library can use its usual features and loses no acknowledged increment in a failover.
 func TestLibraries(t *testing.T) {
-	cluster, to := start(t)
+	cluster, target := startCluster(t)
 	dir := t.TempDir()
 	var libraries []*Library
 	for _, name := range Names() {
 		t.Run(name, func(t *testing.T) {
-			l := find(t, dir, name)
+			l := mustFindLibrary(t, dir, name)
 			libraries = append(libraries, l)
-			results, version, err := l.Features(testkit.Context(t), to, "features:"+name)
+			results, version, err := l.Features(testkit.Context(t), target, "features:"+name)
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Log(version)
-			shown := checkFeatures(t, results)
-			if caches := name == "rueidis" || name == "redigo" || name == "node-redis"; shown["caching"] != caches {
-				t.Errorf("client-side caching: used %t, want %t", shown["caching"], caches)
+			tested := checkFeatures(t, results)
+			if caches := name == "rueidis" || name == "redigo" || name == "node-redis"; tested["caching"] != caches {
+				t.Errorf("client-side caching: used %t, want %t", tested["caching"], caches)
 			}
 		})
 	}
-	t.Run("Sentinel beside the application", func(t *testing.T) {
-		l := find(t, dir, "redis-py")
-		alone := to
-		alone.Sentinels = []string{beside(t, cluster)}
-		results, _, err := l.Features(testkit.Context(t), alone, "features:beside")
+	t.Run("Sentinel as a sidecar", func(t *testing.T) {
+		l := mustFindLibrary(t, dir, "redis-py")
+		viaSidecar := target
+		viaSidecar.Sentinels = []string{startSentinelSidecar(t, cluster)}
+		results, _, err := l.Features(testkit.Context(t), viaSidecar, "features:beside")
 		if err != nil {
 			t.Fatal(err)
 		}
 		checkFeatures(t, results)
 	})
-	t.Run("count", func(t *testing.T) { count(t, cluster, to, libraries) })
+	t.Run("count", func(t *testing.T) { testFailovers(t, cluster, target, libraries) })
 }
 
 // checkFeatures checks that all features work, and returns the names of those that the library has.
 func checkFeatures(t *testing.T, results []Result) map[string]bool {
 	t.Helper()
-	shown := map[string]bool{}
+	tested := map[string]bool{}
 	for _, r := range results {
-		shown[r.Feature] = true
+		tested[r.Feature] = true
 		if r.Problem != "" {
 			t.Errorf("%s: %s", r.Feature, r.Problem)
 		}
 	}
-	for _, f := range every {
-		if !shown[f] {
+	for _, f := range commonFeatures {
+		if !tested[f] {
 			t.Errorf("%s: not tested", f)
 		}
 	}
-	return shown
+	return tested
 }
 
-// beside starts a process with only the role sentinel and returns its address once it knows all
-// members.
-func beside(t *testing.T, cluster *procs.Cluster) string {
+// startSentinelSidecar starts a process that has only the sentinel role, and returns its address
+// once it knows all members.
+func startSentinelSidecar(t *testing.T, cluster *procs.Cluster) string {
 	t.Helper()
 	lab := procs.ForTest(t)
-	path, err := binary()
+	path, err := buildPingd()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,22 +175,22 @@ func beside(t *testing.T, cluster *procs.Cluster) string {
 	return addr
 }
 
-// counting is a client that increments a key.
-type counting struct {
+// incrementer is a client that increments a key.
+type incrementer struct {
 	name string
 	key  string
 	rec  *loadgen.Recorder
 }
 
-// promised is how long writes may be refused.
-const promised = time.Second
+// maxWritePause is the longest pause in writes that is promised for a failover.
+const maxWritePause = time.Second
 
-// count runs an incrementing client with every library through an orderly fail-over and a kill
-// of the leader. No acknowledged increment may be missing. How long writes are refused is
-// measured with a client that tries the next node at once; the times of the libraries, which
-// wait before they reconnect, are logged.
-func count(t *testing.T, cluster *procs.Cluster, to Target, libraries []*Library) {
-	counters := []*counting{{"next node at once", "count", loadgen.NewRecorder(0)}}
+// testFailovers runs an incrementing client for every library through a graceful failover and a
+// kill of the leader. No acknowledged increment may be lost. The pause in writes is checked with an
+// extra client that tries the next node at once. The libraries wait before they reconnect, so their
+// pauses are only logged.
+func testFailovers(t *testing.T, cluster *procs.Cluster, target Target, libraries []*Library) {
+	counters := []*incrementer{{"next node at once", "count", loadgen.NewRecorder(0)}}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var running sync.WaitGroup
@@ -202,21 +203,21 @@ func count(t *testing.T, cluster *procs.Cluster, to Target, libraries []*Library
 		}
 	})
 	for _, l := range libraries {
-		c := &counting{l.Name, "count:" + l.Name, loadgen.NewRecorder(0)}
+		c := &incrementer{l.Name, "count:" + l.Name, loadgen.NewRecorder(0)}
 		counters = append(counters, c)
 		running.Go(func() {
-			if err := l.Count(ctx, to, c.key, c.rec); err != nil {
+			if err := l.Count(ctx, target, c.key, c.rec); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	progress(t, counters)
+	awaitProgress(t, counters)
 	faults := []struct {
 		name   string
 		inject func(t *testing.T, leader *procs.Node)
 	}{
 		{"SENTINEL FAILOVER", func(t *testing.T, leader *procs.Node) {
-			if _, err := respclient.AskAs(testkit.Context(t), leader.Sentinel, secret, "SENTINEL", "FAILOVER", to.Master); err != nil {
+			if _, err := respclient.AskAs(testkit.Context(t), leader.Sentinel, secret, "SENTINEL", "FAILOVER", target.Master); err != nil {
 				t.Fatal(err)
 			}
 		}},
@@ -227,58 +228,59 @@ func count(t *testing.T, cluster *procs.Cluster, to Target, libraries []*Library
 		}},
 	}
 	for _, f := range faults {
-		testkit.CheckDuration(t, f.name+": writes were refused for", injectFault(t, cluster, counters, f.name, f.inject), promised)
+		testkit.CheckDuration(t, f.name+": pause in writes", injectFault(t, cluster, counters, f.name, f.inject), maxWritePause)
 	}
 	stop()
 	running.Wait()
 	for _, c := range counters {
-		account(t, cluster, c)
+		checkNoneLost(t, cluster, c)
 	}
 }
 
-// injectFault injects one fault while all clients write, and returns how long writes were refused.
-func injectFault(t *testing.T, cluster *procs.Cluster, counters []*counting, name string, fault func(*testing.T, *procs.Node)) time.Duration {
+// injectFault injects one fault while all clients write, and returns the pause in writes that the
+// first client saw.
+func injectFault(t *testing.T, cluster *procs.Cluster, counters []*incrementer, name string, fault func(*testing.T, *procs.Node)) time.Duration {
 	t.Helper()
 	leader, err := cluster.WaitHealthy(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	progress(t, counters)
-	var at []time.Duration
+	awaitProgress(t, counters)
+	var faultAt []time.Duration
 	for _, c := range counters {
-		at = append(at, c.rec.Since())
+		faultAt = append(faultAt, c.rec.Since())
 	}
 	fault(t, leader)
-	// Some versions of some libraries wait for the killed node: they must continue when it is
-	// back.
-	patience, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	// Some library versions wait for the killed node. That is tolerated, but they must continue
+	// once the node is back.
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	if err := acknowledged(patience, counters); err != nil {
-		t.Logf("%s: not before the node is back: %v", name, err)
+	if err := waitForAcks(ctx, counters); err != nil {
+		t.Logf("%s: no writes while the node is down: %v", name, err)
 	}
 	if !leader.Running() {
 		if err := leader.Restart(testkit.Context(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	progress(t, counters)
+	awaitProgress(t, counters)
 	var gaps []string
 	for i, c := range counters {
-		gaps = append(gaps, fmt.Sprintf("%s %v", c.name, c.rec.LongestWithin(at[i], c.rec.Since()).Length.Round(time.Millisecond)))
+		gaps = append(gaps, fmt.Sprintf("%s %v", c.name, c.rec.LongestWithin(faultAt[i], c.rec.Since()).Length.Round(time.Millisecond)))
 	}
 	t.Logf("%s: longest time without an acknowledged write: %s", name, strings.Join(gaps, ", "))
-	return counters[0].rec.LongestWithin(at[0], counters[0].rec.Since()).Length
+	return counters[0].rec.LongestWithin(faultAt[0], counters[0].rec.Since()).Length
 }
 
-// progress waits until every client has a write acknowledged.
-func progress(t *testing.T, counters []*counting) {
+// awaitProgress waits until every client has a write acknowledged.
+func awaitProgress(t *testing.T, counters []*incrementer) {
 	t.Helper()
-	if err := acknowledged(testkit.Context(t), counters); err != nil {
+	if err := waitForAcks(testkit.Context(t), counters); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func acknowledged(ctx context.Context, counters []*counting) error {
+func waitForAcks(ctx context.Context, counters []*incrementer) error {
 	var errs []error
 	for _, c := range counters {
 		if err := c.rec.AckedSince(c.rec.Since())(ctx); err != nil {
@@ -289,8 +291,8 @@ func acknowledged(ctx context.Context, counters []*counting) error {
 	return errors.Join(errs...)
 }
 
-// account compares the numbers that a client received with its counter.
-func account(t *testing.T, cluster *procs.Cluster, c *counting) {
+// checkNoneLost compares the numbers that a client received with the final value of its counter.
+func checkNoneLost(t *testing.T, cluster *procs.Cluster, c *incrementer) {
 	t.Helper()
 	r, err := respclient.AskAs(testkit.Context(t), cluster.Stores[0].Redis, secret, "INCRBY", c.key, "0")
 	if err != nil {

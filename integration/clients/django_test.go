@@ -13,9 +13,9 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// django returns a command that runs the Django example. Without Django the test ends as with
-// testkit.Need.
-func django(t *testing.T, words ...string) *exec.Cmd {
+// djangoCommand returns a command that runs the Django example. It fails the test if Django is not
+// installed.
+func djangoCommand(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	if out, err := exec.CommandContext(testkit.Context(t), DebianPython, "-c", "import django, django_redis").CombinedOutput(); err != nil {
 		t.Fatalf("Django: install the Debian packages python3-django and python3-django-redis\n%s", out)
@@ -25,10 +25,10 @@ func django(t *testing.T, words ...string) *exec.Cmd {
 		t.Fatal(err)
 	}
 	script := filepath.Join(root, "integration", "clients", "python", "djangoapp.py")
-	return exec.CommandContext(testkit.Context(t), DebianPython, append([]string{"-B", script}, words...)...)
+	return exec.CommandContext(testkit.Context(t), DebianPython, append([]string{"-B", script}, args...)...)
 }
 
-func run(t *testing.T, cmd *exec.Cmd) string {
+func mustRun(t *testing.T, cmd *exec.Cmd) string {
 	t.Helper()
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -37,15 +37,15 @@ func run(t *testing.T, cmd *exec.Cmd) string {
 	return strings.TrimSpace(string(out))
 }
 
-// The tutorial's Django application needs no change but the address, which may be that of any
-// node.
+// A typical tutorial's Django application works with any node of the cluster, with no change except
+// the address.
 func TestDjangoViewOfATutorial(t *testing.T) {
-	django(t) // skips the test before a cluster is started
-	for i, n := range stores(t, 2, "").Stores {
+	djangoCommand(t) // fail early if Django is missing
+	for i, n := range startStores(t, 2, "").Stores {
 		host, port, _ := strings.Cut(n.Redis, ":")
-		each := django(t, "visits", host, port, "3")
-		if got, want := run(t, each), fmt.Sprintf("%d %d %d", 3*i+1, 3*i+2, 3*i+3); got != want {
-			t.Errorf("visits by way of %s: %s, want %s", n.Name(), got, want)
+		cmd := djangoCommand(t, "visits", host, port, "3")
+		if got, want := mustRun(t, cmd), fmt.Sprintf("%d %d %d", 3*i+1, 3*i+2, 3*i+3); got != want {
+			t.Errorf("visits through %s: %s, want %s", n.Name(), got, want)
 		}
 	}
 }
@@ -53,10 +53,10 @@ func TestDjangoViewOfATutorial(t *testing.T) {
 // Users of a Django application keep their sessions: cache and sessions find the store through
 // Sentinel, write to the leader and read from replicas.
 func TestDjangoCacheAndSessions(t *testing.T) {
-	django(t)
-	_, to := start(t)
-	cmd := django(t, "cache", join(to.Sentinels), to.Master, to.Password, "django")
-	if got := run(t, cmd); !strings.HasPrefix(got, "ok ") {
+	djangoCommand(t)
+	_, target := startCluster(t)
+	cmd := djangoCommand(t, "cache", join(target.Sentinels), target.Master, target.Password, "django")
+	if got := mustRun(t, cmd); !strings.HasPrefix(got, "ok ") {
 		t.Error(got)
 	}
 }

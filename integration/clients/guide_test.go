@@ -14,8 +14,8 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// flat removes indentation and line ends.
-func flat(text string) string { return strings.Join(strings.Fields(text), " ") }
+// collapseSpaces replaces each run of white space with one space.
+func collapseSpaces(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // Examples in docs/clients.md work, because they are parts of programs that the tests run.
 func TestGuideShowsWhatIsRun(t *testing.T) {
@@ -27,14 +27,14 @@ func TestGuideShowsWhatIsRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	programs := map[string]string{} // by language, all in one
+	programs := map[string]string{} // the concatenated sources of each language
 	err = filepath.WalkDir(filepath.Join(root, "integration", "clients"), func(path string, d fs.DirEntry, err error) error {
 		language := map[string]string{".go": "go", ".py": "python", ".mjs": "js"}[filepath.Ext(path)]
 		if err != nil || language == "" || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
 		b, err := os.ReadFile(path)
-		programs[language] += flat(string(b)) + "\n"
+		programs[language] += collapseSpaces(string(b)) + "\n"
 		return err
 	})
 	if err != nil {
@@ -45,7 +45,7 @@ func TestGuideShowsWhatIsRun(t *testing.T) {
 		t.Errorf("only %d examples: fewer than libraries", len(blocks))
 	}
 	for _, b := range blocks {
-		if !strings.Contains(programs[b[1]], flat(b[2])) {
+		if !strings.Contains(programs[b[1]], collapseSpaces(b[2])) {
 			t.Errorf("not in any program:\n%s", b[2])
 		}
 	}

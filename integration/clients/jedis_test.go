@@ -7,11 +7,11 @@ import (
 	"testing"
 )
 
-func jedisLogin(t *testing.T, to Target, addr string) *talk {
+func jedisLogin(t *testing.T, target Target, addr string) *libraryConn {
 	t.Helper()
 	c := dial(t, addr)
-	c.call("AUTH", to.Password)
-	hello := fields(c.call("HELLO 3"))
+	c.call("AUTH", target.Password)
+	hello := replyMap(c.call("HELLO 3"))
 	c.check(hello["server"] == "redis", "HELLO: %v", hello)
 	c.call("CLIENT SETNAME app")
 	c.call("CLIENT SETINFO lib-name jedis")
@@ -19,55 +19,56 @@ func jedisLogin(t *testing.T, to Target, addr string) *talk {
 	return c
 }
 
-// Jedis 6 and 7: JedisSentineled, with reads from replicas.
-func jedis(t *testing.T, to Target) (follow func(t *testing.T)) {
-	var listeners []*talk
+// simulateJedis connects as JedisSentineled of Jedis 6 and 7 does, with reads from replicas. The
+// returned function checks that the library would follow a failover.
+func simulateJedis(t *testing.T, target Target) (checkFailover func(t *testing.T)) {
+	var listeners []*libraryConn
 	var leader string
-	for _, s := range to.Sentinels {
-		c := jedisLogin(t, to, s)
-		leader, _ = c.replicas("SLAVES", to.Master)
+	for _, s := range target.Sentinels {
+		c := jedisLogin(t, target, s)
+		leader, _ = c.awaitReplicas("SLAVES", target.Master)
 		c.call("SUBSCRIBE +switch-master +sdown -sdown +slave")
 		listeners = append(listeners, c)
 	}
-	asking := jedisLogin(t, to, to.Sentinels[0])
-	node := leads(t, func() *talk {
-		c := jedisLogin(t, to, asking.master(to.Master))
+	sentinel := jedisLogin(t, target, target.Sentinels[0])
+	node := connectToLeader(t, func() *libraryConn {
+		c := jedisLogin(t, target, sentinel.masterAddr(target.Master))
 		c.call("SELECT 0")
 		return c
 	})
-	before := write(t, "replay:jedis", func() *talk { return jedisLogin(t, to, leader) })
+	before := incrOnNewConn(t, "replay:jedis", func() *libraryConn { return jedisLogin(t, target, leader) })
 	return func(t *testing.T) {
 		for _, c := range listeners {
 			c.t = t
-			now := c.jedisFollows(to.Master, leader)
-			after := write(t, "replay:jedis", func() *talk { return jedisLogin(t, to, now) })
+			newLeader := c.awaitJedisEvents(target.Master, leader)
+			after := incrOnNewConn(t, "replay:jedis", func() *libraryConn { return jedisLogin(t, target, newLeader) })
 			if after <= before {
-				t.Errorf("the counter goes from %d to %d", before, after)
+				t.Errorf("the counter went from %d to %d", before, after)
 			}
 			before = after
 		}
 		node.t = t
-		node.closed()
+		node.awaitClose()
 	}
 }
 
-// jedisFollows reads messages until they have announced a new leader and its two replicas. The
-// library reads words by their position, and fails for good if one is missing.
-func (c *talk) jedisFollows(name, leader string) (now string) {
+// awaitJedisEvents reads events until they have announced a new leader and its two replicas. Jedis
+// accesses the words of an event by position, and fails permanently if a word is missing.
+func (c *libraryConn) awaitJedisEvents(name, leader string) (newLeader string) {
 	c.t.Helper()
-	now = leader
-	for replicas := 0; now == leader || replicas < 2; {
-		switch channel, words := c.event(); {
+	newLeader = leader
+	for replicas := 0; newLeader == leader || replicas < 2; {
+		switch channel, words := c.readEvent(); {
 		case channel == "+switch-master":
 			c.check(words[0] == name, "%s %v", channel, words)
-			now, replicas = net.JoinHostPort(words[3], words[4]), 0
+			newLeader, replicas = net.JoinHostPort(words[3], words[4]), 0
 		case channel == "+slave":
-			c.check(words[5] == name && net.JoinHostPort(words[6], words[7]) == now, "%s %v, %s leads", channel, words, now)
+			c.check(words[5] == name && net.JoinHostPort(words[6], words[7]) == newLeader, "%s %v, the leader is %s", channel, words, newLeader)
 			replicas++
 		case words[0] == "master", channel == "-sdown" && len(words) < 6:
 		default:
 			c.check(words[5] == name, "%s %v", channel, words)
 		}
 	}
-	return now
+	return newLeader
 }

@@ -7,58 +7,60 @@ import (
 	"testing"
 )
 
-func lettuceLogin(t *testing.T, to Target, addr string) *talk {
+func lettuceLogin(t *testing.T, target Target, addr string) *libraryConn {
 	t.Helper()
 	c := dial(t, addr)
-	hello := fields(c.call("HELLO 3 AUTH default", to.Password, "SETNAME", "app"))
+	hello := replyMap(c.call("HELLO 3 AUTH default", target.Password, "SETNAME", "app"))
 	c.check(hello["version"] != "" && hello["mode"] != "", "HELLO: %v", hello)
 	c.call("CLIENT SETINFO lib-name Lettuce")
 	c.call("CLIENT SETINFO lib-ver 7.0.0")
-	c.refused("CLIENT MAINT_NOTIFICATIONS on") // as from an older server
+	// Lettuce accepts an error, which older Redis versions return too
+	c.callExpectingError("CLIENT MAINT_NOTIFICATIONS on")
 	return c
 }
 
-// lettuceTopology sends what MasterReplica sends, and returns the leader.
-func lettuceTopology(t *testing.T, to Target, c *talk) (leader string) {
+// lettuceTopology discovers the topology as Lettuce's MasterReplica does, and returns the leader.
+func lettuceTopology(t *testing.T, target Target, c *libraryConn) (leader string) {
 	t.Helper()
-	leader = address(t, fields(c.call("SENTINEL MASTER", to.Master)))
-	c.replicas("SLAVES", to.Master)
+	leader = parseAddress(t, replyMap(c.call("SENTINEL MASTER", target.Master)))
+	c.awaitReplicas("SLAVES", target.Master)
 	return leader
 }
 
-// Lettuce 6 and 7: MasterReplica with the URI of Sentinels, subscribed to all channels. It reads
-// the topology again five seconds after the first relevant message.
-func lettuce(t *testing.T, to Target) (follow func(t *testing.T)) {
-	var listeners []*talk
-	for _, s := range to.Sentinels {
-		c := lettuceLogin(t, to, s)
+// simulateLettuce connects as MasterReplica of Lettuce 6 and 7 does with a Sentinel URI. Lettuce
+// subscribes to all channels, and reads the topology again five seconds after the first relevant
+// event. The returned function checks that the library would follow a failover.
+func simulateLettuce(t *testing.T, target Target) (checkFailover func(t *testing.T)) {
+	var listeners []*libraryConn
+	for _, s := range target.Sentinels {
+		c := lettuceLogin(t, target, s)
 		c.call("PSUBSCRIBE *")
 		listeners = append(listeners, c)
 	}
-	asking := lettuceLogin(t, to, to.Sentinels[0])
-	leader := lettuceTopology(t, to, asking)
-	node := leads(t, func() *talk { return lettuceLogin(t, to, lettuceTopology(t, to, asking)) })
-	before := write(t, "replay:lettuce", func() *talk { return lettuceLogin(t, to, leader) })
+	sentinel := lettuceLogin(t, target, target.Sentinels[0])
+	leader := lettuceTopology(t, target, sentinel)
+	node := connectToLeader(t, func() *libraryConn { return lettuceLogin(t, target, lettuceTopology(t, target, sentinel)) })
+	before := incrOnNewConn(t, "replay:lettuce", func() *libraryConn { return lettuceLogin(t, target, leader) })
 	return func(t *testing.T) {
 		for _, c := range listeners {
 			c.t = t
-			c.lettuceFollows(to.Master)
+			c.awaitLettuceEvents(target.Master)
 		}
-		node.t, asking.t = t, t
-		node.closed()
-		after := write(t, "replay:lettuce", func() *talk { return lettuceLogin(t, to, lettuceTopology(t, to, asking)) })
+		node.t, sentinel.t = t, t
+		node.awaitClose()
+		after := incrOnNewConn(t, "replay:lettuce", func() *libraryConn { return lettuceLogin(t, target, lettuceTopology(t, target, sentinel)) })
 		if after <= before {
-			t.Errorf("the counter goes from %d to %d", before, after)
+			t.Errorf("the counter went from %d to %d", before, after)
 		}
 	}
 }
 
-// lettuceFollows reads messages until those have arrived that make the library read the topology
-// again, in the form that it expects.
-func (c *talk) lettuceFollows(name string) {
+// awaitLettuceEvents waits for the events that make Lettuce read the topology again, and checks
+// that they have the form that it expects.
+func (c *libraryConn) awaitLettuceEvents(name string) {
 	c.t.Helper()
 	for switched, replicas := false, 0; !switched || replicas < 2; {
-		channel, words := c.event()
+		channel, words := c.readEvent()
 		text := strings.Join(words, " ")
 		switch channel {
 		case "+switch-master":

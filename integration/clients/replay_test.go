@@ -16,15 +16,15 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// talk is a connection of a library that is not installed: the test sends what the library's
-// public sources send, and reads from the answers what they read. A lost connection
-// fails the test, except in closed.
-type talk struct {
+// libraryConn simulates a connection of a library that is not installed. The test sends the
+// commands that the library sends according to its public sources, and reads the same parts of the
+// replies. A lost connection fails the test, except in awaitClose.
+type libraryConn struct {
 	t    *testing.T
 	conn *respclient.Conn
 }
 
-func dial(t *testing.T, addr string) *talk {
+func dial(t *testing.T, addr string) *libraryConn {
 	t.Helper()
 	c, err := respclient.Dial(testkit.Context(t), addr)
 	if err != nil {
@@ -34,11 +34,11 @@ func dial(t *testing.T, addr string) *talk {
 	if err := c.SetDeadline(time.Now().Add(testkit.Patience)); err != nil {
 		t.Fatal(err)
 	}
-	return &talk{t: t, conn: c}
+	return &libraryConn{t: t, conn: c}
 }
 
-// call sends one command: words is split at spaces, arg is not.
-func (c *talk) call(words string, arg ...string) respclient.Reply {
+// call sends one command. It splits words at spaces, and appends arg unchanged.
+func (c *libraryConn) call(words string, arg ...string) respclient.Reply {
 	c.t.Helper()
 	r, err := c.conn.Call(append(strings.Fields(words), arg...)...)
 	if err != nil {
@@ -47,14 +47,14 @@ func (c *talk) call(words string, arg ...string) respclient.Reply {
 	return r
 }
 
-// text is call for a status or bulk reply.
-func (c *talk) text(words string, arg ...string) string {
+// callText is like call, but returns the text of a status or bulk reply.
+func (c *libraryConn) callText(words string, arg ...string) string {
 	c.t.Helper()
 	return c.call(words, arg...).Text
 }
 
-// refused is call for a command that must return an error; it returns the error's text.
-func (c *talk) refused(words string) string {
+// callExpectingError sends a command that must fail, and returns the text of the error.
+func (c *libraryConn) callExpectingError(words string) string {
 	c.t.Helper()
 	_, err := c.conn.Call(strings.Fields(words)...)
 	var refusal respclient.Error
@@ -65,15 +65,15 @@ func (c *talk) refused(words string) string {
 }
 
 // check fails the test unless ok is true.
-func (c *talk) check(ok bool, format string, args ...any) {
+func (c *libraryConn) check(ok bool, format string, args ...any) {
 	c.t.Helper()
 	if !ok {
 		c.t.Errorf(format, args...)
 	}
 }
 
-// event reads the next message and returns its channel and the words of its text.
-func (c *talk) event() (channel string, words []string) {
+// readEvent reads the next Pub/Sub message and returns its channel and the words of its text.
+func (c *libraryConn) readEvent() (channel string, words []string) {
 	c.t.Helper()
 	for {
 		r, err := c.conn.Read()
@@ -86,24 +86,24 @@ func (c *talk) event() (channel string, words []string) {
 	}
 }
 
-// closed waits until the node closes the connection, which is the only sign of a new leader for
-// some libraries.
-func (c *talk) closed() {
+// awaitClose waits until the node closes the connection. For some libraries that is the only sign
+// of a new leader.
+func (c *libraryConn) awaitClose() {
 	c.t.Helper()
 	for {
 		_, err := c.conn.Read()
-		var late net.Error
+		var netErr net.Error
 		switch {
-		case errors.As(err, &late) && late.Timeout():
-			c.t.Fatalf("the old leader keeps its connection: %v", err)
+		case errors.As(err, &netErr) && netErr.Timeout():
+			c.t.Fatalf("the old leader has not closed the connection: %v", err)
 		case err != nil:
 			return
 		}
 	}
 }
 
-// fields returns a reply of alternating names and values as a map, in RESP2 and RESP3.
-func fields(r respclient.Reply) map[string]string {
+// replyMap returns a reply of alternating names and values as a map, in RESP2 and RESP3.
+func replyMap(r respclient.Reply) map[string]string {
 	m := map[string]string{}
 	for pair := range slices.Chunk(r.Items, 2) {
 		m[pair[0].Text] = pair[len(pair)-1].Text
@@ -111,9 +111,9 @@ func fields(r respclient.Reply) map[string]string {
 	return m
 }
 
-// address returns host:port from a reply of SENTINEL MASTER or REPLICAS. The port must be a
+// parseAddress returns host:port from a reply of SENTINEL MASTER or REPLICAS. The port must be a
 // number.
-func address(t *testing.T, m map[string]string) string {
+func parseAddress(t *testing.T, m map[string]string) string {
 	t.Helper()
 	if _, err := strconv.Atoi(m["port"]); err != nil || m["ip"] == "" {
 		t.Fatalf("no address in %v", m)
@@ -121,8 +121,8 @@ func address(t *testing.T, m map[string]string) string {
 	return net.JoinHostPort(m["ip"], m["port"])
 }
 
-// healthy reports whether a replica has none of the flags for which libraries ignore it.
-func healthy(flags string) bool {
+// isUsableReplica reports whether a replica has none of the flags for which libraries ignore it.
+func isUsableReplica(flags string) bool {
 	return flags != "" && !strings.Contains(flags, "s_down") && !strings.Contains(flags, "o_down") && !strings.Contains(flags, "disconnected")
 }
 
@@ -137,8 +137,8 @@ func infoFields(text string) map[string]string {
 	return m
 }
 
-// master gets the leader's address as all three libraries do.
-func (c *talk) master(name string) string {
+// masterAddr gets the leader's address as all three libraries do.
+func (c *libraryConn) masterAddr(name string) string {
 	c.t.Helper()
 	r := c.call("SENTINEL GET-MASTER-ADDR-BY-NAME", name)
 	if len(r.Items) != 2 {
@@ -147,32 +147,32 @@ func (c *talk) master(name string) string {
 	return net.JoinHostPort(r.Items[0].Text, r.Items[1].Text)
 }
 
-// The test plays three libraries: they connect, the leadership is transferred, and they must find
-// the new leader.
+// The test simulates three libraries. They connect, the leadership is transferred, and they must
+// find the new leader.
 func TestLibrariesThatAreNotInstalled(t *testing.T) {
-	_, to := start(t, procs.CalmElections)
-	followers := []struct {
+	_, target := startCluster(t, procs.CalmElections)
+	libraries := []struct {
 		name   string
 		follow func(t *testing.T)
-	}{{"Jedis", jedis(t, to)}, {"Lettuce", lettuce(t, to)}, {"StackExchange.Redis", stackExchange(t, to)}}
-	s := dial(t, to.Sentinels[0])
-	s.call("AUTH", to.Password)
-	was := s.master(to.Master)
-	s.call("SENTINEL FAILOVER", to.Master)
-	testkit.Eventually(t, "another leader", func() bool { return s.master(to.Master) != was })
-	for _, f := range followers {
+	}{{"Jedis", simulateJedis(t, target)}, {"Lettuce", simulateLettuce(t, target)}, {"StackExchange.Redis", simulateStackExchange(t, target)}}
+	s := dial(t, target.Sentinels[0])
+	s.call("AUTH", target.Password)
+	oldLeader := s.masterAddr(target.Master)
+	s.call("SENTINEL FAILOVER", target.Master)
+	testkit.Eventually(t, "another leader", func() bool { return s.masterAddr(target.Master) != oldLeader })
+	for _, f := range libraries {
 		t.Run(f.name, func(t *testing.T) { f.follow(t) })
 	}
 }
 
-// replicas waits until Sentinel lists two replicas that libraries would read from, and returns
+// awaitReplicas waits until Sentinel lists two replicas that libraries would read from, and returns
 // them with the leader.
-func (c *talk) replicas(sub, name string) (leader string, list []map[string]string) {
+func (c *libraryConn) awaitReplicas(subcommand, name string) (leader string, list []map[string]string) {
 	c.t.Helper()
 	testkit.Eventually(c.t, "two replicas", func() bool {
-		leader, list = c.master(name), nil
-		for _, r := range c.call("SENTINEL "+sub, name).Items {
-			if m := fields(r); healthy(m["flags"]) && address(c.t, m) != leader {
+		leader, list = c.masterAddr(name), nil
+		for _, r := range c.call("SENTINEL "+subcommand, name).Items {
+			if m := replyMap(r); isUsableReplica(m["flags"]) && parseAddress(c.t, m) != leader {
 				list = append(list, m)
 			}
 		}
@@ -181,17 +181,17 @@ func (c *talk) replicas(sub, name string) (leader string, list []map[string]stri
 	return leader, list
 }
 
-// write increments key on a new connection, and returns its value.
-func write(t *testing.T, key string, connect func() *talk) int64 {
+// incrOnNewConn increments key on a new connection, and returns its value.
+func incrOnNewConn(t *testing.T, key string, connect func() *libraryConn) int64 {
 	t.Helper()
 	return connect().call("INCR", key).Int
 }
 
-// leads returns a connection to a node that reports itself as the leader. The node closes it when
+// connectToLeader returns a connection to a node that reports itself as the leader. The node closes it when
 // it stops being the leader.
-func leads(t *testing.T, connect func() *talk) (c *talk) {
+func connectToLeader(t *testing.T, connect func() *libraryConn) (c *libraryConn) {
 	t.Helper()
-	testkit.Eventually(t, "a leader that says so", func() bool {
+	testkit.Eventually(t, "a node that reports the role master", func() bool {
 		c = connect()
 		role := c.call("ROLE").Items
 		return len(role) > 0 && role[0].Text == "master"

@@ -9,86 +9,88 @@ import (
 	"pingd/integration/testkit"
 )
 
-func stackExchangeSentinel(t *testing.T, to Target, addr string) *talk {
+func stackExchangeSentinel(t *testing.T, target Target, addr string) *libraryConn {
 	t.Helper()
 	c := dial(t, addr)
-	c.call("AUTH", to.Password)
+	c.call("AUTH", target.Password)
 	list := c.call("SENTINEL MASTERS").Items
-	c.check(len(list) == 1 && fields(list[0])["name"] == to.Master, "SENTINEL MASTERS: %+v", list)
+	c.check(len(list) == 1 && replyMap(list[0])["name"] == target.Master, "SENTINEL MASTERS: %+v", list)
 	c.call("INFO replication")
-	info := infoFields(c.text("INFO server"))
+	info := infoFields(c.callText("INFO server"))
 	c.check(info["redis_mode"] == "sentinel" && info["run_id"] != "", "INFO server: %v", info)
-	c.check(c.text("PING") == "PONG", "PING is not answered")
+	c.check(c.callText("PING") == "PONG", "PING did not return PONG")
 	return c
 }
 
 // stackExchangeNode connects to a node. The library recognizes the kind of server by the commands
-// that it refuses.
-func stackExchangeNode(t *testing.T, to Target, addr string) (c *talk, role string) {
+// that the server rejects.
+func stackExchangeNode(t *testing.T, target Target, addr string) (c *libraryConn, role string) {
 	t.Helper()
 	c = dial(t, addr)
-	c.call("AUTH", to.Password)
+	c.call("AUTH", target.Password)
 	c.call("CLIENT SETNAME app(SE.Redis-v2.8)")
 	c.call("CLIENT SETINFO lib-name SE.Redis")
 	c.call("CLIENT SETINFO lib-ver 2.8")
 	id := c.call("CLIENT ID")
 	c.check(id.Kind == ':' && id.Int > 0, "CLIENT ID: %+v", id)
 	for name, want := range map[string]string{"timeout": "0", "replica-read-only": "no", "databases": "16"} {
-		got := fields(c.call("CONFIG GET", name))[name]
+		got := replyMap(c.call("CONFIG GET", name))[name]
 		c.check(got == want, "CONFIG GET %s: %q, want %q", name, got, want)
 	}
-	unknown := c.refused("SENTINEL MASTERS") // a Sentinel would answer
+	unknown := c.callExpectingError("SENTINEL MASTERS") // only a Sentinel accepts this
 	c.check(strings.HasPrefix(unknown, "ERR unknown command"), "SENTINEL MASTERS: %s", unknown)
-	replication := infoFields(c.text("INFO replication"))
+	replication := infoFields(c.callText("INFO replication"))
 	role = replication["role"]
-	c.check(role == "master" || role == "slave" && replication["master_host"] != "" && replication["master_port"] != "",
-		"INFO replication: %v", replication)
-	server := infoFields(c.text("INFO server"))
+	hasMasterAddr := replication["master_host"] != "" && replication["master_port"] != ""
+	c.check(role == "master" || (role == "slave" && hasMasterAddr), "INFO replication: %v", replication)
+	server := infoFields(c.callText("INFO server"))
 	c.check(server["redis_mode"] == "standalone" && strings.Count(server["redis_version"], ".") == 2 && server["run_id"] != "",
 		"INFO server: %v", server)
-	c.refused("CLUSTER NODES") // a node of a Redis Cluster would answer
-	c.check(c.text("ECHO id-of-mine") == "id-of-mine", "ECHO answers something else")
+	c.callExpectingError("CLUSTER NODES") // only a node of a Redis Cluster accepts this
+	c.check(c.callText("ECHO id-of-mine") == "id-of-mine", "ECHO did not return its argument")
 	tie := c.call("GET __Booksleeve_TieBreak")
 	c.check(tie.Nil, "the tie breaker is set: %+v", tie)
 	return c, role
 }
 
-// StackExchange.Redis 2: serviceName in the configuration.
-func stackExchange(t *testing.T, to Target) (follow func(t *testing.T)) {
-	asking, listener := stackExchangeSentinel(t, to, to.Sentinels[0]), stackExchangeSentinel(t, to, to.Sentinels[1])
+// simulateStackExchange connects as StackExchange.Redis 2 does with serviceName in its
+// configuration. The returned function checks that the library would follow a failover.
+func simulateStackExchange(t *testing.T, target Target) (checkFailover func(t *testing.T)) {
+	sentinel, listener := stackExchangeSentinel(t, target, target.Sentinels[0]), stackExchangeSentinel(t, target, target.Sentinels[1])
 	listener.call("SUBSCRIBE +switch-master")
 	listener.call("SUBSCRIBE +sentinel")
-	others := asking.call("SENTINEL SENTINELS", to.Master).Items
-	asking.check(len(others) == 2 && address(t, fields(others[0])) != "", "SENTINEL SENTINELS: %+v", others)
-	connect := func(t *testing.T) *talk {
-		c, _ := stackExchangeNode(t, to, asking.master(to.Master))
+	others := sentinel.call("SENTINEL SENTINELS", target.Master).Items
+	sentinel.check(len(others) == 2 && parseAddress(t, replyMap(others[0])) != "", "SENTINEL SENTINELS: %+v", others)
+	connect := func(t *testing.T) *libraryConn {
+		c, _ := stackExchangeNode(t, target, sentinel.masterAddr(target.Master))
 		return c
 	}
-	testkit.Eventually(t, "a leader and two replicas that say so", func() bool {
-		leader, list := asking.replicas("REPLICAS", to.Master)
-		_, role := stackExchangeNode(t, to, leader)
-		fit := role == "master"
+	testkit.Eventually(t, "a leader and two replicas that report their roles", func() bool {
+		leader, list := sentinel.awaitReplicas("REPLICAS", target.Master)
+		_, role := stackExchangeNode(t, target, leader)
+		rolesMatch := role == "master"
 		for _, m := range list {
-			_, role := stackExchangeNode(t, to, address(t, m))
-			fit = fit && role == "slave"
+			_, role := stackExchangeNode(t, target, parseAddress(t, m))
+			rolesMatch = rolesMatch && role == "slave"
 		}
-		return fit
+		return rolesMatch
 	})
-	node := leads(t, func() *talk { return connect(t) })
-	changes := leads(t, func() *talk { return connect(t) }) // its second connection
+	node := connectToLeader(t, func() *libraryConn { return connect(t) })
+	// the library's connection for subscriptions
+	changes := connectToLeader(t, func() *libraryConn { return connect(t) })
 	changes.call("SUBSCRIBE __Booksleeve_MasterChanged")
-	before := write(t, "replay:stackexchange", func() *talk { return connect(t) })
+	before := incrOnNewConn(t, "replay:stackexchange", func() *libraryConn { return connect(t) })
 	return func(t *testing.T) {
-		listener.t, asking.t, node.t, changes.t = t, t, t, t
+		listener.t, sentinel.t, node.t, changes.t = t, t, t, t
 		for switched := false; !switched; {
-			channel, words := listener.event()
+			channel, words := listener.readEvent()
 			switched = channel == "+switch-master"
-			listener.check(!switched || words[0] == to.Master && len(words) == 5, "%s %v", channel, words)
+			listener.check(!switched || (words[0] == target.Master && len(words) == 5), "%s %v", channel, words)
 		}
-		node.closed()
-		changes.closed()
-		if after := write(t, "replay:stackexchange", func() *talk { return connect(t) }); after <= before {
-			t.Errorf("the counter goes from %d to %d", before, after)
+		node.awaitClose()
+		changes.awaitClose()
+		if after := incrOnNewConn(t, "replay:stackexchange", func() *libraryConn { return connect(t) }); after <= before {
+			t.Errorf("the counter went from %d to %d", before, after)
 		}
 	}
 }

@@ -19,16 +19,16 @@ import (
 
 // addressWatcher closes the connections to the virtual address that died because the address moved.
 //
-// No server can save a connection whose own end was at the lost holder. A real client learns of the
-// loss when the new holder resets its next retransmission or keepalive probe, so the delay depends on
-// the client's timers and not on pingd. A short timeout in the client would hide a proxy that hangs.
-// The clients of the drills therefore have no such timeout, and give a connection up only when the
-// ARP table of their machine shows that the address is at another machine.
+// No server can save a connection that terminated at the lost holder. A real client learns of the
+// loss when the new holder resets its next retransmission or keepalive probe, so the delay depends
+// on the client's timers and not on pingd. A short timeout in the client would hide a proxy that
+// hangs. The clients of the drills therefore have no such timeout. They abandon a connection only
+// when their machine's ARP table shows that the address has moved to another machine.
 type addressWatcher struct {
 	mu          sync.Mutex
 	arpTable    *os.File            // of the client machine
 	mac         string              // the last hardware address that the table had for the virtual address
-	connections map[net.Conn]string // the hardware address at which each connection ends
+	connections map[net.Conn]string // the hardware address that each connection was opened to
 }
 
 func watchAddress(t *testing.T, client *procs.Machine) *addressWatcher {
@@ -104,8 +104,9 @@ func (s *site) dial(ctx context.Context, network, address string) (net.Conn, err
 		if strings.HasPrefix(address, virtualIP+":") {
 			s.address.track(conn)
 		}
-		// Only a probe reveals that a machine has rebooted and has taken the address again. An error
-		// means that the connection is closed already, which its first use reports.
+		// Only a keepalive probe reveals that a machine has rebooted and has taken the address
+		// again. An error here means that the connection is already closed, which its first use
+		// reports.
 		_ = conn.(*net.TCPConn).SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 100})
 		return conn, nil
 	}

@@ -24,7 +24,7 @@ const (
 // request to a silent machine if pingd does not notice the loss.
 const hangLimit = 10 * time.Second
 
-// checks judge a drill after the site has recovered and the load has stopped.
+// checks evaluate a drill after the site has recovered and the load has stopped.
 var checks = []func(*drill){
 	(*drill).checkFailures,
 	(*drill).checkDurations,
@@ -70,7 +70,8 @@ func (d *drill) checkSlowRequest() {
 	}
 }
 
-// checkLedgers demands that no number was given twice and that the store has all acknowledged numbers.
+// checkLedgers checks that no number was returned twice and that the store has all acknowledged
+// increments.
 func (d *drill) checkLedgers() {
 	for _, l := range []*ledger{d.site.visits, d.site.writes} {
 		var final int64
@@ -87,7 +88,7 @@ func (d *drill) checkLedgers() {
 	}
 }
 
-// checkOrders demands that the application executed each successful POST once, and no POST twice.
+// checkOrders checks that the application executed each successful POST once, and no POST twice.
 func (d *drill) checkOrders() {
 	orders, err := os.ReadFile(filepath.Join(d.site.shopDir, "orders"))
 	must(d.t, err)
@@ -96,7 +97,9 @@ func (d *drill) checkOrders() {
 		executions[id]++
 	}
 	for _, r := range d.requests {
-		if n := executions[r.id]; r.client.kind == unretryable && (n > 1 || n == 0 && r.err == nil) {
+		n := executions[r.id]
+		succeededButMissing := n == 0 && r.err == nil
+		if r.client.kind == unretryable && (n > 1 || succeededButMissing) {
 			d.t.Errorf("executed %d times: %s", n, d.describe(r))
 		}
 	}

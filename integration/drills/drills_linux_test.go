@@ -27,6 +27,8 @@ var (
 	detailsFlag = flag.Bool("drills.details", false, "log the affected requests and the logs of all services for drills that pass, too")
 )
 
+// TestDrills injects each fault into each position of a cluster under load, and checks what the
+// clients see.
 func TestDrills(t *testing.T) {
 	binary := *binaryFlag
 	if binary == "" {
@@ -49,7 +51,8 @@ func TestDrills(t *testing.T) {
 	// t.Parallel would limit the drills to the number of CPUs, but they mostly wait.
 	var running sync.WaitGroup
 	for _, d := range drills {
-		if d.site = <-idleSites; d.site.broken {
+		d.site = <-idleSites
+		if d.site.broken {
 			t.Errorf("a cluster has not recovered, so %s/%s and all later drills were not run", d.fault.name, d.position.name)
 			break
 		}
@@ -90,7 +93,7 @@ type drill struct {
 	site     *site
 
 	t         *testing.T
-	ctx       context.Context // ends with the drill
+	ctx       context.Context // is cancelled when the drill ends
 	target    *node           // the machine that fails
 	survivors []*node
 	load      *load
@@ -151,7 +154,7 @@ func (d *drill) prepare() (finishSlowRequest func() error) {
 		finishSlowRequest, err = d.startSlowRequest()
 		must(d.t, err)
 		must(d.t, d.load.awaitService(d.ctx, time.Now()))
-		if now, err := d.site.readRoles(d.ctx, d.target); err == nil && d.position.find(d.site, now) == d.target {
+		if current, err := d.site.readRoles(d.ctx, d.target); err == nil && d.position.find(d.site, current) == d.target {
 			return finishSlowRequest
 		}
 		d.load.close()
@@ -161,22 +164,22 @@ func (d *drill) prepare() (finishSlowRequest func() error) {
 
 // hold keeps the fault until the cluster has reacted and serves all clients without the target.
 func (d *drill) hold() {
-	since := d.injected.Add(*holdFlag)
-	testkit.Sleep(d.ctx, time.Until(since))
+	holdUntil := d.injected.Add(*holdFlag)
+	testkit.Sleep(d.ctx, time.Until(holdUntil))
 	if d.fault.noticed != nil {
 		must(d.t, await(d.ctx, func(ctx context.Context) error {
-			now, err := d.site.readRoles(ctx, d.survivors[0])
+			current, err := d.site.readRoles(ctx, d.survivors[0])
 			if err != nil {
 				return err
 			}
-			return d.fault.noticed(d.target, now)
+			return d.fault.noticed(d.target, current)
 		}))
 	}
 	must(d.t, d.load.awaitService(d.ctx, time.Now()))
 }
 
-// watchHolders asks by ARP who has the virtual address until stop is called, and records the first
-// request that several machines answer.
+// watchHolders sends ARP requests for the virtual address until stop is called, and records the
+// first request that several machines answer.
 func (d *drill) watchHolders() (stop func()) {
 	var neighbours *procs.Neighbours
 	must(d.t, d.site.client.InNetwork(func() (err error) {
@@ -200,7 +203,7 @@ func (d *drill) watchHolders() (stop func()) {
 	}
 }
 
-// logSizes returns the present size of the log of each service.
+// logSizes returns the current size of each service's log.
 func (s *site) logSizes() map[*procs.Process]int64 {
 	sizes := map[*procs.Process]int64{}
 	for _, n := range s.nodes {

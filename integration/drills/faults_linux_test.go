@@ -53,7 +53,8 @@ var faults = []fault{
 	},
 	{name: "packet-loss", delaysPackets: true, inject: dropFrames(5, 5), repair: dropFrames(0, 0)},
 	{
-		// The machine is back before the others have given it up, and resets their connections.
+		// The machine is back before the others have noticed its loss, and resets their
+		// connections.
 		name: "reboot", losesMachine: true,
 		inject: func(ctx context.Context, n *node) error { return errors.Join(n.PowerOff(), n.boot(ctx)) },
 		repair: func(context.Context, *node) error { return nil },
@@ -76,7 +77,7 @@ func dropFrames(sentPercent, receivedPercent int) action {
 
 func doesNotLead(target *node, now roles) error {
 	if now.leader == target {
-		return fmt.Errorf("%s still leads", target.Name)
+		return fmt.Errorf("%s is still the leader", target.Name)
 	}
 	return nil
 }
@@ -88,7 +89,8 @@ func hasNoRole(target *node, now roles) error {
 	return doesNotLead(target, now)
 }
 
-// position says which roles the failing machine has.
+// position says which roles the failing machine has: whether it leads the stores, and whether it
+// holds the virtual address.
 type position struct {
 	name         string
 	leads, holds bool

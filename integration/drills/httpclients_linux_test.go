@@ -27,16 +27,16 @@ func (d *drill) httpClients() []*client {
 		tcpMode = "http://" + virtualIP + ":9000" // --proxy-tcp in front of the counters
 	)
 	clients := []*client{
-		{"visit, HTTP/1.1, kept connection", retryable, d.visit(d.newTransport(keptConnections), plain)},
-		{"visit, HTTP/2, kept connection", retryable, d.visit(d.newTransport(keptHTTP2), secure)},
+		{"visit, HTTP/1.1, keep-alive", retryable, d.visit(d.newTransport(keepAliveHTTP1), plain)},
+		{"visit, HTTP/2, keep-alive", retryable, d.visit(d.newTransport(keepAliveHTTP2), secure)},
 		{"visit, TCP mode, new connection", retryable, d.visit(d.newTransport(newConnections), tcpMode)},
-		{"visit, TCP mode, kept connection", retryable, d.visit(d.newTransport(keptConnections), tcpMode)},
+		{"visit, TCP mode, keep-alive", retryable, d.visit(d.newTransport(keepAliveHTTP1), tcpMode)},
 		{"GET of the application, HTTPS, new connection", retryable, get(d.newTransport(newConnections), secure+"/shop/")},
 		{"POST to the application, HTTP, new connection", unretryable, order(d.newTransport(newConnections), plain+"/shop/order")},
 	}
 	for _, n := range d.survivors {
 		clients = append(clients,
-			&client{"pingd on " + n.Name, probe, get(d.newTransport(keptConnections), "http://"+n.IP+":8080/alive")},
+			&client{"pingd on " + n.Name, probe, get(d.newTransport(keepAliveHTTP1), "http://"+n.IP+":8080/alive")},
 			&client{"gunicorn on " + n.Name, probe, get(d.newTransport(newConnections), "http://"+n.IP+":8001/")})
 	}
 	return clients
@@ -46,9 +46,9 @@ func (d *drill) httpClients() []*client {
 type connectionUse int
 
 const (
-	newConnections  connectionUse = iota // HTTP/1.1, one connection for each request
-	keptConnections                      // HTTP/1.1 with keep-alive
-	keptHTTP2                            // HTTP/2
+	newConnections connectionUse = iota // HTTP/1.1, one connection for each request
+	keepAliveHTTP1                      // HTTP/1.1 with keep-alive
+	keepAliveHTTP2                      // HTTP/2
 )
 
 // newTransport returns an HTTP transport on the client machine, whose connections end with the drill.
@@ -64,11 +64,11 @@ func (d *drill) newTransport(use connectionUse) *http.Transport {
 		TLSClientConfig:     d.site.tlsConfig(siteName),
 		DisableKeepAlives:   use == newConnections,
 		MaxIdleConnsPerHost: maxInFlight,
-		ForceAttemptHTTP2:   use == keptHTTP2,
+		ForceAttemptHTTP2:   use == keepAliveHTTP2,
 	}
 }
 
-// statusError is a response with another status than 200.
+// statusError is a response with a status other than 200.
 type statusError struct {
 	status int
 	body   string
@@ -91,7 +91,8 @@ func exchange(ctx context.Context, transport *http.Transport, r *request, method
 		content, err = io.ReadAll(response.Body)
 		response.Body.Close()
 	}
-	r.attempts += max(0, int(connections.Load())-1) // the transport itself resends after a kept connection broke
+	// the transport itself retries after a keep-alive connection broke
+	r.attempts += max(0, int(connections.Load())-1)
 	text := strings.TrimSpace(string(content))
 	switch {
 	case err != nil && (method == http.MethodGet || connections.Load() == 0):

@@ -21,12 +21,13 @@ const (
 	resendPause = 50 * time.Millisecond
 	// requestInterval is the time between two requests of one client.
 	requestInterval = 100 * time.Millisecond
-	// maxInFlight limits the requests of one client, as a browser limits its connections to one host.
-	// Without a limit, a host that is busy for a moment would get ever more TLS handshakes to do.
+	// maxInFlight limits the concurrent requests of one client, as a browser limits its connections
+	// to one host. Without a limit, a host that is busy for a moment would fall further and further
+	// behind with TLS handshakes.
 	maxInFlight = 6
 )
 
-// clientKind says what a drill demands for the requests of a client.
+// clientKind says what a drill requires of a client's requests.
 type clientKind int
 
 const (
@@ -70,7 +71,7 @@ type load struct {
 	goroutines sync.WaitGroup
 
 	mu       sync.Mutex
-	requests []request   // in the order of their beginning; ended is zero while a request is in flight
+	requests []request   // in the order in which they began; ended is zero while a request is in flight
 	blocked  []time.Time // when a client that must be served could not send, because it was at maxInFlight
 }
 

@@ -82,9 +82,10 @@ func (s *site) checkBackends(ctx context.Context) error {
 	return nil
 }
 
-// checkNetworks demands that clients reach the only machine that has the virtual address.
+// checkNetworks checks that only one machine has the virtual address, and that clients reach that
+// machine.
 func (s *site) checkNetworks(ctx context.Context) error {
-	now, err := s.readRoles(ctx, s.nodes[0])
+	current, err := s.readRoles(ctx, s.nodes[0])
 	if err != nil {
 		return err
 	}
@@ -98,8 +99,9 @@ func (s *site) checkNetworks(ctx context.Context) error {
 			return strings.HasPrefix(line, "table ") && strings.Contains(line, virtualIP)
 		})
 		hasAddress := slices.ContainsFunc(added, func(line string) bool { return strings.Contains(line, "inet "+virtualIP+"/") })
-		if n == now.holder && !hasAddress || n != now.holder && len(added) > 0 {
-			return fmt.Errorf("clients reach the virtual address at %s, and %s has %q", now.holder.Name, n.Name, added)
+		isHolder := n == current.holder
+		if (isHolder && !hasAddress) || (!isHolder && len(added) > 0) {
+			return fmt.Errorf("clients reach the virtual address at %s, and %s has %q", current.holder.Name, n.Name, added)
 		}
 	}
 	return nil

@@ -27,8 +27,8 @@ const (
 	siteName  = "shop.example.org" // in the certificate for HTTPS clients
 )
 
-// site is a cluster of three machines that are set up as the manual says, and a machine for clients.
-// One drill after the other uses it.
+// site is a cluster of three machines that are set up as the manual says, and a machine for
+// clients. It runs one drill at a time.
 type site struct {
 	nodes   []*node
 	client  *procs.Machine

@@ -15,7 +15,8 @@ const (
 	lateAfter = 250 * time.Millisecond
 	// A surviving process was stalled if its probe had no response for stallAfter.
 	stallAfter = requestInterval + lateAfter
-	// stallAftermath is how long a stall may have effects, until elections and health checks have passed.
+	// stallAftermath is how long a stall may have effects, until elections and health checks have
+	// settled.
 	stallAftermath = 3 * time.Second
 )
 
@@ -122,7 +123,7 @@ func (s summary) String() string {
 	return text
 }
 
-// describe returns a line about a request, with its beginning relative to the fault.
+// describe returns a line about a request, with its start time relative to the fault.
 func (d *drill) describe(r request) string {
 	return fmt.Sprintf("%s: began at %+.2f s, took %.2f s, %d attempts, error: %v",
 		r.client.name, r.began.Sub(d.injected).Seconds(), r.duration().Seconds(), r.attempts, r.err)

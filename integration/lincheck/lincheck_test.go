@@ -6,41 +6,42 @@ import (
 	"time"
 )
 
-// expectError compares an error with a part of its text; "" means no error.
+// expectError checks that the text of err contains want. An empty want means that err must be nil.
 func expectError(t *testing.T, err error, want string) {
 	t.Helper()
-	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		t.Errorf("%v, want %q", err, want)
 	}
 }
 
 func TestCounterViolations(t *testing.T) {
-	good := []CounterOp{{true, 1, 1, 2}, {true, 2, 3, 5}, {false, 1, 3, 4}, {false, 2, 4, 6}, {true, 3, 7, 8}}
+	// Each operation is {Incr, Value, Call, Done}. Every case adds operations to this valid history.
+	valid := []CounterOp{{true, 1, 1, 2}, {true, 2, 3, 5}, {false, 1, 3, 4}, {false, 2, 4, 6}, {true, 3, 7, 8}}
 	for name, c := range map[string]struct {
-		more  []CounterOp
-		local []CounterOp
-		final int64
-		bad   string
+		extra   []CounterOp
+		stale   []CounterOp // READONLY reads, which may be 3ns old
+		final   int64
+		wantErr string
 	}{
-		"right":             {nil, nil, 3, ""},
-		"stale read":        {[]CounterOp{{false, 1, 7, 9}}, nil, 3, "came after an answer of 2"},
-		"twice":             {[]CounterOp{{true, 3, 7, 9}}, nil, 4, "given twice"},
-		"backwards":         {[]CounterOp{{true, 2, 9, 10}}, nil, 4, "came after"},
-		"future":            {[]CounterOp{{false, 3, 5, 6}}, nil, 3, "had been sent"},
-		"lost":              {nil, nil, 2, "the counter is 2"},
-		"too many":          {nil, nil, 4, "the counter is 4"},
-		"old within bounds": {nil, []CounterOp{{false, 1, 7, 9}}, 3, ""},
-		"too old":           {nil, []CounterOp{{false, 1, 9, 10}}, 3, "older than 3ns"},
-		"local future":      {nil, []CounterOp{{false, 3, 5, 6}}, 3, "had been sent"},
+		"valid":                     {nil, nil, 3, ""},
+		"stale read":                {[]CounterOp{{false, 1, 7, 9}}, nil, 3, "came after an answer of 2"},
+		"duplicate":                 {[]CounterOp{{true, 3, 7, 9}}, nil, 4, "given twice"},
+		"backwards":                 {[]CounterOp{{true, 2, 9, 10}}, nil, 4, "came after"},
+		"future":                    {[]CounterOp{{false, 3, 5, 6}}, nil, 3, "had been sent"},
+		"lost":                      {nil, nil, 2, "the counter is 2"},
+		"too many":                  {nil, nil, 4, "the counter is 4"},
+		"READONLY within the bound": {nil, []CounterOp{{false, 1, 7, 9}}, 3, ""},
+		"READONLY too old":          {nil, []CounterOp{{false, 1, 9, 10}}, 3, "older than 3ns"},
+		"READONLY from the future":  {nil, []CounterOp{{false, 3, 5, 6}}, 3, "had been sent"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := &Counter{events: append(append([]CounterOp(nil), good...), c.more...), staleReads: c.local}
+			h := &Counter{events: append(append([]CounterOp(nil), valid...), c.extra...), staleReads: c.stale}
 			for _, e := range h.events {
 				if e.Incr {
 					h.incrStarts = append(h.incrStarts, e.Call)
 				}
 			}
-			expectError(t, h.Check(c.final, 3), c.bad)
+			expectError(t, h.Check(c.final, 3), c.wantErr)
 		})
 	}
 }
@@ -54,8 +55,8 @@ func TestUnknownIncrementsMayHappen(t *testing.T) {
 	for final, want := range map[int64]string{0: "the counter is 0", 1: "", 2: "", 3: "the counter is 3"} {
 		expectError(t, h.Check(final, 0), want)
 	}
-	if a, u, r := h.Outcomes(); a != 1 || u != 1 || r != 1 {
-		t.Errorf("tally %d %d %d", a, u, r)
+	if answered, unknown, refused := h.Outcomes(); answered != 1 || unknown != 1 || refused != 1 {
+		t.Errorf("%d answered, %d unknown, %d refused; want 1 of each", answered, unknown, refused)
 	}
 }
 
@@ -77,24 +78,24 @@ func TestRegisterViolations(t *testing.T) {
 		ops []RegisterOp
 		ok  bool
 	}{
-		"read of what was set":        {[]RegisterOp{set, op(Get, "", "", "a", Answered, 3, 4)}, true},
-		"read beside the set":         {[]RegisterOp{set, op(Get, "", "", "", Answered, 1, 4)}, true},
-		"stale":                       {[]RegisterOp{set, op(Get, "", "", "", Answered, 3, 4)}, false},
-		"never set":                   {[]RegisterOp{set, op(Get, "", "", "b", Answered, 3, 4)}, false},
-		"unknown, seen":               {[]RegisterOp{op(Set, "a", "", "", Unknown, 1, 2), op(Get, "", "", "a", Answered, 8, 9)}, true},
-		"unknown, not seen":           {[]RegisterOp{op(Set, "a", "", "", Unknown, 1, 2), op(Get, "", "", "", Answered, 8, 9)}, true},
-		"unknown, seen and then not":  {[]RegisterOp{op(Set, "a", "", "", Unknown, 1, 2), op(Get, "", "", "a", Answered, 5, 6), op(Get, "", "", "", Answered, 8, 9)}, false},
-		"refused, seen":               {[]RegisterOp{op(Set, "a", "", "", Refused, 1, 2), op(Get, "", "", "a", Answered, 5, 6)}, false},
-		"deleted":                     {[]RegisterOp{set, op(Del, "", "", "1", Answered, 3, 4), op(Get, "", "", "", Answered, 5, 6)}, true},
-		"deleted what is not there":   {[]RegisterOp{set, op(Del, "", "", "0", Answered, 3, 4)}, false},
-		"swapped":                     {[]RegisterOp{set, op(Swap, "b", "a", "1", Answered, 3, 4), op(Get, "", "", "b", Answered, 5, 6)}, true},
-		"swapped what was not there":  {[]RegisterOp{set, op(Swap, "b", "c", "1", Answered, 3, 4)}, false},
-		"swap given up":               {[]RegisterOp{set, op(Swap, "b", "a", "0", Answered, 3, 4), op(Get, "", "", "a", Answered, 5, 6)}, true},
-		"swap given up and done":      {[]RegisterOp{set, op(Swap, "b", "a", "0", Answered, 3, 4), op(Get, "", "", "b", Answered, 5, 6)}, false},
-		"swap unknown, done":          {[]RegisterOp{set, op(Swap, "b", "a", "", Unknown, 3, 4), op(Get, "", "", "b", Answered, 5, 6)}, true},
-		"swap unknown, done wrongly":  {[]RegisterOp{set, op(Swap, "b", "c", "", Unknown, 3, 4), op(Get, "", "", "b", Answered, 5, 6)}, false},
-		"two swaps of the same value": {[]RegisterOp{set, op(Swap, "b", "a", "1", Answered, 3, 4), op(Swap, "c", "a", "1", Answered, 3, 4)}, false},
-		"get unknown":                 {[]RegisterOp{set, op(Get, "", "", "zzz", Unknown, 3, 4)}, true},
+		"read after the set":            {[]RegisterOp{set, op(Get, "", "", "a", Answered, 3, 4)}, true},
+		"read concurrent with the set":  {[]RegisterOp{set, op(Get, "", "", "", Answered, 1, 4)}, true},
+		"stale":                         {[]RegisterOp{set, op(Get, "", "", "", Answered, 3, 4)}, false},
+		"never set":                     {[]RegisterOp{set, op(Get, "", "", "b", Answered, 3, 4)}, false},
+		"unknown, seen":                 {[]RegisterOp{op(Set, "a", "", "", Unknown, 1, 2), op(Get, "", "", "a", Answered, 8, 9)}, true},
+		"unknown, not seen":             {[]RegisterOp{op(Set, "a", "", "", Unknown, 1, 2), op(Get, "", "", "", Answered, 8, 9)}, true},
+		"unknown, seen and then not":    {[]RegisterOp{op(Set, "a", "", "", Unknown, 1, 2), op(Get, "", "", "a", Answered, 5, 6), op(Get, "", "", "", Answered, 8, 9)}, false},
+		"refused, seen":                 {[]RegisterOp{op(Set, "a", "", "", Refused, 1, 2), op(Get, "", "", "a", Answered, 5, 6)}, false},
+		"deleted":                       {[]RegisterOp{set, op(Del, "", "", "1", Answered, 3, 4), op(Get, "", "", "", Answered, 5, 6)}, true},
+		"delete misses an existing key": {[]RegisterOp{set, op(Del, "", "", "0", Answered, 3, 4)}, false},
+		"swapped":                       {[]RegisterOp{set, op(Swap, "b", "a", "1", Answered, 3, 4), op(Get, "", "", "b", Answered, 5, 6)}, true},
+		"swapped from a wrong value":    {[]RegisterOp{set, op(Swap, "b", "c", "1", Answered, 3, 4)}, false},
+		"swap aborted":                  {[]RegisterOp{set, op(Swap, "b", "a", "0", Answered, 3, 4), op(Get, "", "", "a", Answered, 5, 6)}, true},
+		"swap aborted but applied":      {[]RegisterOp{set, op(Swap, "b", "a", "0", Answered, 3, 4), op(Get, "", "", "b", Answered, 5, 6)}, false},
+		"swap unknown, applied":         {[]RegisterOp{set, op(Swap, "b", "a", "", Unknown, 3, 4), op(Get, "", "", "b", Answered, 5, 6)}, true},
+		"swap unknown, applied wrongly": {[]RegisterOp{set, op(Swap, "b", "c", "", Unknown, 3, 4), op(Get, "", "", "b", Answered, 5, 6)}, false},
+		"two swaps of the same value":   {[]RegisterOp{set, op(Swap, "b", "a", "1", Answered, 3, 4), op(Swap, "c", "a", "1", Answered, 3, 4)}, false},
+		"get unknown":                   {[]RegisterOp{set, op(Get, "", "", "zzz", Unknown, 3, 4)}, true},
 	} {
 		h := &Register{ops: c.ops}
 		if ok, decided := h.Check(time.Minute); ok != c.ok || !decided {
@@ -107,21 +108,21 @@ func TestExpiringKeyViolations(t *testing.T) {
 	for name, c := range map[string]struct {
 		outcome Outcome
 		reads   []keyRead
-		bad     string
-	}{ // set from 10 to 20 for 100
-		"right":              {Answered, []keyRead{{5, 6, false}, {12, 13, false}, {21, 30, true}, {105, 115, true}, {112, 116, false}, {130, 131, false}}, ""},
+		wantErr string
+	}{ // The key is set between times 10 and 20 with a TTL of 100. A read is {call, done, exists}.
+		"valid":              {Answered, []keyRead{{5, 6, false}, {12, 13, false}, {21, 30, true}, {105, 115, true}, {112, 116, false}, {130, 131, false}}, ""},
 		"set late":           {Answered, []keyRead{{115, 119, true}, {119, 125, true}}, ""},
-		"not there":          {Answered, []keyRead{{21, 30, false}}, "not there"},
-		"there too long":     {Answered, []keyRead{{121, 122, true}}, "there, and was set"},
-		"there again":        {Answered, []keyRead{{111, 112, false}, {113, 114, true}}, "there again"},
+		"missing too early":  {Answered, []keyRead{{21, 30, false}}, "not there"},
+		"exists too long":    {Answered, []keyRead{{121, 122, true}}, "there, and was set"},
+		"reappears":          {Answered, []keyRead{{111, 112, false}, {113, 114, true}}, "there again"},
 		"refused":            {Refused, []keyRead{{30, 31, true}}, "refused"},
-		"refused, not there": {Refused, []keyRead{{30, 31, false}}, ""},
+		"refused, missing":   {Refused, []keyRead{{30, 31, false}}, ""},
 		"unknown, late":      {Unknown, []keyRead{{30, 31, false}, {500, 501, true}, {700, 701, false}}, ""},
-		"unknown, twice":     {Unknown, []keyRead{{500, 501, true}, {520, 521, false}, {530, 531, true}}, "there again"},
+		"unknown, reappears": {Unknown, []keyRead{{500, 501, true}, {520, 521, false}, {530, 531, true}}, "there again"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := &ExpiringKey{TTL: 100, call: 10, done: 20, outcome: c.outcome, reads: c.reads}
-			expectError(t, h.Check(0, 0), c.bad)
+			expectError(t, h.Check(0, 0), c.wantErr)
 		})
 	}
 }
@@ -130,7 +131,7 @@ func TestListViolations(t *testing.T) {
 	h := &List{pushes: map[string]*push{
 		"a": {1, 2, Answered}, "b": {3, 4, Answered}, "c": {3, 9, Answered}, "u": {3, 4, Unknown}, "r": {3, 4, Refused},
 	}}
-	for final, bad := range map[string]string{
+	for final, wantErr := range map[string]string{
 		"a b c": "", "a c b": "", "a u b c": "", "a b c u": "",
 		"b a c":   "precedes",
 		"a c":     `"b" was acknowledged and is lost`,
@@ -138,9 +139,9 @@ func TestListViolations(t *testing.T) {
 		"a b c r": "refused",
 		"a b c x": "never pushed",
 	} {
-		t.Run(final, func(t *testing.T) { expectError(t, h.Check(strings.Fields(final)), bad) })
+		t.Run(final, func(t *testing.T) { expectError(t, h.Check(strings.Fields(final)), wantErr) })
 	}
-	if a, u, r := h.Outcomes(); a != 3 || u != 1 || r != 1 {
-		t.Errorf("tally %d %d %d", a, u, r)
+	if answered, unknown, refused := h.Outcomes(); answered != 3 || unknown != 1 || refused != 1 {
+		t.Errorf("%d answered, %d unknown, %d refused; want 3, 1 and 1", answered, unknown, refused)
 	}
 }

@@ -12,10 +12,11 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // draw the same cases in each run; a command-line flag overrides this
 }
 
-// counterModel is a counter for porcupine, which searches for an order of the operations.
+// counterModel is a model of a counter for Porcupine, which searches for a linearization of a
+// history.
 var counterModel = porcupine.Model{
 	Init: func() any { return int64(0) },
 	Step: func(state, in, _ any) (bool, any) {
@@ -23,12 +24,12 @@ var counterModel = porcupine.Model{
 		if op.Incr {
 			value++
 		}
-		return op.Value < 0 || op.Value == value, value // -1: no answer
+		return op.Value < 0 || op.Value == value, value // a negative value means that there was no reply
 	},
 }
 
-// A violation reported by mistake would make developers search for a bug that does not exist:
-// whatever Check reports, no order of the operations explains.
+// Counter.Check has no false positives, which would make developers search for a bug that does not
+// exist. Whenever it reports a violation, Porcupine must not find a linearization either.
 func TestCounterReportsOnlyViolations(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h, final := &Counter{}, rapid.Int64Range(0, 5).Draw(t, "final")
@@ -56,7 +57,7 @@ func TestCounterReportsOnlyViolations(t *testing.T) {
 		add(CounterOp{Value: final, Call: 1000, Done: 1001})
 		slices.SortStableFunc(h.events, func(a, b CounterOp) int { return int(a.Done - b.Done) })
 		if err := h.Check(final, 0); err != nil && porcupine.CheckOperations(counterModel, ops) {
-			t.Errorf("an order explains %+v, and Check reports\n%v", ops, err)
+			t.Errorf("%+v is linearizable, but Check reports\n%v", ops, err)
 		}
 	})
 }

@@ -19,8 +19,9 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// serve is a counter that answers as handle says.
-func serve(t *testing.T, handle func(n int64, w http.ResponseWriter)) string {
+// startCounter starts an HTTP server that calls handle with the sequence number of each request,
+// and returns its URL.
+func startCounter(t *testing.T, handle func(n int64, w http.ResponseWriter)) string {
 	t.Helper()
 	var visits atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { handle(visits.Add(1), w) }))
@@ -28,10 +29,11 @@ func serve(t *testing.T, handle func(n int64, w http.ResponseWriter)) string {
 	return s.URL
 }
 
-func number(n int64, w http.ResponseWriter) { fmt.Fprintln(w, n) }
+func writeNumber(n int64, w http.ResponseWriter) { fmt.Fprintln(w, n) }
 
-// visits makes at least 200 visits and returns what the recorder saw.
-func visits(t *testing.T, url string) (*Recorder, uint64) {
+// runVisits makes at least 200 visits. It returns their recorder and the number of successful
+// responses.
+func runVisits(t *testing.T, url string) (*Recorder, uint64) {
 	t.Helper()
 	base, failed, err := VisitOnce(t.Context(), url, testkit.Patience)
 	if err != nil || failed != 0 {
@@ -53,15 +55,15 @@ func visits(t *testing.T, url string) (*Recorder, uint64) {
 }
 
 func TestVisitsOfACorrectCounter(t *testing.T) {
-	url := serve(t, number)
-	rec, answered := visits(t, url)
+	url := startCounter(t, writeNumber)
+	rec, answered := runVisits(t, url)
 	final, _, err := VisitOnce(t.Context(), url, testkit.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}
 	a := rec.Account(final - 1)
 	if a.Acked == 0 || uint64(a.Acked) != answered || a.Lost != 0 || a.Unclaimed != 0 {
-		t.Errorf("account %+v of %d answers, want all of them and no loss", a, answered)
+		t.Errorf("account %+v of %d responses, want all of them and no loss", a, answered)
 	}
 	if n, kinds := rec.Errors(); n != 0 {
 		t.Errorf("%d errors: %v", n, kinds)
@@ -69,35 +71,35 @@ func TestVisitsOfACorrectCounter(t *testing.T) {
 }
 
 func TestVisitsReportALoss(t *testing.T) {
-	// Every tenth number is handed out again to the next visit.
-	var handed atomic.Int64
-	url := serve(t, func(n int64, w http.ResponseWriter) {
+	// Every tenth visit receives the previous number again.
+	var counter atomic.Int64
+	url := startCounter(t, func(n int64, w http.ResponseWriter) {
 		if n%10 == 0 {
-			number(handed.Load(), w)
+			writeNumber(counter.Load(), w)
 			return
 		}
-		number(handed.Add(1), w)
+		writeNumber(counter.Add(1), w)
 	})
-	rec, _ := visits(t, url)
-	if a := rec.Account(handed.Load()); a.Duplicates == 0 || a.Lost < a.Duplicates {
+	rec, _ := runVisits(t, url)
+	if a := rec.Account(counter.Load()); a.Duplicates == 0 || a.Lost < a.Duplicates {
 		t.Errorf("account %+v, want duplicates and their loss", a)
 	}
 }
 
 func TestVisitsReportErrors(t *testing.T) {
-	url := serve(t, func(n int64, w http.ResponseWriter) {
+	url := startCounter(t, func(n int64, w http.ResponseWriter) {
 		switch {
 		case n%3 == 0:
 			http.Error(w, "no server", http.StatusServiceUnavailable)
 		case n%5 == 0:
-			panic(http.ErrAbortHandler) // the connection dies without an answer
+			panic(http.ErrAbortHandler) // closes the connection without a response
 		case n%7 == 0:
 			fmt.Fprint(w, "hello")
 		default:
-			number(n, w)
+			writeNumber(n, w)
 		}
 	})
-	rec, _ := visits(t, url)
+	rec, _ := runVisits(t, url)
 	n, kinds := rec.Errors()
 	var sum int64
 	for _, k := range kinds {
@@ -116,7 +118,7 @@ func TestVisitsReportErrors(t *testing.T) {
 func TestVisitOnceIsBounded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	url := serve(t, func(n int64, w http.ResponseWriter) {
+	url := startCounter(t, func(n int64, w http.ResponseWriter) {
 		http.Error(w, "no", http.StatusServiceUnavailable)
 		if n == 3 {
 			cancel()
@@ -124,7 +126,7 @@ func TestVisitOnceIsBounded(t *testing.T) {
 	})
 	_, failed, err := VisitOnce(ctx, url, testkit.Patience)
 	if !errors.Is(err, context.Canceled) || failed < 2 || !strings.Contains(err.Error(), "503") {
-		t.Errorf("after %d tries: %v, want the end of the context and the last answer", failed, err)
+		t.Errorf("after %d tries: %v, want the context's error and the last response", failed, err)
 	}
 }
 
@@ -170,16 +172,16 @@ func TestRedis(t *testing.T) {
 			t.Errorf("error %v, want the server's", err)
 		}
 	})
-	t.Run("writer goes elsewhere", func(t *testing.T) {
+	t.Run("writer moves to the next node after an error", func(t *testing.T) {
 		rec := NewRecorder(0)
-		run, stop := context.WithCancel(ctx)
+		runCtx, stop := context.WithCancel(ctx)
 		defer stop()
 		go func() {
-			_ = rec.AckedSince(0)(run)
+			_ = rec.AckedSince(0)(runCtx)
 			stop()
 		}()
 		w := Writer{Key: "w", Every: time.Millisecond, Try: testkit.Patience, Locate: InTurn([]string{replica, master})}
-		if err := w.Run(run, rec); err != nil {
+		if err := w.Run(runCtx, rec); err != nil {
 			t.Fatal(err)
 		}
 		final, err := respclient.Ask(ctx, master, "INCRBY", "w", "0")
@@ -193,19 +195,20 @@ func TestRedis(t *testing.T) {
 	})
 	t.Run("writer follows an announced leader before its next write", func(t *testing.T) {
 		rec := NewRecorder(0)
-		run, stop := context.WithCancel(ctx)
+		runCtx, stop := context.WithCancel(ctx)
 		defer stop()
 		moved := make(chan struct{}, 1)
 		located := 0
 		w := Writer{Key: "m", Try: testkit.Patience, Moved: moved, Locate: func(context.Context, string) (string, error) {
-			if located++; located < 3 {
+			located++
+			if located < 3 {
 				moved <- struct{}{}
 			} else {
 				stop()
 			}
 			return master, nil
 		}}
-		if err := w.Run(run, rec); err != nil {
+		if err := w.Run(runCtx, rec); err != nil {
 			t.Fatal(err)
 		}
 		if n, kinds := rec.Errors(); located != 3 || n != 0 {
@@ -223,6 +226,6 @@ func TestKindDropsAddresses(t *testing.T) {
 		t.Errorf("kinds %q and %q, want the same", a, b)
 	}
 	if got := errorKind(errors.New(strings.Repeat("x", 1000))); len(got) > 200 {
-		t.Errorf("a kind of %d bytes", len(got))
+		t.Errorf("the error kind has %d bytes, want at most 200", len(got))
 	}
 }

@@ -44,13 +44,13 @@ func TestAckedSince(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 		defer cancel()
 		if err := rec.AckedSince(0)(ctx); !errors.Is(err, errNoAck) {
-			t.Errorf("without an answer: %v, want errSilent", err)
+			t.Errorf("without an acknowledgement: %v, want errNoAck", err)
 		}
 		if err := rec.Ack(1); err != nil {
 			t.Fatal(err)
 		}
 		if err := rec.AckedSince(0)(t.Context()); err != nil {
-			t.Errorf("after an answer: %v", err)
+			t.Errorf("after an acknowledgement: %v", err)
 		}
 	})
 }

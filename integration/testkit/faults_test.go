@@ -51,7 +51,7 @@ func deliveryTime(t *testing.T, from, to net.Conn) time.Duration {
 	return time.Since(began)
 }
 
-func TestFaultsHoldBytesBack(t *testing.T) {
+func TestFaultsDelayBytes(t *testing.T) {
 	for name, tc := range map[string]struct {
 		begin, end  func(*simnet.Network)
 		there, back time.Duration
@@ -102,7 +102,7 @@ func TestPowerCutIsSilentUntilTheMachineIsBack(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		m := connectMachines(t)
 		m.b.PowerOff()
-		_ = m.server.Close() // as its goroutines do when they end
+		_ = m.server.Close() // as the machine's goroutines do when they exit
 		began := time.Now()
 		time.AfterFunc(time.Hour, func() {
 			if _, err := m.net.Host("b").Listen("b:1"); err != nil {

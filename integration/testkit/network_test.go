@@ -13,8 +13,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// The tests in this file run on the simulated network and, with the build tag e2e, on the kernel's.
-// So they show that both behave alike where tests rely on it.
+// The tests in this file run on the simulated network and, with the build tag e2e, on real sockets.
+// They show that both behave alike wherever other tests rely on it.
 
 func connect(t *testing.T) (client, server net.Conn) {
 	t.Helper()
@@ -109,7 +109,7 @@ func TestCloseEndsBlockedCalls(t *testing.T) {
 	})
 }
 
-func TestPeerThatHasGone(t *testing.T) {
+func TestClosedOrResetPeer(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		client, server := connect(t)
 		_ = server.Close()

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// A reserved port refuses, is given to no one else, and can be listened on again and again.
+// A reserved port refuses connections, is not handed out again, and can be listened on repeatedly.
 func TestPorts(t *testing.T) {
 	const n = 10
 	first := Ports(t, n)
@@ -18,16 +18,17 @@ func TestPorts(t *testing.T) {
 	defer set.Release()
 	seen := map[int]bool{}
 	for i := range 2 * n {
-		port, err := first+i, error(nil)
+		port := first + i
+		var err error
 		if i >= n {
 			port, err = set.Reserve(1)
 		}
 		if err != nil || seen[port] {
-			t.Fatalf("port %d is handed out again, or %v", port, err)
+			t.Fatalf("port %d: want a new port, got a duplicate or the error %v", port, err)
 		}
 		seen[port] = true
 		if _, err := reserve(port); !errors.Is(err, syscall.EADDRINUSE) {
-			t.Fatalf("port %d is reserved twice, or %v", port, err)
+			t.Fatalf("reserving port %d again: got %v, want EADDRINUSE", port, err)
 		}
 		addr := fmt.Sprintf("127.0.0.1:%d", port)
 		for range 2 {
@@ -44,9 +45,9 @@ func TestPorts(t *testing.T) {
 			}
 			_, _ = c.Close(), ln.Close()
 		}
-		// As a client does, without SO_REUSEADDR.
-		from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port}}
-		if _, err := from.Dial("tcp", "127.0.0.1:1"); !errors.Is(err, syscall.EADDRINUSE) {
+		// The port cannot become the source port of a client, which binds without SO_REUSEADDR.
+		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port}}
+		if _, err := dialer.Dial("tcp", "127.0.0.1:1"); !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("a connection from port %d: %v", port, err)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-func TestPollCarriesTheLastAnswer(t *testing.T) {
+func TestPollReturnsTheLastError(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		last := errors.New("still starting")
 		began := time.Now()
@@ -22,7 +22,7 @@ func TestPollCarriesTheLastAnswer(t *testing.T) {
 	})
 }
 
-// recorder is a test that records its failures and goes on.
+// recorder is a testkit.TB that records fatal failures instead of stopping the test.
 type recorder struct {
 	testkit.TB
 	failures []string

@@ -1,4 +1,4 @@
-// ioredis with Sentinel, as an application uses it with pingd. The tests run this program.
+// Shows how an application uses ioredis with pingd's Sentinel endpoint. The tests run this program.
 //
 //   node ioredis.mjs features|count SENTINELS MASTER PASSWORD KEY
 //
@@ -14,16 +14,16 @@ const sentinels = list.split(",").map((a) => {
   return { host: a.slice(0, i), port: Number(a.slice(i + 1)) };
 });
 
-// Needs only the addresses of the Sentinels and the name of the cluster. Leave
-// failoverDetector off: the old leader closes its connections by itself, and a detector
-// that is notified of the new one while ioredis connects ends the client for good.
-function connect(more = {}) {
+// connect needs only the addresses of the Sentinels and the name of the cluster. Leave
+// failoverDetector off. The old leader closes its connections anyway, and if the detector learns
+// of the new leader while ioredis is connecting, the client stops permanently.
+function connect(options = {}) {
   const redis = new Redis({
     sentinels,
     name,
     password: password || undefined,
     sentinelPassword: password || undefined,
-    ...more,
+    ...options,
   });
   redis.on("error", () => {}); // each command reports its own error
   return redis;
@@ -64,11 +64,11 @@ await run(mode, {
       assert.deepEqual(await master.multi().set(key, 1).incr(key).get(key).exec(), [[null, "OK"], [null, 2], [null, "2"]]);
     },
     async watch_conflict() {
-      const own = connect();
-      await own.watch(key);
+      const watcher = connect();
+      await watcher.watch(key);
       await master.set(key, "other");
-      assert.equal(await own.multi().set(key, "mine").exec(), null);
-      own.disconnect();
+      assert.equal(await watcher.multi().set(key, "mine").exec(), null);
+      watcher.disconnect();
     },
     // A message published at the master also reaches subscribers of replicas.
     async pubsub() {
@@ -88,7 +88,7 @@ await run(mode, {
     },
     async wrong_password() {
       if (!password) return;
-      // Without reconnects the first error is returned.
+      // Disable reconnects, so that the first error is returned.
       const intruder = connect({ password: "wrong", retryStrategy: null, maxRetriesPerRequest: 0 });
       await assert.rejects(intruder.get(key), /WRONGPASS|NOAUTH|closed/);
       intruder.disconnect();

@@ -1,4 +1,4 @@
-// node-redis with Sentinel, as an application uses it with pingd. The tests run this program.
+// Shows how an application uses node-redis with pingd's Sentinel endpoint. The tests run this program.
 //
 //   node noderedis.mjs features|count SENTINELS MASTER PASSWORD KEY
 //
@@ -14,8 +14,8 @@ const sentinelRootNodes = list.split(",").map((a) => {
   return { host: a.slice(0, i), port: Number(a.slice(i + 1)) };
 });
 
-// Needs only the addresses of the Sentinels and the name of the cluster.
-function connect(more = {}, secret = password || undefined) {
+// connect needs only the addresses of the Sentinels and the name of the cluster.
+function connect(options = {}, secret = password || undefined) {
   const sentinel = createSentinel({
     name,
     sentinelRootNodes,
@@ -23,7 +23,7 @@ function connect(more = {}, secret = password || undefined) {
     sentinelClientOptions: { password: password || undefined },
     replicaPoolSize: 1, // reads go to the replicas
     RESP: 3,
-    ...more,
+    ...options,
   });
   sentinel.on("error", () => {}); // each command reports its own error
   return sentinel.connect();
@@ -55,21 +55,21 @@ await run(mode, {
         assert.equal(await sentinel.get(key), String(i));
       }
     },
-    // Without use(), each command waits until the one before has been answered.
+    // Without use(), each command waits for the reply to the previous command.
     async pipeline() {
-      const answers = await sentinel.use((own) => Promise.all(Array.from({ length: 1000 }, () => own.incr(`${key}:p`))));
-      assert.equal(Math.max(...answers), 1000);
+      const replies = await sentinel.use((client) => Promise.all(Array.from({ length: 1000 }, () => client.incr(`${key}:p`))));
+      assert.equal(Math.max(...replies), 1000);
       await sentinel.del(`${key}:p`);
     },
     async multi() {
       assert.deepEqual(await sentinel.multi().set(key, "1").incr(key).get(key).exec(), ["OK", 2, "2"]);
     },
     async watch_conflict() {
-      const other = await connect(); // use() reserves the one connection to the master
-      await sentinel.use(async (own) => {
-        await own.watch(key);
+      const other = await connect(); // use() reserves the only connection to the master
+      await sentinel.use(async (client) => {
+        await client.watch(key);
         await other.set(key, "other");
-        await assert.rejects(own.multi().set(key, "mine").exec(), /watched keys/);
+        await assert.rejects(client.multi().set(key, "mine").exec(), /watched keys/);
       });
       other.destroy();
     },

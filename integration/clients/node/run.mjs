@@ -1,8 +1,8 @@
-// The two modes of the Node.js examples, which the tests use.
+// Implements the two modes of the Node.js example programs, "features" and "count".
 import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
 
-// load imports a library from NODE_LIBRARIES, the folder that npm filled.
+// load imports a library from NODE_LIBRARIES, the directory that npm installed it in.
 export async function load(module) {
   const require = createRequire(`${process.env.NODE_LIBRARIES ?? process.cwd()}/`);
   const exports = await import(pathToFileURL(require.resolve(module)).href);
@@ -10,15 +10,15 @@ export async function load(module) {
   return { ...exports.default, ...exports, version };
 }
 
-// run runs a mode: all features one after the other, or increments until the process is
-// stopped.
+// run tests each feature in the mode "features". In any other mode it increments a key every 20 ms
+// until the process is stopped.
 export async function run(mode, { library, features, increment, end }) {
   if (mode === "features") {
     for (const [name, test] of Object.entries(features)) {
       try {
         await Promise.race([
           test(),
-          new Promise((_, reject) => setTimeout(() => reject(new Error("no answer within 20 s")), 20_000).unref()),
+          new Promise((_, reject) => setTimeout(() => reject(new Error("timed out after 20 s")), 20_000).unref()),
         ]);
         console.log("ok", name);
       } catch (e) {

@@ -30,7 +30,7 @@ def count_visits(host, port):
 
 
 def remember(request):
-    """Keeps what the visitor sent in the session."""
+    """Stores the parameter "said" in the session, and responds with the stored value."""
     if "said" in request.GET:
         request.session["said"] = request.GET["said"]
     return HttpResponse(request.session.get("said", "nothing"))
@@ -39,19 +39,19 @@ def remember(request):
 urlpatterns = [path("remember", remember)]
 
 
-def configure(**more):
-    settings.configure(ALLOWED_HOSTS=["*"], ROOT_URLCONF=__name__, SECRET_KEY="of a test", **more)
+def configure(**extra_settings):
+    settings.configure(ALLOWED_HOSTS=["*"], ROOT_URLCONF=__name__, SECRET_KEY="test", **extra_settings)
     django.setup()
 
 
-def visits(host, port, count):
+def run_visits(host, port, count):
     configure()
     urlpatterns.append(path("", count_visits(host, int(port))))
     browser = Client()
     print(*[browser.get("/").content.decode() for _ in range(int(count))])
 
 
-def cached(sentinels, name, password, key):
+def run_cache(sentinels, name, password, key):
     # An application sets the Sentinels and the name of the cluster.
     configure(
         DJANGO_REDIS_CONNECTION_FACTORY="django_redis.pool.SentinelConnectionFactory",
@@ -87,4 +87,4 @@ def cached(sentinels, name, password, key):
     print("ok", django.__version__)
 
 
-{"visits": visits, "cache": cached}[sys.argv[1]](*sys.argv[2:])
+{"visits": run_visits, "cache": run_cache}[sys.argv[1]](*sys.argv[2:])

@@ -1,4 +1,4 @@
-"""redis-py with Sentinel, as an application uses it with pingd. The tests run this program.
+"""Shows how an application uses redis-py with pingd's Sentinel endpoint. The tests run this program.
 
     redispy.py features SENTINELS MASTER PASSWORD KEY
     redispy.py count    SENTINELS MASTER PASSWORD KEY
@@ -104,7 +104,7 @@ def wrong_password():
     except redis.ResponseError as e:
         assert "WRONGPASS" in str(e), e
         return
-    raise AssertionError("a wrong password was taken")
+    raise AssertionError("a wrong password was accepted")
 
 
 def features():
@@ -121,15 +121,15 @@ def features():
 
 
 def count():
-    """Increments every 20 ms until it is stopped, and prints what was acknowledged."""
+    """Increments every 20 ms until the process is stopped, and prints each outcome."""
     print("library redis-py", redis.__version__, flush=True)
     while True:
-        at = time.monotonic()
+        started = time.monotonic()
         try:
             print("ack", master.incr(key), flush=True)
         except Exception as e:
             print("err", type(e).__name__, str(e).split(".")[0], flush=True)
-        time.sleep(max(0, at + 0.02 - time.monotonic()))
+        time.sleep(max(0, started + 0.02 - time.monotonic()))
 
 
 {"features": features, "count": count}[mode]()

@@ -15,7 +15,7 @@ def order(number):
 
 
 def slow(host):
-    """Stays silent until the test removes the file "slow". Other hosts than the given one decline."""
+    """Stays silent until the test removes the file "slow". Any host but the given host responds with 409."""
     if host != HOST:
         return "409 Conflict"
     path = os.path.join(DIR, "slow")

@@ -1,5 +1,5 @@
-# A Rack application, as Rails is one: an upload, and an event stream that goes on when another
-# request says so.
+# A Rack application (Rack is the interface that Rails uses). It accepts an upload, and serves an
+# event stream that sends its second event only after a request for /go.
 require 'digest'
 
 GO = Queue.new

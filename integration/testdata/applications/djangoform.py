@@ -1,4 +1,4 @@
-"""A Django application with a form: session, protection against forged requests, upload."""
+"""A Django application with a form that uses a session, CSRF protection and a file upload."""
 import hashlib
 
 from django.conf import settings

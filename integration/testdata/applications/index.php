@@ -1,4 +1,4 @@
-<?php // As WordPress does it: one script for all paths, a session, an upload.
+<?php // One script serves all paths, as in WordPress. It uses a session and accepts an upload.
 session_start();
 $_SESSION['visits'] = ($_SESSION['visits'] ?? 0) + 1;
 if ($_SERVER['REQUEST_METHOD'] === 'POST') {

@@ -1,4 +1,4 @@
-"""A Django application that counts visits in Redis: at / over one address, at /master over Sentinel."""
+"""A Django application that counts visits in Redis: / uses a fixed address, and /master uses Sentinel."""
 import os
 from urllib.parse import urlsplit
 
@@ -13,11 +13,11 @@ from django.http import HttpResponse
 from django.urls import path
 
 store = urlsplit(os.environ["REDIS_URL"])
-one = redis.StrictRedis(store.hostname, store.port)
+direct = redis.StrictRedis(store.hostname, store.port)
 master = Sentinel([a.split(":") for a in os.environ["REDIS_SENTINELS"].split(",")]).master_for("master")
 
 
-def counted(client):
+def counting_view(client):
     def view(request):
         client.incr("count", 1)
         return HttpResponse(client.get("count").decode())
@@ -25,5 +25,5 @@ def counted(client):
     return view
 
 
-urlpatterns = [path("", counted(one)), path("master", counted(master))]
+urlpatterns = [path("", counting_view(direct)), path("master", counting_view(master))]
 application = get_wsgi_application()

@@ -19,7 +19,7 @@ func TestAtEndRunsWhenTheTestEnds(t *testing.T) {
 		AtEnd(t, `echo "$2" >>"$1"`, out, "first of two")
 		AtEnd(t, `echo "$2" >>"$1"`, out, "second")
 		if _, err := os.Stat(out); err == nil {
-			t.Error("it ran too early")
+			t.Error("the script ran before the test ended")
 		}
 	})
 	if got, err := os.ReadFile(out); string(got) != "second\nfirst of two\n" {
@@ -27,8 +27,8 @@ func TestAtEndRunsWhenTheTestEnds(t *testing.T) {
 	}
 }
 
-// A killed test must not leave mounts or namespaces behind. A second process plays the
-// killed one.
+// A killed test must not leave mounts or namespaces behind. The test runs itself in a child
+// process, which is killed.
 func TestAtEndRunsWhenTheProcessIsKilled(t *testing.T) {
 	if out := os.Getenv("PROCS_TEST_AT_END"); out != "" {
 		AtEnd(t, `echo done >"$1"`, out)
@@ -36,10 +36,10 @@ func TestAtEndRunsWhenTheProcessIsKilled(t *testing.T) {
 		select {}
 	}
 	out := filepath.Join(t.TempDir(), "out")
-	other := exec.Command(os.Args[0], "-test.run=^TestAtEndRunsWhenTheProcessIsKilled$")
-	other.Env = append(os.Environ(), "PROCS_TEST_AT_END="+out)
-	if text, err := other.CombinedOutput(); err == nil || other.ProcessState.ExitCode() != -1 {
-		t.Fatalf("it was not killed: %v\n%s", err, text)
+	child := exec.Command(os.Args[0], "-test.run=^TestAtEndRunsWhenTheProcessIsKilled$")
+	child.Env = append(os.Environ(), "PROCS_TEST_AT_END="+out)
+	if text, err := child.CombinedOutput(); err == nil || child.ProcessState.ExitCode() != -1 {
+		t.Fatalf("the child was not killed: %v\n%s", err, text)
 	}
 	err := testkit.Poll(testkit.Context(t), func(context.Context) error {
 		_, err := os.ReadFile(out)

@@ -9,15 +9,15 @@ import (
 	"pingd/integration/testkit"
 )
 
-// All tests of clusters rest on this: one starts, its leader is found, killed and replaced,
-// and the cluster recovers.
+// This test covers the operations that all cluster tests rely on: starting a cluster, finding and
+// killing its leader, and waiting for the recovery.
 func TestCluster(t *testing.T) {
 	lab := ForTest(t)
 	dir, err := lab.Dir("bin")
 	if err != nil {
 		t.Fatal(err)
 	}
-	binary, err := Build(t.Context(), dir, "cmd/pingd") // the first one on a machine takes long
+	binary, err := Build(t.Context(), dir, "cmd/pingd") // no timeout, because the first build on a machine is slow
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,30 +29,30 @@ func TestCluster(t *testing.T) {
 	if n := len(c.Nodes()); n != 6 {
 		t.Errorf("%d processes, want 6", n)
 	}
-	old, err := c.WaitHealthy(ctx)
+	oldLeader, err := c.WaitHealthy(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := old.Kill(); err != nil {
+	if err := oldLeader.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	now, err := c.WaitLeader(ctx)
+	newLeader, err := c.WaitLeader(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if now == old {
-		t.Errorf("%s is reported as leader after it was killed", old.Name())
+	if newLeader == oldLeader {
+		t.Errorf("%s is reported as leader after it was killed", oldLeader.Name())
 	}
 	if err := testkit.Poll(ctx, RespondsOK("http://"+c.Proxies[0].HTTP+"/")); err != nil {
 		t.Errorf("a visit after the kill: %v", err)
 	}
-	if err := old.Restart(ctx); err != nil {
+	if err := oldLeader.Restart(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.WaitHealthy(ctx); err != nil {
 		t.Error(err)
 	}
-	for _, n := range slices.Backward(c.Nodes()) { // those first that use the store
+	for _, n := range slices.Backward(c.Nodes()) { // stop the store's clients first
 		if err := n.Terminate(testkit.Context(t)); err != nil {
 			t.Error(err)
 		}

@@ -14,7 +14,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-func write(t *testing.T, path, text string, sync bool) {
+func writeTestFile(t *testing.T, path, text string, sync bool) {
 	t.Helper()
 	f, err := os.Create(path)
 	if err != nil {
@@ -36,8 +36,9 @@ func write(t *testing.T, path, text string, sync bool) {
 	}
 }
 
-// elsewhere starts a process with a copy of all mounts, as other programs may have.
-func elsewhere(t *testing.T) {
+// holdMountsInOtherNamespace starts a process whose mount namespace has a copy of all mounts. Other
+// programs on the machine may do the same, and the disk must work regardless.
+func holdMountsInOtherNamespace(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
@@ -60,10 +61,10 @@ func elsewhere(t *testing.T) {
 
 func TestPowerCutKeepsOnlySyncedData(t *testing.T) {
 	d := NewDisk(t, filepath.Join(t.TempDir(), "d"), 64)
-	elsewhere(t)
-	synced, not := filepath.Join(d.Dir, "synced"), filepath.Join(d.Dir, "not")
-	write(t, synced, "kept", true)
-	write(t, not, "gone", false)
+	holdMountsInOtherNamespace(t)
+	synced, unsynced := filepath.Join(d.Dir, "synced"), filepath.Join(d.Dir, "not")
+	writeTestFile(t, synced, "kept", true)
+	writeTestFile(t, unsynced, "gone", false)
 	if err := d.Fail(); err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +77,7 @@ func TestPowerCutKeepsOnlySyncedData(t *testing.T) {
 	if got, err := os.ReadFile(synced); string(got) != "kept" {
 		t.Errorf("synced data: %q, %v", got, err)
 	}
-	if got, err := os.ReadFile(not); len(got) > 0 {
+	if got, err := os.ReadFile(unsynced); len(got) > 0 {
 		t.Errorf("unsynced data after a power cut: %q, %v", got, err)
 	}
 }
@@ -108,10 +109,10 @@ func TestFillLeavesTheGivenSpace(t *testing.T) {
 	}
 	big := make([]byte, 16<<20)
 	if err := os.WriteFile(filepath.Join(d.Dir, "f"), big, 0o600); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("16 MiB where 8 are free: %v", err)
+		t.Errorf("writing 16 MiB with 8 MiB free: got %v, want ENOSPC", err)
 	}
 	if err := d.Fill(64); err == nil {
-		t.Error("64 MiB are free on a disk of 64")
+		t.Error("Fill claims to leave 64 MiB free on a disk of 64 MiB")
 	}
 	if err := d.Empty(); err != nil {
 		t.Fatal(err)
@@ -125,7 +126,7 @@ func TestDiskIsUnmountedAtEnd(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "d")
 	t.Run("", func(t *testing.T) {
 		d := NewDisk(t, dir, 64)
-		write(t, filepath.Join(dir, "f"), "x", false)
+		writeTestFile(t, filepath.Join(dir, "f"), "x", false)
 		if err := d.Freeze(); err != nil { // the test ends with a frozen disk
 			t.Fatal(err)
 		}

@@ -86,7 +86,7 @@ func TestPowerLossIsSilentAndForgetsState(t *testing.T) {
 func TestDropFramesInOneDirection(t *testing.T) {
 	lan := NewLAN(t)
 	h1, h2 := lan.AddMachine("h1"), lan.AddMachine("h2")
-	// With fixed neighbours, a datagram needs no frame in the other direction.
+	// With static ARP entries, a datagram needs no frame in the other direction.
 	mustRun(t, h1, "ip neighbour add "+h2.IP+" lladdr "+h2.MAC+" dev eth0")
 	mustRun(t, h2, "ip neighbour add "+h1.IP+" lladdr "+h1.MAC+" dev eth0")
 	sockets := map[*Machine]net.PacketConn{}
@@ -130,8 +130,8 @@ func TestStopProcessesReachesDescendantsOfOneMachine(t *testing.T) {
 		}))
 	}
 	mustSucceed(t, h1.StopProcesses())
-	becomes(ctx, t, children[h1], "T")
-	becomes(ctx, t, children[h2], "S")
+	awaitState(ctx, t, children[h1], "T")
+	awaitState(ctx, t, children[h2], "S")
 	mustSucceed(t, h1.ContinueProcesses())
-	becomes(ctx, t, children[h1], "S")
+	awaitState(ctx, t, children[h1], "S")
 }

@@ -15,7 +15,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// Tests of partitions rest on this: a cut stops one direction, and nothing else.
+// A cut blocks one direction between two hosts and nothing else. The tests of partitions rely on
+// this.
 func TestCutsAreOneWay(t *testing.T) {
 	server, cli := testkit.Need(t, "redis-server", "redis-server"), testkit.Need(t, "redis-cli", "redis-tools")
 	nt := NewNetwork(t, 3)
@@ -27,8 +28,8 @@ func TestCutsAreOneWay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// This process reaches every host all the time.
-	reached := func() {
+	// The test process can reach every host regardless of cuts.
+	checkHostsReachable := func() {
 		t.Helper()
 		for _, h := range nt.Hosts {
 			err := testkit.Poll(ctx, func(ctx context.Context) error {
@@ -43,25 +44,25 @@ func TestCutsAreOneWay(t *testing.T) {
 			}
 		}
 	}
-	// talks reports whether one host answers a request of another, which needs both directions.
-	talks := func(from, to int) bool {
+	// canPing reports whether one host gets a reply from another, which needs both directions.
+	canPing := func(from, to int) bool {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
 		args := slices.Concat(nt.Hosts[from].Under[1:], []string{"timeout", "-k", "1", "0.7", cli, "-h", nt.Hosts[to].IP, "PING"})
 		out, err := exec.CommandContext(ctx, nt.Hosts[from].Under[0], args...).Output()
 		return err == nil && string(out) == "PONG\n"
 	}
-	// An expected answer may need several attempts on a slow machine.
-	one := func(what string, from, to int, open bool) {
-		if !open {
-			if talks(from, to) {
+	// An expected reply may need several attempts on a slow machine.
+	checkPair := func(what string, from, to int, wantReachable bool) {
+		if !wantReachable {
+			if canPing(from, to) {
 				t.Errorf("%s: %d reaches %d", what, from, to)
 			}
 			return
 		}
 		err := testkit.Poll(ctx, func(context.Context) error {
-			if !talks(from, to) {
-				return errors.New("no answer")
+			if !canPing(from, to) {
+				return errors.New("no reply")
 			}
 			return nil
 		})
@@ -69,25 +70,25 @@ func TestCutsAreOneWay(t *testing.T) {
 			t.Errorf("%s: %d does not reach %d: %v", what, from, to, err)
 		}
 	}
-	check := func(what string, ways ...[2]int) {
+	check := func(what string, reachablePairs ...[2]int) {
 		t.Helper()
-		reached()
-		var asked sync.WaitGroup
+		checkHostsReachable()
+		var checks sync.WaitGroup
 		for from := range 3 {
 			for to := range 3 {
 				if from != to {
-					asked.Go(func() { one(what, from, to, slices.Contains(ways, [2]int{from, to})) })
+					checks.Go(func() { checkPair(what, from, to, slices.Contains(reachablePairs, [2]int{from, to})) })
 				}
 			}
 		}
-		asked.Wait()
+		checks.Wait()
 	}
 	all := [][2]int{{0, 1}, {0, 2}, {1, 0}, {1, 2}, {2, 0}, {2, 1}}
-	check("whole", all...)
+	check("no cut", all...)
 	if err := nt.Isolate(0); err != nil {
 		t.Fatal(err)
 	}
-	check("one is alone", [2]int{1, 2}, [2]int{2, 1})
+	check("host 0 isolated", [2]int{1, 2}, [2]int{2, 1})
 	if err := errors.Join(nt.Heal(), nt.Cut(0, 1)); err != nil {
 		t.Fatal(err)
 	}

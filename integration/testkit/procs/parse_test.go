@@ -42,10 +42,10 @@ func TestMembers(t *testing.T) {
 		name, text, leader string
 		want               int
 	}{
-		{"whole", `[{"name":"a","voter":true,"alive":true,"leader":true}]`, "a", 1},
-		{"another leads", `[{"name":"a","voter":true,"alive":true,"leader":true}]`, "b", 0},
-		{"one is no voter yet", `[{"name":"a","voter":true,"alive":true,"leader":true},{"name":"b","alive":true}]`, "a", 1},
-		{"one is gone", `[{"name":"a","voter":true,"alive":true,"leader":true},{"name":"b","voter":true}]`, "a", 1},
+		{"healthy", `[{"name":"a","voter":true,"alive":true,"leader":true}]`, "a", 1},
+		{"a different leader", `[{"name":"a","voter":true,"alive":true,"leader":true}]`, "b", 0},
+		{"one member is not a voter yet", `[{"name":"a","voter":true,"alive":true,"leader":true},{"name":"b","alive":true}]`, "a", 1},
+		{"one member is down", `[{"name":"a","voter":true,"alive":true,"leader":true},{"name":"b","voter":true}]`, "a", 1},
 		{"none", `[]`, "a", 0},
 	} {
 		members, err := parseMembers(tt.text)
@@ -53,7 +53,7 @@ func TestMembers(t *testing.T) {
 			t.Errorf("%s: %v", tt.name, err)
 		}
 		if got := countHealthyVoters(members, tt.leader); got != tt.want {
-			t.Errorf("%s: %d whole, want %d", tt.name, got, tt.want)
+			t.Errorf("%s: %d healthy voters, want %d", tt.name, got, tt.want)
 		}
 	}
 	if _, err := parseMembers("ERR"); err == nil {

@@ -22,19 +22,20 @@ import (
 
 func TestMain(m *testing.M) {
 	if os.Getenv("PROCS_TEST_CALLER") == "1" {
-		callerThatDies()
+		runDoomedCaller()
 		return
 	}
 	goleak.VerifyTestMain(m)
 }
 
-// sh is a Spec of a shell script.
-func sh(name, script string) Spec {
+// shellSpec returns the Spec of a shell script.
+func shellSpec(name, script string) Spec {
 	return Spec{Name: name, Path: "/bin/sh", Args: []string{"-c", script}}
 }
 
-// state reads the kernel's letter for a process: T stopped, Z dead, "" gone.
-func state(pid int) string {
+// processState returns the kernel's letter for the state of a process, such as T for stopped and Z
+// for a zombie. It returns "" if the process does not exist.
+func processState(pid int) string {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return ""
@@ -43,24 +44,24 @@ func state(pid int) string {
 	return fields[0]
 }
 
-// becomes waits until a process has one of the states.
-func becomes(ctx context.Context, t *testing.T, pid int, states ...string) {
+// awaitState waits until a process has one of the states.
+func awaitState(ctx context.Context, t *testing.T, pid int, states ...string) {
 	t.Helper()
 	err := testkit.Poll(ctx, func(context.Context) error {
 		for _, s := range states {
-			if state(pid) == s {
+			if processState(pid) == s {
 				return nil
 			}
 		}
-		return fmt.Errorf("process %d is %q, want one of %q", pid, state(pid), states)
+		return fmt.Errorf("process %d is %q, want one of %q", pid, processState(pid), states)
 	})
 	if err != nil {
 		t.Error(err)
 	}
 }
 
-// waitTail waits until the output of a process contains a text.
-func waitTail(ctx context.Context, t *testing.T, p *Process, want string) {
+// awaitOutput waits until the output of a process contains a text.
+func awaitOutput(ctx context.Context, t *testing.T, p *Process, want string) {
 	t.Helper()
 	err := p.WaitReady(ctx, func(context.Context) error {
 		if tail := p.Tail(5); !strings.Contains(tail, want) {
@@ -75,23 +76,23 @@ func waitTail(ctx context.Context, t *testing.T, p *Process, want string) {
 
 func TestProcessLifecycle(t *testing.T) {
 	lab, ctx := ForTest(t), testkit.Context(t)
-	p, err := lab.Start(ctx, sh("loop", "trap 'echo bye; exit 0' TERM; echo up; while :; do read -r _ </dev/null; done"))
+	p, err := lab.Start(ctx, shellSpec("loop", "trap 'echo bye; exit 0' TERM; echo up; while :; do read -r _ </dev/null; done"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitTail(ctx, t, p, "up")
+	awaitOutput(ctx, t, p, "up")
 	pid := p.PID()
 	if err := p.Pause(); err != nil {
 		t.Fatal(err)
 	}
-	becomes(ctx, t, pid, "T")
+	awaitState(ctx, t, pid, "T")
 	if !p.Running() {
 		t.Error("a paused process is not running")
 	}
 	if err := p.Resume(); err != nil {
 		t.Fatal(err)
 	}
-	becomes(ctx, t, pid, "R", "S")
+	awaitState(ctx, t, pid, "R", "S")
 	if err := p.Terminate(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -99,16 +100,16 @@ func TestProcessLifecycle(t *testing.T) {
 		t.Errorf("last line %q, want bye", tail)
 	}
 	if p.Running() || p.ExitCode() != 0 {
-		t.Errorf("after the end: running %v, exit status %d", p.Running(), p.ExitCode())
+		t.Errorf("after the exit: running %v, exit status %d", p.Running(), p.ExitCode())
 	}
 	if err := p.Pause(); !errors.Is(err, ErrNotRunning) {
-		t.Errorf("pausing what has ended: %v, want ErrNotRunning", err)
+		t.Errorf("pausing an exited process: %v, want ErrNotRunning", err)
 	}
 	if err := p.Restart(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if p.PID() == pid || !p.Running() {
-		t.Error("a restarted process is not a new one that runs")
+		t.Error("Restart did not start a new process")
 	}
 	for range 2 {
 		if err := p.Kill(); err != nil {
@@ -122,11 +123,11 @@ func TestProcessLifecycle(t *testing.T) {
 
 func TestTerminateReportsStatus(t *testing.T) {
 	lab, ctx := ForTest(t), testkit.Context(t)
-	p, err := lab.Start(ctx, sh("sulk", "trap 'echo no; exit 3' TERM; echo up; while :; do read -r _ </dev/null; done"))
+	p, err := lab.Start(ctx, shellSpec("failing", "trap 'echo no; exit 3' TERM; echo up; while :; do read -r _ </dev/null; done"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitTail(ctx, t, p, "up")
+	awaitOutput(ctx, t, p, "up")
 	err = p.Terminate(ctx)
 	if err == nil || !strings.Contains(err.Error(), "exit status 3\n") || !strings.Contains(err.Error(), "no") {
 		t.Errorf("error %v, want the status and the tail", err)
@@ -135,24 +136,24 @@ func TestTerminateReportsStatus(t *testing.T) {
 
 func TestTerminateIsBounded(t *testing.T) {
 	lab, ctx := ForTest(t), testkit.Context(t)
-	p, err := lab.Start(ctx, sh("deaf", "trap '' TERM; echo up; while :; do read -r _ </dev/null; done"))
+	p, err := lab.Start(ctx, shellSpec("ignores-term", "trap '' TERM; echo up; while :; do read -r _ </dev/null; done"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitTail(ctx, t, p, "up")
+	awaitOutput(ctx, t, p, "up")
 	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
 	if err := p.Terminate(short); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("error %v, want the deadline", err)
 	}
 	if !p.Running() {
-		t.Error("a process that ignores SIGTERM has gone")
+		t.Error("a process that ignores SIGTERM has exited")
 	}
 }
 
 func TestWaitReadyEndsWithTheProcess(t *testing.T) {
 	lab, ctx := ForTest(t), testkit.Context(t)
-	p, err := lab.Start(ctx, sh("wrong", "echo unknown flag >&2; exit 2"))
+	p, err := lab.Start(ctx, shellSpec("wrong", "echo unknown flag >&2; exit 2"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,19 +177,19 @@ func TestLabClose(t *testing.T) {
 	ctx := testkit.Context(t)
 	var pids []int
 	for i := range 3 {
-		// Each has a child, because the whole group must end, and one is paused, because
-		// SIGKILL must end that too.
-		p, err := lab.Start(ctx, sh("nest"+strconv.Itoa(i), "sleep 100 & echo $!; wait"))
+		// Each process has a child, to check that the complete process group is killed. One process
+		// is paused, to check that it is killed too.
+		p, err := lab.Start(ctx, shellSpec("nest"+strconv.Itoa(i), "sleep 100 & echo $!; wait"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		var child int
-		waitFor := p.WaitReady(ctx, func(context.Context) (err error) {
+		waitErr := p.WaitReady(ctx, func(context.Context) (err error) {
 			child, err = strconv.Atoi(p.Tail(1))
 			return err
 		})
-		if waitFor != nil {
-			t.Fatal(waitFor)
+		if waitErr != nil {
+			t.Fatal(waitErr)
 		}
 		pids = append(pids, p.PID(), child)
 		if i == 0 {
@@ -203,16 +204,16 @@ func TestLabClose(t *testing.T) {
 		}
 	}
 	for _, pid := range pids {
-		becomes(ctx, t, pid, "", "Z")
+		awaitState(ctx, t, pid, "", "Z")
 	}
-	if _, err := lab.Start(ctx, sh("late", "exit 0")); !errors.Is(err, ErrClosed) {
+	if _, err := lab.Start(ctx, shellSpec("late", "exit 0")); !errors.Is(err, ErrClosed) {
 		t.Errorf("start after close: %v, want ErrClosed", err)
 	}
 }
 
-// callerThatDies runs in a second process of this test binary: it starts processes, prints
+// runDoomedCaller runs in a second process of this test binary: it starts processes, prints
 // their IDs and waits to be killed.
-func callerThatDies() {
+func runDoomedCaller() {
 	ctx := context.Background()
 	lab, err := NewLab(os.Getenv("PROCS_TEST_DIR"), nil)
 	if err != nil {
@@ -220,9 +221,9 @@ func callerThatDies() {
 		return
 	}
 	for _, workers := range []bool{false, true} {
-		spec := sh(fmt.Sprint("workers-", workers), "exec sleep 100")
+		spec := shellSpec(fmt.Sprint("workers-", workers), "exec sleep 100")
 		if workers {
-			spec = sh(spec.Name, "sleep 100 & echo $!; wait")
+			spec = shellSpec(spec.Name, "sleep 100 & echo $!; wait")
 		}
 		spec.Workers = workers
 		p, err := lab.Start(ctx, spec)
@@ -231,10 +232,10 @@ func callerThatDies() {
 			return
 		}
 		fmt.Println(p.PID())
-		for workers && !strings.HasSuffix(p.Tail(1), "0") && p.Tail(1) == "" {
-			continue // until the shell has printed its worker
-		}
 		if workers {
+			for p.Tail(1) == "" {
+				continue // until the shell has printed the ID of its worker
+			}
 			fmt.Println(p.Tail(1))
 		}
 	}
@@ -263,8 +264,9 @@ func TestNothingOutlivesAKilledCaller(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if lines = strings.Fields(string(text)); len(lines) == 0 || lines[len(lines)-1] != "ready" {
-			return fmt.Errorf("caller says %q", text)
+		lines = strings.Fields(string(text))
+		if len(lines) == 0 || lines[len(lines)-1] != "ready" {
+			return fmt.Errorf("the caller printed %q", text)
 		}
 		return nil
 	})
@@ -276,14 +278,14 @@ func TestNothingOutlivesAKilledCaller(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(lines) != 4 {
-		t.Fatalf("caller says %q, want three process ids", lines)
+		t.Fatalf("the caller printed %q, want three process ids", lines)
 	}
 	for _, word := range lines[:3] {
 		pid, err := strconv.Atoi(word)
 		if err != nil {
 			t.Fatal(err)
 		}
-		becomes(ctx, t, pid, "", "Z")
+		awaitState(ctx, t, pid, "", "Z")
 	}
 }
 
@@ -300,9 +302,9 @@ func TestStartErrors(t *testing.T) {
 	}
 }
 
-func TestUsageOfItself(t *testing.T) {
+func TestUsageOfBusyProcess(t *testing.T) {
 	lab, ctx := ForTest(t), testkit.Context(t)
-	p, err := lab.Start(ctx, sh("busy", "while :; do :; done"))
+	p, err := lab.Start(ctx, shellSpec("busy", "while :; do :; done"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -322,9 +324,9 @@ func TestUsageOfItself(t *testing.T) {
 	before, err := p.CPUTime()
 	u, errUsage := p.Usage()
 	after, errAfter := p.CPUTime()
-	const step = 20 * time.Millisecond // one of user, one of system time
+	const step = 20 * time.Millisecond // Usage is rounded to 10 ms each for user and system time
 	if err := errors.Join(err, errUsage, errAfter); err != nil || before <= 0 || u.CPU() < before-step || u.CPU() > after+step {
-		t.Errorf("processor time of %v to %v, and %v in steps: %v", before, after, u.CPU(), err)
+		t.Errorf("CPUTime was %v and then %v, but Usage in between was %v; error: %v", before, after, u.CPU(), err)
 	}
 	if err := p.Kill(); err != nil {
 		t.Fatal(err)
@@ -333,6 +335,6 @@ func TestUsageOfItself(t *testing.T) {
 		t.Errorf("usage of a dead process: %v, want ErrNotRunning", err)
 	}
 	if _, err := p.CPUTime(); !errors.Is(err, ErrNotRunning) {
-		t.Errorf("processor time of a dead process: %v, want ErrNotRunning", err)
+		t.Errorf("CPU time of a dead process: %v, want ErrNotRunning", err)
 	}
 }

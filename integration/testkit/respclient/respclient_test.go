@@ -15,19 +15,19 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// answering returns a Conn that has received text.
-func answering(text string) *Conn { return NewConn(&canned{in: strings.NewReader(text)}) }
+// connWithReplies returns a Conn that has received text.
+func connWithReplies(text string) *Conn { return NewConn(&cannedConn{in: strings.NewReader(text)}) }
 
-// canned is a connection with prepared answers.
-type canned struct {
+// cannedConn is a connection that reads prepared replies and records what is written.
+type cannedConn struct {
 	net.Conn
 	in   io.Reader
 	sent bytes.Buffer
 }
 
-func (c *canned) Read(p []byte) (int, error)  { return c.in.Read(p) }
-func (c *canned) Write(p []byte) (int, error) { return c.sent.Write(p) }
-func (c *canned) Close() error                { return nil }
+func (c *cannedConn) Read(p []byte) (int, error)  { return c.in.Read(p) }
+func (c *cannedConn) Write(p []byte) (int, error) { return c.sent.Write(p) }
+func (c *cannedConn) Close() error                { return nil }
 
 func TestAppendCommand(t *testing.T) {
 	got := string(AppendCommand([]byte("before "), "SET", "k", ""))
@@ -58,7 +58,7 @@ func TestRead(t *testing.T) {
 			{Kind: ':', Int: 1}, {Kind: '*', Items: []Reply{{Kind: '+', Text: "a"}}},
 		}}},
 	} {
-		got, err := answering(tt.text).Read()
+		got, err := connWithReplies(tt.text).Read()
 		if err != nil || !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%q is read as %+v, %v; want %+v", tt.text, got, err, tt.want)
 		}
@@ -70,19 +70,19 @@ func TestReadRefuses(t *testing.T) {
 		"x\r\n", "+OK\n", "\r\n", ":1a\r\n", "$-2\r\n", "$99999999999\r\n", "*99999999999\r\n", "%99999999999\r\n", "=99999999999\r\n", "$x\r\n",
 		strings.Repeat("*1\r\n", 20), strings.Repeat("+", 1<<15),
 	} {
-		if _, err := answering(text).Read(); err == nil {
+		if _, err := connWithReplies(text).Read(); err == nil {
 			t.Errorf("%.20q is accepted as a reply", text)
 		}
 	}
 	for _, text := range []string{"", "+OK", "$5\r\nab", "*2\r\n:1\r\n"} {
-		if _, err := answering(text).Read(); !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+		if _, err := connWithReplies(text).Read(); !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("%q, cut short, gives %v", text, err)
 		}
 	}
 }
 
 func TestReadInt(t *testing.T) {
-	c := answering("-ERR no\r\n:7\r\n+OK\r\n")
+	c := connWithReplies("-ERR no\r\n:7\r\n+OK\r\n")
 	var reply Error
 	if _, err := c.ReadInt(); !errors.As(err, &reply) || reply != "ERR no" {
 		t.Errorf("error reply is %v", err)
@@ -96,13 +96,13 @@ func TestReadInt(t *testing.T) {
 }
 
 func TestReadIntDoesNotAllocate(t *testing.T) {
-	c := answering(strings.Repeat(":123456\r\n", 2000))
+	c := connWithReplies(strings.Repeat(":123456\r\n", 2000))
 	if n := testing.AllocsPerRun(1000, func() {
 		if _, err := c.ReadInt(); err != nil {
 			t.Fatal(err)
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations a reply, want 0", n)
+		t.Errorf("%v allocations per reply, want 0", n)
 	}
 }
 
@@ -116,12 +116,12 @@ func TestDeadline(t *testing.T) {
 	}
 	var timeout net.Error
 	if _, err := c.Read(); !errors.As(err, &timeout) || !timeout.Timeout() {
-		t.Errorf("silence is %v, want a timeout", err)
+		t.Errorf("a silent peer gives %v, want a timeout", err)
 	}
 }
 
 func FuzzRead(f *testing.F) {
 	f.Add("*2\r\n:1\r\n$1\r\na\r\n")
 	f.Add("$1073741824\r\n")
-	f.Fuzz(func(_ *testing.T, text string) { _, _ = answering(text).Read() })
+	f.Fuzz(func(_ *testing.T, text string) { _, _ = connWithReplies(text).Read() })
 }

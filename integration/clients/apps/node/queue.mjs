@@ -1,8 +1,8 @@
-// A queue whose worker does jobs at once, later, and again after a failure; BullMQ tells of them by a
-// stream.
+// Runs an immediate job, a delayed job and a retried job with BullMQ, which reports their progress
+// through a Redis stream.
 import { createRequire } from "node:module";
 
-const require = createRequire(import.meta.url); // which knows NODE_PATH
+const require = createRequire(import.meta.url); // unlike import, require searches NODE_PATH
 const { Queue, QueueEvents, Worker } = require("bullmq");
 
 const url = new URL(process.argv[2]);
@@ -11,12 +11,12 @@ const queue = new Queue("mails", { connection });
 const events = new QueueEvents("mails", { connection });
 await events.waitUntilReady();
 const jobs = await queue.addBulk([
-  { name: "at once", data: { to: "ann" } },
-  { name: "later", data: { to: "bob" }, opts: { delay: 300 } },
-  { name: "again", data: { to: "eve" }, opts: { attempts: 3, backoff: 50 } },
+  { name: "immediate", data: { to: "ann" } },
+  { name: "delayed", data: { to: "bob" }, opts: { delay: 300 } },
+  { name: "retried", data: { to: "eve" }, opts: { attempts: 3, backoff: 50 } },
 ]);
 const worker = new Worker("mails", async job => {
-  if (job.name === "again" && job.attemptsMade < 2) throw new Error("the mail server is busy");
+  if (job.name === "retried" && job.attemptsMade < 2) throw new Error("the mail server is busy");
   return `sent to ${job.data.to}`;
 }, { connection });
 const results = await Promise.all(jobs.map(job => job.waitUntilFinished(events, 30_000)));

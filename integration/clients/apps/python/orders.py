@@ -1,4 +1,4 @@
-"""Celery handles orders: many at once and their sum, one that fails first, one for later."""
+"""Runs Celery tasks: a chord that sums parallel results, a retried task and a delayed task."""
 
 import sys
 
@@ -11,8 +11,8 @@ attempts = []
 
 
 @app.task
-def price(pieces, each):
-    return pieces * each
+def price(quantity, unit_price):
+    return quantity * unit_price
 
 
 @app.task
@@ -29,7 +29,7 @@ def pay(task, amount):
 
 
 with start_worker(app, pool="threads", concurrency=4, perform_ping_check=False, shutdown_timeout=10):
-    total = chord([price.s(pieces, 5) for pieces in range(1, 11)])(bill.s())
+    total = chord([price.s(quantity, 5) for quantity in range(1, 11)])(bill.s())
     later = price.apply_async((2, 21), countdown=0.5)
     assert total.get(timeout=20) == 275
     assert pay.delay(275).get(timeout=20) == 275

@@ -1,4 +1,4 @@
-# Sidekiq sends mails: some at once, one after a failure, one that is scheduled.
+# Runs Sidekiq jobs: three immediate jobs, one that fails once and is retried, and a scheduled job.
 require "sidekiq"
 require "sidekiq/api"
 require "sidekiq/cli"
@@ -28,13 +28,13 @@ Sidekiq.redis = { url: ARGV[0], size: 15 }
 Mail.perform_bulk([["ann"], ["bob"], ["cid"]])
 Mail.perform_async("dan", true)
 Mail.perform_in(0.2, "eve")
-abort "4 jobs are to be queued" unless Sidekiq::Queue.new("apps:mails").size == 4
+abort "expected 4 queued jobs" unless Sidekiq::Queue.new("apps:mails").size == 4
 Sidekiq.options.merge!(queues: ["apps:mails"], concurrency: 3, timeout: 5)
 launcher = Sidekiq::Launcher.new(Sidekiq.options)
 launcher.run
-wait_until("a job to try again") { Sidekiq::RetrySet.new.size == 1 }
+wait_until("a job to retry") { Sidekiq::RetrySet.new.size == 1 }
 Sidekiq::RetrySet.new.retry_all
-scheduled = Sidekiq::Scheduled::Enq.new # the launcher does it after seconds
+scheduled = Sidekiq::Scheduled::Enq.new # the launcher's own poller would take seconds
 wait_until("5 mails") { scheduled.enqueue_jobs; SENT.size == 5 }
 launcher.stop
 names = Array.new(5) { SENT.pop }.sort

@@ -1,4 +1,5 @@
-// Package drive has the two modes of the Go examples, which the tests use.
+// Package drive implements the two modes of the Go example programs. The mode "features" tests each
+// feature of a library, and the mode "count" increments a key until the program is stopped.
 package drive
 
 import (
@@ -17,7 +18,7 @@ type Cluster struct {
 	Password  string
 }
 
-// Feature is a feature of a library.
+// Feature is a test of one feature of a library.
 type Feature struct {
 	Name string
 	Test func(ctx context.Context) error
@@ -25,12 +26,12 @@ type Feature struct {
 
 // Example is the example program of one library.
 type Example struct {
-	Module    string // its version is printed
+	Module    string // the library's module path, whose version is printed
 	Features  []Feature
 	Increment func(ctx context.Context) (int64, error)
 }
 
-// Args reads the command line: mode sentinels master password key.
+// Args parses the command line: MODE SENTINELS MASTER PASSWORD KEY.
 func Args() (mode string, c Cluster, key string) {
 	if len(os.Args) != 6 {
 		fmt.Fprintln(os.Stderr, "usage: features|count SENTINELS MASTER PASSWORD KEY")
@@ -54,7 +55,7 @@ func Run(mode string, e Example) {
 		fmt.Println("library", version(e.Module))
 		return
 	}
-	// Increments every 20 ms until it is stopped, and prints what was acknowledged.
+	// Increment every 20 ms until the process is stopped, and print each outcome.
 	fmt.Println("library", version(e.Module))
 	for range time.Tick(20 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -68,7 +69,7 @@ func Run(mode string, e Example) {
 	}
 }
 
-// version returns the version of a module in this program.
+// version returns the path and version of a module that this program was built with.
 func version(module string) string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, d := range info.Deps {
@@ -80,7 +81,7 @@ func version(module string) string {
 	return module
 }
 
-// Want returns an error unless got is want.
+// Want returns an error unless got and want have the same printed form.
 func Want(what string, got, want any) error {
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		return fmt.Errorf("%s: %v, want %v", what, got, want)

@@ -1,4 +1,5 @@
-// Go-redis with Sentinel, as an application uses it with pingd. The tests run this program.
+// Command goredis shows how an application uses go-redis with pingd's Sentinel endpoint. The tests
+// run this program.
 package main
 
 import (
@@ -14,18 +15,19 @@ import (
 	"pingd/integration/clients/golang/drive"
 )
 
-// connect needs only the addresses of the Sentinels and the name of the cluster.
-func connect(c drive.Cluster, more func(*redis.FailoverOptions)) *redis.Client {
+// connect returns a client. It needs only the addresses of the Sentinels and the name of the
+// cluster. If configure is not nil, it can change the options.
+func connect(c drive.Cluster, configure func(*redis.FailoverOptions)) *redis.Client {
 	o := &redis.FailoverOptions{
 		MasterName:       c.Master,
 		SentinelAddrs:    c.Sentinels,
 		SentinelPassword: c.Password,
 		Password:         c.Password,
-		// The Sentinel of a leader that died is gone too: try another one soon.
+		// When the leader dies, its Sentinel dies too, so move on to the next Sentinel quickly.
 		DialerRetries: 1,
 	}
-	if more != nil {
-		more(o)
+	if configure != nil {
+		configure(o)
 	}
 	return redis.NewFailoverClient(o)
 }

@@ -1,5 +1,5 @@
-// Redigo, which does not support Sentinel, as an application uses it with pingd. The tests run
-// this program.
+// Command redigo shows how an application uses redigo, which has no Sentinel support, with pingd's
+// Sentinel endpoint. The tests run this program.
 package main
 
 import (
@@ -14,9 +14,9 @@ import (
 	"pingd/integration/clients/golang/drive"
 )
 
-// pool returns a pool of connections to the master or to a replica. Each new connection gets its
-// address from a Sentinel, and is discarded when the node has another role.
-func pool(c drive.Cluster, role string) *redis.Pool {
+// newPool returns a pool of connections to the master or to a replica. Each new connection gets its
+// address from a Sentinel, and is discarded when the node's role has changed.
+func newPool(c drive.Cluster, role string) *redis.Pool {
 	return &redis.Pool{
 		MaxIdle: 4,
 		DialContext: func(ctx context.Context) (redis.Conn, error) {
@@ -39,11 +39,11 @@ func pool(c drive.Cluster, role string) *redis.Pool {
 	}
 }
 
-// locate gets the address from the first Sentinel that answers.
+// locate returns the address of a node with the given role, from the first Sentinel that replies.
 func locate(ctx context.Context, c drive.Cluster, role string) (string, error) {
 	var errs []error
 	for _, sentinel := range c.Sentinels {
-		addr, err := ask(ctx, c, sentinel, role)
+		addr, err := askSentinel(ctx, c, sentinel, role)
 		if err == nil {
 			return addr, nil
 		}
@@ -52,7 +52,7 @@ func locate(ctx context.Context, c drive.Cluster, role string) (string, error) {
 	return "", errors.Join(errs...)
 }
 
-func ask(ctx context.Context, c drive.Cluster, sentinel, role string) (string, error) {
+func askSentinel(ctx context.Context, c drive.Cluster, sentinel, role string) (string, error) {
 	conn, err := redis.DialContext(ctx, "tcp", sentinel, redis.DialPassword(c.Password),
 		redis.DialConnectTimeout(time.Second), redis.DialReadTimeout(time.Second))
 	if err != nil {
@@ -81,7 +81,7 @@ func ask(ctx context.Context, c drive.Cluster, sentinel, role string) (string, e
 
 func main() {
 	mode, cluster, key := drive.Args()
-	a := &app{cluster: cluster, key: key, master: pool(cluster, "master"), replica: pool(cluster, "slave")}
+	a := &app{cluster: cluster, key: key, master: newPool(cluster, "master"), replica: newPool(cluster, "slave")}
 	drive.Run(mode, drive.Example{
 		Module: "github.com/gomodule/redigo",
 		Features: []drive.Feature{
@@ -218,7 +218,7 @@ func (a *app) receive(ctx context.Context, p *redis.Pool, channel string) error 
 	if err != nil {
 		return err
 	}
-	defer conn.Close() // which unsubscribes
+	defer conn.Close() // also unsubscribes
 	sub := redis.PubSubConn{Conn: conn}
 	if err := sub.Subscribe(channel); err != nil {
 		return err
@@ -260,8 +260,8 @@ func (a *app) scan(ctx context.Context) error {
 	return drive.Want("keys", len(found), 500)
 }
 
-// A second connection is notified when keys change that the first one has read: it subscribes to
-// the channel that RESP2 has for this.
+// caching tests client-side caching over RESP2. One connection reads a key, and a second connection
+// receives the invalidation message on a Pub/Sub channel.
 func (a *app) caching(ctx context.Context) error {
 	listener, err := a.master.GetContext(ctx)
 	if err != nil {

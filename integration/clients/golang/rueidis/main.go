@@ -1,4 +1,5 @@
-// Rueidis with Sentinel, as an application uses it with pingd. The tests run this program.
+// Command rueidis shows how an application uses rueidis with pingd's Sentinel endpoint. The tests
+// run this program.
 package main
 
 import (
@@ -14,16 +15,17 @@ import (
 	"pingd/integration/clients/golang/drive"
 )
 
-// connect needs only the addresses of the Sentinels and the name of the cluster. Client-side
-// caching is on by default.
-func connect(c drive.Cluster, more func(*rueidis.ClientOption)) (rueidis.Client, error) {
+// connect returns a client. It needs only the addresses of the Sentinels and the name of the
+// cluster. Client-side caching is on by default. If configure is not nil, it can change the
+// options.
+func connect(c drive.Cluster, configure func(*rueidis.ClientOption)) (rueidis.Client, error) {
 	o := rueidis.ClientOption{
 		InitAddress: c.Sentinels,
 		Sentinel:    rueidis.SentinelOption{MasterSet: c.Master, Password: c.Password},
 		Password:    c.Password,
 	}
-	if more != nil {
-		more(&o)
+	if configure != nil {
+		configure(&o)
 	}
 	return rueidis.NewClient(o)
 }
@@ -201,9 +203,12 @@ func (a *app) scan(ctx context.Context) error {
 }
 
 // Values that were read are cached until another client changes them, at any node.
-func (a *app) caching(ctx context.Context) error { return a.cachedBy(ctx, a.master, a.replica) }
+func (a *app) caching(ctx context.Context) error {
+	return a.checkInvalidation(ctx, a.master, a.replica)
+}
 
-// The same in broadcast mode: the server sends all changes.
+// broadcast tests caching in broadcast mode, in which the store reports changes of all keys with a
+// prefix.
 func (a *app) broadcast(ctx context.Context) error {
 	c, err := connect(a.cluster, func(o *rueidis.ClientOption) {
 		o.ClientTrackingOptions = []string{"PREFIX", a.key, "BCAST"}
@@ -212,10 +217,10 @@ func (a *app) broadcast(ctx context.Context) error {
 		return err
 	}
 	defer c.Close()
-	return a.cachedBy(ctx, c)
+	return a.checkInvalidation(ctx, c)
 }
 
-func (a *app) cachedBy(ctx context.Context, clients ...rueidis.Client) error {
+func (a *app) checkInvalidation(ctx context.Context, clients ...rueidis.Client) error {
 	for round, c := range clients {
 		old, changed := fmt.Sprint("old", round), fmt.Sprint("new", round)
 		if err := a.set(ctx, old); err != nil {
@@ -227,10 +232,13 @@ func (a *app) cachedBy(ctx context.Context, clients ...rueidis.Client) error {
 			return s, r.IsCacheHit(), err
 		}
 		// The notification of an earlier change may still arrive: read until the value is cached.
-		for hit := false; !hit; {
-			got, kept, err := read()
-			if hit = kept; err != nil || kept && got != old {
+		for {
+			got, hit, err := read()
+			if err != nil || (hit && got != old) {
 				return fmt.Errorf("cached %q, want %q: %w", got, old, err)
+			}
+			if hit {
+				break
 			}
 		}
 		if err := a.set(ctx, changed); err != nil {

@@ -1,5 +1,5 @@
-// Program asynq resizes pictures with Asynq: some at once, one after a failure, one later, and
-// one that must not be queued twice.
+// Command asynq runs four kinds of task with Asynq: an immediate task, a task that fails once and
+// is retried, a delayed task, and a unique task that must not be queued twice.
 package main
 
 import (
@@ -16,12 +16,12 @@ import (
 const queue = "apps:pictures"
 
 func main() {
-	if err := resize(os.Args[1]); err != nil {
+	if err := runTasks(os.Args[1]); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func resize(url string) error {
+func runTasks(url string) error {
 	redis, err := asynq.ParseRedisURI(url)
 	if err != nil {
 		return err
@@ -45,13 +45,14 @@ func resize(url string) error {
 	if err != nil {
 		return err
 	}
-	late := time.After(20 * time.Second)
-	for left := map[string]bool{"small": true, "broken": true, "later": true, "once": true}; len(left) > 0; {
+	timeout := time.After(20 * time.Second)
+	pending := map[string]bool{"small": true, "broken": true, "later": true, "once": true}
+	for len(pending) > 0 {
 		select {
 		case name := <-done:
-			delete(left, name)
-		case <-late:
-			return fmt.Errorf("not done within 20 s: %v", left)
+			delete(pending, name)
+		case <-timeout:
+			return fmt.Errorf("tasks not done within 20 s: %v", pending)
 		}
 	}
 	server.Shutdown()
@@ -68,7 +69,7 @@ func enqueue(client *asynq.Client) error {
 		return err
 	}
 	if err := add("once", asynq.Unique(time.Minute)); !errors.Is(err, asynq.ErrDuplicateTask) {
-		return fmt.Errorf("the task is queued twice: %v", err)
+		return fmt.Errorf("queuing a unique task again: got %v, want ErrDuplicateTask", err)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-// Program redislock lets two workers compete for a lock.
+// Command redislock lets two workers compete for a lock with the library redislock.
 package main
 
 import (
@@ -32,9 +32,9 @@ func compete(url string) error {
 		return err
 	}
 	if _, err := locks.Obtain(ctx, name, time.Minute, nil); !errors.Is(err, redislock.ErrNotObtained) {
-		return errors.Join(errors.New("two hold the lock"), err)
+		return errors.Join(errors.New("the lock was obtained twice"), err)
 	}
-	if err := first.Refresh(ctx, 200*time.Millisecond, nil); err != nil { // and it ends by itself
+	if err := first.Refresh(ctx, 200*time.Millisecond, nil); err != nil { // let the lock expire soon
 		return err
 	}
 	second, err := locks.Obtain(ctx, name, time.Minute, &redislock.Options{RetryStrategy: redislock.LinearBackoff(20 * time.Millisecond)})
@@ -42,7 +42,7 @@ func compete(url string) error {
 		return err
 	}
 	if err := first.Release(ctx); !errors.Is(err, redislock.ErrLockNotHeld) {
-		return errors.Join(errors.New("the lock of the second is released by the first"), err)
+		return errors.Join(errors.New("the first worker released the second worker's lock"), err)
 	}
 	return second.Release(ctx)
 }

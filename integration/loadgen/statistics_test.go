@@ -11,7 +11,7 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // draw the same cases in each run; a command-line flag overrides this
 }
 
 func TestHistogramQuantiles(t *testing.T) {
@@ -43,26 +43,26 @@ func TestHistogramQuantiles(t *testing.T) {
 func TestHistogramAgainstSort(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		values := rapid.SliceOfN(rapid.Int64Range(0, 1<<40), 1, 200).Draw(t, "values")
-		var whole, left, right Histogram
+		var combined, left, right Histogram
 		for i, v := range values {
-			whole.Record(time.Duration(v))
+			combined.Record(time.Duration(v))
 			[]*Histogram{&left, &right}[i%2].RecordN(time.Duration(v), 1)
 		}
 		left.Merge(&right)
-		if left != whole {
-			t.Fatal("merged halves differ from the whole")
+		if left != combined {
+			t.Fatal("the merged halves differ from the histogram of all values")
 		}
 		slices.Sort(values)
 		q := rapid.Float64Range(0, 1).Draw(t, "q")
 		rank := min(max(int(q*float64(len(values))), 1), len(values))
-		exact, got := values[rank-1], int64(whole.Quantile(q))
+		exact, got := values[rank-1], int64(combined.Quantile(q))
 		if got < exact || float64(got) > float64(exact)*(1+1.0/subBuckets) {
 			t.Fatalf("quantile %v is %d, exactly %d", q, got, exact)
 		}
 	})
 }
 
-func TestBucketsTile(t *testing.T) {
+func TestBucketsAreContiguous(t *testing.T) {
 	for i := range 40 * subBuckets {
 		if got := bucketOf(bucketMax(i)); got != i {
 			t.Fatalf("top of bucket %d falls in bucket %d", i, got)
@@ -96,7 +96,7 @@ func TestMedianRatioSpread(t *testing.T) {
 		t.Errorf("spread is %v, want 0.5", got)
 	}
 	if got := Spread([]float64{8}); got != 0 {
-		t.Errorf("spread of one is %v, want 0", got)
+		t.Errorf("spread of one value is %v, want 0", got)
 	}
 }
 
@@ -114,11 +114,11 @@ func TestGaps(t *testing.T) {
 		start, end time.Duration
 		want       Gap
 	}{
-		{"before any", 0, 50, Gap{}},
-		{"first", 0, 310, Gap{60, 240}},
-		{"in the middle of one", 500, 600, Gap{310, 590}},
-		{"two, the longer counts", 100, 400, Gap{310, 590}},
-		{"after all", 900, 1000, Gap{}},
+		{"before the first gap", 0, 50, Gap{}},
+		{"the first gap", 0, 310, Gap{60, 240}},
+		{"in the middle of a gap", 500, 600, Gap{310, 590}},
+		{"the longer of two gaps", 100, 400, Gap{310, 590}},
+		{"after the last gap", 900, 1000, Gap{}},
 	} {
 		if got := g.LongestWithin(tt.start, tt.end); got != tt.want {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
@@ -127,7 +127,7 @@ func TestGaps(t *testing.T) {
 	silent := NewGaps(100)
 	silent.End(500)
 	if got := silent.Longest().Length; got != 500 {
-		t.Errorf("a run without an answer has the gap %v, want 500ns", got)
+		t.Errorf("a run without a response has the gap %v, want 500ns", got)
 	}
 }
 
@@ -141,12 +141,12 @@ func TestLedger(t *testing.T) {
 	}{
 		{"nothing", 5, nil, 5, Account{Final: 5}},
 		{"all in order", 0, []int64{1, 2, 3}, 3, Account{Acked: 3, Final: 3}},
-		{"two handed out, one answered", 7, []int64{8, 10}, 10, Account{Acked: 2, Unclaimed: 1, Final: 10}},
+		{"one number never reached a client", 7, []int64{8, 10}, 10, Account{Acked: 2, Unclaimed: 1, Final: 10}},
 		{"a number twice", 0, []int64{1, 2, 2}, 2, Account{Acked: 3, Duplicates: 1, Lost: 1, Final: 2}},
-		{"gone back", 0, []int64{1, 2, 3, 4}, 2, Account{Acked: 4, Beyond: 2, Lost: 2, Final: 2}},
-		{"gone back below the base", 9, []int64{10}, 3, Account{Acked: 1, Beyond: 1, Lost: 1, Final: 3}},
+		{"rolled back", 0, []int64{1, 2, 3, 4}, 2, Account{Acked: 4, Beyond: 2, Lost: 2, Final: 2}},
+		{"rolled back below the base", 9, []int64{10}, 3, Account{Acked: 1, Beyond: 1, Lost: 1, Final: 3}},
 		{"from before the run", 9, []int64{9, 10}, 10, Account{Acked: 2, Duplicates: 1, Lost: 1, Final: 10}},
-		{"beyond the first words", 0, []int64{70_000, 64, 65}, 70_000, Account{Acked: 3, Unclaimed: 69_997, Final: 70_000}},
+		{"numbers far apart in the bitmap", 0, []int64{70_000, 64, 65}, 70_000, Account{Acked: 3, Unclaimed: 69_997, Final: 70_000}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l := NewLedger(tt.base)
@@ -172,15 +172,15 @@ func TestLedgerBounds(t *testing.T) {
 	}
 }
 
-// The ledger must find every lost write, whatever the order: it agrees with a map of all
-// numbers.
+// The ledger finds every lost write in any order of acknowledgements. The test compares it with a
+// map of all numbers.
 func TestLedgerAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		base := rapid.Int64Range(0, 1000).Draw(t, "base")
 		acks := rapid.SliceOf(rapid.Int64Range(base-3, base+300)).Draw(t, "acks")
 		final := base + rapid.Int64Range(-5, 320).Draw(t, "final")
 		l, seen := NewLedger(base), map[int64]bool{}
-		var standing int64
+		var surviving int64
 		for _, n := range acks {
 			isNew, err := l.Ack(n)
 			if err != nil {
@@ -190,15 +190,15 @@ func TestLedgerAgainstMap(t *testing.T) {
 				t.Fatalf("%d is new: %v, want %v", n, isNew, want)
 			}
 			if isNew && n <= final {
-				standing++
+				surviving++
 			}
 			seen[n] = true
 		}
 		got := l.Close(final)
-		if got.Acked-got.Lost != standing || got.Lost != got.Duplicates+got.Beyond {
-			t.Fatalf("%+v: want %d that stand", got, standing)
+		if got.Acked-got.Lost != surviving || got.Lost != got.Duplicates+got.Beyond {
+			t.Fatalf("%+v: want %d writes that were not lost", got, surviving)
 		}
-		if want := max(0, final-base-standing); got.Unclaimed != want {
+		if want := max(0, final-base-surviving); got.Unclaimed != want {
 			t.Fatalf("%+v: want %d unclaimed", got, want)
 		}
 	})
