@@ -82,15 +82,15 @@ func TestConversations(t *testing.T) {
 		{"HTTP/1.0, kept", "GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\nGET / HTTP/1.0\r\n\r\n", []string{"200 1", "200 2 close"}},
 		{"HEAD", "HEAD / HTTP/1.1\r\nHost: x\r\n\r\nHEAD /a HTTP/1.1\r\nHost: x\r\n\r\nHEAD / HTTP/1.0\r\n\r\n", []string{"200", "404", "200 close"}},
 		{"head of 16 KiB", get + "A: " + strings.Repeat("a", maxHead-len(get)-7) + "\r\n\r\n", []string{"200 1"}},
-		{"and a byte more", get + "A: " + strings.Repeat("a", maxHead-len(get)-6) + "\r\n\r\n" + get + "\r\n", []string{"431 the message head is larger than the limit close"}},
-		{"endless field", get + "A: " + strings.Repeat("a", 200<<10), []string{"431 the message head is larger than the limit close"}},
+		{"and a byte more", get + "A: " + strings.Repeat("a", maxHead-len(get)-6) + "\r\n\r\n" + get + "\r\n", []string{"431 the headers are larger than the limit close"}},
+		{"endless field", get + "A: " + strings.Repeat("a", 200<<10), []string{"431 the headers are larger than the limit close"}},
 
 		{"GET with content that is a request", get + "Content-Length: 50\r\n\r\n" + get + "\r\n", []string{bad(errBody.Reason)}},
 		{"GET, chunked", get + "Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n" + get + "\r\n", []string{bad(errBody.Reason)}},
 		{"HEAD with content", "HEAD / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nG" + get + "\r\n", []string{"400 close"}},
 		{"both framings", get + "Content-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n" + get + "\r\n", []string{bad("both Content-Length and Transfer-Encoding")}},
 		{"two lengths", get + "Content-Length: 0\r\nContent-Length: 38\r\n\r\n" + get + "\r\n", []string{bad("more than one Content-Length")}},
-		{"encoding with a space before the colon", get + "Transfer-Encoding : chunked\r\n\r\n0\r\n\r\n" + get + "\r\n", []string{bad("invalid character in a field name")}},
+		{"encoding with a space before the colon", get + "Transfer-Encoding : chunked\r\n\r\n0\r\n\r\n" + get + "\r\n", []string{bad("invalid character in a header name")}},
 		{"folded encoding", get + "Transfer-Encoding:\r\n chunked\r\n\r\n0\r\n\r\n", []string{bad("Transfer-Encoding is not chunked")}},
 		{"POST with content", "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc" + get + "\r\n", []string{"405 method not allowed close"}},
 		{"POST elsewhere, chunked", "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n", []string{"404 not found close"}},
@@ -101,7 +101,7 @@ func TestConversations(t *testing.T) {
 		{"no host", "GET / HTTP/1.1\r\n\r\n", []string{bad("Host is missing")}},
 		{"HTTP/2", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", []string{"505 HTTP version not supported close"}},
 		{"TLS", "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\n", []string{bad("malformed request line")}},
-		{"CONNECT", "CONNECT x:80 HTTP/1.1\r\nHost: x:80\r\n\r\n", []string{"405 CONNECT is not served here close"}},
+		{"CONNECT", "CONNECT x:80 HTTP/1.1\r\nHost: x:80\r\n\r\n", []string{"405 CONNECT is not supported close"}},
 		{"two keys", get + "Idempotency-Key: a\r\nIdempotency-Key: a\r\n\r\n" + get + "\r\n", []string{"400 " + errKeyRepeated.Error(), "200 1"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

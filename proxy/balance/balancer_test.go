@@ -276,7 +276,7 @@ func TestLeastLoadIsTheLeast(t *testing.T) {
 		weights := map[int]int{}
 		out := map[int]bool{}
 		usable := func(i int) bool { return !out[i] }
-		n := rapid.SampledFrom([]int{3, glances, glances + 1, 100}).Draw(t, "members")
+		n := rapid.SampledFrom([]int{3, refreshPerPick, refreshPerPick + 1, 100}).Draw(t, "members")
 		for i := range n {
 			weights[i] = 1 + i%3
 			b.Set(i, weights[i])
@@ -310,7 +310,7 @@ func TestLeastLoadIsTheLeast(t *testing.T) {
 			if ok != (least >= 0) || ok && (out[got] || weights[got] == 0) {
 				t.Fatalf("picked %d %v, least is %d", got, ok, least)
 			}
-			if settled++; ok && settled > (n+glances-1)/glances && lighter(l[least], weights[least], l[got], weights[got]) {
+			if settled++; ok && settled > (n+refreshPerPick-1)/refreshPerPick && lighter(l[least], weights[least], l[got], weights[got]) {
 				t.Fatalf("picked %d with %d of weight %d, %d has %d of %d", got, l[got], weights[got], least, l[least], weights[least])
 			}
 			if ok {
@@ -347,7 +347,7 @@ func TestLeastLoadIsFlat(t *testing.T) {
 		for range 5000 {
 			pick()
 		}
-		if looks > 5000*5*glances {
+		if looks > 5000*5*refreshPerPick {
 			t.Errorf("%d looks for each pick among %d", looks/5000, n)
 		}
 	}

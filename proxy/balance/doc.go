@@ -1,15 +1,15 @@
-// Package balance picks a server for each request. It is pure: it knows the weight, the
-// number of requests in flight and the ID of each server, and the caller supplies
-// randomness.
+// Package balance implements the load-balancing algorithms. A balancer picks one of its members,
+// which are backends, for each request. It does no I/O. It knows only the weight, the number of
+// requests in flight and the ID of each member, and the caller supplies any randomness.
 //
-//	RoundRobin   in turn by weight (HAProxy "balance roundrobin"); the default
-//	LeastLoad    fewest requests in flight by weight ("balance leastconn")
-//	TwoChoices   the less loaded of two drawn by weight ("balance random(2)")
-//	Hash         the same server for the same key ("balance hdr", "balance source", "balance uri")
+//	RoundRobin   in turn, by weight (HAProxy's "balance roundrobin"); the default
+//	LeastLoad    the fewest requests in flight relative to weight ("balance leastconn")
+//	TwoChoices   the less loaded of two random members ("balance random(2)")
+//	Hash         the same member for the same key ("balance hdr", "source", "uri")
 //
-// All follow the same rules: a member of weight 0 is never picked, an unusable one is
-// skipped as if it were not a member, and members of equal load (LeastLoad and TwoChoices
-// on an idle system) get shares by weight.
+// All algorithms follow the same rules. A member of weight 0 is never picked. An unusable member is
+// skipped as if it were not a member. Members of equal load get shares in proportion to their
+// weights.
 //
-// A new algorithm is a type in a file here and a line in the table of router/balance.go.
+// To add an algorithm, implement Balancer here and add it to the table in proxy/router/balance.go.
 package balance

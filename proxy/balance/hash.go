@@ -2,32 +2,37 @@ package balance
 
 import "math"
 
-// Hash picks the same member for the same key as long as that member is usable: weighted
-// rendezvous hashing. A member that comes or goes moves only its own share of the keys,
-// which HAProxy calls "hash-type consistent", and shares are exact, unlike those of points
-// on a ring. Proxies that use the same IDs for members agree without communicating. Create
-// it with NewHash. It is not safe for concurrent use.
+// Hash picks the same member for the same key as long as that member is usable. It implements
+// weighted rendezvous hashing: each member draws a pseudo-random number from the key and its own
+// ID, and the highest weighted draw wins.
+//
+// Adding or removing a member moves only that member's share of the keys, which HAProxy calls
+// "hash-type consistent". Unlike with a hash ring, the shares match the weights exactly. Proxies
+// that use the same IDs agree without communicating.
+//
+// Create a Hash with NewHash. It is not safe for concurrent use.
 type Hash[T comparable] struct {
 	members[T]
 	id     func(T) uint64
-	groups []group[T]
-	recent []picked[T] // by key; nil for few members
+	groups []weightGroup[T]
+	cache  []cachedPick[T] // indexed by a hash of the key; nil if there are few members
 }
 
-// picked is the member for a key while all members are usable.
-type picked[T comparable] struct {
+// cachedPick is the member that wins for a key when no member is skipped.
+type cachedPick[T comparable] struct {
 	key   uint64
 	item  T
 	known bool
 }
 
-// recentKeys is the number of keys of which the member is remembered.
-const recentKeys = 1024
+// cacheSize is the number of entries in Hash.cache.
+const cacheSize = 1024
 
-// group has the members of one weight.
-type group[T comparable] struct {
+// weightGroup holds the members of one weight. Within a group the highest draw wins, so only one
+// logarithm for each group is needed.
+type weightGroup[T comparable] struct {
 	weight int
-	ids    []uint64 // side by side, because each pick reads them all
+	ids    []uint64 // a separate slice, because each pick reads all of them
 	items  []T
 }
 
@@ -35,70 +40,72 @@ type group[T comparable] struct {
 // hash of its name.
 func NewHash[T comparable](id func(T) uint64) *Hash[T] { return &Hash[T]{id: id} }
 
-// prepare makes the groups of the present members.
-func (h *Hash[T]) prepare() {
+// rebuild regroups the members and clears the cache.
+func (h *Hash[T]) rebuild() {
 	h.changed, h.groups = false, nil
-	if len(h.list) <= glances {
-		h.recent = nil
-	} else if clear(h.recent); h.recent == nil {
-		h.recent = make([]picked[T], recentKeys)
+	if len(h.list) <= refreshPerPick {
+		h.cache = nil
+	} else if h.cache == nil {
+		h.cache = make([]cachedPick[T], cacheSize)
+	} else {
+		clear(h.cache)
 	}
-	of := map[int]int{} // index in groups by weight
+	groupIndex := map[int]int{} // by weight
 	for _, m := range h.list {
 		if m.weight == 0 {
 			continue
 		}
-		i, known := of[m.weight]
+		i, known := groupIndex[m.weight]
 		if !known {
 			i = len(h.groups)
-			of[m.weight] = i
-			h.groups = append(h.groups, group[T]{weight: m.weight})
+			groupIndex[m.weight] = i
+			h.groups = append(h.groups, weightGroup[T]{weight: m.weight})
 		}
 		g := &h.groups[i]
 		g.ids, g.items = append(g.ids, Mix(h.id(m.item))), append(g.items, m.item)
 	}
 }
 
-// Pick returns the member for key among those that usable accepts, or ok=false if there is
-// none. It takes a few nanoseconds per member, or in all if the key is a recent one.
+// Pick returns the member for key among those that usable accepts. ok is false if there is none. A
+// pick takes a few nanoseconds for each member, or a few in total if the key is cached.
 func (h *Hash[T]) Pick(key uint64, usable func(T) bool) (item T, ok bool) {
 	if h.changed {
-		h.prepare()
+		h.rebuild()
 	}
-	if h.recent == nil {
+	if h.cache == nil {
 		return h.pickAmongAll(key, usable)
 	}
-	last := &h.recent[Mix(key)%recentKeys]
-	if last.known && last.key == key && usable(last.item) {
-		return last.item, true
+	cached := &h.cache[Mix(key)%cacheSize]
+	if cached.known && cached.key == key && usable(cached.item) {
+		return cached.item, true
 	}
-	all := true
+	allUsable := true
 	item, ok = h.pickAmongAll(key, func(i T) bool {
 		good := usable(i)
-		all = all && good
+		allUsable = allUsable && good
 		return good
 	})
-	if ok && all {
-		*last = picked[T]{key, item, true}
+	if ok && allUsable {
+		*cached = cachedPick[T]{key, item, true}
 	}
 	return item, ok
 }
 
 func (h *Hash[T]) pickAmongAll(key uint64, usable func(T) bool) (item T, ok bool) {
 	var (
-		score float64
-		drawn uint64 // by item
+		bestScore float64
+		bestDraw  uint64 // the draw of item
 	)
 	for i := range h.groups {
 		g := &h.groups[i]
-		most := uint64(0) // of this group; a lower draw cannot win
+		highest := uint64(0) // a lower draw cannot win
 		if ok {
-			most = leastDraw(score, g.weight)
+			highest = minWinningDraw(bestScore, g.weight)
 		}
 		best := -1
 		for k, id := range g.ids {
-			if d := Mix(key ^ id); d >= most && usable(g.items[k]) {
-				best, most = k, d
+			if d := Mix(key ^ id); d >= highest && usable(g.items[k]) {
+				best, highest = k, d
 			}
 		}
 		if best < 0 {
@@ -107,23 +114,25 @@ func (h *Hash[T]) pickAmongAll(key uint64, usable func(T) bool) (item T, ok bool
 		if len(h.groups) == 1 {
 			return g.items[best], true
 		}
-		if s := weightedScore(most, g.weight); !ok || s > score || s == score && most > drawn {
-			item, score, drawn, ok = g.items[best], s, most, true
+		score := weightedScore(highest, g.weight)
+		if !ok || score > bestScore || (score == bestScore && highest > bestDraw) {
+			item, ok = g.items[best], true
+			bestScore, bestDraw = score, highest
 		}
 	}
 	return item, ok
 }
 
-// weightedScore turns a uniform draw into a score that is the highest for each member as
-// often as its weight demands: -w / ln(u), with u in (0, 1).
+// weightedScore turns a uniform draw into the score -w / ln(u), with u in (0, 1). With this
+// formula, the probability that a member has the highest score is proportional to its weight w.
 func weightedScore(drawn uint64, weight int) float64 {
 	u := (float64(drawn>>11) + 0.5) / (1 << 53)
 	return -float64(weight) / math.Log(u)
 }
 
-// leastDraw returns a draw below which weightedScore is less than score. It is a little too low
-// rather than too high, because logarithms are rounded.
-func leastDraw(score float64, weight int) uint64 {
+// minWinningDraw returns a draw below which weightedScore is less than score. It errs on the low
+// side, because logarithms are rounded.
+func minWinningDraw(score float64, weight int) uint64 {
 	u := math.Exp(-float64(weight) / score)
 	return uint64(max(0, u*(1<<53)-8)) << 11
 }

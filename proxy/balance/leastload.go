@@ -2,55 +2,57 @@ package balance
 
 import "math"
 
-// LeastLoad picks the member with the fewest requests in flight for its weight (HAProxy
-// keyword "balance leastconn"), which suits requests of very different cost. Members of
-// equal load take turns by weight. Create it with NewLeastLoad. It is not
-// safe for concurrent use.
+// LeastLoad picks the member with the fewest requests in flight relative to its weight (HAProxy's
+// "balance leastconn"). This suits requests of very different cost. Members of equal load take
+// turns by weight. Create a LeastLoad with NewLeastLoad. It is not safe for concurrent use.
 //
-// Loads change without notice. A heap has them as they were last seen: each pick looks again
-// at the first member and, in turn, at some of the others. So a load that grew is always seen,
-// and one that fell after members/glances picks at the latest.
+// Loads change without the balancer being told, and reading all of them for each pick would be too
+// slow for many members. The members are therefore kept in a heap that is ordered by the load last
+// seen. Each pick re-reads the load of the top member and, in rotation, of refreshPerPick others.
+// An increased load is thus always noticed before the member is picked. A decreased load is noticed
+// within len(members)/refreshPerPick picks.
 type LeastLoad[T comparable] struct {
-	load    func(T) int64
-	members map[T]*loaded[T]
-	heap    []*loaded[T] // members with a weight, the one to pick first
-	watch   []*loaded[T] // the same, in the order in which they are looked at
-	watched int          // index in watch
-	changed bool         // heap and watch must be made again
-	now     uint64       // the last turn
-	joined  uint64       // members so far
+	load         func(T) int64
+	members      map[T]*loadMember[T]
+	heap         []*loadMember[T] // the members with a positive weight, best first
+	refreshOrder []*loadMember[T] // the same members, in the order in which their loads are re-read
+	refreshNext  int              // index in refreshOrder
+	changed      bool             // heap and refreshOrder must be rebuilt
+	now          uint64           // the virtual time of the last pick
+	joined       uint64           // members that have ever been added
 }
 
-// loaded is a member of a LeastLoad.
-type loaded[T comparable] struct {
+// loadMember is a member of a LeastLoad.
+type loadMember[T comparable] struct {
 	turn
-	item T
-	seen int64 // the load when it was last looked at; aside: it was unusable
-	at   int   // index in heap
+	item      T
+	seenLoad  int64 // the load when it was last read, or unusableLoad
+	heapIndex int
 }
 
 const (
-	// glances is the number of members that each pick looks at. With no more than that a pick
-	// looks at all of them.
-	glances = 16
-	aside   = math.MaxInt64
+	// refreshPerPick is the number of loads that each pick re-reads. With no more members than
+	// this, a pick simply examines all of them.
+	refreshPerPick = 16
+	// unusableLoad moves a member that was found unusable to the bottom of the heap.
+	unusableLoad = math.MaxInt64
 )
 
 // NewLeastLoad returns a LeastLoad without members. load returns the number of requests
 // that an item has in flight.
 func NewLeastLoad[T comparable](load func(T) int64) *LeastLoad[T] {
-	return &LeastLoad[T]{load: load, members: map[T]*loaded[T]{}}
+	return &LeastLoad[T]{load: load, members: map[T]*loadMember[T]{}}
 }
 
-// Set sets the weight of item; 0 keeps it a member that is never picked.
+// Set sets the weight of item, and adds item if necessary. A member of weight 0 is never picked.
 func (l *LeastLoad[T]) Set(item T, weight int) {
 	m := l.members[item]
 	if m == nil {
-		m = &loaded[T]{item: item, turn: turn{order: l.joined}}
+		m = &loadMember[T]{item: item, turn: turn{order: l.joined}}
 		l.joined++
 		l.members[item] = m
 	}
-	if m.reweigh(max(weight, 0), l.now) {
+	if m.setWeight(max(weight, 0), l.now) {
 		l.changed = true
 	}
 }
@@ -68,39 +70,40 @@ func (l *LeastLoad[T]) Pick(_ uint64, usable func(T) bool) (item T, ok bool) {
 	if l.changed {
 		l.rebuild()
 	}
-	if len(l.heap) <= glances {
+	if len(l.heap) <= refreshPerPick {
 		return l.pickAmongAll(usable)
 	}
-	for range glances {
-		m := l.watch[l.watched]
-		if l.watched++; l.watched == len(l.watch) {
-			l.watched = 0
+	for range refreshPerPick {
+		m := l.refreshOrder[l.refreshNext]
+		l.refreshNext++
+		if l.refreshNext == len(l.refreshOrder) {
+			l.refreshNext = 0
 		}
-		l.see(m, l.loadOf(m))
+		l.updateLoad(m, l.loadOf(m))
 	}
 	for {
 		first := l.heap[0]
-		if first.seen == aside {
+		if first.seenLoad == unusableLoad {
 			return l.pickAmongAll(usable)
 		}
 		switch load := l.loadOf(first); {
-		case load > first.seen:
-			l.see(first, load)
+		case load > first.seenLoad:
+			l.updateLoad(first, load)
 		case !usable(first.item):
-			l.see(first, aside)
+			l.updateLoad(first, unusableLoad)
 		default:
-			l.take(first)
-			l.sink(0)
+			l.takeTurn(first)
+			l.siftDown(0)
 			return first.item, true
 		}
 	}
 }
 
-// pickAmongAll is Pick for few members, or when none of them seems to be usable.
+// pickAmongAll is Pick for few members, or for when all members were last seen unusable.
 func (l *LeastLoad[T]) pickAmongAll(usable func(T) bool) (item T, ok bool) {
-	var best *loaded[T]
+	var best *loadMember[T]
 	for _, m := range l.heap {
-		m.seen = l.loadOf(m)
+		m.seenLoad = l.loadOf(m)
 		l.catchUp(m)
 		if best != nil && !m.before(best) {
 			continue
@@ -108,30 +111,31 @@ func (l *LeastLoad[T]) pickAmongAll(usable func(T) bool) (item T, ok bool) {
 		if usable(m.item) {
 			best = m
 		} else {
-			m.seen = aside
+			m.seenLoad = unusableLoad
 		}
 	}
 	if best == nil {
 		return item, false
 	}
-	l.take(best)
-	if len(l.heap) > glances {
+	l.takeTurn(best)
+	if len(l.heap) > refreshPerPick {
 		l.heapify()
 	}
 	return best.item, true
 }
 
-func (l *LeastLoad[T]) loadOf(m *loaded[T]) int64 { return max(l.load(m.item), 0) }
+func (l *LeastLoad[T]) loadOf(m *loadMember[T]) int64 { return max(l.load(m.item), 0) }
 
-// take gives m its turn.
-func (l *LeastLoad[T]) take(m *loaded[T]) {
+// takeTurn records that m has been picked.
+func (l *LeastLoad[T]) takeTurn(m *loadMember[T]) {
 	l.catchUp(m)
 	l.now = m.next
 	m.next += m.step()
 }
 
-// catchUp reports whether m was too busy for its turns. It gets one of them at once, not all.
-func (l *LeastLoad[T]) catchUp(m *loaded[T]) bool {
+// catchUp moves the next turn of m to the present if m has missed turns because it was busy, and
+// reports whether it did. The member thus gets one turn at once, not all that it has missed.
+func (l *LeastLoad[T]) catchUp(m *loadMember[T]) bool {
 	late := int64(l.now-m.next) > 0
 	if late {
 		m.next = l.now
@@ -139,58 +143,58 @@ func (l *LeastLoad[T]) catchUp(m *loaded[T]) bool {
 	return late
 }
 
-// before reports whether m is to be picked before o.
-func (m *loaded[T]) before(o *loaded[T]) bool {
+// before reports whether m should be picked before o.
+func (m *loadMember[T]) before(o *loadMember[T]) bool {
 	switch {
-	case m.seen == aside || o.seen == aside:
-		return m.seen < o.seen
-	case lighter(m.seen, m.weight, o.seen, o.weight):
+	case m.seenLoad == unusableLoad || o.seenLoad == unusableLoad:
+		return m.seenLoad < o.seenLoad
+	case lighter(m.seenLoad, m.weight, o.seenLoad, o.weight):
 		return true
-	case lighter(o.seen, o.weight, m.seen, m.weight):
+	case lighter(o.seenLoad, o.weight, m.seenLoad, m.weight):
 		return false
 	}
 	return m.turn.before(&o.turn)
 }
 
-// see records a load and moves m to its place in the heap.
-func (l *LeastLoad[T]) see(m *loaded[T], load int64) {
-	before := m.seen
-	m.seen = load
+// updateLoad records the load of m and restores the heap order.
+func (l *LeastLoad[T]) updateLoad(m *loadMember[T], load int64) {
+	before := m.seenLoad
+	m.seenLoad = load
 	switch late := l.catchUp(m); {
 	case load < before:
-		l.rise(m)
+		l.siftUp(m)
 	case load > before || late:
-		l.sink(m.at)
+		l.siftDown(m.heapIndex)
 	}
 }
 
-func (l *LeastLoad[T]) put(m *loaded[T], at int) { l.heap[at], m.at = m, at }
+func (l *LeastLoad[T]) put(m *loadMember[T], at int) { l.heap[at], m.heapIndex = m, at }
 
-// rebuild makes the heap from the members.
+// rebuild rebuilds the heap from the members.
 func (l *LeastLoad[T]) rebuild() {
 	l.changed = false
-	l.heap, l.watch, l.watched = l.heap[:0], l.watch[:0], 0
+	l.heap, l.refreshOrder, l.refreshNext = l.heap[:0], l.refreshOrder[:0], 0
 	for _, m := range l.members {
 		if m.weight > 0 {
-			m.seen = l.loadOf(m)
+			m.seenLoad = l.loadOf(m)
 			l.heap = append(l.heap, m)
 		}
 	}
-	l.watch = append(l.watch, l.heap...)
+	l.refreshOrder = append(l.refreshOrder, l.heap...)
 	l.heapify()
 }
 
 func (l *LeastLoad[T]) heapify() {
 	for i, m := range l.heap {
-		m.at = i
+		m.heapIndex = i
 	}
 	for i := len(l.heap)/2 - 1; i >= 0; i-- {
-		l.sink(i)
+		l.siftDown(i)
 	}
 }
 
-// sink moves the member at i down to its place.
-func (l *LeastLoad[T]) sink(i int) {
+// siftDown moves the member at index i down to its place in the heap.
+func (l *LeastLoad[T]) siftDown(i int) {
 	m := l.heap[i]
 	for {
 		child := 2*i + 1
@@ -209,15 +213,15 @@ func (l *LeastLoad[T]) sink(i int) {
 	l.put(m, i)
 }
 
-// rise moves m up to its place.
-func (l *LeastLoad[T]) rise(m *loaded[T]) {
-	for m.at > 0 {
-		up := l.heap[(m.at-1)/2]
-		if !m.before(up) {
+// siftUp moves m up to its place in the heap.
+func (l *LeastLoad[T]) siftUp(m *loadMember[T]) {
+	for m.heapIndex > 0 {
+		parent := l.heap[(m.heapIndex-1)/2]
+		if !m.before(parent) {
 			return
 		}
-		at := up.at
-		l.put(up, m.at)
+		at := parent.heapIndex
+		l.put(parent, m.heapIndex)
 		l.put(m, at)
 	}
 }

@@ -1,33 +1,34 @@
 package balance
 
-// RoundRobin is smooth weighted round robin (HAProxy keyword "balance roundrobin"): a member
-// of weight 5 between two of weight 1 gets its turns spread out, not five in a row. Members
-// keep their place when others come and go. The zero value has no members. It is not safe
-// for concurrent use.
+// RoundRobin is smooth weighted round robin (HAProxy's "balance roundrobin"). A member of weight 5
+// among members of weight 1 gets its turns spread out, not five in a row. Members keep their
+// position in the rotation when others are added or removed. The zero value has no members. It is
+// not safe for concurrent use.
 //
-// Each member has its next turn on a time line, a step of 1/weight after the last one, and
-// the earliest turn is picked: a heap finds it in O(log n).
+// Each member has a next turn in virtual time, 1/weight after its previous turn. The member with
+// the earliest turn is picked, and a heap finds it in O(log n).
 type RoundRobin[T comparable] struct {
-	members map[T]*place[T]
-	heap    []slot[T] // members with a weight, the earliest turn first
-	changed bool      // the heap must be made again
-	now     uint64    // the last turn
-	joined  uint64    // members so far
+	members map[T]*roundRobinMember[T]
+	heap    []heapEntry[T] // the members with a positive weight, earliest turn first
+	changed bool           // the heap must be rebuilt
+	now     uint64         // the virtual time of the last pick
+	joined  uint64         // members that have ever been added
 }
 
-// place is a member of a RoundRobin.
-type place[T comparable] struct {
+// roundRobinMember is a member of a RoundRobin.
+type roundRobinMember[T comparable] struct {
 	turn
 	item T
 }
 
-// slot is a place in the heap, with a copy of the turn's next.
-type slot[T comparable] struct {
+// heapEntry is a member in the heap. It has a copy of turn.next, so that most comparisons need not
+// follow the pointer.
+type heapEntry[T comparable] struct {
 	next uint64
-	*place[T]
+	*roundRobinMember[T]
 }
 
-func (s *slot[T]) before(o *slot[T]) bool {
+func (s *heapEntry[T]) before(o *heapEntry[T]) bool {
 	if s.next != o.next {
 		return int64(s.next-o.next) < 0
 	}
@@ -37,20 +38,20 @@ func (s *slot[T]) before(o *slot[T]) bool {
 // Len returns the number of members.
 func (r *RoundRobin[T]) Len() int { return len(r.members) }
 
-// Set sets the weight of item; 0 keeps it a member that is never picked. It keeps its place
-// in the round.
+// Set sets the weight of item, and adds item if necessary. A member of weight 0 is never picked. A
+// member keeps its position in the rotation when its weight changes.
 func (r *RoundRobin[T]) Set(item T, weight int) {
 	weight = max(weight, 0)
 	t := r.members[item]
 	if t == nil {
 		if r.members == nil {
-			r.members = map[T]*place[T]{}
+			r.members = map[T]*roundRobinMember[T]{}
 		}
-		t = &place[T]{item: item, turn: turn{order: r.joined}}
+		t = &roundRobinMember[T]{item: item, turn: turn{order: r.joined}}
 		r.joined++
 		r.members[item] = t
 	}
-	if t.reweigh(weight, r.now) {
+	if t.setWeight(weight, r.now) {
 		r.changed = true
 	}
 }
@@ -70,11 +71,11 @@ func (r *RoundRobin[T]) Pick(_ uint64, usable func(T) bool) (item T, ok bool) {
 		r.rebuild()
 	}
 	for range min(maxSkips, len(r.heap)) {
-		first := r.heap[0].place
+		first := r.heap[0].roundRobinMember
 		r.now = first.next
 		first.next += first.step()
 		r.heap[0].next = first.next
-		r.sink(0)
+		r.siftDown(0)
 		if usable(first.item) {
 			return first.item, true
 		}
@@ -84,7 +85,7 @@ func (r *RoundRobin[T]) Pick(_ uint64, usable func(T) bool) (item T, ok bool) {
 
 // pickAmongAll is Pick for when many members are unusable.
 func (r *RoundRobin[T]) pickAmongAll(usable func(T) bool) (item T, ok bool) {
-	var best *slot[T]
+	var best *heapEntry[T]
 	for i := range r.heap {
 		if s := &r.heap[i]; (best == nil || s.before(best)) && usable(s.item) {
 			best = s
@@ -95,7 +96,7 @@ func (r *RoundRobin[T]) pickAmongAll(usable func(T) bool) (item T, ok bool) {
 	}
 	r.now = best.next
 	for i := range r.heap {
-		t := r.heap[i].place
+		t := r.heap[i].roundRobinMember
 		if late := int64(r.now - t.next); late >= 0 {
 			t.next += (uint64(late)/t.step() + 1) * t.step()
 		}
@@ -105,22 +106,22 @@ func (r *RoundRobin[T]) pickAmongAll(usable func(T) bool) (item T, ok bool) {
 	return item, true
 }
 
-// rebuild makes the heap from the members.
+// rebuild rebuilds the heap from the members.
 func (r *RoundRobin[T]) rebuild() {
 	r.changed = false
 	r.heap = r.heap[:0]
 	for _, t := range r.members {
 		if t.weight > 0 {
-			r.heap = append(r.heap, slot[T]{t.next, t})
+			r.heap = append(r.heap, heapEntry[T]{t.next, t})
 		}
 	}
 	for i := len(r.heap)/2 - 1; i >= 0; i-- {
-		r.sink(i)
+		r.siftDown(i)
 	}
 }
 
-// sink moves the slot at i down to its place.
-func (r *RoundRobin[T]) sink(i int) {
+// siftDown moves the entry at index i down to its place in the heap.
+func (r *RoundRobin[T]) siftDown(i int) {
 	h := r.heap
 	s := h[i]
 	for {

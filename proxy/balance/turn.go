@@ -1,19 +1,20 @@
 package balance
 
-// turn is the next turn of a member on a time line, a step of 1/weight after its last one.
+// turn schedules a member in virtual time. The member's turns are round/weight apart.
 type turn struct {
 	weight int
-	next   uint64
-	order  uint64 // between equal turns
+	next   uint64 // the virtual time of the next turn
+	order  uint64 // the order in which members were added; breaks ties
 }
 
 const (
-	// round is the time in which each member gets as many turns as its weight. Times may
-	// overflow: they are compared by their difference.
+	// round is the virtual time in which each member gets as many turns as its weight. Virtual
+	// times may wrap around, so they are compared by their difference.
 	round = 1 << 40
-	// golden is the golden ratio of 1<<64. Its multiples spread any number of members evenly.
+	// golden is 2^64 divided by the golden ratio. Its multiples spread the first turns of any
+	// number of members evenly.
 	golden = 0x9e3779b97f4a7c15
-	// maxSkips is the number of unusable members after which a pick looks at all of them.
+	// maxSkips is the number of unusable members after which a pick examines all members.
 	maxSkips = 16
 )
 
@@ -26,18 +27,19 @@ func (t *turn) before(o *turn) bool {
 	return t.order < o.order
 }
 
-// reweigh changes the weight at the time now and reports whether it was another one. The member
-// keeps its place in the round.
-func (t *turn) reweigh(weight int, now uint64) bool {
+// setWeight changes the weight at the virtual time now, and reports whether it differs from the old
+// weight. The member keeps its position in the rotation.
+func (t *turn) setWeight(weight int, now uint64) bool {
 	if t.weight == weight {
 		return false
 	}
-	share := float64(t.order*golden) / (1 << 64) // of a step, until its first turn
+	fraction := float64(t.order*golden) / (1 << 64) // of a step, until the next turn
 	if t.weight > 0 {
-		share = max(0, float64(int64(t.next-now))/float64(t.step()))
+		fraction = max(0, float64(int64(t.next-now))/float64(t.step()))
 	}
-	if t.weight = weight; weight > 0 {
-		t.next = now + max(1, uint64(share*float64(t.step())))
+	t.weight = weight
+	if weight > 0 {
+		t.next = now + max(1, uint64(fraction*float64(t.step())))
 	}
 	return true
 }

@@ -2,10 +2,10 @@ package balance
 
 import "slices"
 
-// TwoChoices draws two members by weight and picks the one with fewer requests in flight
-// for its weight (HAProxy keyword "balance random(2)"). It is nearly as even as LeastLoad,
-// and it keeps many independent proxies from sending to the same server at once. Create it
-// with NewTwoChoices. It is not safe for concurrent use.
+// TwoChoices draws two members at random by weight, and picks the member with fewer requests in
+// flight relative to its weight (HAProxy's "balance random(2)"). It balances almost as evenly as
+// LeastLoad, and keeps many independent proxies from choosing the same backend at the same time.
+// Create it with NewTwoChoices. It is not safe for concurrent use.
 type TwoChoices[T comparable] struct {
 	members[T]
 	load func(T) int64
@@ -18,28 +18,28 @@ func NewTwoChoices[T comparable](load func(T) int64, draw func(int) int) *TwoCho
 	return &TwoChoices[T]{load: load, draw: draw}
 }
 
-// Pick returns the less loaded of two members that usable accepts, or ok=false if there is
-// none. Of two with equal load it picks the first one drawn, so that an idle system gives
-// shares by weight.
+// Pick returns the less loaded of two members that usable accepts. ok is false if there is none. On
+// equal load it picks the member that was drawn first, so that an idle system distributes requests
+// by weight.
 func (t *TwoChoices[T]) Pick(_ uint64, usable func(T) bool) (item T, ok bool) {
 	if t.changed {
 		t.changed = false
-		t.count(func(T) bool { return true })
+		t.sumWeights(func(T) bool { return true })
 	}
 	// Usually most members are usable, and a few draws suffice.
-	first := t.try(usable, nil)
-	second := t.try(usable, first)
+	first := t.drawUsable(usable, nil)
+	second := t.drawUsable(usable, first)
 	if first == nil || second == nil {
-		total := t.count(usable)
-		t.changed = true // the sums are those of usable
+		total := t.sumWeights(usable)
+		t.changed = true // the sums now cover only usable members, so the next pick must redo them
 		if total == 0 {
 			return item, false
 		}
-		first = t.drawn(total, nil)
+		first = t.drawMember(total, nil)
 		if total == first.weight {
 			return first.item, true
 		}
-		second = t.drawn(total, first)
+		second = t.drawMember(total, first)
 	}
 	if lighter(max(t.load(second.item), 0), second.weight, max(t.load(first.item), 0), first.weight) {
 		return second.item, true
@@ -47,44 +47,49 @@ func (t *TwoChoices[T]) Pick(_ uint64, usable func(T) bool) (item T, ok bool) {
 	return first.item, true
 }
 
-// try draws a usable member other than not. It gives up after some draws.
-func (t *TwoChoices[T]) try(usable func(T) bool, not *member[T]) *member[T] {
+// drawUsable draws a usable member other than except. It gives up and returns nil after maxSkips
+// draws.
+func (t *TwoChoices[T]) drawUsable(usable func(T) bool, except *member[T]) *member[T] {
 	if len(t.list) == 0 {
 		return nil
 	}
-	total := t.list[len(t.list)-1].until
-	if total == 0 || not != nil && total == not.weight {
+	total := t.list[len(t.list)-1].cumulativeWeight
+	if total == 0 || (except != nil && total == except.weight) {
 		return nil
 	}
 	for range maxSkips {
-		if m := t.drawn(total, not); usable(m.item) {
+		if m := t.drawMember(total, except); usable(m.item) {
 			return m
 		}
 	}
 	return nil
 }
 
-// count sums the weights of the members that usable accepts.
-func (t *TwoChoices[T]) count(usable func(T) bool) (total int) {
+// sumWeights computes the cumulative weights of the members that usable accepts, and returns the
+// total.
+func (t *TwoChoices[T]) sumWeights(usable func(T) bool) (total int) {
 	for i := range t.list {
 		if m := &t.list[i]; m.weight > 0 && usable(m.item) {
 			total += m.weight
 		}
-		t.list[i].until = total
+		t.list[i].cumulativeWeight = total
 	}
 	return total
 }
 
-// drawn draws a member other than not by weight; total is the sum of all weights.
-func (t *TwoChoices[T]) drawn(total int, not *member[T]) *member[T] {
+// drawMember draws a member other than except, which may be nil. total is the sum of all weights.
+func (t *TwoChoices[T]) drawMember(total int, except *member[T]) *member[T] {
 	var n int
-	if not == nil {
+	if except == nil {
 		n = t.draw(total)
-	} else if n = t.draw(total - not.weight); n >= not.until-not.weight {
-		n += not.weight
+	} else {
+		n = t.draw(total - except.weight)
+		if n >= except.cumulativeWeight-except.weight {
+			n += except.weight // skip the range that belongs to except
+		}
 	}
 	i, _ := slices.BinarySearchFunc(t.list, n, func(m member[T], n int) int {
-		if m.until <= n {
+		if m.cumulativeWeight <= n {
 			return -1
 		}
 		return 1

@@ -100,7 +100,7 @@ func (m *Machine) Connected(reused bool) {
 // been read from the client.
 func (m *Machine) sendRequest(b *upstream.Backend) {
 	e := m.env
-	e.fwd = http1.Forward{ClientIP: m.ip, Proto: "http", Trusted: m.trusted, Secure: b.TLS.On, Via: e.Config.Via, Scripts: b.FastCGI}
+	e.fwd = http1.Forward{ClientIP: m.ip, Proto: "http", Trusted: m.trusted, Secure: b.TLS.On, Via: e.Config.Via, FastCGI: b.FastCGI}
 	m.Plan.fillForward(&e.fwd)
 	switch {
 	case m.HTTP3:

@@ -63,5 +63,5 @@ func (w *responseBody) betweenChunks() bool {
 	case w.encoder != nil, w.kind == http1.UntilClose:
 		return true
 	}
-	return w.kind == http1.ChunkedBody && w.chunked.Between()
+	return w.kind == http1.ChunkedBody && w.chunked.BetweenChunks()
 }

@@ -34,7 +34,7 @@ func (m *Machine) holdBack(buf []byte, n int) bool {
 		return m.env.Now < r.Answered.After(maxHoldBackTime)
 	}
 	requestSent := m.body.done && !m.uploadAborted && m.toBackend.size() == 0
-	if int64(n)+m.respBody.left > maxHeldBackSize || !requestSent || m.resp.Streams(buf) {
+	if int64(n)+m.respBody.left > maxHeldBackSize || !requestSent || m.resp.IsStream(buf) {
 		return false
 	}
 	t, b := m.attempts, r.Server.Backend()

@@ -337,12 +337,12 @@ func (m *Machine) parse() {
 	m.idempotencyKey = m.idempotencyKey[:0]
 	m.attempts = attempts{}
 	// gRPC has its own deadlines, and its streams may begin with silence.
-	m.streaming = m.HTTP2 && m.req.Method == http1.POST && m.req.Streams(m.in)
+	m.streaming = m.HTTP2 && m.req.Method == http1.POST && m.req.IsStream(m.in)
 	if m.wantsUpgrade && m.env.Stopping {
 		m.respondError(ErrStopping)
 		return
 	}
-	if m.req.Last() {
+	if m.req.MaxForwardsReached() {
 		m.respondError(maxForwardsResponse(m.req.Method))
 		return
 	}

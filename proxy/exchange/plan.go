@@ -158,7 +158,7 @@ func (p *Plan) assignID(ids *IDs, q *Query) {
 // fillForward puts the plan's additions to the request headers into f.
 func (p *Plan) fillForward(f *http1.Forward) {
 	f.RequestID = p.id
-	f.Visitor = p.forwardedFor
+	f.OriginalClient = p.forwardedFor
 	if p.secure {
 		f.Proto = "https"
 	}

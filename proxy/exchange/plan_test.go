@@ -103,8 +103,8 @@ func TestVisitor(t *testing.T) {
 				t.Errorf("routed as %s, secure %v, logged as %s", seen.Client, seen.Secure, rec.Client)
 			}
 			var f http1.Forward
-			if p.fillForward(&f); string(f.Visitor) != c.prefix || (f.Proto == "https") != c.secure {
-				t.Errorf("forwarded %q with proto %q", f.Visitor, f.Proto)
+			if p.fillForward(&f); string(f.OriginalClient) != c.prefix || (f.Proto == "https") != c.secure {
+				t.Errorf("forwarded %q with proto %q", f.OriginalClient, f.Proto)
 			}
 		})
 	}

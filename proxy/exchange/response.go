@@ -130,7 +130,7 @@ func (m *Machine) startResponse(buf []byte, n int) {
 	headerSize := len(m.toClient.buf) - before
 	m.forwardResponseBody(buf[n:], headerSize)
 	if m.stage == stageForwarding {
-		m.streaming = m.streaming || resp.Streams(buf)
+		m.streaming = m.streaming || resp.IsStream(buf)
 		m.updateDeadline()
 	}
 }
@@ -267,7 +267,7 @@ func (m *Machine) completeResponse() {
 	// If the request was not sent completely, the backend would mistake the next request on the
 	// connection for the rest of this one.
 	sent := m.body.done && !m.uploadAborted && m.toBackend.size() == 0
-	strayBodyLikely := m.Bodiless() && m.resp.Announced(m.req.Method)
+	strayBodyLikely := m.Bodiless() && m.resp.AnnouncesBody(m.req.Method)
 	if sent && m.respBody.noExcess && m.resp.KeepAlive() && !strayBodyLikely {
 		m.actions |= KeepBackend
 	} else {

@@ -13,96 +13,111 @@ import (
 	"pingd/proxy/http1"
 )
 
-// Conn is a connection for one request. One goroutine may read while another writes.
+// Conn is a connection to a FastCGI application for one request. One goroutine may read while
+// another writes.
 type Conn struct {
 	net.Conn
-	site *Site
-	ends Ends
-	log  func(string)
+	site  *Site
+	addrs Addrs
+	log   func(string)
 
-	// Of the writer.
-	*draft  // nil: no request yet, or all of it has been written
-	script  script
-	kind    http1.BodyKind // once begun
-	begun   bool
-	left    int64
-	chunks  http1.Chunked
-	spool   spool // of a body whose length is not known yet
-	unsent  int   // of the records in out, at the end
-	owed    bool  // the last byte that Write was given counts once these have left
-	refused bool
+	// These fields belong to the writing goroutine.
+	*requestBuffer // nil before the request and after it has been written
+	writeState     writeState
+	script         script
+	bodyKind       http1.BodyKind
+	bodyLeft       int64 // bytes that remain of a body with a Content-Length
+	chunks         http1.Chunked
+	spool          spool // collects a chunked body
+	unsent         int   // bytes at the end of out that have not been written
+	owesByte       bool  // see Write
 
-	// Of the reader.
-	records records
-	in      *inbox
-	unread  []byte // of in
-	ready   []byte // to be returned before what is unread
-	answer  response
-	over    bool
-	end     error // of Read, once it is over
+	// These fields belong to the reading goroutine.
+	parser   recordParser
+	in       *responseBuffer
+	unread   []byte // the part of in.raw that has not been parsed
+	ready    []byte // HTTP/1.1 text that Read returns next
+	response response
+	readDone bool  // the response has ended
+	readErr  error // what Read returns once readDone is set and ready is empty
 
-	mu       sync.Mutex
-	own      []byte // answers without the application
-	alone    bool   // nothing else follows them
-	bodiless bool   // the response has no body: the request is HEAD
+	// The writer passes information to the reader in these fields, which mu guards.
+	mu           sync.Mutex
+	ownResponses []byte // responses that do not come from the application
+	ownIsFinal   bool   // nothing follows ownResponses
+	bodiless     bool   // the request is HEAD
 }
 
-// draft is the memory for a request that is being written.
-type draft struct {
-	head    []byte // as far as it has come
+// writeState says what Write does with its input.
+type writeState uint8
+
+const (
+	writingHeaders writeState = iota // collect the request headers
+	writingBody                      // pass the body to the application
+	discarding                       // drop the input, because the request has been refused
+)
+
+// requestBuffer holds the pooled buffers for writing a request.
+type requestBuffer struct {
+	headers []byte // the HTTP/1.1 header section, as far as it has arrived
 	request http1.Request
-	out     []byte // records
+	out     []byte // FastCGI records to write
 }
 
-var drafts = sync.Pool{New: func() any { return new(draft) }}
+var requestBuffers = sync.Pool{New: func() any { return new(requestBuffer) }}
 
-// inbox is the memory for what is being read.
-type inbox struct {
+// responseBuffer holds the pooled buffers for reading a response.
+type responseBuffer struct {
 	raw  [16 << 10]byte
-	text []byte // the head of a response, and what came with it
+	text []byte // the translated headers, and the part of the body that arrived with them
 }
 
-var inboxes = sync.Pool{New: func() any { return new(inbox) }}
+var responseBuffers = sync.Pool{New: func() any { return new(responseBuffer) }}
 
-// NewConn returns a Conn for a request to site over c. log gets what the application says on its standard error.
-func NewConn(c net.Conn, site *Site, ends Ends, log func(text string)) *Conn {
-	return &Conn{Conn: c, site: site, ends: ends, log: log}
+// NewConn returns a Conn that sends one request to site over c. log receives the lines that the
+// application writes to its standard error.
+func NewConn(c net.Conn, site *Site, addrs Addrs, log func(text string)) *Conn {
+	return &Conn{Conn: c, site: site, addrs: addrs, log: log}
 }
 
-// DelayedByOthers tells rawconn that a write can continue after its deadline, and that no other stream delays it.
+// DelayedByOthers always returns false. Its presence tells package rawconn that a write can be
+// continued after its deadline has expired.
 func (c *Conn) DelayedByOthers() bool { return false }
 
-// BlocksOnEmptyRead tells rawconn that a Read without a buffer waits for a part of the response.
+// BlocksOnEmptyRead tells package rawconn that a Read into an empty buffer waits until a part of
+// the response is available.
 func (c *Conn) BlocksOnEmptyRead() {}
 
-// Ready reports whether a Read returns at once.
-func (c *Conn) Ready() bool { return len(c.ready) > 0 || c.over }
+// Ready reports whether Read would return without waiting.
+func (c *Conn) Ready() bool { return len(c.ready) > 0 || c.readDone }
 
-// Write takes a part of the request.
+// Write translates a part of the request and sends it. If the deadline expires while records are
+// still unsent, Write reports the last translated byte as unwritten (owesByte). The caller
+// therefore calls Write again, which sends the records and skips that byte.
 func (c *Conn) Write(p []byte) (n int, err error) {
-	if c.owed && len(p) > 0 {
+	if c.owesByte && len(p) > 0 {
 		if err := c.flush(); err != nil {
 			return 0, err
 		}
-		c.owed, n = false, 1
+		c.owesByte, n = false, 1
 	}
 	for n < len(p) {
-		m, err := c.take(p[n:min(len(p), n+mostContent)])
+		m, err := c.translate(p[n:min(len(p), n+maxContent)])
 		if err != nil {
 			return n, err
 		}
 		n += m
 		if err := c.flush(); err != nil {
-			c.owed = true
+			c.owesByte = true
 			return n - 1, err
 		}
 	}
 	return n, nil
 }
 
-// flush writes the records, and those of a body that was kept.
+// flush writes the queued records. If a spooled body is complete, it writes that too.
 func (c *Conn) flush() error {
-	for c.draft != nil {
+	for c.requestBuffer != nil {
 		for c.unsent > 0 {
 			n, err := c.Conn.Write(c.out[len(c.out)-c.unsent:])
 			c.unsent -= n
@@ -112,9 +127,9 @@ func (c *Conn) flush() error {
 		}
 		c.out = c.out[:0]
 		switch {
-		case c.written():
-			drafts.Put(c.draft)
-			c.draft = nil
+		case c.requestWritten():
+			requestBuffers.Put(c.requestBuffer)
+			c.requestBuffer = nil
 			return nil
 		case !c.chunks.Done():
 			return nil
@@ -123,164 +138,172 @@ func (c *Conn) flush() error {
 		if err != nil {
 			return err
 		}
-		c.send(stdin, part)
+		c.queueRecord(stdin, part)
 		if c.spool.size == 0 {
-			c.send(stdin, nil)
+			c.queueRecord(stdin, nil)
 		}
 	}
 	return nil
 }
 
-// written reports whether nothing of the request is left.
-func (c *Conn) written() bool {
+// requestWritten reports whether the entire request has been turned into records or discarded.
+func (c *Conn) requestWritten() bool {
 	switch {
-	case c.refused:
+	case c.writeState == discarding:
 		return true
-	case c.kind == http1.ChunkedBody:
+	case c.bodyKind == http1.ChunkedBody:
 		return c.chunks.Done() && c.spool.size == 0
 	}
-	return c.begun && c.left == 0
+	return c.writeState == writingBody && c.bodyLeft == 0
 }
 
-func (c *Conn) send(k kind, content []byte) {
+func (c *Conn) queueRecord(k recordType, content []byte) {
 	c.out = appendRecord(c.out, k, content)
 	c.unsent = len(c.out)
 }
 
-// take makes records of a part of the request, and returns how much of it that was.
-func (c *Conn) take(p []byte) (int, error) {
+// translate turns a prefix of p into records, and returns the length of that prefix.
+func (c *Conn) translate(p []byte) (int, error) {
 	switch {
-	case c.refused:
+	case c.writeState == discarding:
 		return len(p), nil
-	case !c.begun:
-		return c.begin(p)
-	case c.kind == http1.ChunkedBody && !c.chunks.Done():
+	case c.writeState == writingHeaders:
+		return c.parseHeaders(p)
+	case c.bodyKind == http1.ChunkedBody && !c.chunks.Done():
 		n, data, herr := c.chunks.Next(p)
 		if herr != nil {
 			return n, herr
 		}
 		if err := c.spool.add(data); err != nil {
-			c.log("a request body of unknown length was not kept for the application: " + err.Error())
-			c.refuse(errNotKept)
+			c.log("could not buffer a request body of unknown length: " + err.Error())
+			c.refuse(errBodyNotSpooled)
 			return len(p), nil
 		}
 		if c.chunks.Done() {
-			c.start(strconv.AppendInt(nil, c.spool.size, 10))
+			c.queueParams(strconv.AppendInt(nil, c.spool.size, 10))
 			if c.spool.size == 0 {
-				c.send(stdin, nil)
+				c.queueRecord(stdin, nil)
 			}
 		}
 		return n, nil
-	case c.left > 0:
-		data := p[:min(int64(len(p)), c.left)]
-		c.send(stdin, data)
-		if c.left -= int64(len(data)); c.left == 0 {
-			c.send(stdin, nil)
+	case c.bodyLeft > 0:
+		data := p[:min(int64(len(p)), c.bodyLeft)]
+		c.queueRecord(stdin, data)
+		c.bodyLeft -= int64(len(data))
+		if c.bodyLeft == 0 {
+			c.queueRecord(stdin, nil)
 		}
 		return len(data), nil
 	}
-	return len(p), nil // nothing follows a request
+	return len(p), nil // ignore anything after the request
 }
 
-// Answers without the application.
+// Responses that this package generates without asking the application.
 var (
-	errNoScript = &http1.Error{Status: 404, Reason: "there is no such file or script"}
-	errNotKept  = &http1.Error{Status: 413, Reason: "the request body does not announce its length, and is too large to be kept"}
+	errNoScript       = &http1.Error{Status: 404, Reason: "there is no such file or script"}
+	errBodyNotSpooled = &http1.Error{Status: 413, Reason: "the request body has no Content-Length and is too large to buffer"}
 )
 
-// errHead means a bug in the caller, which has checked the request.
-var errHead = errors.New("malformed HTTP/1.1 request")
+// errMalformedRequest indicates a bug in the caller, which should have validated the request.
+var errMalformedRequest = errors.New("malformed HTTP/1.1 request")
 
-// begin reads the head of the request.
-func (c *Conn) begin(p []byte) (int, error) {
-	if c.draft == nil {
-		c.draft = drafts.Get().(*draft)
-		c.head = c.head[:0]
+// parseHeaders collects the request headers. Once they are complete, it finds the script and starts
+// the FastCGI request. It returns how many bytes of p it has used.
+func (c *Conn) parseHeaders(p []byte) (int, error) {
+	if c.requestBuffer == nil {
+		c.requestBuffer = requestBuffers.Get().(*requestBuffer)
+		c.headers = c.headers[:0]
 	}
-	before := len(c.head)
+	before := len(c.headers)
 	if before == 0 {
-		c.request.Reset(http1.Limits{Head: 1<<16 - 1}) // the proxy has added fields to what it has checked
+		c.request.Reset(http1.Limits{Head: 1<<16 - 1}) // the proxy has checked the size, and then added headers
 	}
-	c.head = append(c.head, p...)
-	size, herr := c.request.Parse(c.head)
+	c.headers = append(c.headers, p...)
+	size, herr := c.request.Parse(c.headers)
 	switch {
 	case herr != nil:
-		return 0, errHead
+		return 0, errMalformedRequest
 	case size == 0:
 		return len(p), nil
 	}
-	c.head, c.begun = c.head[:size], true
+	c.headers, c.writeState = c.headers[:size], writingBody
 	if c.request.Method == http1.HEAD {
 		c.mu.Lock()
 		c.bodiless = true
 		c.mu.Unlock()
 	}
-	path, _, _ := bytes.Cut(c.request.Path(c.head), []byte("?"))
+	path, _, _ := bytes.Cut(c.request.Path(c.headers), []byte("?"))
 	var ok bool
-	if c.script, ok = c.site.find(string(path)); !ok {
+	c.script, ok = c.site.findScript(string(path))
+	if !ok {
 		c.refuse(errNoScript)
 		return size - before, nil
 	}
-	if c.kind, c.left = c.request.Body(); c.kind == http1.ChunkedBody {
+	c.bodyKind, c.bodyLeft = c.request.Body()
+	if c.bodyKind == http1.ChunkedBody {
 		c.chunks.Reset(false)
 	} else {
-		c.start(c.request.Value(c.head, "content-length"))
-		if c.kind == http1.NoBody {
-			c.send(stdin, nil)
+		c.queueParams(c.request.Value(c.headers, "content-length"))
+		if c.bodyKind == http1.NoBody {
+			c.queueRecord(stdin, nil)
 		}
 	}
-	if c.request.Expect100 && c.kind != http1.NoBody { // FastCGI has no word for it
-		c.tell("HTTP/1.1 100 Continue\r\n\r\n", false)
+	if c.request.Expect100 && c.bodyKind != http1.NoBody { // FastCGI has no interim responses
+		c.queueOwnResponse("HTTP/1.1 100 Continue\r\n\r\n", false)
 	}
 	return size - before, nil
 }
 
-// start begins the request with its parameters. length is that of the body.
-func (c *Conn) start(length []byte) {
+// queueParams queues the records that begin the request and carry its parameters. length is the
+// value for CONTENT_LENGTH.
+func (c *Conn) queueParams(length []byte) {
 	const responder = 1
 	c.out = appendRecord(c.out, beginRequest, []byte{0, responder, 0, 0, 0, 0, 0, 0})
 	at := len(c.out)
-	c.out = c.site.appendParams(openRecord(c.out), &c.request, c.head, c.script, length, c.ends)
+	c.out = c.site.appendParams(openRecord(c.out), &c.request, c.headers, c.script, length, c.addrs)
 	c.out = closeRecord(c.out, at, params)
-	c.send(params, nil)
+	c.queueRecord(params, nil)
 }
 
-// tell adds an answer of the proxy's own; with alone the application says nothing.
-func (c *Conn) tell(text string, alone bool) {
+// queueOwnResponse passes a response that does not come from the application to the reader. If
+// final is true, nothing follows it.
+func (c *Conn) queueOwnResponse(text string, final bool) {
 	c.mu.Lock()
-	c.own, c.alone = append(c.own, text...), alone
+	c.ownResponses, c.ownIsFinal = append(c.ownResponses, text...), final
 	c.mu.Unlock()
 }
 
-// refuse answers the request without the application. The closed connection wakes the reader.
+// refuse responds with e without asking the application. It closes the connection in order to wake
+// the reader.
 func (c *Conn) refuse(e *http1.Error) {
 	text := e.Reason + "\n"
-	c.tell("HTTP/1.1 "+strconv.Itoa(e.Status)+" "+http.StatusText(e.Status)+"\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: "+
+	c.queueOwnResponse("HTTP/1.1 "+strconv.Itoa(e.Status)+" "+http.StatusText(e.Status)+"\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: "+
 		strconv.Itoa(len(text))+"\r\n\r\n"+text, true)
-	c.refused, c.unsent = true, 0
+	c.writeState, c.unsent = discarding, 0
 	_ = c.Conn.Close()
 }
 
-// Read returns what has come of the response, and waits if that is nothing.
+// Read returns the next part of the response as HTTP/1.1 text. It waits if none is available.
 func (c *Conn) Read(p []byte) (n int, err error) {
 	for {
 		if len(c.ready) == 0 {
-			c.takeOwn()
+			c.takeOwnResponses()
 		}
 		if len(c.ready) > 0 {
 			m := copy(p[n:], c.ready)
 			c.ready = c.ready[m:]
-			if n += m; n == len(p) {
+			n += m
+			if n == len(p) {
 				return n, nil
 			}
 		}
 		switch {
-		case len(c.unread) > 0 && !c.over:
-			c.parse()
+		case len(c.unread) > 0 && !c.readDone:
+			c.parseRecord()
 		case n > 0:
 			return n, nil
-		case c.over:
-			return 0, c.end
+		case c.readDone:
+			return 0, c.readErr
 		default:
 			if err := c.receive(); err != nil {
 				return 0, err
@@ -289,74 +312,78 @@ func (c *Conn) Read(p []byte) (n int, err error) {
 	}
 }
 
-// receive reads from the application.
+// receive reads once from the application.
 func (c *Conn) receive() error {
 	if c.in == nil {
-		c.in = inboxes.Get().(*inbox)
+		c.in = responseBuffers.Get().(*responseBuffer)
 	}
 	n, err := c.Conn.Read(c.in.raw[:])
-	if c.unread = c.in.raw[:n]; err == nil {
+	c.unread = c.in.raw[:n]
+	if err == nil {
 		return nil
 	}
-	if c.takeOwn(); c.over { // refuse has closed the connection
+	c.takeOwnResponses()
+	if c.readDone { // refuse has closed the connection
 		return nil
 	}
-	if errors.Is(err, io.EOF) && c.answer.whole {
-		return io.ErrUnexpectedEOF // the end of a body without length is a record
+	if errors.Is(err, io.EOF) && c.response.headersDone {
+		return io.ErrUnexpectedEOF // only an endRequest record ends a response properly
 	}
 	return err
 }
 
-// takeOwn makes the answers of tell ready.
-func (c *Conn) takeOwn() {
+// takeOwnResponses makes the queued own responses available to Read.
+func (c *Conn) takeOwnResponses() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ready, c.own = c.own, nil
-	if c.alone && !c.over {
-		c.over, c.end = true, io.EOF
+	c.ready, c.ownResponses = c.ownResponses, nil
+	if c.ownIsFinal && !c.readDone {
+		c.readDone, c.readErr = true, io.EOF
 	}
 }
 
-// said logs what the application says, with the remedy where php-fpm does not even name the file.
-func (c *Conn) said(text string) {
+// logStderr logs a line from the application. The message of php-fpm for a missing script does not
+// even name the file, so it gets a hint.
+func (c *Conn) logStderr(text string) {
 	if strings.HasSuffix(text, "Primary script unknown") {
-		text += ": there is no such file below " + c.site.Root + " for the application, or it may not read it; fastcgi-root=/srv/www names the directory as the application sees it"
+		text += ": the application cannot find or read the script in " + c.site.Root + "; use fastcgi-root=/srv/www to give the directory as the application sees it"
 	}
 	c.log(text)
 }
 
-// parse handles the next part of a record.
-func (c *Conn) parse() {
-	n, k, data, last, err := c.records.Next(c.unread)
+// parseRecord handles the next part of a record.
+func (c *Conn) parseRecord() {
+	n, k, data, last, err := c.parser.Next(c.unread)
 	c.unread = c.unread[n:]
 	switch {
-	case err != nil && c.answer.whole:
+	case err != nil && c.response.headersDone:
 		c.finish(err)
 	case err != nil:
-		c.log("this is not FastCGI; if the server speaks HTTP, leave proto=fastcgi out")
-		c.ready = []byte("not HTTP\r\n\r\n") // for which the proxy has its answer
+		c.log("the response is not FastCGI; if the backend speaks HTTP, remove proto=fastcgi")
+		c.ready = []byte("not HTTP\r\n\r\n") // makes the proxy report an invalid response
 		c.finish(io.EOF)
-	case k == stdout && c.answer.whole:
+	case k == stdout && c.response.headersDone:
 		c.ready = data
 	case k == stdout:
-		c.in.text = c.answer.add(c.in.text[:0], data, c.rest())
+		c.in.text = c.response.translateHeaders(c.in.text[:0], data, c.bufferedBodySize())
 		c.ready = c.in.text
 	case k == stderr:
-		c.answer.complain(data, last, c.said)
+		c.response.logLines(data, last, c.logStderr)
 	case k == endRequest && last:
 		c.finish(io.EOF)
 	}
 }
 
-// rest returns the size of the body in what is unread, -1 if the response does not end there.
-func (c *Conn) rest() (size int) {
+// bufferedBodySize returns the number of body bytes in c.unread if the response ends there, and -1
+// otherwise. Knowing the size allows a short response to get a Content-Length.
+func (c *Conn) bufferedBodySize() (size int) {
 	c.mu.Lock()
 	bodiless := c.bodiless
 	c.mu.Unlock()
 	if bodiless {
 		return -1
 	}
-	ahead := c.records
+	ahead := c.parser
 	for p := c.unread; len(p) > 0; {
 		n, k, data, last, err := ahead.Next(p)
 		p = p[n:]
@@ -372,10 +399,11 @@ func (c *Conn) rest() (size int) {
 	return -1
 }
 
-// finish ends the response. err is what Read returns from then on.
+// finish ends the response. Read will return err after the remaining text.
 func (c *Conn) finish(err error) {
-	c.over, c.end, c.unread = true, err, nil
-	inboxes.Put(c.in)
+	c.readDone, c.readErr = true, err
+	c.unread = nil
+	responseBuffers.Put(c.in)
 	c.in = nil
 }
 

@@ -23,7 +23,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-var ends = Ends{Visitor: netip.MustParseAddrPort("192.0.2.7:4711"), Local: netip.MustParseAddrPort("10.0.0.1:80")}
+var ends = Addrs{Client: netip.MustParseAddrPort("192.0.2.7:4711"), Local: netip.MustParseAddrPort("10.0.0.1:80")}
 
 // slowConn is a connection on which a write with a deadline often times out after a random part.
 type slowConn struct {
@@ -200,7 +200,7 @@ func raw(t *testing.T, method string, text []byte, ends bool) (c *Conn, said *[]
 		}
 	}()
 	said = new([]string)
-	c = NewConn(a, &Site{Index: DefaultIndex}, Ends{}, func(text string) { *said = append(*said, text) })
+	c = NewConn(a, &Site{Index: DefaultIndex}, Addrs{}, func(text string) { *said = append(*said, text) })
 	if _, err := c.Write([]byte(method + " / HTTP/1.1\r\nHost: a\r\n\r\n")); err != nil {
 		t.Fatal(err)
 	}
@@ -248,7 +248,7 @@ func TestLengthOfResponse(t *testing.T) {
 		if got, err := io.ReadAll(conn); err != nil || string(got) != "HTTP/1.1 200 OK\r\nA: b\r\n\r\n" {
 			t.Errorf("HEAD: %q, %v", got, err)
 		}
-		long := strings.Repeat("x", 2*len(inbox{}.raw)) // more than is read at a time
+		long := strings.Repeat("x", 2*len(responseBuffer{}.raw)) // more than is read at a time
 		conn, _ = raw(t, "GET", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\n"+long)), end...), false)
 		if got, err := io.ReadAll(conn); err != nil || string(got) != "HTTP/1.1 200 OK\r\nA: b\r\n\r\n"+long {
 			t.Errorf("long: %.50q, %d bytes, %v", got, len(got), err)
@@ -272,7 +272,7 @@ func TestStandardError(t *testing.T) {
 		if _, err := io.ReadAll(conn); err != nil {
 			t.Fatal(err)
 		}
-		if got := *said; len(got) != 4 || got[0] != "one" || got[1] != "tw" || got[2] != "o" || len(got[3]) != mostSaid {
+		if got := *said; len(got) != 4 || got[0] != "one" || got[1] != "tw" || got[2] != "o" || len(got[3]) != maxLogLine {
 			t.Errorf("%.100q", got)
 		}
 		conn, said = raw(t, "GET", append(appendRecord(nil, stderr, []byte("Primary script unknown")), appendRecord(nil, endRequest, make([]byte, 8))...), false)

@@ -2,93 +2,107 @@ package fastcgi
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 )
 
-// kind is the type of a record.
-type kind uint8
+// recordType is the type of a FastCGI record.
+type recordType uint8
 
-// The kinds of records that a web server and a responder exchange (FastCGI specification, section 8).
+// The record types that a web server and a responder exchange (FastCGI specification, section 8).
 const (
-	beginRequest kind = 1
-	endRequest   kind = 3
-	params       kind = 4
-	stdin        kind = 5
-	stdout       kind = 6
-	stderr       kind = 7
+	beginRequest recordType = 1
+	endRequest   recordType = 3
+	params       recordType = 4
+	stdin        recordType = 5
+	stdout       recordType = 6
+	stderr       recordType = 7
 )
 
 const (
 	version    = 1
 	headerSize = 8
-	// mostContent is what one record can hold.
-	mostContent = 1<<16 - 1
-	// requestID is that of the only request on a connection.
+	// maxContent is the largest content of one record.
+	maxContent = 1<<16 - 1
+	// requestID is the ID of the only request on a connection.
 	requestID = 1
+)
+
+// Offsets in a record header, which begins with the version.
+const (
+	typeAt          = 1
+	requestIDAt     = 2
+	contentLengthAt = 4
+	paddingLengthAt = 6
 )
 
 var errProtocol = errors.New("this is not FastCGI")
 
-// records takes the records apart that are read in pieces. The zero value is ready for the first one.
-type records struct {
-	header  [headerSize]byte
-	have    int // bytes of it
-	content int // left of the record
-	padding int
+// recordParser parses a stream of records that arrives in pieces. The zero value is ready to use.
+type recordParser struct {
+	header      [headerSize]byte
+	headerLen   int // bytes of header that have arrived
+	contentLeft int
+	paddingLeft int
 }
 
-// Next consumes n bytes of p: up to the first part of a record's content, which it returns as a part of p.
-// It consumes at least one byte of a non-empty p unless it returns an error. last is set at the end of a
-// record's content, also of one without any.
-func (r *records) Next(p []byte) (n int, k kind, data []byte, last bool, err error) {
-	if r.have == headerSize && r.content == 0 {
-		n = min(len(p), r.padding)
-		if r.padding -= n; r.padding > 0 || n == len(p) && n > 0 {
-			if r.padding == 0 {
-				r.have = 0
+// Next parses p up to and including the first piece of record content. It returns the number of
+// bytes consumed, and the content as a subslice of p. last is true at the end of a record's
+// content, even if the record is empty. Next consumes at least one byte of a non-empty p unless it
+// returns an error.
+func (r *recordParser) Next(p []byte) (n int, k recordType, data []byte, last bool, err error) {
+	if r.headerLen == headerSize && r.contentLeft == 0 {
+		n = min(len(p), r.paddingLeft)
+		r.paddingLeft -= n
+		if r.paddingLeft > 0 || (n == len(p) && n > 0) {
+			if r.paddingLeft == 0 {
+				r.headerLen = 0
 			}
 			return n, 0, nil, false, nil
 		}
-		r.have = 0
+		r.headerLen = 0
 	}
-	if r.have < headerSize {
-		m := copy(r.header[r.have:], p[n:])
-		n, r.have = n+m, r.have+m
-		if r.have > 0 && r.header[0] != version {
+	if r.headerLen < headerSize {
+		m := copy(r.header[r.headerLen:], p[n:])
+		n, r.headerLen = n+m, r.headerLen+m
+		if r.headerLen > 0 && r.header[0] != version {
 			return n, 0, nil, false, errProtocol
 		}
-		if r.have < headerSize {
+		if r.headerLen < headerSize {
 			return n, 0, nil, false, nil
 		}
-		r.content = int(r.header[4])<<8 | int(r.header[5])
-		r.padding = int(r.header[6])
-		if r.content == 0 {
-			return n, r.kind(), nil, true, nil
+		r.contentLeft = int(binary.BigEndian.Uint16(r.header[contentLengthAt:]))
+		r.paddingLeft = int(r.header[paddingLengthAt])
+		if r.contentLeft == 0 {
+			return n, r.currentType(), nil, true, nil
 		}
 	}
-	m := min(len(p)-n, r.content)
-	r.content -= m
+	m := min(len(p)-n, r.contentLeft)
+	r.contentLeft -= m
 	if m == 0 {
 		return n, 0, nil, false, nil
 	}
-	return n + m, r.kind(), p[n : n+m], r.content == 0, nil
+	return n + m, r.currentType(), p[n : n+m], r.contentLeft == 0, nil
 }
 
-// kind returns that of the record, 0 for one of another request or about the application itself.
-func (r *records) kind() kind {
-	if r.header[2] != 0 || r.header[3] != requestID {
+// currentType returns the type of the current record. It returns 0 for a management record, and for
+// a record of another request.
+func (r *recordParser) currentType() recordType {
+	if binary.BigEndian.Uint16(r.header[requestIDAt:]) != requestID {
 		return 0
 	}
-	return kind(r.header[1])
+	return recordType(r.header[typeAt])
 }
 
-// appendRecord appends records of a kind with all of content: one without any if it is empty, which ends a stream.
-func appendRecord(dst []byte, k kind, content []byte) []byte {
+// appendRecord appends as many records of the type k as content needs. Empty content produces one
+// empty record, which ends a stream.
+func appendRecord(dst []byte, k recordType, content []byte) []byte {
 	for {
-		part := content[:min(len(content), mostContent)]
+		part := content[:min(len(content), maxContent)]
 		dst = append(dst, version, byte(k), 0, requestID, byte(len(part)>>8), byte(len(part)), 0, 0)
 		dst = append(dst, part...)
-		if content = content[len(part):]; len(content) == 0 {
+		content = content[len(part):]
+		if len(content) == 0 {
 			return dst
 		}
 	}
@@ -97,23 +111,25 @@ func appendRecord(dst []byte, k kind, content []byte) []byte {
 // openRecord appends room for the header of a record whose content is appended next.
 func openRecord(dst []byte) []byte { return append(dst, make([]byte, headerSize)...) }
 
-// closeRecord makes the record that was opened at one of a kind, or several if its content is too long.
-func closeRecord(dst []byte, at int, k kind) []byte {
+// closeRecord fills in the header of the record that was opened at the offset at. If the content is
+// too long, it splits the record.
+func closeRecord(dst []byte, at int, k recordType) []byte {
 	content := dst[at+headerSize:]
-	if len(content) > mostContent {
+	if len(content) > maxContent {
 		return appendRecord(dst[:at], k, bytes.Clone(content))
 	}
 	appendRecord(dst[:at], k, content[:0])
-	dst[at+4], dst[at+5] = byte(len(content)>>8), byte(len(content))
+	binary.BigEndian.PutUint16(dst[at+contentLengthAt:], uint16(len(content)))
 	return dst
 }
 
-// appendParam appends a parameter as it stands in the content of records.
+// appendParam appends a name-value pair in the encoding of FastCGI.
 func appendParam[T string | []byte](dst []byte, name string, value T) []byte {
 	return append(append(appendSizes(dst, len(name), len(value)), name...), value...)
 }
 
-// appendSizes appends those of a name and its value, which follow.
+// appendSizes appends the lengths that precede a name and its value. A length takes one byte, or
+// four if it is 128 or more.
 func appendSizes(dst []byte, sizes ...int) []byte {
 	for _, n := range sizes {
 		if n < 1<<7 {

@@ -7,13 +7,13 @@ import (
 
 // event is what a record is: a part of its content, or its end.
 type event struct {
-	kind kind
+	kind recordType
 	text string
 }
 
 // read takes input apart in pieces of one size, and joins the parts of each record.
 func read(input []byte, piece int) (all []event, err error) {
-	var r records
+	var r recordParser
 	var part []byte
 	for len(input) > 0 {
 		p := input[:min(piece, len(input))]
@@ -42,7 +42,7 @@ func TestRecords(t *testing.T) {
 	input = append(input, version, byte(stdout), 0, 7, 0, 1, 0, 0, 'x')                                  // of another request
 	input = append(input, version, byte(stdout), 0, requestID, 0, 0, 2, 0, 0, 0)                         // only padding
 	input = append(appendRecord(input, stdout, long), appendRecord(nil, endRequest, make([]byte, 8))...)
-	want := []event{{stdout, "a"}, {stderr, "bcd"}, {0, "x"}, {stdout, ""}, {stdout, string(long[:mostContent])}, {stdout, string(long[mostContent:])}, {endRequest, string(make([]byte, 8))}}
+	want := []event{{stdout, "a"}, {stderr, "bcd"}, {0, "x"}, {stdout, ""}, {stdout, string(long[:maxContent])}, {stdout, string(long[maxContent:])}, {endRequest, string(make([]byte, 8))}}
 	for _, piece := range []int{1, 7, 8, 9, 4096, len(input)} {
 		got, err := read(input, piece)
 		if err != nil || len(got) != len(want) {

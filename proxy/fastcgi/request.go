@@ -12,28 +12,28 @@ import (
 	"pingd/proxy/http1"
 )
 
-// Ends are the address of the visitor, whose port is 0 if proxies are in between, and the one that the
-// connection came to.
-type Ends struct{ Visitor, Local netip.AddrPort }
+// Addrs holds the address of the client and the local address to which it has connected. The
+// client's port is 0 if the request came through another proxy.
+type Addrs struct{ Client, Local netip.AddrPort }
 
-// append appends the parameters about them.
-func (e Ends) append(dst []byte) []byte {
-	var memory [64]byte
-	if from := e.Visitor; from.IsValid() {
-		dst = appendParam(dst, "REMOTE_ADDR", from.Addr().AppendTo(memory[:0]))
+// append appends the parameters that describe the addresses.
+func (e Addrs) append(dst []byte) []byte {
+	var buf [64]byte
+	if from := e.Client; from.IsValid() {
+		dst = appendParam(dst, "REMOTE_ADDR", from.Addr().AppendTo(buf[:0]))
 		if from.Port() > 0 {
-			dst = appendParam(dst, "REMOTE_PORT", strconv.AppendUint(memory[:0], uint64(from.Port()), 10))
+			dst = appendParam(dst, "REMOTE_PORT", strconv.AppendUint(buf[:0], uint64(from.Port()), 10))
 		}
 	}
 	if e.Local.IsValid() {
-		dst = appendParam(dst, "SERVER_ADDR", e.Local.Addr().AppendTo(memory[:0]))
+		dst = appendParam(dst, "SERVER_ADDR", e.Local.Addr().AppendTo(buf[:0]))
 	}
 	return dst
 }
 
-// appendParams appends the parameters of a request that was parsed from buf and runs sc, as php expects them.
-// length is that of its body, empty if it has none.
-func (s *Site) appendParams(dst []byte, r *http1.Request, buf []byte, sc script, length []byte, ends Ends) []byte {
+// appendParams appends the CGI parameters, as PHP expects them, for the request r that runs the
+// script sc. r was parsed from buf. length is the length of the body, or empty if there is none.
+func (s *Site) appendParams(dst []byte, r *http1.Request, buf []byte, sc script, length []byte, addrs Addrs) []byte {
 	target := r.Path(buf)
 	pathOnly, query, _ := bytes.Cut(target, []byte("?"))
 	if sc.query != "" {
@@ -44,7 +44,7 @@ func (s *Site) appendParams(dst []byte, r *http1.Request, buf []byte, sc script,
 		scheme, port = "https", "443"
 		dst = appendParam(dst, "HTTPS", "on")
 	}
-	name, given := splitPort(r.Host(buf))
+	name, explicitPort := splitPort(r.Host(buf))
 	full := s.Base + sc.name
 	dst = appendParam(dst, "GATEWAY_INTERFACE", "CGI/1.1")
 	dst = appendParam(dst, "SERVER_SOFTWARE", "pingd")
@@ -52,34 +52,34 @@ func (s *Site) appendParams(dst []byte, r *http1.Request, buf []byte, sc script,
 	dst = appendParam(dst, "REDIRECT_STATUS", "200")
 	dst = appendParam(dst, "REQUEST_METHOD", r.MethodBytes(buf))
 	dst = appendParam(dst, "REQUEST_SCHEME", scheme)
-	dst = appendParam(dst, "REQUEST_URI", asked(r, buf, target))
+	dst = appendParam(dst, "REQUEST_URI", originalTarget(r, buf, target))
 	dst = appendParam(dst, "QUERY_STRING", query)
 	dst = appendParam(dst, "DOCUMENT_ROOT", s.Root)
 	dst = appendParam(dst, "DOCUMENT_URI", full+sc.info)
 	dst = appendParam(dst, "SCRIPT_NAME", full)
 	dst = appendParam(dst, "SCRIPT_FILENAME", path.Join(s.Root, sc.name))
 	dst = appendParam(dst, "SERVER_NAME", name)
-	dst = appendParam(dst, "SERVER_PORT", cmp.Or(string(given), port))
+	dst = appendParam(dst, "SERVER_PORT", cmp.Or(string(explicitPort), port))
 	dst = appendParam(dst, "CONTENT_TYPE", r.Value(buf, "content-type"))
 	dst = appendParam(dst, "CONTENT_LENGTH", length)
 	if sc.info != "" {
 		dst = appendParam(dst, "PATH_INFO", sc.info)
 		dst = appendParam(dst, "PATH_TRANSLATED", path.Join(s.Root, sc.info))
 	}
-	dst = appendHeaders(ends.append(dst), r, buf)
+	dst = appendHeaders(addrs.append(dst), r, buf)
 	if s.Params == "" {
 		return dst
 	}
-	plain, _ := url.PathUnescape(string(pathOnly)) // no error: find has done so
+	decodedPath, _ := url.PathUnescape(string(pathOnly)) // findScript has already checked the encoding
 	for p := range strings.SplitSeq(s.Params, "\x00") {
 		if name, value, ok := strings.Cut(p, "="); ok {
-			dst = appendParam(dst, name, strings.ReplaceAll(value, "{path}", plain))
+			dst = appendParam(dst, name, strings.ReplaceAll(value, "{path}", decodedPath))
 		}
 	}
 	return dst
 }
 
-// splitPort takes a valid Host apart. name is without brackets, port is empty if there is none.
+// splitPort splits a valid Host value. name has no brackets, and port is empty if there is none.
 func splitPort(host []byte) (name, port []byte) {
 	name = host
 	if i := bytes.LastIndexByte(host, ':'); i >= 0 && host[len(host)-1] != ']' {
@@ -88,11 +88,12 @@ func splitPort(host []byte) (name, port []byte) {
 	return bytes.Trim(name, "[]"), port
 }
 
-// asked returns path and query of the client's request, which the proxy may have rewritten.
-func asked(r *http1.Request, buf, target []byte) []byte {
+// originalTarget returns the path and query as the client sent them, before any rewrite by the
+// proxy.
+func originalTarget(r *http1.Request, buf, target []byte) []byte {
 	var last []byte
 	r.Each(buf, func(name, value []byte) bool {
-		if len(name) == len(http1.Asked) && bytes.EqualFold(name, []byte(http1.Asked)) {
+		if len(name) == len(http1.OriginalTargetHeader) && bytes.EqualFold(name, []byte(http1.OriginalTargetHeader)) {
 			last = value
 		}
 		return true
@@ -103,17 +104,16 @@ func asked(r *http1.Request, buf, target []byte) []byte {
 	return last
 }
 
-// header is a field of a request.
+// header is one request header.
 type header struct{ name, value []byte }
 
-// appendHeaders appends the fields of a request as HTTP_NAME. The values of fields with one name stand in one
-// parameter. Names that others would be mistaken for are left out: Proxy would become HTTP_PROXY, which many
-// programs take for a setting, and X_Real_IP would become the same as X-Real-IP.
+// appendHeaders appends the request headers as HTTP_NAME parameters. The values of headers with the
+// same name are joined.
 func appendHeaders(dst []byte, r *http1.Request, buf []byte) []byte {
-	var memory [24]header
-	all := memory[:0]
+	var storage [24]header
+	all := storage[:0]
 	r.Each(buf, func(name, value []byte) bool {
-		if !passes(name) {
+		if !isForwardedHeader(name) {
 			return true
 		}
 		for i := range all {
@@ -146,8 +146,11 @@ func appendHeaders(dst []byte, r *http1.Request, buf []byte) []byte {
 	return dst
 }
 
-// passes reports whether the application gets a field of that name.
-func passes(name []byte) bool {
+// isForwardedHeader reports whether a header becomes an HTTP_NAME parameter. Headers that concern
+// framing or the connection do not. Neither do headers that could be mistaken for something else:
+// Proxy would become HTTP_PROXY, which many programs treat as a setting, and X_Real_IP would get
+// the same name as X-Real-IP.
+func isForwardedHeader(name []byte) bool {
 	for _, c := range name {
 		if c != '-' && (c < '0' || c > '9') && (c|0x20 < 'a' || c|0x20 > 'z') {
 			return false

@@ -5,84 +5,90 @@ import (
 	"strconv"
 )
 
-// response is the beginning of what an application writes.
+// response is the state of the application's output.
 type response struct {
-	head  []byte // as far as it has come
-	whole bool   // the head has ended
-	said  []byte // on standard error, without its end
+	headers     []byte // incomplete CGI headers
+	headersDone bool   // the end of the headers has been seen
+	stderrLine  []byte // an incomplete line from standard error
 }
 
-// mostHead is the longest head that is waited for, mostSaid the longest line that is logged.
+// maxHeaderSize limits the response headers, and maxLogLine a line that is logged from standard
+// error.
 const (
-	mostHead = 64 << 10
-	mostSaid = 2 << 10
+	maxHeaderSize = 64 << 10
+	maxLogLine    = 2 << 10
 )
 
-// add takes a part of the output before the end of its head. With the end it appends the head as HTTP/1.1 and what
-// follows to dst. rest is the size of the body behind p, -1 if it is not known.
-func (r *response) add(dst, p []byte, rest int) []byte {
-	if len(r.head) > 0 {
-		r.head = append(r.head, p...)
-		p = r.head
+// translateHeaders collects p, a part of the output, until the CGI headers are complete. It then
+// appends them to dst as HTTP/1.1 headers, followed by the rest of p. rest is the size of the body
+// after p, or -1 if that is unknown.
+func (r *response) translateHeaders(dst, p []byte, rest int) []byte {
+	if len(r.headers) > 0 {
+		r.headers = append(r.headers, p...)
+		p = r.headers
 	}
-	size := headSize(p)
+	size := cgiHeaderSize(p)
 	switch {
 	case size > 0:
-		r.whole = true
+		r.headersDone = true
 		if rest >= 0 {
 			rest += len(p) - size
 		}
-		return append(appendHead(dst, p[:size], rest), p[size:]...)
-	case len(p) >= mostHead:
-		r.whole = true
-		return append(dst, p...) // which is not HTTP, as the proxy will say
-	case len(r.head) == 0:
-		r.head = append(r.head, p...)
+		return append(appendHTTPHeaders(dst, p[:size], rest), p[size:]...)
+	case len(p) >= maxHeaderSize:
+		r.headersDone = true
+		return append(dst, p...) // not valid HTTP, which the proxy will report
+	case len(r.headers) == 0:
+		r.headers = append(r.headers, p...)
 	}
 	return dst
 }
 
-// headSize returns the size of the head at the start of p, with its empty line, or 0 if it is incomplete.
-func headSize(p []byte) (size int) {
+// cgiHeaderSize returns the size of the headers at the start of p, including the empty line. It
+// returns 0 if they are incomplete.
+func cgiHeaderSize(p []byte) (size int) {
 	for {
 		n := bytes.IndexByte(p[size:], '\n') + 1
 		if n == 0 {
 			return 0
 		}
 		size += n
-		if n == 1 || n == 2 && p[size-2] == '\r' {
+		if n == 1 || (n == 2 && p[size-2] == '\r') {
 			return size
 		}
 	}
 }
 
-// appendHead appends the head of a response that an application has written as HTTP/1.1 (RFC 3875, section 6).
-// length is that of the body, -1 if it is not known.
-func appendHead(dst, head []byte, length int) []byte {
+// appendHTTPHeaders converts CGI response headers (RFC 3875 section 6) to an HTTP/1.1 status line
+// and headers. length is the size of the body, or -1 if that is unknown.
+func appendHTTPHeaders(dst, headers []byte, length int) []byte {
 	var status []byte
-	usual := "200 OK"
-	for line := range bytes.Lines(head) {
-		switch name, value := field(line); name {
+	defaultStatus := "200 OK"
+	for line := range bytes.Lines(headers) {
+		switch name, value := splitHeader(line); name {
 		case "status":
 			status = value
 		case "location":
-			usual = "302 Found"
+			defaultStatus = "302 Found"
 		case "content-length":
 			length = -1
 		}
 	}
 	dst = append(dst, "HTTP/1.1 "...)
 	if len(status) == 0 {
-		dst = append(dst, usual...)
-	} else if dst = append(dst, status...); len(status) == 3 {
-		dst = append(dst, ' ')
+		dst = append(dst, defaultStatus...)
+	} else {
+		dst = append(dst, status...)
+		if len(status) == len("200") { // the grammar requires a space after the code
+			dst = append(dst, ' ')
+		}
 	}
 	if length >= 0 && hasBody(status) {
 		dst = strconv.AppendInt(append(dst, "\r\nContent-Length: "...), int64(length), 10)
 	}
 	dst = append(dst, "\r\n"...)
-	for line := range bytes.Lines(head) {
-		switch name, _ := field(line); name {
+	for line := range bytes.Lines(headers) {
+		switch name, _ := splitHeader(line); name {
 		case "", "location", "content-length":
 			line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
 			dst = append(append(dst, line...), "\r\n"...)
@@ -91,20 +97,21 @@ func appendHead(dst, head []byte, length int) []byte {
 	return dst
 }
 
-// hasBody reports whether a response with that status, if it has one, may have a body.
+// hasBody reports whether a response with this status, which may be empty, can have a body.
 func hasBody(status []byte) bool {
 	return !bytes.HasPrefix(status, []byte("1")) && !bytes.HasPrefix(status, []byte("204")) && !bytes.HasPrefix(status, []byte("304"))
 }
 
-// special are the fields of an application that are not only passed on. Those behind the third are about another
-// connection.
-var special = [...]string{"status", "location", "content-length", "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade", "trailer"}
+// specialHeaders lists the headers that are not simply forwarded. The first three affect the status
+// line or the framing. The others are hop-by-hop and are dropped.
+var specialHeaders = [...]string{"status", "location", "content-length", "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade", "trailer"}
 
-// field returns the name of a line if it is special, and the value.
-func field(line []byte) (name string, value []byte) {
+// splitHeader returns the name and the value of a header line. The name is empty unless it is one
+// of specialHeaders.
+func splitHeader(line []byte) (name string, value []byte) {
 	given, value, _ := bytes.Cut(line, []byte(":"))
 	given = bytes.TrimSpace(given)
-	for _, name := range special {
+	for _, name := range specialHeaders {
 		if len(name) == len(given) && bytes.EqualFold([]byte(name), given) {
 			return name, bytes.TrimSpace(value)
 		}
@@ -112,17 +119,18 @@ func field(line []byte) (name string, value []byte) {
 	return "", value
 }
 
-// complain passes what the application says on standard error to log, line by line.
-func (r *response) complain(p []byte, last bool, log func(string)) {
-	r.said = append(r.said, p...)
-	for len(r.said) > 0 {
-		line, rest, ended := bytes.Cut(r.said, []byte("\n"))
-		if !ended && !last && len(line) < mostSaid {
+// logLines splits the application's standard error into lines and passes them to log. last is true
+// at the end of a record.
+func (r *response) logLines(p []byte, last bool, log func(string)) {
+	r.stderrLine = append(r.stderrLine, p...)
+	for len(r.stderrLine) > 0 {
+		line, rest, ended := bytes.Cut(r.stderrLine, []byte("\n"))
+		if !ended && !last && len(line) < maxLogLine {
 			return
 		}
-		if text := bytes.TrimSpace(line[:min(len(line), mostSaid)]); len(text) > 0 {
+		if text := bytes.TrimSpace(line[:min(len(line), maxLogLine)]); len(text) > 0 {
 			log(string(text))
 		}
-		r.said = append(r.said[:0], rest...)
+		r.stderrLine = append(r.stderrLine[:0], rest...)
 	}
 }

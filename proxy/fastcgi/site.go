@@ -9,48 +9,52 @@ import (
 	"strings"
 )
 
-// Site is where an application has its scripts. Equal values describe the same.
+// Site describes where an application keeps its scripts. Sites can be compared with ==.
 type Site struct {
 	// Root is the directory of the scripts as the application sees it.
 	Root string
-	// Dir is the same directory as the proxy sees it; empty if it does not. Only with it a path is
-	// known to be that of a script or of a directory with one.
+	// Dir is the same directory as the proxy sees it, or empty if the proxy has no access to it.
+	// Only with Dir can the proxy check that a script exists.
 	Dir string
-	// Base is the path below which Root lies, without a slash at its end.
+	// Base is the URL path that corresponds to Root, without a trailing slash.
 	Base string
-	// Index is the script of a directory. Other scripts have its extension.
+	// Index is the script that serves a directory. Its extension identifies all other scripts.
 	Index string
-	// Front is the path of the script for all requests without one, perhaps with a query; empty: those get 404.
-	// {path} stands for the path of the request: behind the script it becomes PATH_INFO.
+	// Front is the front controller: the script for all requests that match no other script. It may
+	// include a query. If it is empty, such requests get 404. {path} stands for the request path;
+	// directly after the script name it becomes PATH_INFO.
 	Front string
-	// Exact takes each path for that of a script: php-fpm answers at its ping.path itself.
+	// Exact treats every path as the name of a script. Health checks need this for ping.path, which
+	// php-fpm serves itself.
 	Exact bool
-	// Params are further parameters, each NAME=VALUE with a zero byte at its end. {path} is as in Front.
+	// Params holds additional parameters, each as NAME=VALUE followed by a zero byte. {path} stands
+	// for the request path.
 	Params string
 }
 
 // DefaultIndex is the usual Index.
 const DefaultIndex = "index.php"
 
-// script is what runs for a request.
+// script identifies the script that handles a request.
 type script struct {
-	name  string // its path below Root
-	info  string // the rest of the request's path
-	query string // that of Front
+	name  string // its path relative to Root
+	info  string // the rest of the request path, for PATH_INFO
+	query string // the query from Site.Front
 }
 
-// find returns the script for a path as received; ok is false if there is none.
-func (s *Site) find(target string) (found script, ok bool) {
+// findScript returns the script for a percent-encoded request path. ok is false if there is none.
+func (s *Site) findScript(target string) (found script, ok bool) {
 	path, err := url.PathUnescape(target)
 	if err != nil || strings.ContainsRune(path, 0) {
 		return script{}, false
 	}
 	if s.Exact {
-		return script{name: clean(path)}, true
+		return script{name: cleanPath(path)}, true
 	}
-	below, inside := strings.CutPrefix(clean(path), s.Base)
-	if inside && (below == "" || below[0] == '/') && !hidden(below) {
-		if found, ok = s.own(below); ok {
+	below, inside := strings.CutPrefix(cleanPath(path), s.Base)
+	if inside && (below == "" || below[0] == '/') && !isHidden(below) {
+		found, ok = s.matchScript(below)
+		if ok {
 			return found, true
 		}
 	}
@@ -59,14 +63,16 @@ func (s *Site) find(target string) (found script, ok bool) {
 	}
 	name, query, _ := strings.Cut(s.Front, "?")
 	found = script{query: strings.ReplaceAll(query, "{path}", url.QueryEscape(path))}
-	if found.name, ok = strings.CutSuffix(name, "{path}"); ok {
-		found.info = clean(path)
+	found.name, ok = strings.CutSuffix(name, "{path}")
+	if ok {
+		found.info = cleanPath(path)
 	}
 	return found, true
 }
 
-// own returns the script that a path names, or that of a directory.
-func (s *Site) own(path string) (script, bool) {
+// matchScript returns the first script that path names, or else the index script of the directory
+// path.
+func (s *Site) matchScript(path string) (script, bool) {
 	ext := urlpath.Ext(s.Index)
 	for at := 0; at < len(path); {
 		end := strings.IndexByte(path[at+1:], '/') + at + 1
@@ -79,14 +85,16 @@ func (s *Site) own(path string) (script, bool) {
 		at = end
 	}
 	name := strings.TrimSuffix(path, "/") + "/" + s.Index
-	if s.Dir == "" && (s.Front != "" || !strings.HasSuffix(path, "/") && path != "") {
-		return script{}, false // only the application knows the directories
+	looksLikeDir := path == "" || strings.HasSuffix(path, "/")
+	if s.Dir == "" && (s.Front != "" || !looksLikeDir) {
+		return script{}, false // only the application knows which directories exist
 	}
 	return script{name: name}, s.isScript(name)
 }
 
-// isScript reports whether there is such a script, or might be if the proxy does not see the directory. PHP takes
-// /a.jpg/b.php for a path behind the script /a.jpg if there is no such directory: a visitor's upload would run.
+// isScript reports whether the script exists. Without Dir, it reports whether the name is safe to
+// pass to the application. Given /a.jpg/b.php, PHP runs /a.jpg if that is a file, so an uploaded
+// file could be executed.
 func (s *Site) isScript(name string) bool {
 	if s.Dir == "" {
 		return !slices.ContainsFunc(strings.Split(urlpath.Dir(name), "/"), isUpload)
@@ -100,7 +108,7 @@ func (s *Site) isScript(name string) bool {
 		case err != nil:
 			return false
 		case info.Mode()&fs.ModeSymlink != 0:
-			return s.isBelow(name)
+			return s.isScriptViaLinks(name)
 		case end == len(name):
 			return info.Mode().IsRegular()
 		}
@@ -108,8 +116,9 @@ func (s *Site) isScript(name string) bool {
 	return false
 }
 
-// isBelow is isScript for a path with links, which must not lead out of the directory.
-func (s *Site) isBelow(name string) bool {
+// isScriptViaLinks is isScript for a path that contains symbolic links. The links must not lead out
+// of Dir.
+func (s *Site) isScriptViaLinks(name string) bool {
 	root, err := os.OpenRoot(s.Dir)
 	if err != nil {
 		return false
@@ -119,14 +128,16 @@ func (s *Site) isBelow(name string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// uploads are the extensions of files that visitors may have put there, not of directories.
-var uploads = strings.Fields(`.jpg .jpeg .png .gif .webp .avif .heic .svg .ico .bmp .tif .tiff .pdf .txt .csv .md .log .zip .gz .tar .7z .rar .mp3 .mp4 .m4a
+// uploadExtensions lists extensions that are typical of uploaded files and unusual for directories.
+var uploadExtensions = strings.Fields(`.jpg .jpeg .png .gif .webp .avif .heic .svg .ico .bmp .tif .tiff .pdf .txt .csv .md .log .zip .gz .tar .7z .rar .mp3 .mp4 .m4a
 	.mov .webm .avi .ogg .wav .doc .docx .xls .xlsx .ppt .pptx .odt .ods .css .js .json .xml .htm .html .eml`)
 
-func isUpload(name string) bool { return slices.Contains(uploads, strings.ToLower(urlpath.Ext(name))) }
+func isUpload(name string) bool {
+	return slices.Contains(uploadExtensions, strings.ToLower(urlpath.Ext(name)))
+}
 
-// clean returns a path without dots and double slashes. It keeps a slash at the end.
-func clean(path string) string {
+// cleanPath resolves dot segments and removes repeated slashes. It keeps a trailing slash.
+func cleanPath(path string) string {
 	c := urlpath.Clean("/" + path)
 	if strings.HasSuffix(path, "/") && c != "/" {
 		c += "/"
@@ -134,7 +145,8 @@ func clean(path string) string {
 	return c
 }
 
-// hidden reports whether a name in the path begins with a dot.
-func hidden(path string) bool {
+// isHidden reports whether a segment of the path begins with a dot, other than a leading
+// /.well-known.
+func isHidden(path string) bool {
 	return strings.Contains(strings.TrimPrefix(path, "/.well-known"), "/.")
 }

@@ -64,7 +64,7 @@ func TestFindScript(t *testing.T) {
 				site.Dir = dir
 			}
 			got := none
-			if found, ok := site.find(c.path); ok {
+			if found, ok := site.findScript(c.path); ok {
 				if got = found.name; found.info != "" {
 					got += " + " + found.info
 				}
@@ -79,7 +79,7 @@ func TestFindScript(t *testing.T) {
 func TestFrontController(t *testing.T) {
 	t.Parallel()
 	s := Site{Dir: write(t, "index.php", "a/index.php"), Index: DefaultIndex, Front: "/index.php?q={path}", Base: "/blog"}
-	if got, ok := (&Site{Index: DefaultIndex, Front: "/app.php{path}?x=1"}).find("/a%20b/"); !ok || got != (script{name: "/app.php", info: "/a b/", query: "x=1"}) {
+	if got, ok := (&Site{Index: DefaultIndex, Front: "/app.php{path}?x=1"}).findScript("/a%20b/"); !ok || got != (script{name: "/app.php", info: "/a b/", query: "x=1"}) {
 		t.Errorf("%+v", got)
 	}
 	for path, want := range map[string]script{
@@ -88,7 +88,7 @@ func TestFrontController(t *testing.T) {
 		"/blog/my post": {name: "/index.php", query: "q=%2Fblog%2Fmy+post"},
 		"/blogs/a/":     {name: "/index.php", query: "q=%2Fblogs%2Fa%2F"},
 	} {
-		if got, ok := s.find(path); !ok || got != want {
+		if got, ok := s.findScript(path); !ok || got != want {
 			t.Errorf("%s: %+v, not %+v", path, got, want)
 		}
 	}
@@ -101,7 +101,7 @@ func FuzzFind(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, path string) {
 		for _, s := range []Site{{Index: DefaultIndex}, {Index: DefaultIndex, Exact: true}, {Index: DefaultIndex, Front: "/index.php{path}?p={path}"}} {
-			found, ok := s.find(path)
+			found, ok := s.findScript(path)
 			if ok && (!strings.HasPrefix(found.name, "/") || strings.Contains(found.name+"/", "/../") || strings.Contains(found.name, "//") || strings.ContainsRune(found.name, 0)) {
 				t.Errorf("%q runs %q", path, found.name)
 			}

@@ -7,40 +7,43 @@ import (
 	"sync/atomic"
 )
 
-// spool keeps a body until its length is known, which an application must be told first. Large ones are in a file.
+// spool collects a request body until its length is known, because FastCGI needs the length first.
+// A large body is kept in a temporary file.
 type spool struct {
-	size   int64 // that has not been taken out again
-	memory []byte
-	at     int64 // in the file, of the next part
+	size       int64 // bytes that have been added and not yet taken out
+	memory     []byte
+	readOffset int64 // position of the next part in the file
 
-	mu     sync.Mutex
-	file   *os.File
-	stored int64 // size of the file
-	closed bool
+	mu       sync.Mutex // guards the fields below against a concurrent close
+	file     *os.File
+	fileSize int64
+	closed   bool
 }
 
 const (
-	inMemory  = 64 << 10
-	spoolPart = 32 << 10
-	// mostStored bounds the files of all requests together: anyone can send such bodies, and others need the disk.
-	mostStored = 1 << 30
+	maxSpoolMemory = 64 << 10
+	spoolReadSize  = 32 << 10
+	// maxSpooledTotal limits the files of all requests together. Any client can send such bodies,
+	// and must not be able to fill the disk.
+	maxSpooledTotal = 1 << 30
 )
 
-// stored is how much all files have.
-var stored atomic.Int64
+// spooledTotal is the total size of all spool files.
+var spooledTotal atomic.Int64
 
-var errStored = errors.New("more than 1 GiB in all; a client that sends Content-Length needs none of it")
+var errSpoolFull = errors.New("buffered bodies exceed 1 GiB in total; requests with a Content-Length are not buffered")
 
 // add adds a part of the body.
 func (s *spool) add(p []byte) error {
 	s.size += int64(len(p))
-	if s.memory = append(s.memory, p...); len(s.memory) < inMemory {
+	s.memory = append(s.memory, p...)
+	if len(s.memory) < maxSpoolMemory {
 		return nil
 	}
 	return s.store()
 }
 
-// store moves what is in memory to the file.
+// store moves the data in memory to the file.
 func (s *spool) store() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,11 +51,11 @@ func (s *spool) store() error {
 		return os.ErrClosed
 	}
 	size := int64(len(s.memory))
-	if stored.Add(size) > mostStored {
-		stored.Add(-size)
-		return errStored
+	if spooledTotal.Add(size) > maxSpooledTotal {
+		spooledTotal.Add(-size)
+		return errSpoolFull
 	}
-	s.stored += size
+	s.fileSize += size
 	if s.file == nil {
 		f, err := os.CreateTemp("", "pingd-body-")
 		if err != nil {
@@ -68,9 +71,9 @@ func (s *spool) store() error {
 	return err
 }
 
-// next takes the next part out. Call it only while size is not 0.
+// next removes and returns the next part of the body. It may be called only while size is not 0.
 func (s *spool) next() ([]byte, error) {
-	if s.at == 0 && s.file != nil && len(s.memory) > 0 { // the end of the body
+	if s.readOffset == 0 && s.file != nil && len(s.memory) > 0 { // the end of the body is still in memory
 		if err := s.store(); err != nil {
 			return nil, err
 		}
@@ -80,16 +83,16 @@ func (s *spool) next() ([]byte, error) {
 		s.size, s.memory = 0, nil
 		return part, nil
 	}
-	part := make([]byte, min(s.size, spoolPart))
-	if _, err := s.file.ReadAt(part, s.at); err != nil {
+	part := make([]byte, min(s.size, spoolReadSize))
+	if _, err := s.file.ReadAt(part, s.readOffset); err != nil {
 		return nil, err
 	}
-	s.at += int64(len(part))
+	s.readOffset += int64(len(part))
 	s.size -= int64(len(part))
 	return part, nil
 }
 
-// close gives the file back; any goroutine may call it.
+// close deletes the file. Any goroutine may call it.
 func (s *spool) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,7 +100,7 @@ func (s *spool) close() {
 		return
 	}
 	s.closed = true
-	stored.Add(-s.stored)
+	spooledTotal.Add(-s.fileSize)
 	if s.file != nil {
 		_ = s.file.Close()
 	}

@@ -8,30 +8,30 @@ import (
 
 // All bodies together have a limit, and give back what they took.
 func TestSpoolLimit(t *testing.T) { // not parallel: the limit is that of the process
-	before := stored.Load()
+	before := spooledTotal.Load()
 	var s, other spool
-	part := bytes.Repeat([]byte("x"), inMemory)
+	part := bytes.Repeat([]byte("x"), maxSpoolMemory)
 	for range 3 {
 		if err := s.add(part); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := stored.Load() - before; got != 3*inMemory {
+	if got := spooledTotal.Load() - before; got != 3*maxSpoolMemory {
 		t.Errorf("%d bytes are stored", got)
 	}
-	others := mostStored - inMemory - stored.Load()
-	stored.Add(others)
+	others := maxSpooledTotal - maxSpoolMemory - spooledTotal.Load()
+	spooledTotal.Add(others)
 	if err := other.add(part); err != nil {
 		t.Error(err)
 	}
-	if err := other.add(part); !errors.Is(err, errStored) {
+	if err := other.add(part); !errors.Is(err, errSpoolFull) {
 		t.Errorf("beyond the limit: %v", err)
 	}
-	stored.Add(-others)
+	spooledTotal.Add(-others)
 	s.close()
 	s.close()
 	other.close()
-	if got := stored.Load(); got != before {
+	if got := spooledTotal.Load(); got != before {
 		t.Errorf("%d bytes are stored after the end", got-before)
 	}
 }

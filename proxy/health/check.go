@@ -19,8 +19,8 @@ const (
 	CheckHTTP
 	// CheckRedis sends PING (HAProxy keyword "option redis-check").
 	CheckRedis
-	// CheckSMTP, CheckMySQL, CheckPostgres and CheckLDAP begin a session ("option smtpchk", "mysql-check",
-	// "pgsql-check", "ldap-check").
+	// CheckSMTP, CheckMySQL, CheckPostgres and CheckLDAP begin a session in that protocol ("option
+	// smtpchk", "mysql-check", "pgsql-check", "ldap-check").
 	CheckSMTP
 	CheckMySQL
 	CheckPostgres
@@ -29,15 +29,15 @@ const (
 	CheckTLS
 )
 
-// protocols are the values of check= for those that are more than a connection.
+// protocols maps the protocol names of the option check= to their kinds.
 var protocols = map[string]CheckKind{
 	"redis": CheckRedis, "smtp": CheckSMTP, "mysql": CheckMySQL, "pgsql": CheckPostgres, "ldap": CheckLDAP, "tls": CheckTLS,
 }
 
-// Check is the configuration of a server's checks. The zero value is a TCP check.
+// Check is the configuration of a backend's health check. The zero value is a TCP check.
 type Check struct {
 	Kind CheckKind
-	// Path is the target of an HTTP check, Host its Host field (empty: the server's
+	// Path is the request target of an HTTP check. Host is its Host header (empty: the backend's
 	// address).
 	Path, Host string
 	// Expect is the set of status codes that pass (zero: 200 to 399).
@@ -45,14 +45,14 @@ type Check struct {
 	// Body must occur in the first 64 KiB of the response's body (empty: the body is not
 	// read; HAProxy keyword "http-check expect string").
 	Body string
-	// User logs in to MySQL or PostgreSQL, without a password.
+	// User is the name with which a MySQL or PostgreSQL check logs in, without a password.
 	User string
-	// Dialog is what a TCP check sends and expects: words such as send=PING%0D%0A and expect=PONG
-	// (HAProxy keyword "tcp-check").
+	// Dialog lists what a TCP check sends and expects, as space-separated words such as
+	// send=PING%0D%0A and expect=PONG (HAProxy's "tcp-check").
 	Dialog string
 }
 
-// String returns the value of check= in a server's description.
+// String returns the value of the backend option check=.
 func (c Check) String() string {
 	if c.Kind == CheckHTTP {
 		return c.Path
@@ -65,12 +65,12 @@ func (c Check) String() string {
 	return "tcp"
 }
 
-// Set applies an option of a server's description, key without "check-". It returns what is
-// wrong with value, or "". known is false if there is no such option.
-func (c *Check) Set(key, value string) (rule string, known bool) {
+// Set applies the backend option check-KEY, or the option check itself if key is empty. It returns
+// a message for the user if the value is invalid. known is false if there is no such option.
+func (c *Check) Set(key, value string) (problem string, known bool) {
 	switch key {
 	case "":
-		return c.kind(value), true
+		return c.setKind(value), true
 	case "host":
 		if value == "" || strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '/' }) {
 			return fmt.Sprintf("check-host %q is not a host name", value), true
@@ -85,17 +85,17 @@ func (c *Check) Set(key, value string) (rule string, known bool) {
 	case "body":
 		text, err := url.PathUnescape(value)
 		if err != nil || text == "" {
-			return fmt.Sprintf("check-body %q is not a text in which %%20 stands for a space", value), true
+			return fmt.Sprintf("check-body %q is empty or not valid percent-encoding; write %%20 for a space", value), true
 		}
 		c.Body = text
 	case "send", "expect":
 		if text, err := url.PathUnescape(value); err != nil || text == "" || strings.ContainsFunc(value, unicode.IsSpace) {
-			return fmt.Sprintf("check-%s %q is not a text in which %%0D%%0A ends a line and %%20 is a space", key, value), true
+			return fmt.Sprintf("check-%s %q is empty or not valid percent-encoding; write %%0D%%0A for a line ending and %%20 for a space", key, value), true
 		}
 		c.Dialog = strings.TrimSpace(c.Dialog + " " + key + "=" + value)
 	case "user":
 		if value == "" || len(value) > 63 || strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
-			return fmt.Sprintf("check-user %q is not a name", value), true
+			return fmt.Sprintf("check-user %q is not a valid user name", value), true
 		}
 		c.User = value
 	default:
@@ -104,20 +104,20 @@ func (c *Check) Set(key, value string) (rule string, known bool) {
 	return "", true
 }
 
-func (c *Check) kind(value string) string {
+func (c *Check) setKind(value string) string {
 	switch {
 	case value == "tcp" || protocols[value] != 0:
 		c.Kind, c.Path = protocols[value], ""
 	case strings.HasPrefix(value, "/") && !strings.ContainsFunc(value, func(r rune) bool { return r < '!' || r == 0x7f || r == '#' }):
 		c.Kind, c.Path = CheckHTTP, value
 	default:
-		return fmt.Sprintf("check %q is none of tcp, tls, redis, mysql, pgsql, smtp, ldap and a path that starts with /", value)
+		return fmt.Sprintf("check %q must be tcp, tls, redis, mysql, pgsql, smtp, ldap or a path that starts with /", value)
 	}
 	return ""
 }
 
-// Rule returns what is wrong with the combination of options, or "".
-func (c *Check) Rule() string {
+// Validate returns a message for the user if the options do not fit together, and "" otherwise.
+func (c *Check) Validate() string {
 	if c.Kind != CheckHTTP && (c.Host != "" || c.Expect != Statuses{} || c.Body != "") {
 		return "check-host, check-status and check-body are for an HTTP check: check=/healthz"
 	}

@@ -7,103 +7,110 @@ import (
 	"strings"
 )
 
-// turn is a part of a dialog: bytes to send, and then what the answer must be.
-type turn struct {
+// dialogStep is one step of a check's dialog: send some bytes, then examine the response.
+type dialogStep struct {
 	send   string
-	expect func(b []byte) answer // nil if no answer matters
+	expect func(b []byte) verdict // nil if no response is awaited
 }
 
-// answer is what a server's bytes say.
-type answer struct {
-	n     int    // their length, 0 until there are enough
-	wrong string // the result of a check that has failed
-	reply string // to send; what comes then is judged in the same way
+// verdict is the result of examining the bytes received so far. The zero value means that more
+// bytes are needed.
+type verdict struct {
+	size    int    // bytes that the response occupies
+	failure string // the result text if the check has failed
+	reply   string // if not empty, send this and examine the next response in the same step
 }
 
-const unexpected = "L7RSP not the expected answer"
+const unexpectedResponse = "L7RSP unexpected response"
 
-// contains waits for a text.
-func contains(text string) func([]byte) answer {
-	return func(b []byte) answer {
+// expectText returns an expect function that waits until text has been received.
+func expectText(text string) func([]byte) verdict {
+	return func(b []byte) verdict {
 		i := bytes.Index(b, []byte(text))
 		if i < 0 {
-			return answer{}
+			return verdict{}
 		}
-		return answer{n: i + len(text)}
+		return verdict{size: i + len(text)}
 	}
 }
 
-// The dialogs of protocols. Each ends the session where a server would log an aborted one.
-func (c *Check) turns(addr string) []turn {
+// dialogSteps returns the dialog of the check. The built-in dialogs end their session properly if
+// the backend would otherwise log an aborted connection.
+func (c *Check) dialogSteps(addr string) []dialogStep {
 	switch c.Kind {
 	case CheckSMTP: // RFC 5321
-		return []turn{{expect: smtpReply("220")}, {"EHLO pingd\r\n", smtpReply("250")}, {"QUIT\r\n", nil}}
+		return []dialogStep{{expect: smtpReply("220")}, {"EHLO pingd\r\n", smtpReply("250")}, {"QUIT\r\n", nil}}
 	case CheckMySQL:
-		return []turn{{expect: mysqlGreeting}, {mysqlLogin(cmp.Or(c.User, defaultUser)), mysqlSession(c.User == "")}, {mysqlQuit, nil}}
+		return []dialogStep{{expect: mysqlGreeting}, {mysqlLogin(cmp.Or(c.User, defaultUser)), mysqlLoginResult(c.User == "")}, {mysqlQuit, nil}}
 	case CheckPostgres:
-		return []turn{{postgresStart(cmp.Or(c.User, defaultUser)), postgresAnswer}}
+		return []dialogStep{{postgresStart(cmp.Or(c.User, defaultUser)), postgresResponse}}
 	case CheckLDAP:
-		return []turn{{ldapBind, ldapResult}, {ldapUnbind, nil}}
+		return []dialogStep{{ldapBind, ldapResult}, {ldapUnbind, nil}}
 	case CheckTLS:
-		return []turn{{clientHello(addr), tlsRecord}}
+		return []dialogStep{{clientHello(addr), tlsRecord}}
 	}
-	var all []turn
+	var all []dialogStep
 	for word := range strings.FieldsSeq(c.Dialog) {
-		what, text, _ := strings.Cut(word, "=")
-		text, _ = url.PathUnescape(text) // checked by Set
+		verb, text, _ := strings.Cut(word, "=")
+		text, _ = url.PathUnescape(text) // Set has checked the encoding
 		switch last := len(all) - 1; {
-		case what == "send" && (last < 0 || all[last].expect != nil):
-			all = append(all, turn{send: text})
-		case what == "send":
+		case verb == "send" && (last < 0 || all[last].expect != nil):
+			all = append(all, dialogStep{send: text})
+		case verb == "send":
 			all[last].send += text
-		case last < 0 || all[last].expect != nil: // in the same answer
-			all = append(all, turn{expect: contains(text)})
+		case last < 0 || all[last].expect != nil: // no send precedes it, so it needs a step of its own
+			all = append(all, dialogStep{expect: expectText(text)})
 		default:
-			all[last].expect = contains(text)
+			all[last].expect = expectText(text)
 		}
 	}
 	return all
 }
 
-// begin starts the next turn, and returns what to send; done is set if none is left.
-func (p *Probe) begin() (send []byte, done bool) {
-	for len(p.turns) > 0 {
-		send = append(send, p.turns[0].send...)
-		if p.turns[0].expect != nil {
+// startStep returns the bytes to send before the next response is awaited. done is true if no
+// further response is awaited.
+func (p *Probe) startStep() (send []byte, done bool) {
+	for len(p.steps) > 0 {
+		send = append(send, p.steps[0].send...)
+		if p.steps[0].expect != nil {
 			return send, false
 		}
-		p.turns = p.turns[1:]
+		p.steps = p.steps[1:]
 	}
 	return send, true
 }
 
-// listen processes an answer in a dialog.
-func (p *Probe) listen() (Result, bool) {
-	for len(p.turns) > 0 {
-		a := p.turns[0].expect(p.buf)
+// continueDialog examines the received bytes and advances the dialog. It returns true when the
+// check has ended.
+func (p *Probe) continueDialog() (Result, bool) {
+	for len(p.steps) > 0 {
+		a := p.steps[0].expect(p.buf)
 		switch {
-		case a.wrong != "":
-			return failed(a.wrong), true
-		case a.n == 0 && len(p.buf) >= maxBody:
-			return failed("L7RSP the expected text is not in the answer"), true
-		case a.n == 0:
+		case a.failure != "":
+			return failed(a.failure), true
+		case a.size == 0 && len(p.buf) >= maxBody:
+			return failed("L7RSP the expected text is not in the response"), true
+		case a.size == 0:
 			return Result{}, false
 		case a.reply != "":
-			p.buf, p.next = p.buf[a.n:], append(p.next, a.reply...)
+			p.buf, p.toSend = p.buf[a.size:], append(p.toSend, a.reply...)
 			continue
 		}
-		if p.turns = p.turns[1:]; len(p.turns) > 0 && p.turns[0].send != "" {
-			p.buf = p.buf[a.n:] // texts that are expected together may stand in any order
+		p.steps = p.steps[1:]
+		// Consume the response only before the next send. Texts that are expected in the same
+		// response may then appear in any order.
+		if len(p.steps) > 0 && p.steps[0].send != "" {
+			p.buf = p.buf[a.size:]
 		}
-		more, _ := p.begin()
-		p.next = append(p.next, more...)
+		more, _ := p.startStep()
+		p.toSend = append(p.toSend, more...)
 	}
 	return Result{true, "L7OK"}, true
 }
 
-// Next returns what must be sent after Receive, empty for nothing.
+// Next returns the bytes that the caller must send after Receive, if any.
 func (p *Probe) Next() []byte {
-	b := p.next
-	p.next = nil
+	b := p.toSend
+	p.toSend = nil
 	return b
 }

@@ -2,20 +2,20 @@ package health
 
 import "time"
 
-// State is the health of a server.
+// State is the health of a backend. The package comment has the transitions.
 type State uint8
 
 const (
-	// New has not passed a check yet, nor failed enough of them to be Down, and gets no
-	// traffic.
+	// New means that the backend has neither passed a check nor failed enough checks to be Down. It
+	// gets no traffic.
 	New State = iota
-	// Up gets traffic.
+	// Up means that the backend gets traffic.
 	Up
-	// Refusing passed its checks but then refused several connections in a row or became silent.
-	// It gets traffic only if no other server is up, so that failed connections alone never cause
-	// an outage.
+	// Refusing means that the backend passed its checks, but then refused several connections in a
+	// row or went silent. It gets traffic only if no other backend is up, so that failed
+	// connections alone never cause an outage.
 	Refusing
-	// Down failed its checks and gets no traffic.
+	// Down means that the backend has failed its checks. It gets no traffic.
 	Down
 )
 
@@ -34,24 +34,24 @@ func (s State) String() string {
 
 // Config holds the intervals and thresholds of checks. Zero fields take their defaults.
 type Config struct {
-	// Interval is the time between checks of a server whose state is stable (default 2s;
+	// Interval is the time between checks of a backend whose state is stable (default 2s;
 	// HAProxy "inter").
 	Interval time.Duration
 	// FastInterval is used while the state may change (default 500ms or Interval, whichever
 	// is less; HAProxy "fastinter").
 	FastInterval time.Duration
-	// DownInterval is used while the server is down (default Interval; HAProxy
+	// DownInterval is used while the backend is down (default Interval; HAProxy
 	// "downinter").
 	DownInterval time.Duration
-	// Timeout is the time limit for a check (default Interval).
+	// Timeout limits the duration of one check (default Interval).
 	Timeout time.Duration
-	// Rise is the number of consecutive passed checks after which a server is up again
+	// Rise is the number of consecutive passed checks after which a backend is up again
 	// (default 2).
 	Rise int
-	// Fall is the number of consecutive failed checks after which a server is down (default
+	// Fall is the number of consecutive failed checks after which a backend is down (default
 	// 5).
 	Fall int
-	// Refusals is the number of consecutive failed connections after which a server is
+	// Refusals is the number of consecutive failed connections after which a backend is
 	// Refusing (default 3).
 	Refusals int
 }
@@ -104,15 +104,17 @@ func (c Config) Override(o Config) Config {
 	return c
 }
 
-// Machine holds the state of a server. Create it with NewMachine. It is not safe for
+// Machine holds the health state of one backend. Create it with NewMachine. It is not safe for
 // concurrent use.
 type Machine struct {
-	cfg      Config
-	state    State
-	streak   int // consecutive checks that contradict the state
-	refusals int
-	checked  bool
-	unproven bool // it never passed a check: the first one that it passes is enough
+	cfg   Config
+	state State
+	// streak counts consecutive checks that contradict the state. In the state Refusing it is
+	// positive for passed checks and negative for failed checks.
+	streak   int
+	refusals int  // consecutive failed connections
+	checked  bool // at least one check has finished
+	unproven bool // no check has passed yet, so the first pass makes the backend Up
 }
 
 // NewMachine returns a machine in state New.
@@ -127,18 +129,18 @@ func (m *Machine) Config() Config { return m.cfg }
 // State returns the current state.
 func (m *Machine) State() State { return m.state }
 
-// Restore sets an unchecked server to Down, because this proxy or another one found it down
-// before. It then needs Rise passed checks. Restore reports whether the state changed.
+// Restore marks an unchecked backend as Down, because this proxy or another has found it down
+// before. The backend then needs Rise passed checks. Restore reports whether the state changed.
 func (m *Machine) Restore() (changed bool) {
 	if m.state != New || m.checked {
 		return false
 	}
-	m.set(Down)
+	m.setState(Down)
 	m.unproven = false
 	return true
 }
 
-// Checked reports whether a check has ended.
+// Checked reports whether at least one check has finished.
 func (m *Machine) Checked() bool { return m.checked }
 
 // Check records the result of a check and reports whether the state changed.
@@ -149,27 +151,27 @@ func (m *Machine) Check(passed bool) (changed bool) {
 	}
 	if m.unproven && passed {
 		m.unproven = false
-		m.set(Up)
+		m.setState(Up)
 		return true
 	}
 	switch m.state {
 	case New, Up:
-		return m.count(!passed, m.cfg.Fall, Down)
+		return m.countStreak(!passed, m.cfg.Fall, Down)
 	case Down:
-		return m.count(passed, m.cfg.Rise, Up)
+		return m.countStreak(passed, m.cfg.Rise, Up)
 	}
 	// In state Refusing both results count: passed checks lead to Up, failed ones to Down.
 	if passed {
 		m.streak = max(m.streak, 0) + 1
 		if m.streak >= m.cfg.Rise {
-			m.set(Up)
+			m.setState(Up)
 			return true
 		}
 		return false
 	}
 	m.streak = min(m.streak, 0) - 1
 	if -m.streak >= m.cfg.Fall {
-		m.set(Down)
+		m.setState(Down)
 		return true
 	}
 	return false
@@ -179,19 +181,19 @@ func (m *Machine) Check(passed bool) (changed bool) {
 func (m *Machine) ConnectFailed() (changed bool) {
 	m.refusals++
 	if m.state == Up && m.refusals >= m.cfg.Refusals {
-		m.set(Refusing)
+		m.setState(Refusing)
 		return true
 	}
 	return false
 }
 
-// Silent records that the server has stopped responding to packets, and reports whether the state
+// Silent records that the backend has stopped responding to packets, and reports whether the state
 // changed.
 func (m *Machine) Silent() (changed bool) {
 	if m.state != Up {
 		return false
 	}
-	m.set(Refusing)
+	m.setState(Refusing)
 	return true
 }
 
@@ -209,16 +211,19 @@ func (m *Machine) Next() time.Duration {
 	return m.cfg.Interval
 }
 
-func (m *Machine) count(against bool, limit int, next State) bool {
-	if !against {
+// countStreak counts a check, and switches to the state next after limit consecutive checks that
+// contradict the current state. It reports whether the state changed.
+func (m *Machine) countStreak(contradicts bool, limit int, next State) bool {
+	if !contradicts {
 		m.streak = 0
 		return false
 	}
-	if m.streak++; m.streak >= limit {
-		m.set(next)
+	m.streak++
+	if m.streak >= limit {
+		m.setState(next)
 		return true
 	}
 	return false
 }
 
-func (m *Machine) set(s State) { m.state, m.streak, m.refusals = s, 0, 0 }
+func (m *Machine) setState(s State) { m.state, m.streak, m.refusals = s, 0, 0 }

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	maxBody = 64 << 10 // of a response body
-	maxLine = 512      // of a Redis reply
+	maxBody = 64 << 10 // how much of a response is searched for the expected text
+	maxLine = 512      // the longest Redis reply
 )
 
 // Result is the result of a check.
@@ -23,23 +23,23 @@ type Result struct {
 
 // Probe is a check in progress. Create it with Check.Begin.
 type Probe struct {
-	check *Check
-	resp  http1.Response
-	body  []byte // read so far
-	buf   []byte // not parsed yet
-	head  bool   // the response head has been parsed
-	left  int64  // remaining bytes of a body with Content-Length
-	kind  http1.BodyKind
-	chunk http1.Chunked
+	check       *Check
+	resp        http1.Response
+	body        []byte // the body as far as it has been read
+	buf         []byte // received bytes that have not been parsed
+	headersDone bool   // the response headers have been parsed
+	left        int64  // remaining bytes of a body with Content-Length
+	kind        http1.BodyKind
+	chunk       http1.Chunked
 
-	turns []turn // of a dialog that are left
-	next  []byte // to send
+	steps  []dialogStep // the remaining steps of a dialog
+	toSend []byte       // the result of the next call of Next
 
 	pipelining bool
 }
 
-// Begin starts a check of the server at addr, to which there is a connection. The caller
-// must send request, which may be empty; p is nil if the connection is all that was to check.
+// Begin starts a check of the backend at addr, to which the caller has connected. The caller must
+// send request, which may be empty. p is nil if the check awaits no response.
 func (c *Check) Begin(addr string) (p *Probe, request []byte) {
 	p = &Probe{check: c}
 	switch c.Kind {
@@ -52,8 +52,8 @@ func (c *Check) Begin(addr string) (p *Probe, request []byte) {
 	case CheckRedis:
 		return p, []byte("*1\r\n$4\r\nPING\r\n")
 	}
-	p.turns = c.turns(addr)
-	request, done := p.begin()
+	p.steps = c.dialogSteps(addr)
+	request, done := p.startStep()
 	if done {
 		return nil, request
 	}
@@ -63,20 +63,21 @@ func (c *Check) Begin(addr string) (p *Probe, request []byte) {
 // Connected is the result of a TCP check that passed.
 func Connected() Result { return Result{true, "L4OK"} }
 
-// Pipelining reports whether the server has asked for pipelined requests, by "Pingd-Pipelining: yes".
+// Pipelining reports whether the backend has asked for pipelined requests, with the header
+// "Pingd-Pipelining: yes".
 func (p *Probe) Pipelining() bool { return p.pipelining }
 
-// Receive processes bytes from the server. If done is set, the check has ended.
+// Receive processes bytes from the backend. If done is true, the check has ended with the result r.
 func (p *Probe) Receive(b []byte) (r Result, done bool) {
 	p.buf = append(p.buf, b...)
 	switch p.check.Kind {
 	case CheckHTTP:
 	case CheckRedis:
-		return p.redis()
+		return p.evaluateRedis()
 	default:
-		return p.listen()
+		return p.continueDialog()
 	}
-	for !p.head {
+	for !p.headersDone {
 		n, err := p.resp.Parse(p.buf)
 		if err != nil {
 			return failed("L7RSP " + err.Reason), true
@@ -85,23 +86,25 @@ func (p *Probe) Receive(b []byte) (r Result, done bool) {
 			return Result{}, false
 		}
 		p.resp.Each(p.buf, func(name, value []byte) bool {
-			p.pipelining = p.pipelining || string(value) == "yes" && bytes.EqualFold(name, []byte("Pingd-Pipelining"))
+			if string(value) == "yes" && bytes.EqualFold(name, []byte("Pingd-Pipelining")) {
+				p.pipelining = true
+			}
 			return true
 		})
 		p.buf = p.buf[n:]
 		if s := p.resp.Status; s < 200 && s != 101 {
 			p.resp.Reset(http1.Limits{})
-			p.buf = append([]byte(nil), p.buf...) // the parser needs the head at the start of the buffer
+			p.buf = append([]byte(nil), p.buf...) // the parser needs the headers at the start of the buffer
 			continue
 		}
-		p.head = true
+		p.headersDone = true
 		p.kind, p.left = p.resp.Body(http1.GET)
 		p.chunk.Reset(true)
 	}
 	return p.evaluate()
 }
 
-// evaluate checks the status, and the body if it matters.
+// evaluate checks the status of an HTTP response, and its body if the check requires that.
 func (p *Probe) evaluate() (Result, bool) {
 	expect := &p.check.Expect
 	if *expect == (Statuses{}) {
@@ -151,12 +154,12 @@ func (p *Probe) readBody() (ended bool, err *http1.Error) {
 	return false, nil
 }
 
-// redis parses the reply to PING. A server that demands a password is alive; one that is
-// loading its data is not ready.
-func (p *Probe) redis() (Result, bool) {
-	line, _, whole := bytes.Cut(p.buf, []byte("\r\n"))
+// evaluateRedis examines the reply to PING. A backend that demands a password is healthy. A backend
+// that is still loading its data is not.
+func (p *Probe) evaluateRedis() (Result, bool) {
+	line, _, complete := bytes.Cut(p.buf, []byte("\r\n"))
 	switch {
-	case !whole && len(p.buf) < maxLine:
+	case !complete && len(p.buf) < maxLine:
 		return Result{}, false
 	case string(line) == "+PONG", bytes.HasPrefix(line, []byte("-NOAUTH")):
 		return Result{true, "L7OK " + string(line[1:min(len(line), 7)])}, true
@@ -170,7 +173,7 @@ func (p *Probe) redis() (Result, bool) {
 // End returns the result if the connection ended during the check.
 func (p *Probe) End() Result {
 	switch {
-	case !p.head:
+	case !p.headersDone:
 		return failed("L7RSP no response")
 	case p.kind == http1.UntilClose:
 		return failed("L7RSP the expected text is not in the body")
@@ -180,12 +183,13 @@ func (p *Probe) End() Result {
 
 func failed(text string) Result { return Result{false, text} }
 
-// printable returns the first bytes of a server's text, without characters with which it could forge a log line.
-func printable(text []byte, most int) string {
+// printable returns up to limit bytes of text from a backend. It replaces unprintable characters,
+// with which the backend could forge a log line.
+func printable(text []byte, limit int) string {
 	return string(bytes.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {
 			return '?'
 		}
 		return r
-	}, text[:min(len(text), most)]))
+	}, text[:min(len(text), limit)]))
 }

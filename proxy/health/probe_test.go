@@ -23,7 +23,7 @@ func parse(t testing.TB, options string) Check {
 			t.Fatalf("%s: %s, known %v", word, rule, known)
 		}
 	}
-	if rule := c.Rule(); rule != "" {
+	if rule := c.Validate(); rule != "" {
 		t.Fatalf("%s: %s", options, rule)
 	}
 	return c
@@ -76,7 +76,7 @@ var answers = []struct{ check, answer, want string }{
 	{"check=redis", strings.Repeat("x", maxLine), "L7RSP not a reply to PING"},
 	{"check=redis", "+PON", "L7RSP no response"},
 	{"check=tls", "\x16\x03\x03", "L7OK"},
-	{"check=tls", "HTTP/1.1 400", unexpected},
+	{"check=tls", "HTTP/1.1 400", unexpectedResponse},
 	{"check=tcp check-send=info%20replication%0D%0A check-expect=role:master check-send=QUIT%0D%0A check-expect=OK", "role:master\r\nx\r\n+OK\r\n", "L7OK"},
 	{"check=tcp check-expect=SSH", "SSH-2.0", "L7OK"},
 	{"check=tcp check-expect=a%20b check-expect=c", "a bc", "L7OK"},
@@ -101,19 +101,19 @@ var recorded = []struct{ check, answer, want string }{
 	{"check=mysql check-user=ha", mysql9Switch + "\a\x00\x00\x04\x00\x00\x00\x02\x00\x00\x00", "L7OK"},
 	{"check=mysql", mysql9Switch + "H\x00\x00\x04\xff\x15\x04#28000" + deniedText, "L7OK"},
 	{"check=mysql", mysql9Switch, "L7RSP no response"},
-	{"check=mysql", "SSH-2.0-OpenSSH_9.2\r\n", unexpected},
+	{"check=mysql", "SSH-2.0-OpenSSH_9.2\r\n", unexpectedResponse},
 	{"check=pgsql", "R\x00\x00\x00\x08\x00\x00\x00\x00E\x00\x00\x00aSFATAL\x00VFATAL\x00C28000\x00Mrole \"pingd\" does not exist\x00", "L7OK"},
 	{"check=pgsql", "E\x00\x00\x00USFATAL\x00VFATAL\x00C53300\x00Msorry, too many clients already\x00Fproc.c\x00L357\x00RInitProcess\x00\x00", "L7STS 53300 sorry, too many clients already"},
-	{"check=pgsql", "E\x00\x00\x00\x01", unexpected},
-	{"check=pgsql", "HTTP/1.1 400 Bad Request\r\n", unexpected},
+	{"check=pgsql", "E\x00\x00\x00\x01", unexpectedResponse},
+	{"check=pgsql", "HTTP/1.1 400 Bad Request\r\n", unexpectedResponse},
 	{"check=ldap", "0\x0c\x02\x01\x01a\a\n\x01\x00\x04\x00\x04\x00", "L7OK"},
 	{"check=ldap", "0\x84\x00\x00\x00\x10\x02\x01\x01a\x84\x00\x00\x00\a\n\x01\x00\x04\x00\x04\x00", "L7OK"},
 	{"check=ldap", "0%\x02\x01\x01a \n\x010\x04\x00\x04\x19anonymous bind disallowed", "L7STS 48 anonymous bind disallowed"},
-	{"check=ldap", "0\x03\x02\x01\x01", unexpected},
-	{"check=ldap", "0\x85\x00\x00\x00\x00\x00", unexpected},
+	{"check=ldap", "0\x03\x02\x01\x01", unexpectedResponse},
+	{"check=ldap", "0\x85\x00\x00\x00\x00\x00", unexpectedResponse},
 	{"check=smtp", "220 mail.example.org ESMTP OpenSMTPD\r\n250-mail.example.org Hello pingd [127.0.0.1], pleased to meet you\r\n250-8BITMIME\r\n250 HELP\r\n", "L7OK"},
 	{"check=smtp", "554 5.7.1 You are not\x1b[1m welcome\r\n", "L7STS 554 5.7.1 You are not?[1m welcome"},
-	{"check=smtp", "HTTP/1.1 400 Bad Request\r\n", unexpected},
+	{"check=smtp", "HTTP/1.1 400 Bad Request\r\n", unexpectedResponse},
 }
 
 func init() { answers = append(answers, recorded...) }
@@ -186,7 +186,7 @@ func TestOptionsThatAreWrong(t *testing.T) {
 		t.Error("an option of another group is accepted")
 	}
 	for _, c := range []Check{{Kind: CheckRedis, Body: "x"}, {Host: "a"}, {Expect: defaultStatuses}, {Kind: CheckRedis, Dialog: "send=x"}, {User: "x"}} {
-		if c.Rule() == "" {
+		if c.Validate() == "" {
 			t.Errorf("%+v breaks no rule", c)
 		}
 	}

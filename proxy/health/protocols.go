@@ -11,64 +11,66 @@ import (
 	"strings"
 )
 
-// defaultUser is the user of checks that name none. No server needs to know it.
+// defaultUser is the user name for checks that configure none. The user need not exist.
 const defaultUser = "pingd"
 
-// refused is the result of a check whose server says what is wrong.
-func refused(text string) string {
-	const most = 120
-	return strings.TrimSpace("L7STS " + printable([]byte(text), most))
+// backendError returns the result text for an error message from the backend.
+func backendError(text string) string {
+	const maxLen = 120
+	return strings.TrimSpace("L7STS " + printable([]byte(text), maxLen))
 }
 
-// smtpReply judges a reply, which ends with a line without a hyphen behind the code.
-func smtpReply(code string) func([]byte) answer {
-	return func(b []byte) answer {
+// smtpReply returns an expect function for an SMTP reply with the given code. In a multi-line
+// reply, every line but the last has a hyphen after the code.
+func smtpReply(code string) func([]byte) verdict {
+	return func(b []byte) verdict {
 		for n := 0; ; {
 			end := bytes.IndexByte(b[n:], '\n')
 			if end < 0 {
-				return answer{}
+				return verdict{}
 			}
 			line := bytes.TrimSuffix(b[n:n+end], []byte("\r"))
-			if n += end + 1; len(line) > 3 && line[3] == '-' {
+			n += end + 1
+			if len(line) > 3 && line[3] == '-' {
 				continue
 			}
 			switch {
 			case bytes.HasPrefix(line, []byte(code)):
-				return answer{n: n}
+				return verdict{size: n}
 			case len(line) > 3 && (line[0] == '4' || line[0] == '5'):
-				return answer{wrong: refused(string(line))}
+				return verdict{failure: backendError(string(line))}
 			}
-			return answer{wrong: unexpected}
+			return verdict{failure: unexpectedResponse}
 		}
 	}
 }
 
-// Kinds of packets that MySQL and MariaDB answer a login with.
+// The types of packets with which MySQL and MariaDB respond to a login.
 const (
 	mysqlOK     = 0x00
-	mysqlSwitch = 0xfe // to the user's way to prove a password
+	mysqlSwitch = 0xfe // asks the client to switch to another authentication method
 	mysqlError  = 0xff
 )
 
 const mysqlQuit = "\x01\x00\x00\x00\x01"
 
-// mysqlPacket returns the body of the first packet, nil until it is whole.
-func mysqlPacket(b []byte) (body []byte, a answer) {
-	const head, most = 4, 1 << 14 // three bytes of length, one of sequence
-	if len(b) < head {
-		return nil, answer{}
+// mysqlPacket returns the body of the first packet in b, or nil if it is incomplete or invalid.
+func mysqlPacket(b []byte) (body []byte, a verdict) {
+	const headerSize, maxSize = 4, 1 << 14 // three bytes of length, one of sequence
+	if len(b) < headerSize {
+		return nil, verdict{}
 	}
-	switch n := head + (int(b[0]) | int(b[1])<<8 | int(b[2])<<16); {
-	case n == head || n > most:
-		return nil, answer{wrong: unexpected}
+	switch n := headerSize + (int(b[0]) | int(b[1])<<8 | int(b[2])<<16); {
+	case n == headerSize || n > maxSize:
+		return nil, verdict{failure: unexpectedResponse}
 	case len(b) >= n:
-		return b[head:n], answer{n: n}
+		return b[headerSize:n], verdict{size: n}
 	}
-	return nil, answer{}
+	return nil, verdict{}
 }
 
-// mysqlRefusal returns number, state and text of an error.
-func mysqlRefusal(body []byte) (code int, state, text string) {
+// parseMySQLError returns the error number, the SQLSTATE and the message of an error packet.
+func parseMySQLError(body []byte) (code int, state, text string) {
 	if len(body) < 3 {
 		return 0, "", ""
 	}
@@ -79,42 +81,45 @@ func mysqlRefusal(body []byte) (code int, state, text string) {
 	return code, state, string(body)
 }
 
-func mysqlGreeting(b []byte) answer {
+func mysqlGreeting(b []byte) verdict {
 	body, a := mysqlPacket(b)
-	if body != nil && body[0] == mysqlError { // such as that too many clients are there
-		code, _, text := mysqlRefusal(body)
-		return answer{wrong: refused(fmt.Sprint(code, " ", text))}
+	if body != nil && body[0] == mysqlError { // for example "Too many connections"
+		code, _, text := parseMySQLError(body)
+		return verdict{failure: backendError(fmt.Sprint(code, " ", text))}
 	}
 	return a
 }
 
-// mysqlSession judges the answer to a login. With anyone set, a server that refuses the user is well: a session
-// that ends before a login counts as an error of its host, which the server blocks after 100 of them.
-func mysqlSession(anyone bool) func([]byte) answer {
-	return func(b []byte) answer {
+// mysqlLoginResult returns an expect function for the response to a login. If anyUser is true, a
+// backend that rejects the user counts as healthy. The check logs in even then, because MySQL
+// counts a connection that ends before the login as an error, and blocks the host after 100 such
+// errors.
+func mysqlLoginResult(anyUser bool) func([]byte) verdict {
+	return func(b []byte) verdict {
 		body, a := mysqlPacket(b)
 		switch {
 		case body == nil || body[0] == mysqlOK:
 		case body[0] == mysqlSwitch:
 			a.reply = string([]byte{0, 0, 0, b[3] + 1}) // an empty packet: no password
 		case body[0] == mysqlError:
-			code, state, text := mysqlRefusal(body)
-			if anyone && (state == "28000" || slices.Contains(mysqlUserErrors, code)) {
+			code, state, text := parseMySQLError(body)
+			if anyUser && (state == "28000" || slices.Contains(mysqlUserErrors, code)) {
 				return a
 			}
-			return answer{wrong: refused(fmt.Sprint(code, " ", text))}
+			return verdict{failure: backendError(fmt.Sprint(code, " ", text))}
 		default:
-			return answer{wrong: unexpected}
+			return verdict{failure: unexpectedResponse}
 		}
 		return a
 	}
 }
 
-// mysqlUserErrors are about the user, beside those with the state 28000: the way to prove a password, a locked account,
-// an expired password, a session without TLS.
+// mysqlUserErrors lists errors that concern the user rather than the backend, in addition to
+// SQLSTATE 28000: an unsupported authentication method, a locked account, an expired password, and
+// a session without required TLS.
 var mysqlUserErrors = []int{1251, 3118, 4151, 1862, 3159}
 
-// mysqlLogin is the answer to a server's greeting, HandshakeResponse41, of a user without password.
+// mysqlLogin returns the HandshakeResponse41 packet for a user without a password.
 func mysqlLogin(user string) string {
 	const protocol41, secureConnection, pluginAuth, utf8 = 0x200, 0x8000, 0x80000, 33
 	b := binary.LittleEndian.AppendUint32(nil, protocol41|secureConnection|pluginAuth)
@@ -126,70 +131,71 @@ func mysqlLogin(user string) string {
 	return string([]byte{byte(len(b)), byte(len(b) >> 8), 0, 1}) + string(b)
 }
 
-// postgresStart is the first message of a client, with version 3.0 of the protocol.
+// postgresStart returns the startup message for version 3.0 of the protocol.
 func postgresStart(user string) string {
 	text := "user\x00" + user + "\x00\x00"
 	b := binary.BigEndian.AppendUint32(nil, uint32(8+len(text))) //nolint:gosec // names are short
 	return string(binary.BigEndian.AppendUint32(b, 3<<16)) + text
 }
 
-// postgresAnswer judges the answer: to ask for a password, or for none, is well.
-func postgresAnswer(b []byte) answer {
-	const most = 1 << 14
+// postgresResponse examines the response to the startup message. Any authentication message ('R')
+// means that the backend is healthy. An error ('E') fails the check.
+func postgresResponse(b []byte) verdict {
+	const maxSize = 1 << 14
 	switch {
 	case len(b) > 0 && b[0] == 'R':
-		return answer{n: 1}
+		return verdict{size: 1}
 	case len(b) > 0 && b[0] != 'E':
-		return answer{wrong: unexpected}
+		return verdict{failure: unexpectedResponse}
 	case len(b) < 5:
-		return answer{}
+		return verdict{}
 	}
 	n := int(binary.BigEndian.Uint32(b[1:])) + 1
-	if n < 5 || n > most {
-		return answer{wrong: unexpected}
+	if n < 5 || n > maxSize {
+		return verdict{failure: unexpectedResponse}
 	}
 	if len(b) < n {
-		return answer{}
+		return verdict{}
 	}
 	text := ""
-	for field := range bytes.SplitSeq(b[5:n], []byte{0}) { // its code and message
+	for field := range bytes.SplitSeq(b[5:n], []byte{0}) { // keep the error code and the message
 		if len(field) > 1 && (field[0] == 'C' || field[0] == 'M') {
 			text += string(field[1:]) + " "
 		}
 	}
-	return answer{wrong: refused(text)}
+	return verdict{failure: backendError(text)}
 }
 
-// An anonymous bind (RFC 4511), and the end of a session.
+// An anonymous bind request and an unbind request (RFC 4511).
 const ldapBind, ldapUnbind = "0\x0c\x02\x01\x01`\x07\x02\x01\x03\x04\x00\x80\x00", "0\x05\x02\x01\x02B\x00"
 
-// ldapResult judges the answer to a bind.
-func ldapResult(b []byte) answer {
-	const sequence, bindResponse = 0x30, 0x61
-	message, n := element(b, sequence)
+// ldapResult examines the response to a bind request.
+func ldapResult(b []byte) verdict {
+	const integer, octetString, enumerated, sequence, bindResponse = 0x02, 0x04, 0x0a, 0x30, 0x61 // BER tags
+	message, n := berElement(b, sequence)
 	switch {
 	case n == 0:
-		return answer{}
+		return verdict{}
 	case n < 0:
-		return answer{wrong: unexpected}
+		return verdict{failure: unexpectedResponse}
 	}
-	_, id := element(message, 0x02)
-	result, m := element(message[max(id, 0):], bindResponse)
-	code, c := element(result, 0x0a)
-	if id <= 0 || m <= 0 || c <= 0 || len(code) != 1 {
-		return answer{wrong: unexpected}
+	_, idSize := berElement(message, integer)
+	result, resultSize := berElement(message[max(idSize, 0):], bindResponse)
+	code, codeSize := berElement(result, enumerated)
+	if idSize <= 0 || resultSize <= 0 || codeSize <= 0 || len(code) != 1 {
+		return verdict{failure: unexpectedResponse}
 	}
 	if code[0] == 0 {
-		return answer{n: n}
+		return verdict{size: n}
 	}
-	_, name := element(result[c:], 0x04)
-	text, _ := element(result[c+max(name, 0):], 0x04)
-	return answer{wrong: refused(fmt.Sprintf("%d %s", code[0], text))}
+	_, nameSize := berElement(result[codeSize:], octetString)
+	text, _ := berElement(result[codeSize+max(nameSize, 0):], octetString)
+	return verdict{failure: backendError(fmt.Sprintf("%d %s", code[0], text))}
 }
 
-// element returns the content of the first element of b in BER, and its whole length: 0 until it is there, -1 if it has
-// another tag or is too long.
-func element(b []byte, tag byte) (content []byte, n int) {
+// berElement returns the content and the total size of the first BER element in b. n is 0 if the
+// element is incomplete, and -1 if it has a different tag or is too long.
+func berElement(b []byte, tag byte) (content []byte, n int) {
 	const long = 0x80 // the lower bits are the number of bytes that hold the length
 	if len(b) > 0 && b[0] != tag {
 		return nil, -1
@@ -197,55 +203,56 @@ func element(b []byte, tag byte) (content []byte, n int) {
 	if len(b) < 2 {
 		return nil, 0
 	}
-	head, size := 2, int(b[1])
+	headerSize, size := 2, int(b[1])
 	if size >= long {
-		head, size = 2+size-long, 0
-		if head > 6 {
+		headerSize, size = 2+size-long, 0
+		if headerSize > 6 {
 			return nil, -1
 		}
-		if len(b) < head {
+		if len(b) < headerSize {
 			return nil, 0
 		}
-		for _, c := range b[2:head] {
+		for _, c := range b[2:headerSize] {
 			size = size<<8 | int(c)
 		}
 	}
 	switch {
 	case size >= maxBody:
 		return nil, -1
-	case len(b) < head+size:
+	case len(b) < headerSize+size:
 		return nil, 0
 	}
-	return b[head : head+size], head + size
+	return b[headerSize : headerSize+size], headerSize + size
 }
 
-// tlsRecord judges the first byte of a record (RFC 8446): a ServerHello, or an alert, since it may not like our ClientHello.
-func tlsRecord(b []byte) answer {
+// tlsRecord examines the first byte of a TLS record (RFC 8446). An alert passes as well as a
+// ServerHello, because a healthy backend may reject this particular ClientHello.
+func tlsRecord(b []byte) verdict {
 	const alert, handshake = 21, 22
 	switch {
 	case len(b) == 0:
-		return answer{}
+		return verdict{}
 	case b[0] == alert || b[0] == handshake:
-		return answer{n: 1}
+		return verdict{size: 1}
 	}
-	return answer{wrong: unexpected}
+	return verdict{failure: unexpectedResponse}
 }
 
-// clientHello returns the first bytes of a TLS client.
+// clientHello returns the ClientHello that crypto/tls would send to addr.
 func clientHello(addr string) string {
 	host, _, _ := net.SplitHostPort(addr)
-	var c caught
+	var c captureConn
 	_ = tls.Client(&c, &tls.Config{ServerName: host, InsecureSkipVerify: true}).Handshake() //nolint:gosec // it ends here
 	return c.Buffer.String()
 }
 
-// caught keeps what a client sends, and answers nothing.
-type caught struct {
+// captureConn is a net.Conn that records writes and fails reads.
+type captureConn struct {
 	net.Conn
 	bytes.Buffer
 }
 
-var errCaught = errors.New("no answer")
+var errNoResponse = errors.New("no response")
 
-func (c *caught) Write(b []byte) (int, error) { return c.Buffer.Write(b) }
-func (c *caught) Read([]byte) (int, error)    { return 0, errCaught }
+func (c *captureConn) Write(b []byte) (int, error) { return c.Buffer.Write(b) }
+func (c *captureConn) Read([]byte) (int, error)    { return 0, errNoResponse }

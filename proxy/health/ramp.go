@@ -2,13 +2,13 @@ package health
 
 import "time"
 
-// rampScale is the factor of all weights while one of them ramps up, so that small shares
-// can be expressed.
+// rampScale multiplies all weights, so that a backend that is ramping up can have a fraction of its
+// weight.
 const rampScale = 100
 
-// Ramp returns the weight, in units of 1/rampScale, of a server that has been up for some
-// time and reaches its full weight after slow (HAProxy keyword "slowstart"). It grows
-// linearly from the smallest possible share.
+// Ramp returns the effective weight, multiplied by rampScale, of a backend that has been up for the
+// time up. The weight grows linearly from the smallest possible value, and reaches its full value
+// after slow (HAProxy's "slowstart").
 func Ramp(weight int, up, slow time.Duration) int {
 	full := weight * rampScale
 	if up >= slow || full == 0 {

@@ -1,20 +1,20 @@
 package health
 
-// Votes counts the results of the other proxies for a server. The zero value is for a
+// Votes counts what the other proxies have found about a backend. The zero value is correct for a
 // single proxy.
 type Votes struct {
-	// Others is the number of other proxies that check the server, Down the number of those
-	// that found it down.
+	// Others is the number of other proxies that check the backend. Down is how many of them have
+	// found it down.
 	Others, Down int
 }
 
-// Decide returns the effective state, from this proxy's own result and the votes.
+// Decide returns the effective state of the backend, given this proxy's own result.
 //
-// A server is down if a majority of its proxies, including this one, found it down. If only
-// a minority did, a proxy that found it down treats it as Refusing: it gets no traffic
-// while there is another server, but a proxy with a broken link must not refuse all
-// requests. A server that the majority found down is down here as well, even if this proxy
-// can reach it: its result may be old, or its network path may differ.
+// A backend is down if a majority of the proxies, including this proxy, have found it down. That
+// holds even if this proxy can reach the backend, because its own result may be old or its network
+// path may differ. If this proxy is in a minority that has found the backend down, the backend is
+// Refusing. It then gets no traffic while another backend is up, but a proxy with a broken link
+// does not reject all requests.
 func (v Votes) Decide(own State) State {
 	down := v.Down
 	if own == Down {

@@ -5,68 +5,73 @@ import (
 	"strconv"
 )
 
-// Forward says how a request head is rewritten for a backend. All fields are optional.
+// Forward describes how the headers of a request are rewritten for a backend. All fields are
+// optional.
 type Forward struct {
-	// ClientIP is appended as X-Forwarded-For when not empty.
+	// ClientIP is appended to X-Forwarded-For.
 	ClientIP []byte
-	// Visitor is the address that a trusted proxy has told in any way. It is sent before
-	// ClientIP if the proxy sent no X-Forwarded-For.
-	Visitor []byte
-	// Proto is the scheme that the visitor used, sent as X-Forwarded-Proto.
+	// OriginalClient is the client address that a trusted proxy has reported. If that proxy sent no
+	// X-Forwarded-For, the address is inserted before ClientIP.
+	OriginalClient []byte
+	// Proto is the scheme that the client used. It is sent as X-Forwarded-Proto.
 	Proto string
-	// Trusted is set if the client is a trusted proxy. Only then its Forwarded,
-	// X-Forwarded-* and X-Real-IP fields are kept (RFC 7239 section 8.1).
+	// Trusted is true if the client is a trusted proxy. Only then are its Forwarded, X-Forwarded-*
+	// and X-Real-IP headers kept (RFC 7239 section 8.1).
 	Trusted bool
 	// DefaultHost is sent as Host when an HTTP/1.0 request has none.
 	DefaultHost []byte
-	// IdempotencyKey replaces the client's own when not empty.
+	// IdempotencyKey replaces the client's Idempotency-Key.
 	IdempotencyKey []byte
-	// RequestID is sent as X-Request-Id in place of the client's own when not
-	// empty.
+	// RequestID replaces the client's X-Request-Id.
 	RequestID []byte
-	// Via is the proxy's name in a Via field to add (RFC 9110 section 7.6.3).
+	// Via is the proxy's name for an additional Via header (RFC 9110 section 7.6.3).
 	Via string
-	// Secure is set if the server speaks TLS.
+	// Secure is true if the connection to the backend uses TLS.
 	Secure bool
 	// Version is the HTTP version of the request for Via, empty for HTTP/1.
 	Version string
-	// Cut is how many bytes at the start of the path Path replaces. The server gets them as
+	// Path replaces the first Cut bytes of the request path. The removed prefix is sent as
 	// X-Forwarded-Prefix.
 	Cut  int
 	Path string
-	// Target replaces path and query when not empty.
+	// Target replaces the path and the query.
 	Target []byte
-	// Scripts is set if the server speaks FastCGI: the field Asked tells it what Target replaces.
-	Scripts bool
+	// FastCGI is true for a FastCGI backend, and adds OriginalTargetHeader.
+	FastCGI bool
 }
 
-// Asked is the field for path and query of the client's request. It is the last of that name, so that a
-// client's own does not count, and empty if they are those of the request that is sent.
-const Asked = "X-Pingd-Asked"
+// OriginalTargetHeader passes the path and query of the client's request to package fastcgi if
+// Forward.Target has replaced them. It is empty otherwise. It is always added after the client's
+// headers, and only its last occurrence counts, so a client cannot forge it.
+const OriginalTargetHeader = "X-Pingd-Asked"
 
-// Append appends the head for the backend: HTTP/1.1, target in origin-form,
-// received lines in their order and spelling without those of this hop, then
-// what o adds.
+// Append appends the header section for the backend to dst. It writes an HTTP/1.1 request line with
+// the target in origin form, then the received end-to-end headers in their original order and
+// spelling, and then the headers that o adds.
 func (r *Request) Append(dst, buf []byte, o *Forward) []byte {
-	dst = r.appendLine(dst, buf, o)
+	dst = r.appendRequestLine(dst, buf, o)
 	upgrade := r.Upgrade(buf) != nil
-	run := int(r.first.to) + 2
+	// Consecutive lines that are forwarded unchanged are copied in one piece, starting at copyFrom.
+	copyFrom := int(r.startLine.to) + len("\r\n")
 	session := false
 	for i := range r.fields[:r.count] {
 		f := &r.fields[i]
 		var destination []byte
 		if f.id == nameCookie && f.hasSession(buf) {
 			session = true
-		} else if destination = r.destination(buf, f, o); destination == nil && r.keep(buf, f, o, upgrade) {
-			continue
+		} else {
+			destination = r.destinationToRewrite(buf, f, o)
+			if destination == nil && r.forwardsHeader(buf, f, o, upgrade) {
+				continue
+			}
 		}
-		dst = append(dst, buf[run:f.start]...)
-		run = int(f.end)
+		dst = append(dst, buf[copyFrom:f.start]...)
+		copyFrom = int(f.end)
 		if destination != nil {
 			dst = r.appendDestination(dst, buf, destination, o)
 		}
 	}
-	dst = append(dst, buf[run:r.bodyAt-2]...)
+	dst = append(dst, buf[copyFrom:r.bodyAt-2]...)
 	if r.hostAt < 0 && !r.absolute {
 		dst = appendField(dst, "Host: ", o.DefaultHost)
 	}
@@ -82,7 +87,7 @@ func (r *Request) Append(dst, buf []byte, o *Forward) []byte {
 		dst = append(dst, '\r', '\n')
 	}
 	dst = r.appendForwarded(dst, buf, o)
-	if path := r.path.of(buf); o.Cut > 0 && o.moves(path) {
+	if path := r.path.of(buf); o.Cut > 0 && o.replacesPrefix(path) {
 		dst = appendField(dst, "X-Forwarded-Prefix: ", path[:o.Cut])
 	}
 	if len(o.IdempotencyKey) > 0 {
@@ -91,12 +96,12 @@ func (r *Request) Append(dst, buf []byte, o *Forward) []byte {
 	if len(o.RequestID) > 0 {
 		dst = appendField(dst, "X-Request-Id: ", o.RequestID)
 	}
-	if o.Scripts {
-		var asked []byte
+	if o.FastCGI {
+		var original []byte
 		if len(o.Target) > 0 {
-			asked = r.path.of(buf)
+			original = r.path.of(buf)
 		}
-		dst = appendField(dst, Asked+": ", asked)
+		dst = appendField(dst, OriginalTargetHeader+": ", original)
 	}
 	if o.Via != "" {
 		dst = r.appendVia(dst, o)
@@ -116,12 +121,12 @@ func (r *Request) appendVia(dst []byte, o *Forward) []byte {
 	return append(dst, '\r', '\n')
 }
 
-func (r *Request) appendLine(dst, buf []byte, o *Forward) []byte {
+func (r *Request) appendRequestLine(dst, buf []byte, o *Forward) []byte {
 	dst = append(dst, r.method.of(buf)...)
 	dst = append(dst, ' ')
 	if path := r.path.of(buf); len(o.Target) > 0 {
 		dst = append(dst, o.Target...)
-	} else if o.moves(path) {
+	} else if o.replacesPrefix(path) {
 		dst = o.appendPath(dst, path)
 	} else if len(path) == 0 {
 		if r.Method == OPTIONS { // RFC 9112 section 3.2.4
@@ -142,14 +147,14 @@ func (r *Request) appendLine(dst, buf []byte, o *Forward) []byte {
 	return dst
 }
 
-// moves reports whether the path's start is replaced.
-func (o *Forward) moves(path []byte) bool {
+// replacesPrefix reports whether Cut and Path apply to path.
+func (o *Forward) replacesPrefix(path []byte) bool {
 	return o.Cut+len(o.Path) > 0 && len(path) >= o.Cut && (len(path) == 0 || path[0] != '*')
 }
 
-// appendPath appends a path with its start replaced, if moves holds.
+// appendPath appends path, with its prefix replaced if Cut and Path apply.
 func (o *Forward) appendPath(dst, path []byte) []byte {
-	if !o.moves(path) {
+	if !o.replacesPrefix(path) {
 		return append(dst, path...)
 	}
 	rest := path[o.Cut:]
@@ -159,10 +164,11 @@ func (o *Forward) appendPath(dst, path []byte) []byte {
 	return append(append(dst, o.Path...), rest...)
 }
 
-// destination returns the path in a Destination field, with which WebDAV moves and copies (RFC
-// 4918 section 10.3), if the server would not recognize itself in the field: it sees another scheme
-// or path than the client.
-func (r *Request) destination(buf []byte, f *field, o *Forward) []byte {
+// destinationToRewrite returns the path in f if f is a Destination header that must be rewritten,
+// and nil otherwise. WebDAV uses this header for MOVE and COPY (RFC 4918 section 10.3). If the
+// backend sees a different scheme or path prefix than the client does, it would not recognize the
+// destination as its own.
+func (r *Request) destinationToRewrite(buf []byte, f *field, o *Forward) []byte {
 	if f.id != nameDestination {
 		return nil
 	}
@@ -170,15 +176,19 @@ func (r *Request) destination(buf []byte, f *field, o *Forward) []byte {
 	scheme, rest, absolute := bytes.Cut(path, []byte("://"))
 	if host := r.Host(buf); absolute {
 		if len(rest) <= len(host) || !bytes.EqualFold(rest[:len(host)], host) {
-			return nil // another server
+			return nil // the destination is on another host
 		}
 		path = rest[len(host):]
 	}
-	own := r.path.of(buf)
-	switch {
-	case len(path) == 0 || path[0] != '/', len(path) < o.Cut || len(own) < o.Cut || !bytes.Equal(path[:o.Cut], own[:o.Cut]):
+	requestPath := r.path.of(buf)
+	if len(path) == 0 || path[0] != '/' {
 		return nil
-	case absolute && foldEqual(scheme, "https") != o.Secure, o.moves(path):
+	}
+	if len(path) < o.Cut || len(requestPath) < o.Cut || !bytes.Equal(path[:o.Cut], requestPath[:o.Cut]) {
+		return nil // the destination is outside the route's prefix
+	}
+	schemeDiffers := absolute && foldEqual(scheme, "https") != o.Secure
+	if schemeDiffers || o.replacesPrefix(path) {
 		return path
 	}
 	return nil
@@ -193,8 +203,8 @@ func (r *Request) appendDestination(dst, buf, path []byte, o *Forward) []byte {
 	return append(o.appendPath(dst, path), '\r', '\n')
 }
 
-// keep reports whether the field is forwarded to the backend.
-func (r *Request) keep(buf []byte, f *field, o *Forward, upgrade bool) bool {
+// forwardsHeader reports whether the header f is forwarded to the backend.
+func (r *Request) forwardsHeader(buf []byte, f *field, o *Forward, upgrade bool) bool {
 	switch f.id {
 	case nameOther, nameCookie:
 	case nameHost:
@@ -216,15 +226,15 @@ func (r *Request) keep(buf []byte, f *field, o *Forward, upgrade bool) bool {
 	case nameRequestID:
 		return len(o.RequestID) == 0
 	default:
-		if f.id.hop() {
+		if f.id.isHopByHop() {
 			return false
 		}
 	}
 	return !r.nominates(buf, f)
 }
 
-// appendForwarded appends X-Forwarded-For, -Proto and -Host. Several X-Forwarded-For lines
-// of a trusted client become one, because some backends read only the first.
+// appendForwarded appends X-Forwarded-For, X-Forwarded-Proto and X-Forwarded-Host. Several
+// X-Forwarded-For lines from a trusted proxy are joined, because some backends read only the first.
 func (r *Request) appendForwarded(dst, buf []byte, o *Forward) []byte {
 	if len(o.ClientIP) > 0 {
 		dst = append(dst, "X-Forwarded-For: "...)
@@ -236,8 +246,8 @@ func (r *Request) appendForwarded(dst, buf []byte, o *Forward) []byte {
 					dst = append(dst, ',', ' ')
 				}
 			}
-			if len(dst) == before && len(o.Visitor) > 0 {
-				dst = append(dst, o.Visitor...)
+			if len(dst) == before && len(o.OriginalClient) > 0 {
+				dst = append(dst, o.OriginalClient...)
 				dst = append(dst, ',', ' ')
 			}
 		}
@@ -255,7 +265,7 @@ func (r *Request) appendForwarded(dst, buf []byte, o *Forward) []byte {
 	return dst
 }
 
-func (r *Request) trustedHas(buf []byte, o *Forward, id name) bool {
+func (r *Request) trustedHas(buf []byte, o *Forward, id headerID) bool {
 	if !o.Trusted {
 		return false
 	}
@@ -263,57 +273,55 @@ func (r *Request) trustedHas(buf []byte, o *Forward, id name) bool {
 	return ok
 }
 
-// Reply says how a response head is rewritten for the client.
+// Reply describes how the headers of a response are rewritten for the client.
 type Reply struct {
-	// Method and Minor are the request's.
+	// Method and Minor are the method and the minor HTTP version of the request.
 	Method Method
 	Minor  int
-	// Close announces that the connection ends after this response. Without it HTTP/1.0
-	// clients get Connection: keep-alive.
+	// Close adds Connection: close. Without it, an HTTP/1.0 client gets Connection: keep-alive.
 	Close bool
-	// Chunk announces a chunked body in place of one that ends with the
-	// backend's connection.
+	// Chunk adds Transfer-Encoding: chunked, because the proxy is going to chunk the body.
 	Chunk bool
-	// Coding is the content coding that the proxy applies to the body (empty: none). As it
-	// changes the length, Content-Length and Accept-Ranges are removed.
+	// Coding is the content coding that the proxy applies to the body, if any. Since that changes
+	// the length, Content-Length and Accept-Ranges are removed.
 	Coding string
-	// Weak makes a strong entity tag a weak one.
+	// Weak turns a strong ETag into a weak ETag.
 	Weak bool
-	// Switch keeps Upgrade: the response is the 101 that the client asked for.
+	// Switch marks a 101 response that the client has asked for. Its Upgrade header is kept.
 	Switch bool
-	// RequestID is sent as X-Request-Id in place of the backend's own when not
-	// empty.
+	// RequestID replaces the backend's X-Request-Id, unless it is empty.
 	RequestID []byte
-	// Extra are whole field lines to add.
+	// Extra holds complete header lines to add.
 	Extra []byte
-	// Date is a Date value to add when the backend sent none (RFC 9110 section
-	// 6.6.1); empty adds nothing.
+	// Date is the value of the Date header to add if the backend sent none (RFC 9110 section
+	// 6.6.1). It may be empty.
 	Date []byte
 }
 
-// Append appends the head for the client: HTTP/1.1, received lines in their
-// order and spelling without those of this hop, then what o adds.
+// Append appends the header section for the client to dst. It writes an HTTP/1.1 status line, then
+// the received end-to-end headers in their original order and spelling, and then the headers that o
+// adds.
 func (r *Response) Append(dst, buf []byte, o *Reply) []byte {
-	line := r.first.of(buf)
+	line := r.startLine.of(buf)
 	dst = append(dst, "HTTP/1.1"...)
-	dst = append(dst, line[8:]...)
-	if len(line) == 12 {
+	dst = append(dst, line[len("HTTP/1.1"):]...)
+	if len(line) == len("HTTP/1.1 200") { // the grammar requires a space after the code
 		dst = append(dst, ' ')
 	}
 	dst = append(dst, '\r', '\n')
-	run := r.empty
+	copyFrom := r.emptyLineAt
 	if r.count > 0 {
-		run = int(r.fields[0].start)
+		copyFrom = int(r.fields[0].start)
 	}
 	for i := range r.fields[:r.count] {
 		f := &r.fields[i]
-		keep := r.keep(buf, f, o)
-		weaken := o.Weak && f.id == nameOther && f.isStrongTag(buf)
-		if keep && !f.mended && !weaken {
+		keep := r.forwardsHeader(buf, f, o)
+		weaken := o.Weak && f.id == nameOther && f.isStrongETag(buf)
+		if keep && !f.normalized && !weaken {
 			continue
 		}
-		dst = append(dst, buf[run:f.start]...)
-		run = int(f.end)
+		dst = append(dst, buf[copyFrom:f.start]...)
+		copyFrom = int(f.end)
 		if keep {
 			dst = append(dst, buf[f.start:f.nameEnd]...)
 			dst = append(dst, ": "...)
@@ -323,7 +331,7 @@ func (r *Response) Append(dst, buf []byte, o *Reply) []byte {
 			dst = appendField(dst, "", f.value.of(buf))
 		}
 	}
-	dst = append(dst, buf[run:r.empty]...)
+	dst = append(dst, buf[copyFrom:r.emptyLineAt]...)
 	if o.Chunk {
 		dst = append(dst, "Transfer-Encoding: chunked\r\n"...)
 	}
@@ -353,11 +361,12 @@ func (r *Response) Append(dst, buf []byte, o *Reply) []byte {
 	return append(dst, '\r', '\n')
 }
 
-func (r *Response) keep(buf []byte, f *field, o *Reply) bool {
+// forwardsHeader reports whether the header f is forwarded to the client.
+func (r *Response) forwardsHeader(buf []byte, f *field, o *Reply) bool {
 	switch f.id {
 	case nameOther:
 		if o.Coding != "" && bytes.EqualFold(buf[f.start:f.nameEnd], []byte("accept-ranges")) {
-			return false // ranges are of the body before it was encoded
+			return false // ranges would refer to the uncompressed body
 		}
 	case nameContentLength:
 		// RFC 9110 section 8.6: never in 1xx and 204.
@@ -371,15 +380,15 @@ func (r *Response) keep(buf []byte, f *field, o *Reply) bool {
 	case nameTrailer:
 		return o.Minor > 0 // an HTTP/1.0 client gets the body without framing
 	default:
-		if f.id.hop() {
+		if f.id.isHopByHop() {
 			return false
 		}
 	}
 	return !r.nominates(buf, f)
 }
 
-// isStrongTag reports whether the field is a strong entity tag.
-func (f *field) isStrongTag(buf []byte) bool {
+// isStrongETag reports whether f is an ETag header with a strong entity tag.
+func (f *field) isStrongETag(buf []byte) bool {
 	value := f.value.of(buf)
 	return len(value) > 1 && value[0] == '"' && bytes.EqualFold(buf[f.start:f.nameEnd], []byte("etag"))
 }

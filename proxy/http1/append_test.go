@@ -45,7 +45,7 @@ func TestForward(t *testing.T) {
 		},
 		{
 			"trusted, with Forwarded alone",
-			Forward{ClientIP: []byte("10.0.0.1"), Visitor: []byte("1.1.1.1"), Proto: "https", Trusted: true},
+			Forward{ClientIP: []byte("10.0.0.1"), OriginalClient: []byte("1.1.1.1"), Proto: "https", Trusted: true},
 			"GET / HTTP/1.1|Host: a|Forwarded: for=1.1.1.1;proto=https|",
 			"GET / HTTP/1.1|Host: a|Forwarded: for=1.1.1.1;proto=https|X-Forwarded-For: 1.1.1.1, 10.0.0.1|X-Forwarded-Proto: https|X-Forwarded-Host: a|",
 		},

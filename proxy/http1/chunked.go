@@ -1,53 +1,54 @@
 package http1
 
-// Chunked finds the end of a chunked body (RFC 9112 section 7.1) that is read in
-// pieces. It checks sizes, extensions, line ends and trailer fields, and copies and
-// changes nothing. The zero value scans a request's body.
+// Chunked scans a chunked body (RFC 9112 section 7.1) that arrives in pieces. It validates sizes,
+// extensions, line endings and trailers, without copying or changing anything. The zero value scans
+// a request body.
 type Chunked struct {
-	state  chunkState
-	resp   bool
-	digits uint8
-	left   int64 // data bytes left of the current chunk
-	size   int64 // data bytes so far
-	line   int   // bytes of the current extension or trailer section
-	colon  bool  // the current trailer line has its colon
-	part   extPart
-	name   int // bytes of its name
-	word   [17]byte
+	state      chunkState
+	isResponse bool
+	digits     uint8 // hex digits of the current chunk size
+	left       int64 // data bytes that remain of the current chunk
+	size       int64 // data bytes so far
+	lineSize   int   // bytes of the current extension, or of the trailer section
+	colon      bool  // the colon of the current trailer has been seen
+	extState   extensionState
+	nameLen    int                            // length of the current trailer's name
+	nameBuf    [len("transfer-encoding")]byte // the beginning of that name; enough to identify it
 }
 
+// chunkState says what the scanner expects next.
 type chunkState uint8
 
 const (
-	chunkSize chunkState = iota
-	chunkExt
-	chunkSizeLF
-	chunkData
-	chunkDataCR
-	chunkDataLF
-	trailerStart
-	trailerLine
-	trailerLF
-	trailerEndLF
-	chunkDone
+	chunkSize    chunkState = iota // a digit of the chunk size, or what follows the size
+	chunkExt                       // more of the chunk extensions
+	chunkSizeLF                    // the LF that ends the size line
+	chunkData                      // chunk data
+	chunkDataCR                    // the CR after the data
+	chunkDataLF                    // the LF after the data
+	trailerStart                   // a trailer, or the final empty line
+	trailerLine                    // more of a trailer
+	trailerLF                      // the LF that ends a trailer
+	trailerEndLF                   // the LF of the final empty line
+	chunkDone                      // nothing; the body is complete
 )
 
 const (
 	maxChunkLine = 4 << 10  // extensions of one chunk
-	maxTrailer   = 16 << 10 // whole trailer section
+	maxTrailer   = 16 << 10 // the entire trailer section
 )
 
-// Reset prepares c for the next body; response selects errors with status 502.
-func (c *Chunked) Reset(response bool) { *c = Chunked{resp: response} }
+// Reset prepares c for the next body. If response is true, errors have the status 502.
+func (c *Chunked) Reset(response bool) { *c = Chunked{isResponse: response} }
 
-// Done reports whether the whole body, trailer section included, has been scanned.
+// Done reports whether the complete body, including its trailers, has been scanned.
 func (c *Chunked) Done() bool { return c.state == chunkDone }
 
-// Size returns how many bytes of data there were so far.
+// Size returns the number of data bytes that have been scanned.
 func (c *Chunked) Size() int64 { return c.size }
 
-// Scan scans p and returns how many of its bytes belong to the body: all of them until
-// the body is done. On an error the first n bytes are valid.
+// Scan scans p and returns how many of its bytes belong to the body. That is all of p, unless the
+// body ends within it. If there is an error, the first n bytes are valid.
 func (c *Chunked) Scan(p []byte) (n int, done bool, err *Error) {
 	for n < len(p) && c.state != chunkDone {
 		m, _, err := c.Next(p[n:])
@@ -59,9 +60,9 @@ func (c *Chunked) Scan(p []byte) (n int, done bool, err *Error) {
 	return n, c.state == chunkDone, nil
 }
 
-// Next consumes n bytes of p: framing up to and including the first run of
-// chunk data, which it returns as part of p. It consumes at least one byte of a
-// non-empty p unless the body is done or an error is met.
+// Next scans p up to and including the first piece of chunk data. It returns the number of bytes
+// consumed, and the data as a subslice of p. It consumes at least one byte of a non-empty p, unless
+// the body is complete or invalid.
 func (c *Chunked) Next(p []byte) (n int, data []byte, err *Error) {
 	for n < len(p) {
 		if c.state == chunkData {
@@ -71,7 +72,8 @@ func (c *Chunked) Next(p []byte) (n int, data []byte, err *Error) {
 			}
 			data = p[n : n+int(m)]
 			c.size += m
-			if c.left -= m; c.left == 0 {
+			c.left -= m
+			if c.left == 0 {
 				c.state = chunkDataCR
 			}
 			return n + int(m), data, nil
@@ -87,8 +89,8 @@ func (c *Chunked) Next(p []byte) (n int, data []byte, err *Error) {
 	return n, nil, nil
 }
 
-// Unread takes back the last n bytes of the data that Next has just returned: they come
-// again.
+// Unread pushes back the last n bytes of the data that Next has just returned. The caller must pass
+// them to Next again.
 func (c *Chunked) Unread(n int) {
 	if n > 0 {
 		c.left += int64(n)
@@ -97,135 +99,144 @@ func (c *Chunked) Unread(n int) {
 	}
 }
 
+// step scans one byte that is not chunk data.
 func (c *Chunked) step(b byte) *Error {
 	switch c.state {
 	case chunkSize:
-		return c.sizeDigit(b)
+		return c.scanSize(b)
 	case chunkExt:
-		return c.ext(b)
+		return c.scanExtension(b)
 	case chunkSizeLF:
 		if b != '\n' {
-			return faultChunkSize.of(c.resp)
+			return faultChunkSize.forMessage(c.isResponse)
 		}
-		c.digits, c.line = 0, 0
-		if c.state = chunkData; c.left == 0 {
+		c.digits, c.lineSize = 0, 0
+		c.state = chunkData
+		if c.left == 0 { // the last chunk
 			c.state = trailerStart
 		}
 	case chunkDataCR:
 		if b != '\r' {
-			return faultChunkEnd.of(c.resp)
+			return faultChunkEnd.forMessage(c.isResponse)
 		}
 		c.state = chunkDataLF
 	case chunkDataLF:
 		if b != '\n' {
-			return faultChunkEnd.of(c.resp)
+			return faultChunkEnd.forMessage(c.isResponse)
 		}
 		c.state = chunkSize
 	default:
-		return c.trailer(b)
+		return c.scanTrailers(b)
 	}
 	return nil
 }
 
-func (c *Chunked) sizeDigit(b byte) *Error {
+func (c *Chunked) scanSize(b byte) *Error {
 	switch {
-	case class[b]&isHex != 0:
-		if c.digits == 15 { // 60 bits: cannot overflow
-			return faultChunkSize.of(c.resp)
+	case charClass[b]&isHex != 0:
+		if c.digits == 15 { // 15 digits are 60 bits, which cannot overflow
+			return faultChunkSize.forMessage(c.isResponse)
 		}
 		c.digits++
 		c.left = c.left<<4 | int64(hexValue(b))
 	case c.digits == 0:
-		return faultChunkSize.of(c.resp)
+		return faultChunkSize.forMessage(c.isResponse)
 	case b == '\r':
 		c.state = chunkSizeLF
 	case b == ';', b == ' ', b == '\t':
-		// White space only before a semicolon (BWS): a size followed by spaces
-		// alone is not in the grammar, and ext refuses it.
-		if c.state, c.line, c.part = chunkExt, 1, extBefore; b == ';' {
-			c.part = extName0
+		// Whitespace is allowed only before a semicolon. scanExtension rejects a size that is
+		// followed by whitespace alone.
+		c.state, c.extState = chunkExt, extBefore
+		c.lineSize = 1
+		if b == ';' {
+			c.extState = extNameStart
 		}
 	default:
-		return faultChunkSize.of(c.resp)
+		return faultChunkSize.forMessage(c.isResponse)
 	}
 	return nil
 }
 
-// extPart is where in *( BWS ";" BWS name [ BWS "=" BWS value ] ) a chunk
-// extension is.
-type extPart uint8
+// extensionState is the scanner's position in the grammar of chunk extensions, in which BWS is
+// optional whitespace:
+//
+//	*( BWS ";" BWS name [ BWS "=" BWS value ] )
+type extensionState uint8
 
 const (
-	extBefore extPart = iota // white space that a semicolon must follow
-	extName0                 // the name begins
-	extName
-	extAfterName // white space after it
-	extValue0    // the value begins
-	extToken
-	extQuoted
-	extEscaped
-	extAfterValue // white space after it, or the end of a quoted value
+	extBefore     extensionState = iota // in whitespace that a semicolon must follow
+	extNameStart                        // after a semicolon
+	extName                             // in a name
+	extAfterName                        // in whitespace after a name
+	extValueStart                       // after an equals sign
+	extToken                            // in an unquoted value
+	extQuoted                           // in a quoted value
+	extEscaped                          // after a backslash in a quoted value
+	extAfterValue                       // after a value
 )
 
-func (c *Chunked) ext(b byte) *Error {
-	if c.line++; c.line > maxChunkLine || !c.extByte(b) {
-		return faultChunkExt.of(c.resp)
+func (c *Chunked) scanExtension(b byte) *Error {
+	c.lineSize++
+	if c.lineSize > maxChunkLine || !c.extByte(b) {
+		return faultChunkExt.forMessage(c.isResponse)
 	}
 	return nil
 }
 
-// extByte scans one byte of an extension, to find its end. Its meaning is ignored.
+// extByte scans one byte of the extensions and reports whether it is valid. Their meaning is
+// ignored.
 func (c *Chunked) extByte(b byte) bool {
-	white, token := b == ' ' || b == '\t', class[b]&isToken != 0
-	switch c.part {
+	white, token := b == ' ' || b == '\t', charClass[b]&isToken != 0
+	switch c.extState {
 	case extQuoted:
 		switch b {
 		case '"':
-			c.part = extAfterValue
+			c.extState = extAfterValue
 		case '\\':
-			c.part = extEscaped
+			c.extState = extEscaped
 		}
-		return class[b]&isValue != 0
+		return charClass[b]&isValue != 0
 	case extEscaped:
-		c.part = extQuoted
-		return class[b]&isValue != 0
-	case extName0:
+		c.extState = extQuoted
+		return charClass[b]&isValue != 0
+	case extNameStart:
 		if token {
-			c.part = extName
+			c.extState = extName
 		}
 		return token || white
-	case extValue0:
+	case extValueStart:
 		switch {
 		case token:
-			c.part = extToken
+			c.extState = extToken
 		case b == '"':
-			c.part = extQuoted
+			c.extState = extQuoted
 		}
 		return token || white || b == '"'
 	}
 	switch {
 	case b == ';':
-		c.part = extName0
-	case b == '\r' && c.part != extBefore:
+		c.extState = extNameStart
+	case b == '\r' && c.extState != extBefore:
 		c.state = chunkSizeLF
 	case white:
-		switch c.part {
+		switch c.extState {
 		case extName:
-			c.part = extAfterName
+			c.extState = extAfterName
 		case extToken:
-			c.part = extAfterValue
+			c.extState = extAfterValue
 		}
-	case b == '=' && (c.part == extName || c.part == extAfterName):
-		c.part = extValue0
+	case b == '=' && (c.extState == extName || c.extState == extAfterName):
+		c.extState = extValueStart
 	default:
-		return token && (c.part == extName || c.part == extToken)
+		return token && (c.extState == extName || c.extState == extToken)
 	}
 	return true
 }
 
-func (c *Chunked) trailer(b byte) *Error {
-	if c.line++; c.line > maxTrailer {
-		return faultTrailer.of(c.resp)
+func (c *Chunked) scanTrailers(b byte) *Error {
+	c.lineSize++
+	if c.lineSize > maxTrailer {
+		return faultTrailer.forMessage(c.isResponse)
 	}
 	switch c.state {
 	case trailerStart:
@@ -233,7 +244,8 @@ func (c *Chunked) trailer(b byte) *Error {
 			c.state = trailerEndLF
 			return nil
 		}
-		c.state, c.colon, c.name = trailerLine, false, 0
+		c.state = trailerLine
+		c.colon, c.nameLen = false, 0
 		return c.trailerByte(b)
 	case trailerLine:
 		if b == '\r' && c.colon {
@@ -243,7 +255,7 @@ func (c *Chunked) trailer(b byte) *Error {
 		return c.trailerByte(b)
 	}
 	if b != '\n' {
-		return faultTrailer.of(c.resp)
+		return faultTrailer.forMessage(c.isResponse)
 	}
 	if c.state == trailerEndLF {
 		c.state = chunkDone
@@ -253,49 +265,49 @@ func (c *Chunked) trailer(b byte) *Error {
 	return nil
 }
 
-// trailerByte checks a trailer field like a header field, and refuses fields that frame or
-// route the message (RFC 9110 section 6.5.1).
+// trailerByte validates one byte of a trailer by the rules for headers. It also rejects trailers
+// with forbidden names.
 func (c *Chunked) trailerByte(b byte) *Error {
 	switch {
 	case c.colon:
-		if class[b]&isValue == 0 {
-			return faultTrailer.of(c.resp)
+		if charClass[b]&isValue == 0 {
+			return faultTrailer.forMessage(c.isResponse)
 		}
-	case b == ':' && c.name > 0:
+	case b == ':' && c.nameLen > 0:
 		c.colon = true
-		if c.forbidden() {
-			return faultTrailer.of(c.resp)
+		if c.trailerForbidden() {
+			return faultTrailer.forMessage(c.isResponse)
 		}
-	case class[b]&isToken == 0:
-		return faultTrailer.of(c.resp)
+	case charClass[b]&isToken == 0:
+		return faultTrailer.forMessage(c.isResponse)
 	default:
-		if c.name < len(c.word) {
-			c.word[c.name] = b
+		if c.nameLen < len(c.nameBuf) {
+			c.nameBuf[c.nameLen] = b
 		}
-		c.name++
+		c.nameLen++
 	}
 	return nil
 }
 
-// forbidden reports whether the trailer field named in c.word frames or routes the message,
-// belongs to one connection, or identifies the client. Some backends merge trailers into
-// the header section, where the proxy would have replaced such a field.
-func (c *Chunked) forbidden() bool {
-	id := identify(c.word[:min(c.name, len(c.word))])
+// trailerForbidden reports whether the current trailer affects framing or routing, is hop-by-hop,
+// or identifies the client (RFC 9110 section 6.5.1). Some backends merge trailers into the headers,
+// so such a trailer would bypass the proxy's handling of the header with the same name.
+func (c *Chunked) trailerForbidden() bool {
+	id := identify(c.nameBuf[:min(c.nameLen, len(c.nameBuf))])
 	switch id {
 	case nameForwarded, nameForwardedFor, nameForwardedHost, nameForwardedProto:
-		return !c.resp // longer X-Forwarded-* names begin with these too
+		return !c.isResponse // this includes X-Forwarded-* names that are longer than nameBuf
 	}
-	if c.name > len(c.word) {
+	if c.nameLen > len(c.nameBuf) {
 		return false
 	}
 	switch id {
 	case nameContentLength, nameTransferEncoding, nameHost:
 		return true
 	case nameIdempotencyKey, nameExpect:
-		return !c.resp
+		return !c.isResponse
 	}
-	return id.hop()
+	return id.isHopByHop()
 }
 
 func hexValue(b byte) byte {

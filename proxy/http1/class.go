@@ -1,20 +1,20 @@
 package http1
 
-// Character classes as bits of one table: a lookup per byte is what the
-// parser spends most of its time on.
+// Character classes. They are bits in a single table, because the parser spends most of its time on
+// one lookup per byte.
 const (
 	isToken  uint8 = 1 << iota // RFC 9110 section 5.6.2
 	isValue                    // field-content, SP, HTAB and obs-text: RFC 9110 section 5.5
-	isTarget                   // what may stand in a request target; a query may also have a backslash
-	isURI                      // visible ASCII that no URI quotes or ends with
+	isTarget                   // allowed in a request target; IsTarget also allows a backslash in the query
+	isURI                      // visible ASCII, except for #, backslash and the characters that delimit a URI in text
 	isHost                     // reg-name without the comma: RFC 3986 section 3.2.2
 	isHex
 	isDigit
 )
 
-var class = classes()
+var charClass = buildCharClasses()
 
-func classes() (t [256]uint8) {
+func buildCharClasses() (t [256]uint8) {
 	for c := range 256 {
 		b := byte(c)
 		switch {
@@ -35,10 +35,10 @@ func classes() (t [256]uint8) {
 			t[c] |= isURI
 		}
 	}
-	// RFC 3986 allows fewer characters in a target, but browsers, curl and others send quotes, braces,
-	// UTF-8 and more unescaped, and servers agree about them, so they are forwarded
-	// unchanged. Two are refused: no valid request has a fragment, and attacks use that
-	// some servers cut it off and others do not; some servers treat a backslash in a path as a slash.
+	// isTarget is wider than RFC 3986, because browsers, curl and others send quotes, braces, UTF-8
+	// and more without escaping them, and backends agree on their meaning. Only two visible
+	// characters are excluded. A valid request has no fragment (#), and attacks exploit the fact
+	// that only some backends strip it. Some backends treat a backslash in a path as a slash.
 	for _, b := range []byte("#\"<>\\") {
 		t[b] &^= isURI
 	}
@@ -51,19 +51,19 @@ func classes() (t [256]uint8) {
 	return t
 }
 
-// all reports whether every byte of b is in class c.
-func all(b []byte, c uint8) bool {
+// allInClass reports whether every byte of b is in the class c.
+func allInClass(b []byte, c uint8) bool {
 	for _, x := range b {
-		if class[x]&c == 0 {
+		if charClass[x]&c == 0 {
 			return false
 		}
 	}
 	return true
 }
 
-// foldEqual compares b with s, which must be in lower case and made of letters,
-// digits and dashes. b must already be known to consist of token characters:
-// only then setting the case bit cannot make two different bytes equal.
+// foldEqual compares b with s, ignoring case. s must consist of lower-case letters, digits and
+// dashes. b must consist of token characters; otherwise setting the case bit could make different
+// bytes equal.
 func foldEqual(b []byte, s string) bool {
 	if len(b) != len(s) {
 		return false
@@ -76,7 +76,7 @@ func foldEqual(b []byte, s string) bool {
 	return true
 }
 
-func trim(b []byte) []byte {
+func trimSpace(b []byte) []byte {
 	for len(b) > 0 && (b[0] == ' ' || b[0] == '\t') {
 		b = b[1:]
 	}
@@ -91,8 +91,8 @@ func trim(b []byte) []byte {
 func nextToken(list []byte) (token, rest []byte, more bool) {
 	for i, c := range list {
 		if c == ',' {
-			return trim(list[:i]), list[i+1:], true
+			return trimSpace(list[:i]), list[i+1:], true
 		}
 	}
-	return trim(list), nil, false
+	return trimSpace(list), nil, false
 }

@@ -1,21 +1,22 @@
-// Package http1 reads and writes HTTP/1.x message heads and scans message
-// bodies, strictly and without doing any I/O.
+// Package http1 parses and writes HTTP/1.x messages. It is strict, and does no I/O.
 //
-// It is the part of the proxy that decides what a sequence of bytes means, so
-// it refuses whatever two implementations could understand differently: a
-// message with both Content-Length and Transfer-Encoding, a bare LF, an
-// obs-fold, a NUL, white space before a colon, a second Host. What it accepts
-// it forwards byte for byte: the serializers copy the lines they received and
-// leave out only what belongs to one hop (RFC 9110 section 7.6.1).
+// This package decides what a sequence of bytes means to the proxy. To prevent request smuggling,
+// it rejects requests that two implementations could interpret differently: both Content-Length and
+// Transfer-Encoding, a bare LF, a folded line, a NUL, whitespace before a colon, or a second Host.
+// A few such mistakes are common in responses, and are normalized there instead. Everything else is
+// forwarded byte for byte, except for the hop-by-hop headers (RFC 9110 section 7.6.1).
 //
-// The three parts:
+// The package has three parts:
 //
-//	Request.Parse / Response.Parse   bytes -> head of n bytes | need more | *Error with a status
-//	Chunked.Next / Chunked.Scan      bytes of a chunked body -> how many of them belong to it
-//	Request.Append / Response.Append head -> the bytes for the next hop
+//	Request.Parse, Response.Parse     parse the start line and the headers
+//	Chunked.Next, Chunked.Scan        find the data and the end of a chunked body
+//	Request.Append, Response.Append   write the start line and the headers for the next hop
 //
-// A head holds offsets into the buffer it was parsed from, never a copy: the
-// caller passes that same buffer to every later call and must not change the
-// head's bytes in between. In steady state the package does not allocate. The zero
-// value of every type is ready to use, and no type is safe for concurrent use.
+// As in RFC 9110, a "field" is a header or a trailer. The "header section" in this package includes
+// the start line and the empty line after the headers.
+//
+// A parsed message holds offsets into the buffer from which it was parsed, and no copies. The
+// caller must pass the same buffer to every later call, and must not change the header section in
+// between. Parsing and forwarding do not allocate. The zero value of every type is ready to use,
+// and no type is safe for concurrent use.
 package http1

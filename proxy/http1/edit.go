@@ -8,33 +8,46 @@ import (
 	"strings"
 )
 
-// Edit is a change of the fields in a head that is about to be sent. Make it with ParseEdit.
+// Edit is a change to the headers of a message that is about to be sent. Create it with ParseEdit,
+// SetField or AddField.
 type Edit struct {
 	name   string
-	keep   bool // fields of that name that are there already stay
-	remove bool // nothing is added
-	value  []part
+	keep   bool // existing headers with this name are kept
+	remove bool // no header is added
+	value  []valuePart
 }
 
-// part is a text, or a variable in a value.
-type part struct {
+// valuePart is a part of a header value: either literal text or a variable.
+type valuePart struct {
 	text     string
-	variable int // index in variables, -1: none
+	variable int // index in variables, or -1 for literal text
 }
 
-// variables may stand in values, in braces. Values has them in the same order.
+// variables lists the names that may appear in braces in a header value.
 var variables = [...]string{"client", "host", "proto", "id", "user", "port", "uri", "server"}
 
-// Values are the variables for one message: the visitor's address, the host as received, http or
-// https, the request's ID, the name with which the visitor has logged in, the port to which it has
-// connected, path and query as received, and the name of the server.
+// Values holds the values of the variables for one message, in this order:
+//
+//   - client: the client's address
+//   - host: the host as received
+//   - proto: http or https
+//   - id: the request ID
+//   - user: the name with which the client has authenticated
+//   - port: the port to which the client has connected
+//   - uri: the path and query as received
+//   - server: the name of the backend
 type Values [len(variables)][]byte
 
-// ParseEdit parses "NAME:VALUE", which sets a field, "+NAME:VALUE", which adds one, or "-NAME", which
-// removes all of that name. %20 stands for a space, {client}, {host}, {proto}, {id}, {user}, {port}, {uri} and
-// {server} for those of the request. Fields that frame the message or belong to the connection cannot be changed.
+// ParseEdit parses one of these forms:
+//
+//	NAME:VALUE    sets a header
+//	+NAME:VALUE   adds a header
+//	-NAME         removes all headers with that name
+//
+// VALUE is percent-encoded, and may contain variables such as {host}; see Values. Headers that
+// frame the message or belong to the connection cannot be edited.
 func ParseEdit(text string) (e Edit, err error) {
-	name, value, valued := strings.Cut(text, ":")
+	name, value, hasValue := strings.Cut(text, ":")
 	if bare, ok := strings.CutPrefix(name, "-"); ok {
 		name, e.remove = bare, true
 	} else if bare, ok := strings.CutPrefix(name, "+"); ok {
@@ -44,13 +57,13 @@ func ParseEdit(text string) (e Edit, err error) {
 	switch {
 	case !IsToken(name):
 		return e, fmt.Errorf("%q is not the name of a header; X-Env:prod sets one, +X-Env:prod adds one, -X-Env removes it", name)
-	case e.remove == valued:
+	case e.remove == hasValue:
 		return e, fmt.Errorf("%q: X-Env:prod sets a header, +X-Env:prod adds one, -X-Env removes it", text)
 	}
 	switch identify([]byte(name)) {
 	case nameContentLength, nameTransferEncoding, nameLookalike, nameConnection, nameKeepAlive, nameProxyConnection,
 		nameTE, nameUpgrade, nameExpect, nameHTTP2Settings, nameTrailer, nameMaxForwards, nameIdempotencyKey:
-		return e, fmt.Errorf("%s is the proxy's own: it follows from message and connection", name)
+		return e, fmt.Errorf("%s cannot be changed: the proxy derives it from the message and the connection", name)
 	case nameHost:
 		if e.remove || e.keep {
 			return e, fmt.Errorf("a request has one Host; Host:app.internal replaces it")
@@ -59,36 +72,39 @@ func ParseEdit(text string) (e Edit, err error) {
 	if e.remove {
 		return e, nil
 	}
-	if value, err = url.PathUnescape(value); err != nil || !IsValue(value) {
+	value, err = url.PathUnescape(value)
+	if err != nil || !IsValue(value) {
 		return e, fmt.Errorf("%q cannot be the value of a header; %%20 is a space, %%25 a %%", value)
 	}
-	e.value = parts(strings.TrimSpace(value))
+	e.value = parseValue(strings.TrimSpace(value))
 	return e, nil
 }
 
-// SetField returns the edit that sets a field to a value as it is, or removes it if the value is empty.
+// SetField returns an edit that sets a header to a literal value. If the value is empty, the edit
+// removes the header.
 func SetField(name, value string) (Edit, error) {
 	e, err := AddField(name, value)
 	e.keep, e.remove = false, value == ""
 	return e, err
 }
 
-// AddField returns the edit that adds a field with a value as it is.
+// AddField returns an edit that adds a header with a literal value.
 func AddField(name, value string) (Edit, error) {
 	e, err := ParseEdit("-" + name)
 	if err == nil && !IsValue(value) {
 		err = fmt.Errorf("%q cannot be the value of a header", value)
 	}
-	e.keep, e.remove, e.value = true, false, []part{{value, -1}}
+	e.keep, e.remove = true, false
+	e.value = []valuePart{{text: value, variable: -1}}
 	return e, err
 }
 
-// parts splits a value at its variables.
-func parts(value string) (all []part) {
+// parseValue splits a header value into literal text and variables.
+func parseValue(value string) (all []valuePart) {
 	for value != "" {
 		before, rest, braced := strings.Cut(value, "{")
 		if before != "" {
-			all = append(all, part{before, -1})
+			all = append(all, valuePart{before, -1})
 		}
 		if !braced {
 			break
@@ -96,17 +112,18 @@ func parts(value string) (all []part) {
 		name, after, closed := strings.Cut(rest, "}")
 		i := slices.Index(variables[:], name)
 		if !closed || i < 0 {
-			all = append(all, part{"{", -1}) // a brace like any other, as in JSON
+			all = append(all, valuePart{"{", -1}) // not a variable; the brace may be part of JSON, for example
 			value = rest
 			continue
 		}
-		all = append(all, part{"", i})
+		all = append(all, valuePart{"", i})
 		value = after
 	}
 	return all
 }
 
-// Merge returns edits with those of common that concern other fields, or add to them.
+// Merge returns the edits of common followed by edits. An edit of common is omitted if edits sets
+// or removes the same header.
 func Merge(common, edits []Edit) (all []Edit) {
 	for _, c := range common {
 		if !slices.ContainsFunc(edits, func(e Edit) bool { return !e.keep && strings.EqualFold(e.name, c.name) }) {
@@ -116,14 +133,15 @@ func Merge(common, edits []Edit) (all []Edit) {
 	return append(all, edits...)
 }
 
-// Apply applies edits to the head that b has from at to its end, and returns b.
+// Apply edits the header section b[at:] in place and returns the updated slice. v may be nil if the
+// edits contain no variables.
 func Apply(b []byte, at int, edits []Edit, v *Values) []byte {
-	next := func(from int) int { return from + bytes.IndexByte(b[from:], '\n') + 1 }
-	line := next(at)
-	to, end := line, len(b)-2 // of the empty line
+	nextLine := func(from int) int { return from + bytes.IndexByte(b[from:], '\n') + 1 }
+	line := nextLine(at)
+	to, end := line, len(b)-2 // end is the start of the final empty line
 	for line < end {
-		after := next(line)
-		if !replaced(b[line:after], edits) {
+		after := nextLine(line)
+		if !isRemoved(b[line:after], edits) {
 			to += copy(b[to:], b[line:after])
 		}
 		line = after
@@ -147,8 +165,8 @@ func Apply(b []byte, at int, edits []Edit, v *Values) []byte {
 	return append(b, '\r', '\n')
 }
 
-// replaced reports whether an edit removes the field line.
-func replaced(line []byte, edits []Edit) bool {
+// isRemoved reports whether one of the edits removes or replaces the header line.
+func isRemoved(line []byte, edits []Edit) bool {
 	for i := range edits {
 		e := &edits[i]
 		if n := len(e.name); !e.keep && len(line) > n && line[n] == ':' && strings.EqualFold(string(line[:n]), e.name) {

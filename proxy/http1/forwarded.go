@@ -5,33 +5,35 @@ import (
 	"net/netip"
 )
 
-// Proxies tell where a request came from in X-Forwarded-For and X-Forwarded-Proto, which no
-// standard defines, or in Forwarded (RFC 7239). The functions below read what they really send.
+// Proxies report the origin of a request in X-Forwarded-For and X-Forwarded-Proto, which no
+// standard defines, or in Forwarded (RFC 7239). The functions in this file accept the variants that
+// occur in practice.
 
-// EachForwardedFor calls fn with the addresses that proxies got the request from, the one that the
-// nearest proxy wrote first, until fn returns false: those of X-Forwarded-For, or without it
-// those of Forwarded. An element without an address, such as "unknown", ends the list.
+// EachForwardedFor calls fn with each forwarded client address, starting with the address that the
+// nearest proxy added, until fn returns false. It reads X-Forwarded-For or, if there is no such
+// header, Forwarded. An element that is not an address, such as "unknown", ends the list.
 func (r *Request) EachForwardedFor(buf []byte, fn func(netip.Addr) bool) {
-	_, usual := r.value(buf, nameForwardedFor)
+	_, useXFF := r.value(buf, nameForwardedFor)
 	for i := r.count - 1; i >= 0; i-- {
 		f := &r.fields[i]
-		if usual && f.id != nameForwardedFor || !usual && !f.named(buf, "forwarded") {
+		if (useXFF && f.id != nameForwardedFor) || (!useXFF && !f.hasName(buf, "forwarded")) {
 			continue
 		}
-		// From the end, and without regard to quotes: what a client has sent stands before, and
-		// must not swallow what a proxy has added.
+		// Split from the end and ignore quotes. The beginning of the list comes from the client,
+		// and an unbalanced quote there must not swallow the elements that proxies have added.
 		list := f.value.of(buf)
 		for more := true; more; {
 			at := bytes.LastIndexByte(list, ',')
-			element := trim(list[at+1:])
-			if more = at >= 0; more {
+			element := trimSpace(list[at+1:])
+			more = at >= 0
+			if more {
 				list = list[:at]
 			}
 			if len(element) == 0 {
 				continue
 			}
-			if !usual {
-				element = parameter(element, "for")
+			if !useXFF {
+				element = forwardedParam(element, "for")
 			}
 			addr, ok := nodeAddr(element)
 			if !ok || !fn(addr) {
@@ -41,9 +43,9 @@ func (r *Request) EachForwardedFor(buf []byte, fn func(netip.Addr) bool) {
 	}
 }
 
-// nodeAddr reads an address with or without port, brackets and quotes.
+// nodeAddr parses an address, which may have a port, brackets and quotes.
 func nodeAddr(b []byte) (netip.Addr, bool) {
-	b = trim(bytes.Trim(b, `"`))
+	b = trimSpace(bytes.Trim(b, `"`))
 	if len(b) > 0 && b[0] == '[' {
 		end := bytes.IndexByte(b, ']')
 		if end < 0 {
@@ -57,40 +59,40 @@ func nodeAddr(b []byte) (netip.Addr, bool) {
 	return addr.Unmap().WithZone(""), err == nil
 }
 
-// parameter returns the value of a parameter in an element of Forwarded, or nil.
-func parameter(element []byte, name string) []byte {
+// forwardedParam returns the value of a parameter in one element of a Forwarded header, or nil.
+func forwardedParam(element []byte, name string) []byte {
 	for len(element) > 0 {
 		var pair []byte
 		pair, element, _ = bytes.Cut(element, []byte(";"))
 		key, value, _ := bytes.Cut(pair, []byte("="))
-		if bytes.EqualFold(trim(key), []byte(name)) {
-			return trim(value)
+		if bytes.EqualFold(trimSpace(key), []byte(name)) {
+			return trimSpace(value)
 		}
 	}
 	return nil
 }
 
-// ForwardedSecure reports whether the visitor used TLS, as far as proxies tell. In a list the
-// first element is about the visitor.
+// ForwardedSecure reports whether the original client used TLS, according to the forwarding
+// headers. If a header holds a list, its first element describes that client.
 func (r *Request) ForwardedSecure(buf []byte) bool {
 	if v, ok := r.value(buf, nameForwardedProto); ok {
 		return isSecure(v)
 	}
 	if v := r.Value(buf, "forwarded"); len(v) > 0 {
 		first, _, _ := bytes.Cut(v, []byte(","))
-		return isSecure(parameter(first, "proto"))
+		return isSecure(forwardedParam(first, "proto"))
 	}
 	return isSecure(r.Value(buf, "x-forwarded-scheme")) || bytes.EqualFold(r.Value(buf, "x-forwarded-ssl"), []byte("on"))
 }
 
-// isSecure reports whether the first of the schemes in list is one over TLS.
+// isSecure reports whether the first scheme in list uses TLS.
 func isSecure(list []byte) bool {
 	first, _, _ := bytes.Cut(list, []byte(","))
-	first = trim(bytes.Trim(trim(first), `"`))
+	first = trimSpace(bytes.Trim(trimSpace(first), `"`))
 	return bytes.EqualFold(first, []byte("https")) || bytes.EqualFold(first, []byte("wss"))
 }
 
-// named reports whether the field has this name, which must be in lower case.
-func (f *field) named(buf []byte, name string) bool {
+// hasName reports whether the header has this name, which must be in lower case.
+func (f *field) hasName(buf []byte, name string) bool {
 	return int(f.nameEnd-f.start) == len(name) && bytes.EqualFold(buf[f.start:f.nameEnd], []byte(name))
 }

@@ -77,7 +77,7 @@ func likeNetHTTP(t *testing.T, r *Request, raw []byte, n int) {
 		kind == NoBody && (std.ContentLength != 0 || len(std.TransferEncoding) != 0):
 		t.Fatalf("body %v %d, net/http reads %v %d", kind, length, std.TransferEncoding, std.ContentLength)
 	}
-	likeItsFields(t, &r.head, raw, std.Header)
+	likeItsFields(t, &r.headerSection, raw, std.Header)
 	if kind == ChunkedBody {
 		likeItsChunks(t, false, raw[n:], std.Body)
 	}
@@ -106,7 +106,7 @@ func likeItsChunks(t *testing.T, response bool, raw []byte, std io.Reader) {
 }
 
 // likeItsFields compares the fields, except those that net/http removes.
-func likeItsFields(t *testing.T, h *head, raw []byte, std http.Header) {
+func likeItsFields(t *testing.T, h *headerSection, raw []byte, std http.Header) {
 	ours := http.Header{}
 	for i := range h.fields[:h.count] {
 		f := &h.fields[i]
@@ -114,7 +114,7 @@ func likeItsFields(t *testing.T, h *head, raw []byte, std http.Header) {
 		case nameHost, nameTransferEncoding, nameContentLength, nameTrailer, nameConnection:
 			continue
 		}
-		if f.mended || f.id == nameRedundant { // net/http keeps white space, and may remove a framing field
+		if f.normalized || f.id == nameRedundant { // net/http keeps white space, and may remove a framing field
 			continue
 		}
 		ours.Add(string(raw[f.start:f.nameEnd]), string(f.value.of(raw)))
@@ -148,7 +148,7 @@ func responseLikeNetHTTP(t *testing.T, r *Response, raw []byte, n int) {
 		kind == UntilClose && (std.ContentLength != -1 || chunked):
 		t.Fatalf("body %v %d, net/http reads %v %d", kind, length, std.TransferEncoding, std.ContentLength)
 	}
-	likeItsFields(t, &r.head, raw, std.Header)
+	likeItsFields(t, &r.headerSection, raw, std.Header)
 	if kind == ChunkedBody {
 		likeItsChunks(t, true, raw[n:], std.Body)
 	}

@@ -1,10 +1,10 @@
 package http1
 
-// name identifies the fields that the proxy itself acts on.
-type name uint8
+// headerID identifies a header that the proxy acts on. All other headers are nameOther.
+type headerID uint8
 
 const (
-	nameOther name = iota
+	nameOther headerID = iota
 	nameHost
 	nameConnection
 	nameContentLength
@@ -27,12 +27,12 @@ const (
 	nameMaxForwards
 	nameCookie
 	nameDestination
-	nameLookalike // a framing field but for an underscore
-	nameRedundant // a framing field that a response has besides the one that counts
+	nameLookalike // Content_Length or Transfer_Encoding
+	nameRedundant // a framing header in a response that another header overrides or repeats
 )
 
-// identify maps a field name made of token characters to its number.
-func identify(b []byte) name {
+// identify returns the ID for a header name, which must consist of token characters.
+func identify(b []byte) headerID {
 	switch len(b) {
 	case 2:
 		return match(b, "te", nameTE)
@@ -67,9 +67,9 @@ func identify(b []byte) name {
 	return identifyLong(b)
 }
 
-func identifyLong(b []byte) name {
+func identifyLong(b []byte) headerID {
 	if len(b) > 11 && b[0]|0x20 == 'x' && looseEqual(b[:12], "x-forwarded-") {
-		return forwarded(b)
+		return identifyForwarded(b)
 	}
 	switch len(b) {
 	case 11:
@@ -83,30 +83,30 @@ func identifyLong(b []byte) name {
 		if b[0]|0x20 == 'h' {
 			return match(b, "http2-settings", nameHTTP2Settings)
 		}
-		return framing(b, "content-length", nameContentLength)
+		return matchFraming(b, "content-length", nameContentLength)
 	case 15:
 		return match(b, "idempotency-key", nameIdempotencyKey)
 	case 16:
 		return match(b, "proxy-connection", nameProxyConnection)
 	case 17:
-		return framing(b, "transfer-encoding", nameTransferEncoding)
+		return matchFraming(b, "transfer-encoding", nameTransferEncoding)
 	}
 	return nameOther
 }
 
-// framing distinguishes a field that frames the message from one with an underscore, which
-// only CGI and WSGI servers treat the same.
-func framing(b []byte, s string, n name) name {
+// matchFraming returns n if b is the framing header s. It returns nameLookalike if b has an
+// underscore instead of the dash, because CGI and WSGI servers treat both spellings alike.
+func matchFraming(b []byte, s string, n headerID) headerID {
 	if foldEqual(b, s) {
 		return n
 	}
 	return matchLoose(b, s, nameLookalike)
 }
 
-// forwarded returns which of the X-Forwarded-* fields name is. Spellings with underscores are
-// never trusted but always dropped, because CGI and WSGI servers treat X_Forwarded_For like
-// X-Forwarded-For.
-func forwarded(b []byte) name {
+// identifyForwarded returns the ID for an X-Forwarded-* name. The proxy never reads a spelling with
+// underscores, but removes it from the requests of untrusted clients, because CGI and WSGI servers
+// treat X_Forwarded_For like X-Forwarded-For.
+func identifyForwarded(b []byte) headerID {
 	switch {
 	case foldEqual(b, "x-forwarded-for"):
 		return nameForwardedFor
@@ -118,21 +118,21 @@ func forwarded(b []byte) name {
 	return nameForwarded
 }
 
-func match(b []byte, s string, n name) name {
+func match(b []byte, s string, n headerID) headerID {
 	if foldEqual(b, s) {
 		return n
 	}
 	return nameOther
 }
 
-func matchLoose(b []byte, s string, n name) name {
+func matchLoose(b []byte, s string, n headerID) headerID {
 	if looseEqual(b, s) {
 		return n
 	}
 	return nameOther
 }
 
-// looseEqual is foldEqual where an underscore in b also stands for a dash.
+// looseEqual is like foldEqual, but an underscore in b also matches a dash.
 func looseEqual(b []byte, s string) bool {
 	if len(b) != len(s) {
 		return false
@@ -149,9 +149,9 @@ func looseEqual(b []byte, s string) bool {
 	return true
 }
 
-// hop reports whether the field never passes a proxy (RFC 9110 section 7.6.1).
-// Transfer-Encoding and Upgrade are decided by the serializers.
-func (n name) hop() bool {
+// isHopByHop reports whether a proxy must not forward the header (RFC 9110 section 7.6.1). The
+// Append methods handle Transfer-Encoding and Upgrade separately.
+func (n headerID) isHopByHop() bool {
 	switch n {
 	case nameRedundant, nameConnection, nameKeepAlive, nameProxyConnection, nameTE, nameHTTP2Settings, nameUpgrade:
 		return true
@@ -159,9 +159,9 @@ func (n name) hop() bool {
 	return false
 }
 
-// nominable reports whether a Connection option may remove the field. Framing,
-// Host and the fields that identify the client stay even if the client names them there.
-func (n name) nominable() bool {
+// canBeNominated reports whether a Connection option may remove the header. Framing headers, Host
+// and the headers that identify the client are kept even if Connection names them.
+func (n headerID) canBeNominated() bool {
 	switch n {
 	case nameHost, nameContentLength, nameTransferEncoding, nameForwarded, nameForwardedFor,
 		nameForwardedHost, nameForwardedProto, nameIdempotencyKey, nameRequestID, nameVia, nameDate, nameTrailer:

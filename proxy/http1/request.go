@@ -5,8 +5,7 @@ import "bytes"
 // Method is a request method, as far as the proxy distinguishes them.
 type Method uint8
 
-// The methods of RFC 9110 section 9 and PATCH (RFC 5789). Everything else,
-// valid as it may be, is MethodOther.
+// The methods of RFC 9110 section 9, and PATCH (RFC 5789). Every other valid method is MethodOther.
 const (
 	MethodOther Method = iota
 	GET
@@ -19,8 +18,8 @@ const (
 	PATCH
 )
 
-// Idempotent reports whether sending the request twice means the same as
-// sending it once (RFC 9110 section 9.2.2), so that a proxy may repeat it.
+// Idempotent reports whether sending the request twice has the same effect as sending it once (RFC
+// 9110 section 9.2.2), so that a proxy may retry it.
 func (m Method) Idempotent() bool {
 	switch m {
 	case GET, HEAD, PUT, DELETE, OPTIONS, TRACE:
@@ -29,44 +28,46 @@ func (m Method) Idempotent() bool {
 	return false
 }
 
-// Request is a parsed request head. The zero value, or one after Reset, is
-// ready for Parse.
+// Request is the parsed header section of a request. It is ready for Parse as a zero value and
+// after Reset.
 type Request struct {
-	head
+	headerSection
 
-	// Method is known once Parse returned n > 0.
+	// Method is valid once Parse has returned a positive size.
 	Method Method
-	// Expect100 is set when a 1.1 client waits for 100 Continue.
+	// Expect100 is true if an HTTP/1.1 client is waiting for 100 Continue.
 	Expect100 bool
 
-	method    span
-	target    span // as received
-	path      span // origin-form part of target; empty means "/"
-	authority span // of an absolute-form target
-	absolute  bool
-	hostAt    int // index of the Host field, -1 when there is none
-	empty     int // blank lines before the request line
+	method            span
+	target            span // as received
+	path              span // path and query of target; empty means "/"
+	authority         span // host and port of an absolute-form target
+	absolute          bool // the target is in absolute form
+	hostAt            int  // index of the Host header, or -1
+	leadingEmptyLines int  // empty lines before the request line
 
-	maxForwards int // of OPTIONS and TRACE, -1 when there is none
+	maxForwards int // Max-Forwards of an OPTIONS or TRACE request, or -1
 }
 
-// Reset prepares r for the next request under lim.
+// Reset prepares r to parse the next request with the limits lim.
 func (r *Request) Reset(lim Limits) {
-	r.head.reset(lim, false)
-	r.Method, r.Expect100, r.absolute = MethodOther, false, false
-	r.path, r.authority, r.hostAt, r.empty, r.maxForwards = span{}, span{}, -1, 0, -1
+	r.headerSection.reset(lim, false)
+	r.Method = MethodOther
+	r.Expect100, r.absolute = false, false
+	r.path, r.authority = span{}, span{}
+	r.hostAt, r.maxForwards = -1, -1
+	r.leadingEmptyLines = 0
 }
 
-// Parse reads a request head from the start of buf. It returns the head's
-// length once it is complete, 0 when more bytes are needed, or an Error. A
-// later call must see the same bytes again with more behind them; lines already
-// parsed are not parsed again.
+// Parse parses the header section at the start of buf. It returns the size of the section once it
+// is complete, or 0 if more bytes are needed. The next call must pass the same bytes, followed by
+// the new bytes. Lines that have been parsed are not parsed again.
 func (r *Request) Parse(buf []byte) (int, *Error) {
 	if r.lim.Head == 0 {
 		r.Reset(Limits{})
 	}
 	if !r.started {
-		if ok, err := r.start(buf); !ok || err != nil {
+		if ok, err := r.parseStartLine(buf); !ok || err != nil {
 			return 0, err
 		}
 	}
@@ -74,45 +75,48 @@ func (r *Request) Parse(buf []byte) (int, *Error) {
 	if !done || err != nil {
 		return 0, err
 	}
-	if err := r.finish(buf); err != nil {
+	if err := r.validate(buf); err != nil {
 		return 0, err
 	}
 	return r.bodyAt, nil
 }
 
-// start finds and parses the request line.
-func (r *Request) start(buf []byte) (bool, *Error) {
+// parseStartLine finds and parses the request line. It returns false if the line is incomplete.
+func (r *Request) parseStartLine(buf []byte) (bool, *Error) {
 	for {
-		// Checked before the line is complete: a TLS hello or binary noise may have no
-		// line end, and its sender would get an answer only after the time limit.
-		if r.pos < len(buf) && buf[r.pos] != '\r' && class[buf[r.pos]]&isToken == 0 {
+		// Check the first byte without waiting for the end of the line. A TLS ClientHello or other
+		// binary data may contain no LF, and its sender would get a response only after the
+		// timeout.
+		if r.pos < len(buf) && buf[r.pos] != '\r' && charClass[buf[r.pos]]&isToken == 0 {
 			return false, errRequestLine
 		}
-		s, ok, err := r.line(buf)
+		s, ok, err := r.nextLine(buf)
 		if err == faultTooLong.request {
-			return false, r.tooLong(buf)
+			return false, r.lineTooLongError(buf)
 		}
 		if !ok || err != nil {
-			// Method and version need at most 64 bytes.
-			if err == nil && len(buf)-r.pos > r.lim.Target+64 && r.tooLong(buf) == errTargetLong {
+			// 64 bytes leave room for the method and the version.
+			if err == nil && len(buf)-r.pos > r.lim.Target+64 && r.lineTooLongError(buf) == errTargetLong {
 				return false, errTargetLong
 			}
 			return false, err
 		}
 		if s.from == s.to {
 			// RFC 9112 section 2.2: some clients end a body with a stray CRLF.
-			if r.empty++; r.empty > 8 {
+			r.leadingEmptyLines++
+			if r.leadingEmptyLines > 8 {
 				return false, errRequestLine
 			}
 			continue
 		}
-		r.first, r.started = s, true
+		r.startLine, r.started = s, true
 		return true, r.parseLine(buf)
 	}
 }
 
-// tooLong returns the error for a request line that is too long: 414 if the target has begun.
-func (r *Request) tooLong(buf []byte) *Error {
+// lineTooLongError returns the error for a request line that is too long. The status is 414 if the
+// target has begun.
+func (r *Request) lineTooLongError(buf []byte) *Error {
 	if bytes.IndexByte(buf[r.pos:], ' ') >= 0 {
 		return errTargetLong
 	}
@@ -120,13 +124,13 @@ func (r *Request) tooLong(buf []byte) *Error {
 }
 
 func (r *Request) parseLine(buf []byte) *Error {
-	line := r.first.of(buf)
+	line := r.startLine.of(buf)
 	sp := bytes.IndexByte(line, ' ')
 	end := bytes.LastIndexByte(line, ' ')
 	if sp <= 0 || end == sp {
 		return errRequestLine
 	}
-	if !all(line[:sp], isToken) {
+	if !allInClass(line[:sp], isToken) {
 		return errMethod
 	}
 	if err := r.parseVersion(line[end+1:]); err != nil {
@@ -139,7 +143,7 @@ func (r *Request) parseLine(buf []byte) *Error {
 	if !IsTarget(target) {
 		return errTarget
 	}
-	base := r.first.from
+	base := r.startLine.from
 	r.method = span{base, base + uint16(sp)}
 	r.target = span{base + uint16(sp) + 1, base + uint16(end)}
 	if string(line[:sp]) == "CONNECT" {
@@ -150,9 +154,9 @@ func (r *Request) parseLine(buf []byte) *Error {
 }
 
 func (r *Request) parseVersion(v []byte) *Error {
-	minor, err := version(v)
+	minor, ok := parseHTTPVersion(v)
 	switch {
-	case !err:
+	case !ok:
 		return errRequestLine
 	case v[5] != '1':
 		return errVersion
@@ -161,17 +165,18 @@ func (r *Request) parseVersion(v []byte) *Error {
 	return nil
 }
 
-// version reads "HTTP/" DIGIT "." DIGIT (RFC 9112 section 2.3).
-func version(v []byte) (minor uint8, ok bool) {
+// parseHTTPVersion parses "HTTP/" DIGIT "." DIGIT (RFC 9112 section 2.3). It does not check the
+// value of the major version.
+func parseHTTPVersion(v []byte) (minor uint8, ok bool) {
 	if len(v) != 8 || string(v[:5]) != "HTTP/" || v[6] != '.' ||
-		class[v[5]]&isDigit == 0 || class[v[7]]&isDigit == 0 {
+		charClass[v[5]]&isDigit == 0 || charClass[v[7]]&isDigit == 0 {
 		return 0, false
 	}
 	return min(v[7]-'0', 1), true
 }
 
-// finish checks the complete head.
-func (r *Request) finish(buf []byte) *Error {
+// validate checks the complete header section.
+func (r *Request) validate(buf []byte) *Error {
 	for i := range r.fields[:r.count] {
 		f := &r.fields[i]
 		switch f.id {
@@ -204,8 +209,8 @@ func (r *Request) finish(buf []byte) *Error {
 	return nil
 }
 
-// noteMaxForwards reads the field where it means something (RFC 9110 section
-// 7.6.2).
+// noteMaxForwards interprets Max-Forwards, which applies only to OPTIONS and TRACE (RFC 9110
+// section 7.6.2).
 func (r *Request) noteMaxForwards(value []byte) *Error {
 	if r.Method != OPTIONS && r.Method != TRACE {
 		return nil
@@ -218,10 +223,11 @@ func (r *Request) noteMaxForwards(value []byte) *Error {
 	return nil
 }
 
-// Last reports whether the proxy must answer the request itself: its Max-Forwards is 0.
-func (r *Request) Last() bool { return r.maxForwards == 0 }
+// MaxForwardsReached reports whether Max-Forwards is 0, in which case the proxy must respond
+// itself.
+func (r *Request) MaxForwardsReached() bool { return r.maxForwards == 0 }
 
-// Body tells how the request's body ends; n is its length when kind is Length.
+// Body returns the framing of the request body. n is its length if kind is Length.
 func (r *Request) Body() (kind BodyKind, n int64) {
 	switch {
 	case r.chunked:
@@ -232,10 +238,10 @@ func (r *Request) Body() (kind BodyKind, n int64) {
 	return NoBody, 0
 }
 
-// Lines returns the number of field lines.
+// Lines returns the number of header lines.
 func (r *Request) Lines() int { return r.count }
 
-// Minor is the minor HTTP version: 0 or 1, higher ones count as 1.
+// Minor returns the minor HTTP version, 0 or 1. Higher versions count as 1.
 func (r *Request) Minor() int { return int(r.minor) }
 
 // KeepAlive reports whether the client keeps the connection open (RFC 9112 section 9.3).
@@ -249,8 +255,8 @@ func (r *Request) MethodBytes(buf []byte) []byte { return r.method.of(buf) }
 // Target returns the request target as received.
 func (r *Request) Target(buf []byte) []byte { return r.target.of(buf) }
 
-// Host returns the host that the request is for: the target's own authority
-// when it has one (RFC 9112 section 3.2.2), else the Host field, else nothing.
+// Host returns the host that the request is for, or nil. The authority of an absolute target takes
+// precedence over the Host header (RFC 9112 section 3.2.2).
 func (r *Request) Host(buf []byte) []byte {
 	if r.absolute {
 		return r.authority.of(buf)
@@ -273,11 +279,12 @@ func (r *Request) RequestID(buf []byte) []byte {
 	return v
 }
 
-// Upgrade returns the protocols that the client asks to switch to, or nil if there is no
-// valid upgrade. HTTP/1.0 cannot ask (RFC 9110 section 7.8), and h2c is never passed on (RFC
-// 9113 section 3.1). A request with a body may ask: the new protocol begins behind it.
+// Upgrade returns the protocols to which the client asks to switch, or nil if the request is not a
+// valid upgrade. HTTP/1.0 cannot upgrade (RFC 9110 section 7.8), and an upgrade to h2c is never
+// forwarded (RFC 9113 section 3.1). If the request has a body, the new protocol begins after the
+// body.
 func (r *Request) Upgrade(buf []byte) []byte {
-	if !r.upgrade || r.upgradeTo < 0 || r.minor == 0 {
+	if !r.upgrade || r.upgradeAt < 0 || r.minor == 0 {
 		return nil
 	}
 	var first []byte

@@ -1,36 +1,36 @@
 package http1
 
-// Response is a parsed response head. The zero value, or one after Reset, is
-// ready for Parse.
+// Response is the parsed header section of a response. It is ready for Parse as a zero value and
+// after Reset.
 type Response struct {
-	head
+	headerSection
 
 	// Status is the three-digit status code.
 	Status int
 }
 
-// Reset prepares r for the next response under lim.
+// Reset prepares r to parse the next response with the limits lim.
 func (r *Response) Reset(lim Limits) {
-	r.head.reset(lim, true)
+	r.headerSection.reset(lim, true)
 	r.Status = 0
 }
 
-// Parse reads a response head from the start of buf, like Request.Parse. Every
-// Error has status 502.
+// Parse is like Request.Parse, but for a response. Every error has the status 502.
 func (r *Response) Parse(buf []byte) (int, *Error) {
 	if r.lim.Head == 0 {
 		r.Reset(Limits{})
 	}
 	if !r.started {
-		// Checked before the line is complete: garbage may have no line end.
+		// Check the prefix without waiting for the end of the line, because garbage may contain no
+		// LF.
 		if n := min(len(buf), 7); string(buf[:n]) != "HTTP/1."[:n] {
 			return 0, errStatusLine
 		}
-		s, ok, err := r.line(buf)
+		s, ok, err := r.nextLine(buf)
 		if !ok || err != nil {
 			return 0, err
 		}
-		r.first, r.started = s, true
+		r.startLine, r.started = s, true
 		if err := r.parseLine(s.of(buf)); err != nil {
 			return 0, err
 		}
@@ -45,8 +45,9 @@ func (r *Response) Parse(buf []byte) (int, *Error) {
 	return r.bodyAt, nil
 }
 
-// preferChunks lets the chunks of a response count that also has a Content-Length, or is of
-// HTTP/1.0. Its connection must not be used again (RFC 9112 sections 6.1 and 6.3).
+// preferChunks handles a chunked response that also has a Content-Length, or that claims to be
+// HTTP/1.0. The chunked framing wins, and the connection must not be reused (RFC 9112 sections 6.1
+// and 6.3).
 func (r *Response) preferChunks() {
 	r.length, r.close = -1, true
 	for i := range r.fields[:r.count] {
@@ -56,26 +57,28 @@ func (r *Response) preferChunks() {
 	}
 }
 
-// parseLine reads HTTP-version SP status-code [ SP reason ]. The grammar requires the space
-// after the code, but many servers omit it without a reason.
+// parseLine parses a status line such as "HTTP/1.1 200 OK". The grammar requires the space after
+// the code, but many backends omit it if there is no reason phrase.
 func (r *Response) parseLine(line []byte) *Error {
-	if len(line) < 12 || line[8] != ' ' {
+	const codeAt, codeEnd = len("HTTP/1.1 "), len("HTTP/1.1 200")
+	if len(line) < codeEnd || line[codeAt-1] != ' ' {
 		return errStatusLine
 	}
-	minor, ok := version(line[:8])
-	if !ok || !all(line[9:12], isDigit) || line[9] == '0' {
+	minor, ok := parseHTTPVersion(line[:codeAt-1])
+	code := line[codeAt:codeEnd]
+	if !ok || !allInClass(code, isDigit) || code[0] == '0' {
 		return errStatusLine
 	}
-	if len(line) > 12 && (line[12] != ' ' || !all(line[13:], isValue)) {
+	if len(line) > codeEnd && (line[codeEnd] != ' ' || !allInClass(line[codeEnd+1:], isValue)) {
 		return errStatusLine
 	}
 	r.minor = minor
-	r.Status = int(line[9]-'0')*100 + int(line[10]-'0')*10 + int(line[11]-'0')
+	r.Status = int(code[0]-'0')*100 + int(code[1]-'0')*10 + int(code[2]-'0')
 	return nil
 }
 
-// Body tells how the body of a response to method ends (RFC 9112 section 6.3);
-// n is its length when kind is Length. The caller must handle 101.
+// Body returns the framing of the body of a response to the given method (RFC 9112 section 6.3). n
+// is its length if kind is Length. The caller must handle a 101 response separately.
 func (r *Response) Body(method Method) (kind BodyKind, n int64) {
 	switch {
 	case r.Bodiless(method), r.Status < 200:
@@ -90,16 +93,16 @@ func (r *Response) Body(method Method) (kind BodyKind, n int64) {
 	return UntilClose, 0
 }
 
-// Bodiless reports whether the response has no body whatever its head says (RFC 9112 section
+// Bodiless reports whether the response has no body, regardless of its headers (RFC 9112 section
 // 6.3).
 func (r *Response) Bodiless(method Method) bool {
 	return method == HEAD || r.Status == 204 || r.Status == 304
 }
 
-// Announced reports whether the head speaks of a body. Many servers that answer HEAD like GET
-// send it although they must not.
-func (r *Response) Announced(method Method) bool {
-	return r.chunked || r.length > 0 || r.length < 0 && method == HEAD
+// AnnouncesBody reports whether the headers would imply a body if the response were not Bodiless.
+// Many backends handle HEAD like GET, and send that body although they must not.
+func (r *Response) AnnouncesBody(method Method) bool {
+	return r.chunked || r.length > 0 || (r.length < 0 && method == HEAD)
 }
 
 // KeepAlive reports whether the backend keeps the connection open.

@@ -2,12 +2,14 @@ package http1
 
 import "bytes"
 
-// sessionCookie is the name of the cookie by which operators are logged in at admin listeners.
-// Cookies know no ports: a browser sends it to the sites behind the proxy on the same host too.
+// sessionCookie is the name of the cookie that keeps an operator logged in at pingd's admin
+// listeners. Cookies are not specific to a port, so a browser also sends it to the sites that the
+// proxy serves on the same host. The proxy removes it, so that backends cannot steal the session.
 const sessionCookie = "pingd"
 
-// isSession reports whether a pair of a Cookie field is an operator's session: its value begins with
-// a time and a dot, which keeps apart the cookie of an application that has the same name.
+// isSession reports whether a name=value pair of a Cookie header is an operator's session. The
+// value must begin with a timestamp and a dot, which distinguishes it from an application's cookie
+// with the same name.
 func isSession(pair []byte) bool {
 	value, ok := bytes.CutPrefix(pair, []byte(sessionCookie+"="))
 	digits := 0
@@ -17,7 +19,7 @@ func isSession(pair []byte) bool {
 	return ok && digits >= 10 && digits < len(value) && value[digits] == '.'
 }
 
-// hasSession reports whether a Cookie field has an operator's session.
+// hasSession reports whether the Cookie header f contains an operator's session.
 func (f *field) hasSession(buf []byte) bool {
 	value := f.value.of(buf)
 	if !bytes.Contains(value, []byte(sessionCookie+"=")) {
@@ -31,21 +33,23 @@ func (f *field) hasSession(buf []byte) bool {
 	return false
 }
 
-// appendOtherCookies appends the fields that have an operator's session without it.
+// appendOtherCookies appends each Cookie header that contains an operator's session, with the
+// session removed.
 func (r *Request) appendOtherCookies(dst, buf []byte) []byte {
 	for i := range r.fields[:r.count] {
 		f := &r.fields[i]
 		if f.id != nameCookie || r.nominates(buf, f) || !f.hasSession(buf) {
 			continue
 		}
-		between := "Cookie: "
+		separator := "Cookie: "
 		for pair := range bytes.SplitSeq(f.value.of(buf), []byte{';'}) {
-			if pair = bytes.Trim(pair, " \t"); len(pair) > 0 && !isSession(pair) {
-				dst = append(append(dst, between...), pair...)
-				between = "; "
+			pair = bytes.Trim(pair, " \t")
+			if len(pair) > 0 && !isSession(pair) {
+				dst = append(append(dst, separator...), pair...)
+				separator = "; "
 			}
 		}
-		if between == "; " {
+		if separator == "; " {
 			dst = append(dst, '\r', '\n')
 		}
 	}

@@ -2,8 +2,8 @@ package http1
 
 import "bytes"
 
-// parseTarget accepts origin-form, absolute-form of http and https, and * for
-// OPTIONS (RFC 9112 section 3.2).
+// parseTarget parses a request target. It accepts the origin form, the absolute form with the
+// scheme http or https, and "*" for OPTIONS (RFC 9112 section 3.2).
 func (r *Request) parseTarget(target []byte) *Error {
 	if len(target) == 0 {
 		return errTarget
@@ -30,8 +30,7 @@ func (r *Request) parseTarget(target []byte) *Error {
 	if end < 0 {
 		end = len(rest)
 	}
-	// User information is refused with the rest of what is not a Host: RFC 9110
-	// section 4.2.4 calls it an error.
+	// validHost also rejects user information, which RFC 9110 section 4.2.4 treats as an error.
 	if end == 0 || !validHost(rest[:end]) {
 		return errTarget
 	}
@@ -42,9 +41,9 @@ func (r *Request) parseTarget(target []byte) *Error {
 	return nil
 }
 
-// validHost accepts uri-host [ ":" port ] (RFC 9110 section 7.2) that is not
-// empty. A comma is refused although RFC 3986 allows it: a value with one comes from two
-// Host lines that another proxy has joined.
+// validHost reports whether b is a non-empty uri-host [ ":" port ] (RFC 9110 section 7.2). It
+// rejects a comma although RFC 3986 allows it, because such a value results from another proxy
+// joining two Host headers.
 func validHost(b []byte) bool {
 	if len(b) == 0 {
 		return false
@@ -56,7 +55,7 @@ func validHost(b []byte) bool {
 			return false
 		}
 		for _, c := range b[1:end] {
-			if class[c]&isHex == 0 && c != ':' && c != '.' {
+			if charClass[c]&isHex == 0 && c != ':' && c != '.' {
 				return false
 			}
 		}
@@ -66,7 +65,7 @@ func validHost(b []byte) bool {
 		if end < 0 {
 			end = len(b)
 		}
-		if end == 0 || !all(b[:end], isHost) {
+		if end == 0 || !allInClass(b[:end], isHost) {
 			return false
 		}
 		rest = b[end:]
@@ -74,9 +73,9 @@ func validHost(b []byte) bool {
 	if len(rest) == 0 {
 		return true
 	}
-	if rest[0] != ':' || len(rest) > 6 || !all(rest[1:], isDigit) {
+	if rest[0] != ':' || len(rest) > 6 || !allInClass(rest[1:], isDigit) {
 		return false
 	}
 	port, ok := parseLength(rest[1:])
-	return !ok || port <= 65535 // an empty port is none
+	return !ok || port <= 65535 // an empty port is allowed
 }

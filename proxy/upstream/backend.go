@@ -145,7 +145,7 @@ func Parse(name, value string) (Backend, error) {
 			return fail("%s", rule)
 		}
 	}
-	if rule := b.Check.Rule(); rule != "" {
+	if rule := b.Check.Validate(); rule != "" {
 		return fail("%s", rule)
 	}
 	if rule := b.TLS.rule(b.Addr); rule != "" {

@@ -81,7 +81,7 @@ func (s *Server) dialFastCGI(ctx context.Context, b *Backend, src, dst netip.Add
 
 // speakFastCGI returns c as a connection for a request of a visitor at src that has come to dst.
 func (s *Server) speakFastCGI(c net.Conn, b *Backend, src, dst netip.AddrPort) net.Conn {
-	return fastcgi.NewConn(c, &b.Site, fastcgi.Ends{Visitor: src, Local: dst}, func(text string) {
+	return fastcgi.NewConn(c, &b.Site, fastcgi.Addrs{Client: src, Local: dst}, func(text string) {
 		s.set.log.Warn("message of a FastCGI application", "backend", s.name, "text", printed(text))
 	})
 }

@@ -5,17 +5,19 @@ import "bytes"
 // IsToken reports whether s is a token (RFC 9110 section 5.6.2).
 func IsToken[T string | []byte](s T) bool { return len(s) > 0 && every(s, isToken) }
 
-// IsValue reports whether s may be the value of a field (RFC 9110 section 5.5).
+// IsValue reports whether s is a valid header value (RFC 9110 section 5.5).
 func IsValue[T string | []byte](s T) bool { return every(s, isValue) }
 
-// IsURI reports whether s is made of what a URI may have, and browsers send unescaped in one.
+// IsURI reports whether s is not empty and consists of visible ASCII other than #, ", <, > and
+// backslash.
 func IsURI[T string | []byte](s T) bool { return len(s) > 0 && every(s, isURI) }
 
-// IsTarget reports whether all bytes of s are allowed in a request target.
+// IsTarget reports whether s is not empty and all of its bytes are allowed in a request target. A
+// backslash is allowed only in the query.
 func IsTarget[T string | []byte](s T) bool {
 	query := false
 	for i := range len(s) {
-		if class[s[i]]&isTarget != 0 {
+		if charClass[s[i]]&isTarget != 0 {
 			continue
 		}
 		for j := 0; j < i && !query; j++ {
@@ -30,16 +32,16 @@ func IsTarget[T string | []byte](s T) bool {
 
 func every[T string | []byte](s T, c uint8) bool {
 	for i := range len(s) {
-		if class[s[i]]&c == 0 {
+		if charClass[s[i]]&c == 0 {
 			return false
 		}
 	}
 	return true
 }
 
-// Each calls fn with the name and the value of each field line, in their order,
-// until fn returns false. buf is what the head was parsed from.
-func (h *head) Each(buf []byte, fn func(name, value []byte) bool) {
+// Each calls fn with the name and the value of each header, in order, until fn returns false. buf
+// is the buffer from which the message was parsed.
+func (h *headerSection) Each(buf []byte, fn func(name, value []byte) bool) {
 	for i := range h.fields[:h.count] {
 		f := &h.fields[i]
 		if !fn(buf[f.start:f.nameEnd], f.value.of(buf)) {
@@ -48,17 +50,18 @@ func (h *head) Each(buf []byte, fn func(name, value []byte) bool) {
 	}
 }
 
-// Path returns the target as it is sent to a server, empty for "/".
+// Path returns the path and query of the request target. An empty result stands for "/".
 func (r *Request) Path(buf []byte) []byte { return r.path.of(buf) }
 
 // InTrailer reports whether the next byte belongs to the trailer section.
 func (c *Chunked) InTrailer() bool { return c.state >= trailerStart && c.state < chunkDone }
 
-// Between reports whether the size of a chunk comes next.
-func (c *Chunked) Between() bool { return c.state == chunkSize && c.digits == 0 }
+// BetweenChunks reports whether the next byte starts a chunk size.
+func (c *Chunked) BetweenChunks() bool { return c.state == chunkSize && c.digits == 0 }
 
-// AppendTrailers appends the part of p that belongs to the trailer section, its final empty
-// line included. p must hold no chunk data, and c must be in the state before Next scanned p.
+// AppendTrailers appends the part of p that belongs to the trailer section, including the final
+// empty line. p must contain no chunk data, and c must be a copy of the scanner from before Next
+// scanned p.
 func (c Chunked) AppendTrailers(dst, p []byte) []byte {
 	for len(p) > 0 {
 		line := p
@@ -68,27 +71,27 @@ func (c Chunked) AppendTrailers(dst, p []byte) []byte {
 		if c.InTrailer() {
 			dst = append(dst, line...)
 		}
-		_, _, _ = c.Next(line) // scanned before without an error
+		_, _, _ = c.Next(line) // cannot fail: p has been scanned before
 		p = p[len(line):]
 	}
 	return dst
 }
 
-// Value returns the value of the first field with that name, which must be in lower
-// case, or nil.
-func (h *head) Value(buf []byte, name string) []byte {
+// Value returns the value of the first header with the given name, or nil. The name must be in
+// lower case.
+func (h *headerSection) Value(buf []byte, name string) []byte {
 	for i := range h.fields[:h.count] {
 		f := &h.fields[i]
-		if f.named(buf, name) {
+		if f.hasName(buf, name) {
 			return f.value.of(buf)
 		}
 	}
 	return nil
 }
 
-// Streams reports whether the message is of a type whose sender may be silent for long between
-// two parts: server-sent events, gRPC, and parts that replace each other.
-func (h *head) Streams(buf []byte) bool {
+// IsStream reports whether the message has a content type whose sender may be silent for a long
+// time: server-sent events, gRPC or multipart/x-mixed-replace.
+func (h *headerSection) IsStream(buf []byte) bool {
 	v := h.Value(buf, "content-type")
 	for _, t := range [...]string{"text/event-stream", "application/grpc", "multipart/x-mixed-replace"} {
 		if len(v) >= len(t) && bytes.EqualFold(v[:len(t)], []byte(t)) {
