@@ -57,8 +57,8 @@ func TestBackendTLS(t *testing.T) {
 		{"not verified", bare + " tls-verify=off", "HTTP/1.1 ", "L4OK"},
 		{"HTTP/2", named + " proto=h2 check=/ tls-ca=FILE", "HTTP/2.0 localhost", "L7OK 200"},
 		{"client certificate", named + " tls-cert=FILE tls-ca=FILE", "HTTP/1.1 localhost", "L4OK"},
-		{"unknown CA", named, "", "L6RSP certificate of an unknown authority; tls-ca=FILE names it"},
-		{"wrong name", bare + " tls-name=shop tls-ca=FILE", "", "L6RSP certificate is not for shop; tls-name=localhost would fit"},
+		{"unknown CA", named, "", "L6RSP certificate signed by an unknown authority; use tls-ca=FILE to trust its CA"},
+		{"wrong name", bare + " tls-name=shop tls-ca=FILE", "", "L6RSP certificate is not for shop; try tls-name=localhost"},
 		{"no such file", named + " tls-ca=/none", "", "L6RSP tls-ca: open /none: no such file or directory"},
 	} {
 		tier := inBothTiers

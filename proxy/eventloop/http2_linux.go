@@ -114,7 +114,7 @@ func (x *h2Conn) receive(p []byte, err error) {
 
 // handleStreamEvents handles every stream whose state has changed.
 func (x *h2Conn) handleStreamEvents() {
-	for st := x.News(); st != nil; st = x.News() {
+	for st := x.NextReady(); st != nil; st = x.NextReady() {
 		if c, ok := st.Owner().(*client); ok {
 			c.resumeRequest()
 		} else {
@@ -170,7 +170,7 @@ func (c *client) feedMachine() {
 		return
 	}
 	for c.m.WantClient() {
-		text := p.stream.Text()
+		text := p.stream.Input()
 		if len(text) == 0 {
 			return
 		}
@@ -192,7 +192,7 @@ func (c *client) feedMachine() {
 // consumeLent removes the input that the machine has processed from the stream.
 func (p *h2Request) consumeLent() {
 	if p.lent > 0 {
-		if p.stream.Took(p.lent) {
+		if p.stream.Consume(p.lent) {
 			p.conn.queueFlush()
 		}
 		p.lent = 0
@@ -300,7 +300,7 @@ func (x *h2Conn) handleDeadline() {
 		if len(x.requests) == 0 && x.stillReceiving() {
 			x.Touch()
 		}
-		idle, err := x.Idle()
+		idle, err := x.CheckIdle()
 		c.tightenDeadline(idle)
 		if err != nil {
 			x.flush()
@@ -473,7 +473,7 @@ func (x *h2Conn) endRequests(notify func(*exchange.Machine)) {
 		notify(r.m)
 		r.runActions()
 	}
-	for st := x.News(); st != nil; st = x.News() { // requests that have not begun
+	for st := x.NextReady(); st != nil; st = x.NextReady() { // requests that have not begun
 		x.Close(st)
 	}
 	x.slots.Close()

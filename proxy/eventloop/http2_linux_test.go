@@ -35,7 +35,7 @@ func TestWindowIsReturned(t *testing.T) {
 	if err := x.Receive(upload(100 << 10)); err != nil {
 		t.Fatal(err)
 	}
-	p := &h2Request{conn: x, stream: x.News()}
+	p := &h2Request{conn: x, stream: x.NextReady()}
 	x.Output()
 	x.Sent()
 	for _, c := range []struct {

@@ -12,32 +12,33 @@ import (
 // connection has ended.
 var errGone = errors.New("http/2 stream ended early")
 
-// connState is a connection with its streams.
+// connState is the part that connections to clients and to backends have in common.
 type connState struct {
 	conn  *rawconn.Conn
-	stall time.Duration // time limit for each write
+	stall time.Duration // timeout for each write
 
-	mu       sync.Mutex
-	m        *machine
-	moved    rawconn.Instant // when a stream last sent data
-	flushing bool
-	spare    []byte
-	err      error // set when the connection has failed
-	waiting  []*stream
+	mu             sync.Mutex // guards the fields below, the machine and all streams
+	m              *machine
+	lastDataAt     rawconn.Instant // when a stream last sent data
+	flushing       bool            // a goroutine is writing the output
+	spareOutput    []byte          // swapped with the machine's output buffer for each write
+	err            error           // set when the connection has failed
+	blockedWriters []*stream       // waiting for the connection's window, or for output to be written
 
-	tell  func() // asks the event loop to write; nil: goroutines read and write
-	asked bool   // since the loop has last written
-	news  []*stream
+	// These fields are used only by a Session.
+	wakeLoop     func()    // asks the event loop to write; nil if goroutines do the I/O
+	loopWoken    bool      // wakeLoop has been called since the loop last took the output
+	readyStreams []*stream // see Session.NextReady
 }
 
 // readSize is the size of a read.
 const readSize = 32 << 10
 
-// readBuffers holds the buffers of readers.
+// readBuffers pools the buffers of the goroutines that read from connections.
 var readBuffers = sync.Pool{New: func() any { return new([readSize]byte) }}
 
-// take passes received bytes to the machine.
-func (s *connState) take(p []byte) error {
+// receive passes received bytes to the machine, and writes any output that they cause.
+func (s *connState) receive(p []byte) error {
 	s.mu.Lock()
 	err := s.m.Receive(p)
 	s.mu.Unlock()
@@ -45,14 +46,14 @@ func (s *connState) take(p []byte) error {
 	return err
 }
 
-// flush writes the machine's output, unless another goroutine is doing so already, which
-// then writes this as well.
+// flush writes the machine's output. If another goroutine is already writing, that goroutine writes
+// the new output too. In a Session, flush asks the event loop to write.
 func (s *connState) flush() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.tell != nil {
+	if s.wakeLoop != nil {
 		if len(s.m.Output()) > 0 {
-			s.ask()
+			s.requestWrite()
 		}
 		return
 	}
@@ -61,51 +62,52 @@ func (s *connState) flush() {
 	}
 	s.flushing = true
 	for len(s.m.Output()) > 0 && s.err == nil {
-		out := s.m.Swap(s.spare)
+		out := s.m.Swap(s.spareOutput)
 		s.mu.Unlock()
 		err := s.conn.Write(out, s.stall)
 		s.mu.Lock()
-		if s.spare = out[:0]; cap(out) > 2*outputLimit {
-			s.spare = nil
+		s.spareOutput = out[:0]
+		if cap(out) > 2*outputLimit {
+			s.spareOutput = nil
 		}
 		if err != nil {
 			s.fail(err)
 		}
-		s.wakeWaiting()
+		s.wakeBlockedWriters()
 	}
 	s.flushing = false
 }
 
-// wakeWaiting wakes the streams that wait to send. s.mu is held.
-func (s *connState) wakeWaiting() {
-	for _, st := range s.waiting {
+// wakeBlockedWriters wakes the streams that are waiting to send. s.mu must be held.
+func (s *connState) wakeBlockedWriters() {
+	for _, st := range s.blockedWriters {
 		st.wakeWriter()
 	}
-	s.waiting = s.waiting[:0]
+	s.blockedWriters = s.blockedWriters[:0]
 }
 
-// fail closes the connection and ends all of its streams. s.mu is held.
+// fail closes the connection and ends all of its streams. s.mu must be held.
 func (s *connState) fail(err error) {
 	if s.err != nil {
 		return
 	}
-	s.lose(err)
+	s.loseStreams(err)
 	_ = s.conn.Close()
 }
 
-// lose ends all streams. s.mu is held.
-func (s *connState) lose(err error) {
+// loseStreams records err and marks all streams as lost. s.mu must be held.
+func (s *connState) loseStreams(err error) {
 	s.err = err
 	for _, hs := range s.m.All() {
 		if st, ok := hs.Owner.(*stream); ok {
 			st.markLost()
 		}
 	}
-	s.wakeWaiting()
+	s.wakeBlockedWriters()
 }
 
-// end writes remaining output and closes the connection. s.mu is not held.
-func (s *connState) end(err error) {
+// flushAndClose writes the remaining output and closes the connection. s.mu must not be held.
+func (s *connState) flushAndClose(err error) {
 	s.flush()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,10 +128,10 @@ func streamReset(hs *streamState) {
 	}
 }
 
-// window implements handler.Window for both sides.
-func (s *connState) window(hs *streamState) {
+// windowOpened implements handler.Window for both sides.
+func (s *connState) windowOpened(hs *streamState) {
 	if hs == nil {
-		s.wakeWaiting()
+		s.wakeBlockedWriters()
 		return
 	}
 	if st, ok := hs.Owner.(*stream); ok {

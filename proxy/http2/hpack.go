@@ -6,39 +6,43 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// encoder writes header blocks (RFC 7541). A field that was sent before is found by comparing it with those in the
-// table, which are few, and takes no memory.
+// encoder writes HPACK header blocks (RFC 7541). Unlike the encoder of x/net, it finds a repeated
+// header by a linear search of the dynamic table. The table is small, so this is fast and does not
+// allocate.
 type encoder struct {
-	block []byte
+	block []byte // the header block being built
 
-	table   []tableEntry // the newest last
-	size    int          // as section 4.1 counts it
+	table   []tableEntry // the dynamic table, newest entry last
+	size    int          // size of the table as section 4.1 defines it
 	limit   int
-	resized bool // since the last block
-	emptied bool // more than once
+	resized bool // limit has changed since the last block
+	emptied bool // it has changed more than once, and the table has been emptied
 }
 
 type tableEntry struct{ name, value string }
 
 func (e *tableEntry) size() int { return len(e.name) + len(e.value) + 32 }
 
-// Representations of a field (section 6), and how many bits of their first byte belong to a number.
+// The first byte of each representation (section 6). The comment gives the number of bits in that
+// byte that belong to the following integer.
 const (
 	fieldIndexed = 0x80 // 7
 	fieldAdded   = 0x40 // 6
 	tableResized = 0x20 // 5
 	fieldSecret  = 0x10 // 4
-	huffmanCoded = 0x80 // 7, of a string
+	huffmanCoded = 0x80 // 7; marks a string
 )
 
-// Resize sets the size of the table.
+// Resize changes the size limit of the dynamic table.
 func (e *encoder) Resize(limit int) {
 	if limit == e.limit {
 		return
 	}
-	// Smaller, and larger again before the next block: both are announced (section 4.2), the smaller one as 0,
-	// because Go's decoder refuses a second size behind one that leaves fields in the table.
-	if e.emptied = e.resized; e.emptied {
+	// If the limit changes several times between two blocks, the smallest and the final value must
+	// both be announced (section 4.2). The encoder empties the table and announces 0 as the
+	// smallest, because Go's decoder rejects a second size update unless the table is empty.
+	e.emptied = e.resized
+	if e.emptied {
 		e.limit = 0
 		e.evict(0)
 	}
@@ -49,46 +53,48 @@ func (e *encoder) Resize(limit int) {
 // Reset begins the next block.
 func (e *encoder) Reset() { e.block = e.block[:0] }
 
-// Add adds a field to the block. secret keeps it out of the table. It does not keep value.
+// Add adds a header to the block. If secret is true, the header is never put into a table. Add
+// copies name and value if it keeps them.
 func (e *encoder) Add(name, value string, secret bool) {
 	if e.resized {
 		if e.emptied {
-			e.number(tableResized, 5, 0)
+			e.appendInt(tableResized, 5, 0)
 		}
-		e.number(tableResized, 5, e.limit)
+		e.appendInt(tableResized, 5, e.limit)
 		e.resized, e.emptied = false, false
 	}
 	if !secret {
 		for i := len(e.table) - 1; i >= 0; i-- {
 			if t := &e.table[i]; t.value == value && t.name == name {
-				e.number(fieldIndexed, 7, staticSize+len(e.table)-i)
+				e.appendInt(fieldIndexed, 7, staticSize+len(e.table)-i)
 				return
 			}
 		}
 	}
 	known := staticFields[name]
-	if at := known.find(value); at > 0 && !secret {
-		e.number(fieldIndexed, 7, at)
+	if index := known.find(value); index > 0 && !secret {
+		e.appendInt(fieldIndexed, 7, index)
 		return
 	}
 	entry := tableEntry{name, value}
 	add := !secret && entry.size() <= e.limit
 	if add {
-		e.number(fieldAdded, 6, known.at)
+		e.appendInt(fieldAdded, 6, known.index)
 	} else {
-		e.number(fieldSecret, 4, known.at)
+		e.appendInt(fieldSecret, 4, known.index)
 	}
-	if known.at == 0 {
-		e.text(name)
+	if known.index == 0 {
+		e.appendString(name)
 	}
-	if e.text(value); add {
+	e.appendString(value)
+	if add {
 		e.evict(entry.size())
 		e.table = append(e.table, tableEntry{strings.Clone(name), strings.Clone(value)})
 		e.size += entry.size()
 	}
 }
 
-// evict removes the oldest entries until there is room for one of that size.
+// evict removes the oldest entries until the table has the given amount of room.
 func (e *encoder) evict(room int) {
 	n := 0
 	for ; e.size+room > e.limit && n < len(e.table); n++ {
@@ -101,52 +107,54 @@ func (e *encoder) evict(room int) {
 	}
 }
 
-// number appends n with a prefix of so many bits behind first (section 5.1).
-func (e *encoder) number(first byte, bits, n int) {
-	most := 1<<bits - 1
-	if n < most {
+// appendInt appends the integer n. Its prefix takes the given number of low bits of the byte first
+// (section 5.1).
+func (e *encoder) appendInt(first byte, bits, n int) {
+	prefixMax := 1<<bits - 1
+	if n < prefixMax {
 		e.block = append(e.block, first|byte(n))
 		return
 	}
-	e.block = append(e.block, first|byte(most))
-	for n -= most; n >= 0x80; n >>= 7 {
+	e.block = append(e.block, first|byte(prefixMax))
+	for n -= prefixMax; n >= 0x80; n >>= 7 {
 		e.block = append(e.block, byte(n)|0x80)
 	}
 	e.block = append(e.block, byte(n))
 }
 
-// text appends a string, in the shorter of its two forms (section 5.2).
-func (e *encoder) text(s string) {
+// appendString appends s, Huffman-coded if that is shorter (section 5.2).
+func (e *encoder) appendString(s string) {
 	if n := int(hpack.HuffmanEncodeLength(s)); n < len(s) {
-		e.number(huffmanCoded, 7, n)
+		e.appendInt(huffmanCoded, 7, n)
 		e.block = hpack.AppendHuffmanString(e.block, s)
 		return
 	}
-	e.number(0, 7, len(s))
+	e.appendInt(0, 7, len(s))
 	e.block = append(e.block, s...)
 }
 
 // staticSize is the number of entries in the static table.
 const staticSize = 61
 
-// staticField is a name in the static table (appendix A), with the values that stand there.
+// staticField is a name in the static table (appendix A), with the values that the table has for
+// it.
 type staticField struct {
-	at     int    // the first entry with the name
-	value  string // of that entry
-	others []string
+	index  int      // of the first entry with this name
+	value  string   // the value of that entry
+	others []string // the values of the following entries
 }
 
-// find returns the entry with that value, 0 if there is none.
+// find returns the index of the entry with the given value, or 0 if there is none.
 func (f *staticField) find(value string) int {
 	if value == "" {
 		return 0
 	}
 	if f.value == value {
-		return f.at
+		return f.index
 	}
 	for i, other := range f.others {
 		if other == value {
-			return f.at + 1 + i
+			return f.index + 1 + i
 		}
 	}
 	return 0
@@ -154,11 +162,11 @@ func (f *staticField) find(value string) int {
 
 var staticFields = func() map[string]staticField {
 	m := map[string]staticField{
-		":authority": {at: 1},
-		":method":    {at: 2, value: "GET", others: []string{"POST"}},
-		":path":      {at: 4, value: "/", others: []string{"/index.html"}},
-		":scheme":    {at: 6, value: "http", others: []string{"https"}},
-		":status":    {at: 8, value: "200", others: []string{"204", "206", "304", "400", "404", "500"}},
+		":authority": {index: 1},
+		":method":    {index: 2, value: "GET", others: []string{"POST"}},
+		":path":      {index: 4, value: "/", others: []string{"/index.html"}},
+		":scheme":    {index: 6, value: "http", others: []string{"https"}},
+		":status":    {index: 8, value: "200", others: []string{"204", "206", "304", "400", "404", "500"}},
 	}
 	for i, name := range []string{
 		"accept-charset", "accept-encoding", "accept-language", "accept-ranges", "accept", "access-control-allow-origin", "age", "allow",
@@ -168,7 +176,7 @@ var staticFields = func() map[string]staticField {
 		"proxy-authorization", "range", "referer", "refresh", "retry-after", "server", "set-cookie", "strict-transport-security",
 		"transfer-encoding", "user-agent", "vary", "via", "www-authenticate",
 	} {
-		m[name] = staticField{at: 15 + i}
+		m[name] = staticField{index: 15 + i}
 	}
 	return m
 }()

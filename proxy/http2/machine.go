@@ -12,154 +12,167 @@ const clientPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 // headerField is a header, trailer or pseudo-header field.
 type headerField = hpack.HeaderField
 
-// handler receives the events of a connection. A streamState stays the same until it has
-// ended on both sides or was reset.
+// handler receives the events of a machine. It gets the same *streamState for all events of one
+// stream.
 type handler interface {
-	// Headers is called with the fields of a message: a request on a server, a response on
-	// a client, which may follow interim responses, and then perhaps trailers. If end is
-	// set, nothing follows. If tooLong is set, the list exceeds the limit and is
-	// incomplete.
+	// Headers is called with each header list: a request on the server side, an interim or final
+	// response on the client side, or trailers. If end is true, nothing follows on the stream. If
+	// tooLong is true, the list exceeded the limit and is incomplete.
 	Headers(s *streamState, fields []headerField, end, tooLong bool)
-	// Data is called with a part of a body, which must later be passed to Consume. p is
-	// valid only during the call.
+	// Data is called with a part of a body. The handler must later pass its size to Consume or
+	// Discard. p is valid only during the call.
 	Data(s *streamState, p []byte, end bool)
 	// Reset is called when the peer resets a stream, or when this side does so because of
 	// an error of the peer. It is not called for machine.Reset.
 	Reset(s *streamState, code errorCode)
-	// Window is called when the send window of s has grown or, with nil, that of all
-	// streams.
+	// Window is called when the send window of s has grown. s is nil for the window of the
+	// connection.
 	Window(s *streamState)
-	// GoAway is called when the peer will not answer streams above last.
+	// GoAway is called when the peer announces that it will not process streams above last.
 	GoAway(last uint32, code errorCode)
 }
 
-// streamState is a request with its response.
+// streamState is the protocol state of one stream.
 type streamState struct {
 	// ID is the stream identifier.
 	ID uint32
 	// Owner is for the use of the handler.
 	Owner any
 
-	send      int64 // send window
-	recv      int64 // receive window
-	consumed  int64 // received bytes that were consumed, without a WINDOW_UPDATE yet
-	grown     int64 // by how much its receive window has grown
-	length    int64 // Content-Length, -1 for none
-	got       int64
-	gotFinal  bool // the request or the final response has been received
-	sentEnd   bool
-	remoteEnd bool
+	sendWindow int64
+	recvWindow int64
+	consumed   int64 // bytes that were consumed but not yet announced in a WINDOW_UPDATE
+	grown      int64 // how much the receive window has grown beyond streamWindow
+
+	contentLength int64 // of the peer's message, or -1
+	bodyReceived  int64
+	gotFinal      bool // the headers of the request or of the final response have been received
+
+	// The two directions end independently. The stream is closed when both have ended.
+	sentEnd     bool
+	receivedEnd bool
 }
 
 // Ended reports whether the peer has ended its side of s.
-func (s *streamState) Ended() bool { return s.remoteEnd }
+func (s *streamState) Ended() bool { return s.receivedEnd }
 
-// machine is one side of a connection. Create it with newServerMachine or newClientMachine.
-// It is not safe for concurrent use.
+// machine implements the protocol for one side of a connection. Create it with newServerMachine or
+// newClientMachine. It is not safe for concurrent use.
 type machine struct {
-	h      handler
-	client bool
-	own    settings
-	peer   settings
+	h           handler
+	isClient    bool
+	ownSettings settings
+	peer        settings
 
-	in      []byte // an incomplete frame
-	out     []byte
-	preface int  // bytes of the preface received
-	settled bool // the peer's settings have been received
+	in          []byte // an incomplete frame
+	out         []byte
+	prefaceLen  int  // bytes of the client preface that have been received
+	gotSettings bool // the peer's settings have been received
 
-	dec     *hpack.Decoder
-	enc     encoder
-	fields  []headerField
-	size    int // size of fields as section 10.5.1 counts it
-	tooLong bool
+	dec        *hpack.Decoder
+	enc        encoder
+	fields     []headerField
+	fieldsSize int  // size of fields as section 6.5.2 defines it
+	tooLong    bool // fields is incomplete because it exceeded maxHeaderList
 
 	block struct { // the header block being received
-		stream  uint32
-		open    bool
-		end     bool
-		self    bool // the priority names its own stream
-		bytes   []byte
-		pending bool // bytes is incomplete: a CONTINUATION follows
+		stream        uint32
+		open          bool   // the block is incomplete, so only CONTINUATION may follow
+		end           bool   // the HEADERS frame had END_STREAM
+		selfDependent bool   // its priority depends on its own stream, which is an error
+		bytes         []byte // the fragments so far, if there are several
+		pending       bool   // bytes is in use
 	}
 
-	streams  map[uint32]*streamState
-	last     uint32 // highest stream that the peer opened
-	next     uint32 // next stream that this side opens
-	closed   [128]uint32
-	closedAt int
-	resets   int // streams that the peer reset, or made this side reset, before the response was complete, in this minute
-	served   int // streams that ended normally, in this minute
-	overhead int // frames without content, less credits for useful ones
+	streams        map[uint32]*streamState
+	lastPeerStream uint32 // the highest stream that the peer has opened
+	nextStreamID   uint32 // the next stream that this side will open
 
-	send     int64
-	recv     int64
-	consumed int64 // negative: the window shrinks by as much
-	grown    int64 // of the receive windows of all streams
+	// recentlyClosedIDs is a ring buffer. Each entry is a stream ID shifted left by one, with the
+	// lowest bit set if further frames for the stream are to be ignored.
+	recentlyClosedIDs [128]uint32
+	closedCount       int
 
-	leaving bool // GOAWAY has been sent: no new streams
-	gone    bool // GOAWAY has been received
-	err     error
+	// These counters detect abuse. NextMinute resets them.
+	resets    int // streams that the peer has reset, or has made this side reset
+	completed int // streams that have ended normally
+	overhead  int // frames without content, minus the credits for useful frames
+
+	// Flow control of the connection.
+	sendWindow int64
+	recvWindow int64
+	consumed   int64 // as in streamState; a negative value shrinks the window
+	grown      int64 // the sum of streamState.grown
+
+	sentFinalGoAway bool // new streams from the peer are ignored
+	gotGoAway       bool
+	err             error // the connection error that has ended the connection
 }
 
 // Limits on the memory that a peer can use.
 const (
-	connWindow   = 1 << 20
-	streamWindow = 128 << 10
-	maxGrowth    = 512 << 10 // of the receive windows, while bodies are consumed as they come
-	maxBlock     = 64 << 10  // a compressed header block
-	maxList      = 48 << 10  // fields of a message, with 32 bytes of overhead each
-	maxOutput    = 1 << 20   // unsent output
+	connWindow     = 1 << 20
+	streamWindow   = 128 << 10
+	maxGrowth      = 512 << 10 // total growth of the receive windows while bodies are consumed promptly
+	maxHeaderBlock = 64 << 10  // a compressed header block
+	maxHeaderList  = 48 << 10  // a decoded header list, with 32 bytes of overhead for each header
+	maxOutput      = 1 << 20   // unsent output
 
-	// resetAllowance is how many requests more than were answered may be canceled in a
+	// resetAllowance is by how many the canceled requests may outnumber the completed requests in a
 	// minute. A browser that leaves a page cancels up to 100 at once.
 	resetAllowance = 1000
 
-	// Frames without content that a client may send in a minute; see countFrame.
+	// overheadAllowance is the number of frames without content that a client may send in a minute;
+	// see countFrame.
 	overheadAllowance = 10_000
 	// overheadCredit is how many such frames a useful frame permits: WINDOW_UPDATE for
 	// the stream and the connection, and PING.
 	overheadCredit = 4
 )
 
-// outputLimit is the amount of unsent output at which Data stops.
+// outputLimit is the amount of unsent output at which machine.Data stops accepting data.
 const outputLimit = 128 << 10
 
-// newServerMachine returns the machine of a server that allows this many concurrent
-// streams. Its output holds the server's settings.
+// newServerMachine returns a machine for the server side, which allows the given number of
+// concurrent streams. Its output already holds the server's settings.
 func newServerMachine(h handler, streams int) *machine {
 	m := newMachine(h, settings{Streams: uint32(streams), Connect: true})
-	m.next = 2
-	m.greet()
+	m.nextStreamID = 2
+	m.sendSettings()
 	return m
 }
 
-// newClientMachine returns the machine of a client. Its output holds the preface and the
-// client's settings.
+// newClientMachine returns a machine for the client side. Its output already holds the preface and
+// the client's settings.
 func newClientMachine(h handler) *machine {
 	m := newMachine(h, settings{NoPush: true, Streams: defaultSettings().Streams})
-	m.client, m.next, m.preface = true, 1, len(clientPreface)
+	m.isClient = true
+	m.nextStreamID = 1
+	m.prefaceLen = len(clientPreface) // a client expects none
 	m.out = append(m.out, clientPreface...)
-	m.greet()
+	m.sendSettings()
 	return m
 }
 
 func newMachine(h handler, own settings) *machine {
-	own.TableSize, own.Window, own.HeaderList = defaultSettings().TableSize, streamWindow, maxList
-	m := &machine{h: h, own: own, peer: defaultSettings(), streams: map[uint32]*streamState{}, send: int64(defaultSettings().Window), recv: connWindow}
-	m.dec = hpack.NewDecoder(own.TableSize, m.field)
-	m.dec.SetMaxStringLength(maxList)
+	own.TableSize = defaultSettings().TableSize
+	own.Window, own.HeaderList = streamWindow, maxHeaderList
+	m := &machine{h: h, ownSettings: own, peer: defaultSettings(), streams: map[uint32]*streamState{}, sendWindow: int64(defaultSettings().Window), recvWindow: connWindow}
+	m.dec = hpack.NewDecoder(own.TableSize, m.addDecodedField)
+	m.dec.SetMaxStringLength(maxHeaderList)
 	m.enc.limit = int(defaultSettings().TableSize)
 	return m
 }
 
-func (m *machine) greet() {
-	m.out = m.own.append(m.out)
-	m.out = appendUint32Frame(m.out, frameWindow, 0, connWindow-defaultSettings().Window)
+func (m *machine) sendSettings() {
+	m.out = m.ownSettings.append(m.out)
+	m.out = appendUint32Frame(m.out, frameWindowUpdate, 0, connWindow-defaultSettings().Window)
 }
 
-// field adds a decoded field to the current header block.
-func (m *machine) field(f headerField) {
-	if m.size += int(f.Size()); m.size > maxList {
+// addDecodedField adds a decoded field to the current header block.
+func (m *machine) addDecodedField(f headerField) {
+	m.fieldsSize += int(f.Size())
+	if m.fieldsSize > maxHeaderList {
 		m.tooLong = true
 		return
 	}
@@ -192,8 +205,8 @@ func (m *machine) All() []*streamState {
 	return all
 }
 
-// Receive processes bytes from the peer. Errors are of type *connectionError: the last
-// output is the GOAWAY for it, and the connection must be closed after sending it.
+// Receive processes bytes from the peer. Any error is a *connectionError. The output then ends with
+// a GOAWAY frame, and the caller must close the connection after sending it.
 func (m *machine) Receive(p []byte) error {
 	if m.err != nil {
 		return m.err
@@ -201,60 +214,62 @@ func (m *machine) Receive(p []byte) error {
 	if err := m.receive(p); err != nil {
 		m.err = err
 		e := err.(*connectionError)
-		m.out = appendGoAway(m.out, m.last, e.Code, e.Reason)
-		m.leaving = true
+		m.out = appendGoAway(m.out, m.lastPeerStream, e.Code, e.Reason)
+		m.sentFinalGoAway = true
 	}
 	return m.err
 }
 
 func (m *machine) receive(p []byte) error {
-	for m.preface < len(clientPreface) {
+	for m.prefaceLen < len(clientPreface) {
 		if len(p) == 0 {
 			return nil
 		}
-		if p[0] != clientPreface[m.preface] {
+		if p[0] != clientPreface[m.prefaceLen] {
 			return connError(codeProtocol, "no connection preface")
 		}
-		m.preface++
+		m.prefaceLen++
 		p = p[1:]
 	}
 	if len(m.in) > 0 {
 		m.in = append(m.in, p...)
 		p = m.in
 	}
-	for len(p) >= headerLen {
-		h := parseHeader(p)
+	for len(p) >= frameHeaderLen {
+		h := parseFrameHeader(p)
 		if h.size > maxFrame {
-			return connError(codeFrameSize, "a frame is above SETTINGS_MAX_FRAME_SIZE")
+			return connError(codeFrameSize, "a frame exceeds SETTINGS_MAX_FRAME_SIZE")
 		}
-		if len(p) < headerLen+h.size {
+		if len(p) < frameHeaderLen+h.size {
 			break
 		}
-		if err := m.frame(h, p[headerLen:headerLen+h.size]); err != nil {
+		if err := m.handleFrame(h, p[frameHeaderLen:frameHeaderLen+h.size]); err != nil {
 			return err
 		}
-		if m.countFrame(h); !m.client && m.overhead > overheadAllowance {
+		m.countFrame(h)
+		if !m.isClient && m.overhead > overheadAllowance {
 			return connError(codeEnhanceYourCalm, "too many frames without content")
 		}
 		if len(m.out) > maxOutput {
-			return connError(codeEnhanceYourCalm, "the peer does not read what it asks for")
+			return connError(codeEnhanceYourCalm, "the peer does not read its responses")
 		}
-		// Canceled requests cost the client nothing (CVE-2023-44487, CVE-2025-8671).
-		if !m.client && m.resets > resetAllowance+m.served {
+		// A canceled request costs the client nothing, but starts work on the server
+		// (CVE-2023-44487, CVE-2025-8671).
+		if !m.isClient && m.resets > resetAllowance+m.completed {
 			return connError(codeEnhanceYourCalm, "most requests are canceled")
 		}
-		p = p[headerLen+h.size:]
+		p = p[frameHeaderLen+h.size:]
 	}
 	m.in = append(m.in[:0], p...)
 	return nil
 }
 
-// countFrame counts frames that cost work and carry nothing: PING, SETTINGS, PRIORITY,
-// WINDOW_UPDATE, empty DATA and CONTINUATION, and unknown ones.
-func (m *machine) countFrame(h header) {
+// countFrame counts frames that cause work but carry no content: PING, SETTINGS, PRIORITY,
+// WINDOW_UPDATE, empty DATA and CONTINUATION frames, and unknown frames.
+func (m *machine) countFrame(h frameHeader) {
 	switch h.kind {
 	case frameData, frameHeaders, frameContinuation:
-		if h.size > 0 || h.has(flagEndStream) && h.kind != frameContinuation {
+		if h.size > 0 || (h.has(flagEndStream) && h.kind != frameContinuation) {
 			m.creditFrame()
 			return
 		}
@@ -262,18 +277,19 @@ func (m *machine) countFrame(h header) {
 	m.overhead++
 }
 
-// creditFrame permits more frames without content.
+// creditFrame rewards a useful frame by allowing more frames without content.
 func (m *machine) creditFrame() { m.overhead = max(m.overhead-overheadCredit, 0) }
 
-// NextMinute starts the next period of the allowances. A connection may live for days on
-// keep-alive PINGs, or carry requests that always end with their client's patience.
-func (m *machine) NextMinute() { m.overhead, m.resets, m.served = 0, 0, 0 }
+// NextMinute resets the abuse counters. Without that, a legitimate connection would eventually
+// reach a limit: it may live for days on keepalive PINGs, or carry long polls that the client
+// always cancels.
+func (m *machine) NextMinute() { m.overhead, m.resets, m.completed = 0, 0, 0 }
 
 // CountReset counts a stream that the caller resets because of an error of the peer.
 func (m *machine) CountReset() { m.resets++ }
 
-func (m *machine) frame(h header, p []byte) error {
-	if !m.settled && (h.kind != frameSettings || h.has(flagAck)) {
+func (m *machine) handleFrame(h frameHeader, p []byte) error {
+	if !m.gotSettings && (h.kind != frameSettings || h.has(flagAck)) {
 		return connError(codeProtocol, "the first frame is not SETTINGS")
 	}
 	if m.block.open && (h.kind != frameContinuation || h.stream != m.block.stream) {
@@ -281,68 +297,69 @@ func (m *machine) frame(h header, p []byte) error {
 	}
 	switch h.kind {
 	case frameData:
-		return m.data(h, p)
+		return m.handleData(h, p)
 	case frameHeaders:
-		return m.headers(h, p)
+		return m.handleHeaders(h, p)
 	case framePriority:
-		return m.priority(h, p)
+		return m.handlePriority(h, p)
 	case frameReset:
-		return m.reset(h, p)
+		return m.handleReset(h, p)
 	case frameSettings:
-		return m.settings(h, p)
+		return m.handleSettings(h, p)
 	case framePush:
 		return connError(codeProtocol, "PUSH_PROMISE is not allowed")
 	case framePing:
-		return m.ping(h, p)
+		return m.handlePing(h, p)
 	case frameGoAway:
-		return m.goAway(h, p)
-	case frameWindow:
-		return m.window(h, p)
+		return m.handleGoAway(h, p)
+	case frameWindowUpdate:
+		return m.handleWindowUpdate(h, p)
 	case frameContinuation:
-		return m.continuation(h, p)
+		return m.handleContinuation(h, p)
 	}
 	return nil // unknown types must be ignored
 }
 
 // isIdle reports whether the stream has not been opened yet.
 func (m *machine) isIdle(id uint32) bool {
-	if (id&1 == 1) == m.client { // opened by this side
-		return id >= m.next
+	if (id&1 == 1) == m.isClient { // opened by this side
+		return id >= m.nextStreamID
 	}
-	return id > m.last
+	return id > m.lastPeerStream
 }
 
-// removeStream removes s from the open streams and keeps its ID for a while, because
-// the peer may still send frames for it. quiet means that these are to be ignored.
+// removeStream removes s from the open streams. It remembers the ID for a while, because the peer
+// may still send frames for the stream. If quiet is true, such frames are ignored instead of being
+// errors.
 func (m *machine) removeStream(s *streamState, quiet bool) {
 	delete(m.streams, s.ID)
-	m.shrink(s)
+	m.undoWindowGrowth(s)
 	mark := s.ID << 1
 	if quiet {
 		mark |= 1
 	}
-	m.closed[m.closedAt%len(m.closed)] = mark
-	m.closedAt++
+	m.recentlyClosedIDs[m.closedCount%len(m.recentlyClosedIDs)] = mark
+	m.closedCount++
 }
 
-// recentlyClosed reports whether the stream was closed recently, and whether quietly: by a
-// reset that the peer may not have seen yet.
-func (m *machine) recentlyClosed(id uint32) (lately, quiet bool) {
-	for _, mark := range m.closed {
+// recentlyClosed reports whether the stream was closed recently. quiet is true if this side has
+// reset it, which the peer may not have seen yet.
+func (m *machine) recentlyClosed(id uint32) (found, quiet bool) {
+	for _, mark := range m.recentlyClosedIDs {
 		if mark>>1 == id {
-			lately, quiet = true, quiet || mark&1 == 1
+			found, quiet = true, quiet || mark&1 == 1
 		}
 	}
-	return lately, quiet
+	return found, quiet
 }
 
-// finish removes s if both sides have ended.
-func (m *machine) finish(s *streamState) {
-	if s.remoteEnd {
-		m.shrink(s)
+// removeIfEnded removes s if both sides have ended.
+func (m *machine) removeIfEnded(s *streamState) {
+	if s.receivedEnd {
+		m.undoWindowGrowth(s)
 	}
-	if s.sentEnd && s.remoteEnd {
-		m.served++
+	if s.sentEnd && s.receivedEnd {
+		m.completed++
 		m.removeStream(s, false)
 	}
 }

@@ -70,7 +70,7 @@ func greeted() (*recorder, *machine) {
 func clientHello() []byte { return append([]byte(clientPreface), settingsFrame()...) }
 
 func settingsFrame(pairs ...uint32) []byte {
-	b := header{size: 6 * len(pairs) / 2, kind: frameSettings}.append(nil)
+	b := frameHeader{size: 6 * len(pairs) / 2, kind: frameSettings}.append(nil)
 	for i := 0; i < len(pairs); i += 2 {
 		b = binary.BigEndian.AppendUint16(b, uint16(pairs[i]))
 		b = binary.BigEndian.AppendUint32(b, pairs[i+1])
@@ -85,8 +85,8 @@ func must(err error) {
 }
 
 // frame returns a frame.
-func frame(k kind, flags uint8, stream uint32, payload string) []byte {
-	return append(header{size: len(payload), kind: k, flags: flags, stream: stream}.append(nil), payload...)
+func frame(k frameType, flags uint8, stream uint32, payload string) []byte {
+	return append(frameHeader{size: len(payload), kind: k, flags: flags, stream: stream}.append(nil), payload...)
 }
 
 // block encodes "name=value" words without using the dynamic table, so that it can be
@@ -146,17 +146,17 @@ func TestFaults(t *testing.T) {
 	}{
 		{"4.1 unknown frames are ignored", frame(99, 0xff, 7, "what"), ""},
 		{"4.1 extensions are ignored, CVE-2026-27141", join(frame(10, 0, 0, "a"), frame(11, 0, 1, "a"), frame(12, 0, 0, "a"), frame(13, 0, 1, ""), frame(14, 0, 0, ""), frame(15, 0, 0, ""), frame(16, 0, 0, "a")), ""},
-		{"4.2 too large", header{size: maxFrame + 1, kind: frameData, stream: 1}.append(nil), "goaway 0 FRAME_SIZE_ERROR"},
+		{"4.2 too large", frameHeader{size: maxFrame + 1, kind: frameData, stream: 1}.append(nil), "goaway 0 FRAME_SIZE_ERROR"},
 		{"4.3 broken block", frame(frameHeaders, ends, 1, "\x80"), "goaway 0 COMPRESSION_ERROR"},
 		{"4.3 block ends early", frame(frameHeaders, ends, 1, "\x00\x05ab"), "goaway 0 COMPRESSION_ERROR"},
 		{"5.1 DATA on an idle stream", frame(frameData, 0, 1, "x"), "goaway 0 PROTOCOL_ERROR"},
 		{"5.1 RST_STREAM on an idle stream", frame(frameReset, 0, 1, u32(8)), "goaway 0 PROTOCOL_ERROR"},
-		{"5.1 WINDOW_UPDATE on an idle stream", frame(frameWindow, 0, 1, u32(8)), "goaway 0 PROTOCOL_ERROR"},
+		{"5.1 WINDOW_UPDATE on an idle stream", frame(frameWindowUpdate, 0, 1, u32(8)), "goaway 0 PROTOCOL_ERROR"},
 		{"5.1 DATA behind the end", join(frame(frameHeaders, ends, 1, get), frame(frameData, 0, 1, "x")), "reset 1 STREAM_CLOSED"},
 		{"5.1 HEADERS behind the end", join(frame(frameHeaders, ends, 1, get), frame(frameHeaders, ends, 1, get)), "reset 1 STREAM_CLOSED"},
 		{"5.1 DATA behind a reset", join(open(1), frame(frameReset, 0, 1, u32(8)), frame(frameData, 0, 1, "x")), "reset 1 STREAM_CLOSED"},
 		{"5.1 HEADERS behind a reset", join(open(1), frame(frameReset, 0, 1, u32(8)), frame(frameHeaders, ends, 1, get)), "goaway 1 STREAM_CLOSED"},
-		{"5.1 late updates are ignored", join(open(1), frame(frameReset, 0, 1, u32(8)), frame(frameWindow, 0, 1, u32(8)), frame(frameReset, 0, 1, u32(8))), ""},
+		{"5.1 late updates are ignored", join(open(1), frame(frameReset, 0, 1, u32(8)), frame(frameWindowUpdate, 0, 1, u32(8)), frame(frameReset, 0, 1, u32(8))), ""},
 		{"5.1.1 even", frame(frameHeaders, ends, 2, get), "goaway 0 PROTOCOL_ERROR"},
 		{"5.1.1 going back", join(frame(frameHeaders, ends, 5, get), frame(frameHeaders, ends, 3, get)), "goaway 5 PROTOCOL_ERROR"},
 		{"5.3.1 HEADERS that depend on themselves", frame(frameHeaders, ends|flagPriority, 1, u32(1)+"\x00"+get), "reset 1 PROTOCOL_ERROR"},
@@ -186,12 +186,12 @@ func TestFaults(t *testing.T) {
 		{"6.7 PING size", frame(framePing, 0, 0, "1234"), "goaway 0 FRAME_SIZE_ERROR"},
 		{"6.8 GOAWAY on a stream", frame(frameGoAway, 0, 1, "12345678"), "goaway 0 PROTOCOL_ERROR"},
 		{"6.8 GOAWAY size", frame(frameGoAway, 0, 0, "1234"), "goaway 0 FRAME_SIZE_ERROR"},
-		{"6.9 nothing for the connection", frame(frameWindow, 0, 0, u32(0)), "goaway 0 PROTOCOL_ERROR"},
-		{"6.9 nothing for a stream", join(open(1), frame(frameWindow, 0, 1, u32(0))), "reset 1 PROTOCOL_ERROR"},
-		{"6.9 size", frame(frameWindow, 0, 0, "123"), "goaway 0 FRAME_SIZE_ERROR"},
-		{"6.9.1 the connection's window", frame(frameWindow, 0, 0, u32(maxWindow)), "goaway 0 FLOW_CONTROL_ERROR"},
-		{"6.9.1 a stream's window", join(open(1), frame(frameWindow, 0, 1, u32(maxWindow))), "reset 1 FLOW_CONTROL_ERROR"},
-		{"6.9.2 all windows", join(open(1), frame(frameWindow, 0, 1, u32(1)), settingsFrame(setWindow, maxWindow)), "goaway 1 FLOW_CONTROL_ERROR"},
+		{"6.9 nothing for the connection", frame(frameWindowUpdate, 0, 0, u32(0)), "goaway 0 PROTOCOL_ERROR"},
+		{"6.9 nothing for a stream", join(open(1), frame(frameWindowUpdate, 0, 1, u32(0))), "reset 1 PROTOCOL_ERROR"},
+		{"6.9 size", frame(frameWindowUpdate, 0, 0, "123"), "goaway 0 FRAME_SIZE_ERROR"},
+		{"6.9.1 the connection's window", frame(frameWindowUpdate, 0, 0, u32(maxWindow)), "goaway 0 FLOW_CONTROL_ERROR"},
+		{"6.9.1 a stream's window", join(open(1), frame(frameWindowUpdate, 0, 1, u32(maxWindow))), "reset 1 FLOW_CONTROL_ERROR"},
+		{"6.9.2 all windows", join(open(1), frame(frameWindowUpdate, 0, 1, u32(1)), settingsFrame(setWindow, maxWindow)), "goaway 1 FLOW_CONTROL_ERROR"},
 		{"6.10 CONTINUATION alone", frame(frameContinuation, flagEndHeaders, 1, get), "goaway 0 PROTOCOL_ERROR"},
 		{"6.10 interrupted", join(frame(frameHeaders, flagEndStream, 1, get[:2]), frame(framePing, 0, 0, "12345678")), "goaway 0 PROTOCOL_ERROR"},
 		{"6.10 another stream", join(frame(frameHeaders, flagEndStream, 1, get[:2]), frame(frameContinuation, flagEndHeaders, 3, get[2:])), "goaway 0 PROTOCOL_ERROR"},
@@ -317,8 +317,8 @@ func TestFloods(t *testing.T) {
 		most   int                    // repetitions that may be accepted
 	}{
 		{"rapid reset, CVE-2023-44487", nil, func(id uint32) []byte { return join(request(id), frame(frameReset, 0, id, u32(8))) }, resetAllowance + 1},
-		{"MadeYouReset, CVE-2025-8671: empty WINDOW_UPDATE", nil, func(id uint32) []byte { return join(request(id), frame(frameWindow, 0, id, u32(0))) }, resetAllowance + 1},
-		{"MadeYouReset: window overflow", nil, func(id uint32) []byte { return join(request(id), frame(frameWindow, 0, id, u32(maxWindow))) }, resetAllowance + 1},
+		{"MadeYouReset, CVE-2025-8671: empty WINDOW_UPDATE", nil, func(id uint32) []byte { return join(request(id), frame(frameWindowUpdate, 0, id, u32(0))) }, resetAllowance + 1},
+		{"MadeYouReset: window overflow", nil, func(id uint32) []byte { return join(request(id), frame(frameWindowUpdate, 0, id, u32(maxWindow))) }, resetAllowance + 1},
 		{"MadeYouReset: PRIORITY of 4 bytes", nil, func(id uint32) []byte { return join(request(id), frame(framePriority, 0, id, u32(0))) }, resetAllowance + 1},
 		{"MadeYouReset: PRIORITY on itself", nil, func(id uint32) []byte { return join(request(id), frame(framePriority, 0, id, u32(id)+"\x00")) }, resetAllowance + 1},
 		{"MadeYouReset: HEADERS after the end", nil, func(id uint32) []byte { return join(request(id), request(id)) }, resetAllowance + 1},
@@ -327,12 +327,12 @@ func TestFloods(t *testing.T) {
 			return join(frame(frameHeaders, flagEndHeaders, id, post), frame(frameData, 0, id, "12345"))
 		}, resetAllowance + 1},
 		{"reset flood, CVE-2019-9514: invalid requests", nil, func(id uint32) []byte { return frame(frameHeaders, ends, id, post) }, resetAllowance + 1},
-		{"CONTINUATION flood, CVE-2023-45288", frame(frameHeaders, flagEndStream, 1, get), func(uint32) []byte { return frame(frameContinuation, 0, 1, strings.Repeat("x", 1000)) }, maxBlock / 1000},
+		{"CONTINUATION flood, CVE-2023-45288", frame(frameHeaders, flagEndStream, 1, get), func(uint32) []byte { return frame(frameContinuation, 0, 1, strings.Repeat("x", 1000)) }, maxHeaderBlock / 1000},
 		{"CONTINUATION flood: empty frames", frame(frameHeaders, flagEndStream, 1, get), func(uint32) []byte { return frame(frameContinuation, 0, 1, "") }, overheadAllowance},
 		{"PING flood, CVE-2019-9512", nil, func(uint32) []byte { return frame(framePing, 0, 0, "12345678") }, overheadAllowance},
 		{"SETTINGS flood, CVE-2019-9515", nil, func(uint32) []byte { return settingsFrame(setWindow, 100) }, overheadAllowance},
 		{"PRIORITY flood, CVE-2019-9513", upload(1), func(uint32) []byte { return frame(framePriority, 0, 1, u32(0)+"\x00") }, overheadAllowance + overheadCredit},
-		{"WINDOW_UPDATE flood", upload(1), func(uint32) []byte { return frame(frameWindow, 0, 1, u32(1)) }, overheadAllowance + overheadCredit},
+		{"WINDOW_UPDATE flood", upload(1), func(uint32) []byte { return frame(frameWindowUpdate, 0, 1, u32(1)) }, overheadAllowance + overheadCredit},
 		{"empty frames flood, CVE-2019-9518", upload(1), func(uint32) []byte { return frame(frameData, 0, 1, "") }, overheadAllowance + overheadCredit},
 		{"unknown frames", nil, func(uint32) []byte { return frame(99, 0, 0, "") }, overheadAllowance},
 	} {
@@ -363,7 +363,7 @@ func TestDataDribble(t *testing.T) {
 	body, sent := make([]byte, 1<<20), 0
 	var err error
 	for err == nil && sent < 1<<15 {
-		err = m.Receive(frame(frameWindow, 0, 1, u32(1)))
+		err = m.Receive(frame(frameWindowUpdate, 0, 1, u32(1)))
 		sent += m.Data(s, body[sent:], true)
 		m.Swap(nil)
 	}
@@ -385,7 +385,7 @@ func TestHonestOverhead(t *testing.T) {
 			t.Fatalf("frame %d: %d bytes sent", i, n)
 		}
 		m.Swap(nil)
-		must(m.Receive(append(frame(frameWindow, 0, 0, u32(10)), frame(frameWindow, 0, 1, u32(10))...)))
+		must(m.Receive(append(frame(frameWindowUpdate, 0, 0, u32(10)), frame(frameWindowUpdate, 0, 1, u32(10))...)))
 		must(m.Receive(frame(framePing, 0, 0, "12345678")))
 	}
 	for range 3 { // minutes with nothing but PINGs
@@ -421,10 +421,10 @@ func TestGoAway(t *testing.T) {
 	must(m.Receive(frame(frameHeaders, ends, 3, get)))
 	m.GoAway(true)
 	must(m.Receive(frame(frameHeaders, ends, 5, get)))
-	if got, want := outcome(t, m.Output()), fmt.Sprintf("goaway %d NO_ERROR goaway 3 NO_ERROR", maxStream); got != want {
+	if got, want := outcome(t, m.Output()), fmt.Sprintf("goaway %d NO_ERROR goaway 3 NO_ERROR", maxStreamID); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if len(w.log) != 2 || !m.GoneAway() || m.CanOpen() {
+	if len(w.log) != 2 || !m.GoneAway() || m.CanOpenEventually() {
 		t.Error(w.said())
 	}
 	must(m.Receive(frame(frameGoAway, 0, 0, u32(0)+u32(0)))) // the client sends GOAWAY, too
@@ -541,7 +541,7 @@ func TestResponses(t *testing.T) {
 		t.Error(got)
 	}
 	must(m.Receive(frame(frameGoAway, 0, 0, u32(1)+u32(0))))
-	if m.Open() != nil || m.CanOpen() {
+	if m.Open() != nil || m.CanOpenEventually() {
 		t.Error("opened a stream after GOAWAY")
 	}
 }
@@ -562,7 +562,7 @@ func FuzzServer(f *testing.F) {
 			m.Headers(s, false)
 			m.Data(s, make([]byte, 100_000), true)
 		}
-		if len(m.in) > maxFrame+headerLen || len(m.block.bytes) > maxBlock || m.Streams() > 10 {
+		if len(m.in) > maxFrame+frameHeaderLen || len(m.block.bytes) > maxHeaderBlock || m.Streams() > 10 {
 			t.Fatalf("buffers %d and %d bytes, %d streams", len(m.in), len(m.block.bytes), m.Streams())
 		}
 		held := 0

@@ -18,24 +18,24 @@ import (
 
 // PoolConfig configures a Pool. Dial is required.
 type PoolConfig struct {
-	// Dial makes a connection for HTTP/2 with prior knowledge.
+	// Dial opens a connection on which HTTP/2 can begin at once.
 	Dial func(context.Context) (net.Conn, error)
 	// Idle is how long a connection without requests is kept (default 30s).
 	Idle time.Duration
-	// Stall is the time limit for each write (default 30s).
+	// Stall is the timeout for each write (default 30s).
 	Stall time.Duration
-	// Spares limits the connections that are kept without requests (nil: no limit).
+	// Spares limits the number of connections without requests (nil: no limit).
 	Spares *rawconn.Spares
 }
 
-// Pool holds the connections to one server. Create it with NewPool. It is safe for
+// Pool holds the connections to one backend. Create it with NewPool. It is safe for
 // concurrent use.
 type Pool struct {
 	cfg PoolConfig
 
 	mu      sync.Mutex
-	conns   []*serverConn
-	dialing chan struct{} // closed when the connection attempt has ended
+	conns   []*backendConn
+	dialing chan struct{} // not nil during a connection attempt, and closed at its end
 	closed  bool
 	wg      sync.WaitGroup
 }
@@ -51,8 +51,8 @@ func NewPool(cfg PoolConfig) *Pool {
 	return &Pool{cfg: cfg}
 }
 
-// Dial returns a connection for one request: the caller speaks HTTP/1.1 on it, the server
-// HTTP/2. It connects to the server only if no existing connection has a free stream.
+// Dial returns a stream for one request. The caller writes the request and reads the response as
+// HTTP/1.1 text. Dial opens a new connection only if no existing connection has a free stream.
 func (p *Pool) Dial(ctx context.Context) (net.Conn, error) {
 	for {
 		p.mu.Lock()
@@ -63,14 +63,14 @@ func (p *Pool) Dial(ctx context.Context) (net.Conn, error) {
 		for _, c := range p.conns {
 			if c.reserve() {
 				p.mu.Unlock()
-				return c.stream(), nil
+				return c.newRequestStream(), nil
 			}
 		}
 		wait := p.dialing
 		if wait == nil {
 			p.dialing = make(chan struct{})
 			p.mu.Unlock()
-			if err := p.grow(ctx); err != nil {
+			if err := p.addConn(ctx); err != nil {
 				return nil, err
 			}
 			continue
@@ -84,8 +84,8 @@ func (p *Pool) Dial(ctx context.Context) (net.Conn, error) {
 	}
 }
 
-// grow adds a connection.
-func (p *Pool) grow(ctx context.Context) error {
+// addConn opens a connection and adds it to the pool. The caller must have set p.dialing.
+func (p *Pool) addConn(ctx context.Context) error {
 	c, err := p.connect(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +95,7 @@ func (p *Pool) grow(ctx context.Context) error {
 	case err != nil:
 		return err
 	case p.closed:
-		c.end(net.ErrClosed)
+		c.flushAndClose(net.ErrClosed)
 		return net.ErrClosed
 	}
 	p.conns = append(p.conns, c)
@@ -103,14 +103,14 @@ func (p *Pool) grow(ctx context.Context) error {
 	return nil
 }
 
-// connect makes a connection and waits for the server's settings, so that no request is
-// lost on a server that does not speak HTTP/2.
-func (p *Pool) connect(ctx context.Context) (*serverConn, error) {
+// connect opens a connection and waits for the backend's settings, so that no request is lost on a
+// backend that does not speak HTTP/2.
+func (p *Pool) connect(ctx context.Context) (*backendConn, error) {
 	conn, err := p.cfg.Dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c := &serverConn{connState: connState{conn: rawconn.New(conn), stall: p.cfg.Stall}, pool: p, busy: rawconn.Now()}
+	c := &backendConn{connState: connState{conn: rawconn.New(conn), stall: p.cfg.Stall}, pool: p, idleSince: rawconn.Now()}
 	c.m = newClientMachine((*responseEvents)(c))
 	stop := context.AfterFunc(ctx, func() { c.conn.Interrupt() })
 	c.flush()
@@ -118,15 +118,16 @@ func (p *Pool) connect(ctx context.Context) (*serverConn, error) {
 	defer readBuffers.Put(buf)
 	for err == nil && !c.m.HasSettings() {
 		var n int
-		if n, err = c.conn.Read(buf[:], 0); err == nil {
-			err = c.take(buf[:n])
+		n, err = c.conn.Read(buf[:], 0)
+		if err == nil {
+			err = c.receive(buf[:n])
 		}
 	}
 	if !stop() && err == nil {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		c.end(err)
+		c.flushAndClose(err)
 		if errors.Is(err, rawconn.ErrInterrupted) {
 			err = context.Cause(ctx)
 		}
@@ -135,7 +136,7 @@ func (p *Pool) connect(ctx context.Context) (*serverConn, error) {
 	return c, nil
 }
 
-// Retire closes each connection when its last request has ended, and makes no new ones.
+// Retire closes each connection when its last request has ended, and opens no new connections.
 func (p *Pool) Retire() {
 	p.mu.Lock()
 	p.closed = true
@@ -147,7 +148,7 @@ func (p *Pool) Retire() {
 		unused := c.reserved == 0
 		c.mu.Unlock()
 		if unused {
-			c.end(net.ErrClosed)
+			c.flushAndClose(net.ErrClosed)
 		}
 	}
 }
@@ -159,7 +160,7 @@ func (p *Pool) Close() {
 	conns := slices.Clone(p.conns)
 	p.mu.Unlock()
 	for _, c := range conns {
-		c.end(net.ErrClosed)
+		c.flushAndClose(net.ErrClosed)
 	}
 	p.wg.Wait()
 }
@@ -171,74 +172,76 @@ func (p *Pool) Conns() int {
 	return len(p.conns)
 }
 
-// serverConn is a connection to a server.
-type serverConn struct {
+// backendConn is a connection to a backend, on which this side is the HTTP/2 client.
+type backendConn struct {
 	connState
-	pool     *Pool
-	reserved int             // streams in use
-	spare    bool            // kept without requests: counts in Spares
-	retired  bool            // gives out no more streams, and closes when reserved is 0
-	lastRead atomic.Int64    // time of the last read
-	busy     rawconn.Instant // when reserved became 0
+	pool        *Pool
+	reserved    int             // streams in use
+	countedIdle bool            // the connection has no requests and is counted in PoolConfig.Spares
+	retired     bool            // gives out no more streams, and closes when reserved is 0
+	lastRead    atomic.Int64    // a rawconn.Instant
+	idleSince   rawconn.Instant // when reserved became 0
 }
 
-// maxStreamsUsed bounds the streams of a connection, whatever the server allows: they are
-// lost together, and they share one window.
+// maxStreamsUsed limits the streams on one connection, even if the backend allows more. The streams
+// of a connection fail together and share one window.
 const maxStreamsUsed = 100
 
-// silenceLimit is the time without any data from the server after which a request that ends
-// without a response also ends the connection: the server may have disappeared without
-// closing it.
+// silenceLimit detects a backend that has disappeared without closing the connection. If a request
+// ends after this time and nothing at all has arrived since it was sent, the connection is retired.
 const silenceLimit = 250 * time.Millisecond
 
-// maxHeads bounds the unread heads of a response.
-const maxHeads = 256 << 10
+// maxUnreadHeaders limits the response headers that a stream buffers, including interim responses.
+const maxUnreadHeaders = 256 << 10
 
 // reserve reserves a stream, if the connection has a free one.
-func (c *serverConn) reserve() bool {
+func (c *backendConn) reserve() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.err != nil || c.retired || !c.m.CanOpen() || uint32(c.reserved) >= min(c.m.Peer().Streams, maxStreamsUsed) {
+	if c.err != nil || c.retired || !c.m.CanOpenEventually() || uint32(c.reserved) >= min(c.m.Peer().Streams, maxStreamsUsed) {
 		return false
 	}
 	c.reserved++
-	c.free()
+	c.uncountIdle()
 	return true
 }
 
-// free ends the keeping of a connection without requests. c.mu is held.
-func (c *serverConn) free() {
-	if c.spare {
-		c.spare = false
+// uncountIdle releases the connection's reservation in PoolConfig.Spares, if it has one. c.mu must
+// be held.
+func (c *backendConn) uncountIdle() {
+	if c.countedIdle {
+		c.countedIdle = false
 		c.pool.cfg.Spares.Free(1)
 	}
 }
 
-func (c *serverConn) stream() *stream {
+// newRequestStream returns the stream for a reservation that reserve has made.
+func (c *backendConn) newRequestStream() *stream {
 	st := newStream(&c.connState, nil)
-	st.client = true
+	st.isClient = true
 	st.out.Begin(true, http1.GET)
 	st.finished = func() {
 		c.mu.Lock()
 		if st.sentAt != 0 && rawconn.Instant(c.lastRead.Load()) < st.sentAt && rawconn.Now().Sub(st.sentAt) > silenceLimit {
 			c.retired = true
 		}
-		if c.reserved--; c.reserved == 0 {
-			c.busy = rawconn.Now()
-			c.spare = c.err == nil && !c.retired && c.pool.cfg.Spares.Keep()
-			c.retired = c.retired || !c.spare
+		c.reserved--
+		if c.reserved == 0 {
+			c.idleSince = rawconn.Now()
+			c.countedIdle = c.err == nil && !c.retired && c.pool.cfg.Spares.Keep()
+			c.retired = c.retired || !c.countedIdle
 		}
-		over := c.reserved == 0 && c.retired
+		shouldClose := c.reserved == 0 && c.retired
 		c.mu.Unlock()
-		if over {
-			c.end(net.ErrClosed)
+		if shouldClose {
+			c.flushAndClose(net.ErrClosed)
 		}
 	}
 	return st
 }
 
 // run reads until the connection ends.
-func (c *serverConn) run() {
+func (c *backendConn) run() {
 	c.flush()
 	buf := readBuffers.Get().(*[readSize]byte)
 	defer readBuffers.Put(buf)
@@ -246,38 +249,38 @@ func (c *serverConn) run() {
 		n, err := c.conn.Read(buf[:], rawconn.Now().After(c.pool.cfg.Idle))
 		if err == nil {
 			c.lastRead.Store(int64(rawconn.Now()))
-			err = c.take(buf[:n])
-		} else if errors.Is(err, os.ErrDeadlineExceeded) && !c.expired() {
+			err = c.receive(buf[:n])
+		} else if errors.Is(err, os.ErrDeadlineExceeded) && !c.retireIfIdle() {
 			continue
 		}
 		if err != nil {
-			c.end(err)
+			c.flushAndClose(err)
 			break
 		}
 	}
 	c.mu.Lock()
-	c.free()
+	c.uncountIdle()
 	c.mu.Unlock()
 	c.pool.mu.Lock()
-	c.pool.conns = slices.DeleteFunc(c.pool.conns, func(x *serverConn) bool { return x == c })
+	c.pool.conns = slices.DeleteFunc(c.pool.conns, func(x *backendConn) bool { return x == c })
 	c.pool.mu.Unlock()
 }
 
-// expired reports whether the connection has been idle for too long. It then gives out no
-// more streams.
-func (c *serverConn) expired() bool {
+// retireIfIdle reports whether the connection has been idle for too long. If so, it queues GOAWAY,
+// and the connection gives out no more streams.
+func (c *backendConn) retireIfIdle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.reserved > 0 || rawconn.Now().Sub(c.busy) < c.pool.cfg.Idle {
+	if c.reserved > 0 || rawconn.Now().Sub(c.idleSince) < c.pool.cfg.Idle {
 		return false
 	}
 	c.m.GoAway(true)
 	return true
 }
 
-// responseEvents handles the events of a connection to a server. The connection's mu is
+// responseEvents is the handler of a backendConn. Its methods are called with the connection's mu
 // held.
-type responseEvents serverConn
+type responseEvents backendConn
 
 // Headers handles a response, or trailers.
 func (r *responseEvents) Headers(hs *streamState, fields []headerField, end, tooLong bool) {
@@ -289,16 +292,16 @@ func (r *responseEvents) Headers(hs *streamState, fields []headerField, end, too
 		st.addTrailers(fields, end)
 		return
 	}
-	in, body, err := httpconv.AppendResponse(st.in, fields, end, st.head)
+	in, body, err := httpconv.AppendResponse(st.in, fields, end, st.isHEAD)
 	if err != nil || tooLong {
 		st.resetWith(codeProtocol)
 		return
 	}
-	if len(in)-st.off > maxHeads { // interim responses are not bounded by a window
+	if len(in)-st.off > maxUnreadHeaders { // flow control does not limit interim responses
 		st.resetWith(codeEnhanceYourCalm)
 		return
 	}
-	st.in, st.body, st.ended = in, body, end
+	st.in, st.body, st.inputEnded = in, body, end
 	st.wakeReader()
 }
 
@@ -309,14 +312,14 @@ func (r *responseEvents) Data(hs *streamState, p []byte, end bool) { r.addBody(h
 func (r *responseEvents) Reset(hs *streamState, _ errorCode) { streamReset(hs) }
 
 // Window implements handler.
-func (r *responseEvents) Window(hs *streamState) { r.window(hs) }
+func (r *responseEvents) Window(hs *streamState) { r.windowOpened(hs) }
 
-// GoAway ends the streams that the server will not answer.
+// GoAway ends the streams that the backend will not process.
 func (r *responseEvents) GoAway(last uint32, _ errorCode) {
 	for _, hs := range r.m.All() {
 		if hs.ID > last {
 			streamReset(hs)
 		}
 	}
-	r.wakeWaiting() // streams that wait to open fail now
+	r.wakeBlockedWriters() // requests that are waiting to open a stream fail now
 }

@@ -6,7 +6,13 @@ import (
 	"pingd/proxy/httpconv"
 )
 
-func (m *machine) headers(h header, p []byte) error {
+// Payload sizes that section 6 prescribes.
+const (
+	priorityLen = 5 // a stream dependency and a weight
+	settingLen  = 6 // an identifier and a value
+)
+
+func (m *machine) handleHeaders(h frameHeader, p []byte) error {
 	if h.stream == 0 {
 		return connError(codeProtocol, "HEADERS on stream 0")
 	}
@@ -15,30 +21,31 @@ func (m *machine) headers(h header, p []byte) error {
 		return err
 	}
 	b := &m.block
-	b.stream, b.open, b.end, b.self = h.stream, true, h.has(flagEndStream), false
+	b.stream, b.open = h.stream, true
+	b.end, b.selfDependent = h.has(flagEndStream), false
 	b.bytes, b.pending = b.bytes[:0], false
 	if h.has(flagPriority) {
-		if len(p) < 5 {
+		if len(p) < priorityLen {
 			return connError(codeFrameSize, "HEADERS without the priority that its flag announces")
 		}
-		b.self = binary.BigEndian.Uint32(p)&maxStream == h.stream
-		p = p[5:]
+		b.selfDependent = binary.BigEndian.Uint32(p)&maxStreamID == h.stream
+		p = p[priorityLen:]
 	}
-	return m.fragment(h, p)
+	return m.addBlockFragment(h, p)
 }
 
-func (m *machine) continuation(h header, p []byte) error {
+func (m *machine) handleContinuation(h frameHeader, p []byte) error {
 	if !m.block.open {
 		return connError(codeProtocol, "CONTINUATION without HEADERS")
 	}
-	return m.fragment(h, p)
+	return m.addBlockFragment(h, p)
 }
 
-// fragment processes a part of a header block.
-func (m *machine) fragment(h header, p []byte) error {
+// addBlockFragment collects a part of a header block, and decodes the block once it is complete.
+func (m *machine) addBlockFragment(h frameHeader, p []byte) error {
 	b := &m.block
 	if !h.has(flagEndHeaders) || b.pending {
-		if len(b.bytes)+len(p) > maxBlock {
+		if len(b.bytes)+len(p) > maxHeaderBlock {
 			return connError(codeEnhanceYourCalm, "a header block is too long")
 		}
 		b.bytes, b.pending = append(b.bytes, p...), true
@@ -48,57 +55,58 @@ func (m *machine) fragment(h header, p []byte) error {
 		p = b.bytes
 	}
 	b.open = false
-	m.fields, m.size, m.tooLong = m.fields[:0], 0, false
+	m.fields = m.fields[:0]
+	m.fieldsSize, m.tooLong = 0, false
 	if _, err := m.dec.Write(p); err != nil {
 		return connError(codeCompression, "a header block cannot be decoded")
 	}
 	if err := m.dec.Close(); err != nil {
 		return connError(codeCompression, "a header block ends too early")
 	}
-	return m.message()
+	return m.handleHeaderBlock()
 }
 
-// message handles a decoded header block.
-func (m *machine) message() error {
+// handleHeaderBlock handles a decoded header block.
+func (m *machine) handleHeaderBlock() error {
 	b := &m.block
 	s := m.streams[b.stream]
 	switch {
 	case s != nil:
-		return m.laterHeaders(s)
+		return m.handleHeadersOnOpenStream(s)
 	case m.isIdle(b.stream):
-		if m.client || b.stream&1 == 0 {
-			return connError(codeProtocol, "HEADERS on a stream that the peer may not begin")
+		if m.isClient || b.stream&1 == 0 {
+			return connError(codeProtocol, "HEADERS on a stream that the peer may not open")
 		}
-		m.last = b.stream
+		m.lastPeerStream = b.stream
 		return m.openByPeer(b.stream)
 	}
-	switch lately, quiet := m.recentlyClosed(b.stream); {
+	switch found, quiet := m.recentlyClosed(b.stream); {
 	case quiet:
 		return nil
-	case lately:
+	case found:
 		return connError(codeStreamClosed, "HEADERS on a stream that has ended")
 	}
-	return connError(codeProtocol, "HEADERS on a stream below one begun later")
+	return connError(codeProtocol, "HEADERS with a stream ID lower than an earlier one")
 }
 
 // openByPeer opens a stream for a request of the peer.
 func (m *machine) openByPeer(id uint32) error {
 	b := &m.block
-	s := &streamState{ID: id, send: int64(m.peer.Window), recv: streamWindow, length: -1, gotFinal: true, remoteEnd: b.end}
+	s := &streamState{ID: id, sendWindow: int64(m.peer.Window), recvWindow: streamWindow, contentLength: -1, gotFinal: true, receivedEnd: b.end}
 	switch {
-	case m.leaving:
-		m.removeStream(s, true) // GOAWAY said that this stream is not served
+	case m.sentFinalGoAway:
+		m.removeStream(s, true) // GOAWAY has told the peer that this stream will not be processed
 		return nil
-	case b.self:
+	case b.selfDependent:
 		m.CountReset()
-		m.refuse(s, codeProtocol)
+		m.sendReset(s, codeProtocol)
 		return nil
-	case len(m.streams) >= int(m.own.Streams):
-		m.refuse(s, codeRefusedStream)
+	case len(m.streams) >= int(m.ownSettings.Streams):
+		m.sendReset(s, codeRefusedStream)
 		return nil
-	case !s.expect(m.fields):
+	case !s.noteContentLength(m.fields):
 		m.CountReset()
-		m.refuse(s, codeProtocol)
+		m.sendReset(s, codeProtocol)
 		return nil
 	}
 	m.streams[id] = s
@@ -106,114 +114,115 @@ func (m *machine) openByPeer(id uint32) error {
 	return nil
 }
 
-// laterHeaders handles a response, or trailers.
-func (m *machine) laterHeaders(s *streamState) error {
+// handleHeadersOnOpenStream handles a response or trailers.
+func (m *machine) handleHeadersOnOpenStream(s *streamState) error {
 	b := &m.block
 	switch {
-	case s.remoteEnd:
-		m.fault(s, codeStreamClosed)
+	case s.receivedEnd:
+		m.streamError(s, codeStreamClosed)
 		return nil
-	case b.self, s.gotFinal && !b.end, s.gotFinal && httpconv.HasPseudoHeader(m.fields):
-		m.fault(s, codeProtocol)
+	case b.selfDependent, s.gotFinal && !b.end, s.gotFinal && httpconv.HasPseudoHeader(m.fields):
+		m.streamError(s, codeProtocol)
 		return nil
 	case s.gotFinal: // trailers
-		if s.length >= 0 && s.got != s.length {
-			m.fault(s, codeProtocol)
+		if s.contentLength >= 0 && s.bodyReceived != s.contentLength {
+			m.streamError(s, codeProtocol)
 			return nil
 		}
-	case interim(m.fields):
+	case isInterim(m.fields):
 		if b.end {
-			m.fault(s, codeProtocol)
+			m.streamError(s, codeProtocol)
 			return nil
 		}
 		m.h.Headers(s, m.fields, false, m.tooLong)
 		return nil
 	default:
 		s.gotFinal = true
-		if !s.expect(m.fields) && s.length >= 0 {
+		if !s.noteContentLength(m.fields) && s.contentLength >= 0 {
 			// Responses to HEAD and 304 have a Content-Length and no body.
-			s.length = -1
+			s.contentLength = -1
 		}
 	}
-	s.remoteEnd = b.end
+	s.receivedEnd = b.end
 	m.h.Headers(s, m.fields, b.end, m.tooLong)
-	m.finish(s)
+	m.removeIfEnded(s)
 	return nil
 }
 
-// expect records the Content-Length. It returns false if there are different ones, or if
-// the message ends without the body.
-func (s *streamState) expect(fields []headerField) bool {
+// noteContentLength records the Content-Length. It returns false if the header is invalid, or if
+// the message has already ended without the announced body.
+func (s *streamState) noteContentLength(fields []headerField) bool {
 	length, ok := httpconv.ContentLength(fields)
-	s.length = length
-	return ok && (!s.remoteEnd || s.length <= 0)
+	s.contentLength = length
+	return ok && (!s.receivedEnd || s.contentLength <= 0)
 }
 
-// interim reports whether fields are those of a 1xx response.
-func interim(fields []headerField) bool {
+// isInterim reports whether fields are the headers of a 1xx response.
+func isInterim(fields []headerField) bool {
 	return len(fields) > 0 && fields[0].Name == ":status" && len(fields[0].Value) == 3 && fields[0].Value[0] == '1'
 }
 
-func (m *machine) data(h header, p []byte) error {
+func (m *machine) handleData(h frameHeader, p []byte) error {
 	if h.stream == 0 {
 		return connError(codeProtocol, "DATA on stream 0")
 	}
 	if m.isIdle(h.stream) {
-		return connError(codeProtocol, "DATA on a stream that was not begun")
+		return connError(codeProtocol, "DATA on an idle stream")
 	}
 	size := int64(h.size)
-	if size > m.recv {
+	if size > m.recvWindow {
 		return connError(codeFlowControl, "more DATA than the connection's window")
 	}
-	m.recv -= size
+	m.recvWindow -= size
 	body, err := h.unpad(p)
 	if err != nil {
 		return err
 	}
 	s := m.streams[h.stream]
-	if s == nil || s.remoteEnd {
+	if s == nil || s.receivedEnd {
 		m.Discard(int(size))
 		if s != nil {
-			m.fault(s, codeStreamClosed)
+			m.streamError(s, codeStreamClosed)
 		} else if _, quiet := m.recentlyClosed(h.stream); !quiet {
 			m.CountReset()
-			m.refuse(&streamState{ID: h.stream}, codeStreamClosed)
+			m.sendReset(&streamState{ID: h.stream}, codeStreamClosed)
 		}
 		return nil
 	}
-	s.recv -= size
-	s.got += int64(len(body))
+	s.recvWindow -= size
+	s.bodyReceived += int64(len(body))
 	end := h.has(flagEndStream)
+	lengthMismatch := s.contentLength >= 0 && (s.bodyReceived > s.contentLength || (end && s.bodyReceived != s.contentLength))
 	switch {
-	case s.recv < 0:
+	case s.recvWindow < 0:
 		m.Discard(int(size))
-		m.fault(s, codeFlowControl)
+		m.streamError(s, codeFlowControl)
 		return nil
-	case !s.gotFinal, s.length >= 0 && (s.got > s.length || end && s.got != s.length):
+	case !s.gotFinal, lengthMismatch:
 		m.Discard(int(size))
-		m.fault(s, codeProtocol)
+		m.streamError(s, codeProtocol)
 		return nil
 	}
-	s.remoteEnd = end
+	s.receivedEnd = end
 	if padding := int(size) - len(body); padding > 0 {
 		m.Consume(s, padding)
 	}
 	m.h.Data(s, body, end)
-	m.finish(s)
+	m.removeIfEnded(s)
 	return nil
 }
 
-func (m *machine) priority(h header, p []byte) error {
+func (m *machine) handlePriority(h frameHeader, p []byte) error {
 	switch {
 	case h.stream == 0:
 		return connError(codeProtocol, "PRIORITY on stream 0")
-	case len(p) != 5, binary.BigEndian.Uint32(p)&maxStream == h.stream:
+	case len(p) != priorityLen, binary.BigEndian.Uint32(p)&maxStreamID == h.stream:
 		code := codeProtocol
-		if len(p) != 5 {
+		if len(p) != priorityLen {
 			code = codeFrameSize
 		}
 		if s := m.streams[h.stream]; s != nil {
-			m.fault(s, code)
+			m.streamError(s, code)
 			return nil
 		}
 		return connError(code, "PRIORITY is malformed")
@@ -221,14 +230,14 @@ func (m *machine) priority(h header, p []byte) error {
 	return nil // priorities are deprecated (section 5.3)
 }
 
-func (m *machine) reset(h header, p []byte) error {
+func (m *machine) handleReset(h frameHeader, p []byte) error {
 	switch {
 	case h.stream == 0:
 		return connError(codeProtocol, "RST_STREAM on stream 0")
 	case len(p) != 4:
 		return connError(codeFrameSize, "RST_STREAM is not 4 bytes long")
 	case m.isIdle(h.stream):
-		return connError(codeProtocol, "RST_STREAM on a stream that was not begun")
+		return connError(codeProtocol, "RST_STREAM on an idle stream")
 	}
 	s := m.streams[h.stream]
 	if s == nil {
@@ -240,14 +249,14 @@ func (m *machine) reset(h header, p []byte) error {
 	return nil
 }
 
-func (m *machine) settings(h header, p []byte) error {
+func (m *machine) handleSettings(h frameHeader, p []byte) error {
 	switch {
 	case h.stream != 0:
 		return connError(codeProtocol, "SETTINGS on a stream")
 	case h.has(flagAck) && len(p) > 0:
 		return connError(codeFrameSize, "acknowledged SETTINGS are not empty")
-	case len(p)%6 != 0:
-		return connError(codeFrameSize, "SETTINGS are not pairs")
+	case len(p)%settingLen != 0:
+		return connError(codeFrameSize, "the length of SETTINGS is not a multiple of 6")
 	case h.has(flagAck):
 		return nil
 	}
@@ -255,12 +264,13 @@ func (m *machine) settings(h header, p []byte) error {
 	if err := m.peer.apply(p); err != nil {
 		return err
 	}
-	m.settled = true
+	m.gotSettings = true
 	m.enc.Resize(int(min(m.peer.TableSize, defaultSettings().TableSize)))
-	m.out = header{kind: frameSettings, flags: flagAck}.append(m.out)
+	m.out = frameHeader{kind: frameSettings, flags: flagAck}.append(m.out)
 	if change := int64(m.peer.Window) - before; change != 0 {
 		for _, s := range m.streams {
-			if s.send += change; s.send > maxWindow {
+			s.sendWindow += change
+			if s.sendWindow > maxWindow {
 				return connError(codeFlowControl, "a stream's window is above 2^31-1")
 			}
 			m.h.Window(s)
@@ -269,7 +279,7 @@ func (m *machine) settings(h header, p []byte) error {
 	return nil
 }
 
-func (m *machine) ping(h header, p []byte) error {
+func (m *machine) handlePing(h frameHeader, p []byte) error {
 	switch {
 	case h.stream != 0:
 		return connError(codeProtocol, "PING on a stream")
@@ -281,62 +291,63 @@ func (m *machine) ping(h header, p []byte) error {
 	return nil
 }
 
-func (m *machine) goAway(h header, p []byte) error {
+func (m *machine) handleGoAway(h frameHeader, p []byte) error {
 	switch {
 	case h.stream != 0:
 		return connError(codeProtocol, "GOAWAY on a stream")
 	case len(p) < 8:
 		return connError(codeFrameSize, "GOAWAY is shorter than 8 bytes")
 	}
-	m.gone = true
-	m.h.GoAway(binary.BigEndian.Uint32(p)&maxStream, errorCode(binary.BigEndian.Uint32(p[4:])))
+	m.gotGoAway = true
+	m.h.GoAway(binary.BigEndian.Uint32(p)&maxStreamID, errorCode(binary.BigEndian.Uint32(p[4:])))
 	return nil
 }
 
-func (m *machine) window(h header, p []byte) error {
+func (m *machine) handleWindowUpdate(h frameHeader, p []byte) error {
 	if len(p) != 4 {
 		return connError(codeFrameSize, "WINDOW_UPDATE is not 4 bytes long")
 	}
 	n := int64(binary.BigEndian.Uint32(p) & maxWindow)
 	if h.stream == 0 {
 		if n == 0 {
-			return connError(codeProtocol, "WINDOW_UPDATE of nothing")
+			return connError(codeProtocol, "WINDOW_UPDATE with an increment of 0")
 		}
-		if m.send += n; m.send > maxWindow {
+		m.sendWindow += n
+		if m.sendWindow > maxWindow {
 			return connError(codeFlowControl, "the connection's window is above 2^31-1")
 		}
 		m.h.Window(nil)
 		return nil
 	}
 	if m.isIdle(h.stream) {
-		return connError(codeProtocol, "WINDOW_UPDATE on a stream that was not begun")
+		return connError(codeProtocol, "WINDOW_UPDATE on an idle stream")
 	}
 	s := m.streams[h.stream]
 	if s == nil {
 		return nil
 	}
-	s.send += n
+	s.sendWindow += n
 	switch {
 	case n == 0:
-		m.fault(s, codeProtocol)
-	case s.send > maxWindow:
-		m.fault(s, codeFlowControl)
+		m.streamError(s, codeProtocol)
+	case s.sendWindow > maxWindow:
+		m.streamError(s, codeFlowControl)
 	default:
 		m.h.Window(s)
 	}
 	return nil
 }
 
-// refuse resets a stream that is not served.
-func (m *machine) refuse(s *streamState, code errorCode) {
+// sendReset resets a stream without telling the handler.
+func (m *machine) sendReset(s *streamState, code errorCode) {
 	m.removeStream(s, true)
 	m.out = appendUint32Frame(m.out, frameReset, s.ID, uint32(code))
 }
 
-// fault resets a stream because of an error of the peer.
-func (m *machine) fault(s *streamState, code errorCode) {
+// streamError resets a stream because of an error of the peer, and tells the handler.
+func (m *machine) streamError(s *streamState, code errorCode) {
 	known := m.streams[s.ID] != nil
-	m.refuse(s, code)
+	m.sendReset(s, code)
 	if known {
 		m.resets++ // causing a reset costs the peer as little as sending one
 		m.h.Reset(s, code)

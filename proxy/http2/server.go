@@ -16,16 +16,16 @@ import (
 
 // ServerConfig configures Serve. Handle is required.
 type ServerConfig struct {
-	// Handle serves the request of a stream, in a goroutine. It reads the request from the
-	// connection as HTTP/1.1, writes the response and closes the connection, which also has
+	// Handle is called in a new goroutine for each request. It reads the request from the net.Conn
+	// as HTTP/1.1, writes the response as HTTP/1.1 and closes the net.Conn. The net.Conn also has
 	// the methods OnGone and Base.
 	Handle func(net.Conn)
 	// Streams is the number of concurrent requests that a client may send (default 100).
 	Streams int
-	// First is the time limit for the first request (default 10s), Idle that between later
-	// ones (default 60s).
+	// First is the timeout for the first request (default 10s). Idle is how long the connection may
+	// stay without requests after that (default 60s).
 	First, Idle time.Duration
-	// Stall is the time limit for each write (default 30s).
+	// Stall is the timeout for each write (default 30s).
 	Stall time.Duration
 }
 
@@ -44,62 +44,63 @@ func (c ServerConfig) withDefaults() ServerConfig {
 	return c
 }
 
-// shutdownDelay is the time in which requests that a client has sent before it received
-// GOAWAY are still accepted.
+// shutdownDelay is how long new requests are still accepted after the first GOAWAY. The client may
+// have sent them before it received the frame.
 const shutdownDelay = 500 * time.Millisecond
 
-// clientConn is a connection of a client.
+// clientConn is a connection from a client, on which this side is the HTTP/2 server.
 type clientConn struct {
 	connState
-	cfg     ServerConfig
-	handled sync.WaitGroup
-	live    int             // running handlers, including those of canceled requests
-	busy    atomic.Int64    // when live became 0; 0 while it is not
-	served  atomic.Bool     // a request has been received
-	period  rawconn.Instant // start of the minute for which the machine counts
-	leaving atomic.Bool
+	cfg            ServerConfig
+	handlers       sync.WaitGroup
+	activeRequests int             // including canceled requests whose handlers are still running; guarded by mu
+	idleSince      atomic.Int64    // a rawconn.Instant; 0 while there are active requests
+	gotRequest     atomic.Bool     // a request has been received
+	minuteStart    rawconn.Instant // when the machine's abuse counters were last reset
+	shuttingDown   atomic.Bool
 }
 
-// Serve serves the client on conn, from which early has been read already. When ctx ends,
-// it finishes the requests under way and accepts no others. On return conn is closed and
-// every handler has returned.
+// Serve serves the client on conn. early holds bytes that have already been read from conn. When
+// ctx ends, Serve finishes the requests in progress and accepts no others. When it returns, conn is
+// closed and every handler has returned.
 func Serve(ctx context.Context, conn net.Conn, early []byte, cfg ServerConfig) {
 	s := &clientConn{connState: connState{conn: rawconn.New(conn)}, cfg: cfg.withDefaults()}
 	s.stall = s.cfg.Stall
 	s.m = newServerMachine((*requestEvents)(s), s.cfg.Streams)
-	s.busy.Store(int64(rawconn.Now()))
-	ended, left := make(chan struct{}), make(chan struct{})
+	s.idleSince.Store(int64(rawconn.Now()))
+	ended, shutdownDone := make(chan struct{}), make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
-		defer close(left)
+		defer close(shutdownDone)
 		s.shutdown(ended)
 	})
-	err := s.take(early)
+	err := s.receive(early)
 	buf := readBuffers.Get().(*[readSize]byte)
 	for err == nil {
-		err = s.next(buf[:])
+		err = s.readOnce(buf[:])
 	}
 	readBuffers.Put(buf)
-	s.end(err)
+	s.flushAndClose(err)
 	close(ended)
 	if !stop() {
-		<-left
+		<-shutdownDone
 	}
-	s.handled.Wait()
+	s.handlers.Wait()
 }
 
-// next reads once.
-func (s *clientConn) next(buf []byte) error {
-	limit := s.limit()
+// readOnce reads and processes one piece of input. It returns an error when the connection must
+// end.
+func (s *clientConn) readOnce(buf []byte) error {
+	limit := s.idleDeadline()
 	n, err := s.conn.Read(buf, limit)
 	switch {
 	case err == nil:
-		if now := rawconn.Now(); now.Sub(s.period) > time.Minute {
-			s.period = now
+		if now := rawconn.Now(); now.Sub(s.minuteStart) > time.Minute {
+			s.minuteStart = now
 			s.mu.Lock()
 			s.m.NextMinute()
 			s.mu.Unlock()
 		}
-		return s.take(buf[:n])
+		return s.receive(buf[:n])
 	case errors.Is(err, rawconn.ErrInterrupted):
 		s.conn.Resume()
 	case !errors.Is(err, os.ErrDeadlineExceeded):
@@ -111,38 +112,40 @@ func (s *clientConn) next(buf []byte) error {
 	return s.closeIfIdle()
 }
 
-// limit returns the time at which to check for idleness.
-func (s *clientConn) limit() rawconn.Instant {
-	idle := s.idle()
-	if since := rawconn.Instant(s.busy.Load()); since != 0 {
+// idleDeadline returns the next time at which the connection may have been idle for too long.
+func (s *clientConn) idleDeadline() rawconn.Instant {
+	idle := s.idleTimeout()
+	if since := rawconn.Instant(s.idleSince.Load()); since != 0 {
 		return since.After(idle)
 	}
 	return rawconn.Now().After(idle)
 }
 
-func (s *clientConn) idle() time.Duration {
-	if s.served.Load() {
+func (s *clientConn) idleTimeout() time.Duration {
+	if s.gotRequest.Load() {
 		return s.cfg.Idle
 	}
 	return min(s.cfg.First, s.cfg.Idle)
 }
 
-// closeIfIdle ends the connection if it has been without requests for too long.
+// closeIfIdle returns an error, which ends the connection, if there has been no request for too
+// long.
 func (s *clientConn) closeIfIdle() error {
-	since := rawconn.Instant(s.busy.Load())
-	if since == 0 || rawconn.Now().Sub(since) < s.idle() {
+	since := rawconn.Instant(s.idleSince.Load())
+	if since == 0 || rawconn.Now().Sub(since) < s.idleTimeout() {
 		return nil
 	}
 	s.mu.Lock()
 	s.m.GoAway(true)
 	s.mu.Unlock()
-	return net.ErrClosed // end sends the GOAWAY
+	return net.ErrClosed // the caller writes the GOAWAY
 }
 
-// shutdown sends GOAWAY, unless the connection ends first.
+// shutdown sends a first GOAWAY, and the final GOAWAY after shutdownDelay unless the connection has
+// ended by then.
 func (s *clientConn) shutdown(ended <-chan struct{}) {
-	s.leaving.Store(true)
-	if s.served.Load() { // else the first request is on its way, and the client would not send it
+	s.shuttingDown.Store(true)
+	if s.gotRequest.Load() { // a client that saw GOAWAY before its first request would not send it
 		s.mu.Lock()
 		s.m.GoAway(false)
 		s.mu.Unlock()
@@ -164,15 +167,16 @@ func (s *clientConn) shutdown(ended <-chan struct{}) {
 
 // drained reports whether the connection is shutting down and has no requests left.
 func (s *clientConn) drained() bool {
-	if !s.leaving.Load() {
+	if !s.shuttingDown.Load() {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.m.GoneAway() && s.live == 0
+	return s.m.GoneAway() && s.activeRequests == 0
 }
 
-// requestEvents handles the events of a client's connection. The connection's mu is held.
+// requestEvents is the handler of a clientConn. Its methods are called with the connection's mu
+// held.
 type requestEvents clientConn
 
 // Headers handles a request, or trailers.
@@ -188,11 +192,11 @@ func (e *requestEvents) Headers(hs *streamState, fields []headerField, end, tooL
 		s.m.Headers(hs, true)
 		s.m.Reset(hs, codeNone)
 		return
-	case s.live >= 2*s.cfg.Streams: // canceled, but their handlers are still running
+	case s.activeRequests >= 2*s.cfg.Streams: // too many handlers of canceled requests are still running
 		s.m.Reset(hs, codeRefusedStream)
 		return
 	}
-	st := s.begin(hs)
+	st := s.newRequestStream(hs)
 	var err error
 	st.in, st.body, err = httpconv.AppendRequest(st.in, fields, end, httpconv.WebSocketKey(fields))
 	if err != nil {
@@ -200,7 +204,7 @@ func (e *requestEvents) Headers(hs *streamState, fields []headerField, end, tooL
 		s.m.Reset(hs, codeProtocol)
 		return
 	}
-	st.ended = end
+	st.inputEnded = end
 	method := http1.GET
 	for i := range fields {
 		if fields[i].Name == ":method" && fields[i].Value == "HEAD" {
@@ -209,52 +213,54 @@ func (e *requestEvents) Headers(hs *streamState, fields []headerField, end, tooL
 	}
 	st.out.Begin(false, method)
 	hs.Owner = st
-	s.live++
-	s.busy.Store(0)
-	s.served.Store(true)
-	if st.inline {
-		s.list(st)
+	s.activeRequests++
+	s.idleSince.Store(0)
+	s.gotRequest.Store(true)
+	if st.inLoop {
+		s.markReady(st)
 		return
 	}
 	st.finished = s.requestDone
-	s.handled.Go(func() {
+	s.handlers.Go(func() {
 		rawconn.GrowStack()
 		defer func() { _ = st.Close() }()
 		s.cfg.Handle(st)
 	})
 }
 
-// begin returns the stream for a new request.
-func (s *clientConn) begin(hs *streamState) *stream {
-	if s.tell == nil {
+// newRequestStream returns the stream for a new request.
+func (s *clientConn) newRequestStream(hs *streamState) *stream {
+	if s.wakeLoop == nil {
 		return newStream(&s.connState, hs)
 	}
-	st := inlines.Get().(*stream)
-	st.s, st.hs, st.inline = &s.connState, hs, true
+	st := loopStreams.Get().(*stream)
+	st.s, st.hs = &s.connState, hs
+	st.inLoop = true
 	return st
 }
 
 // requestDone records the end of a handler.
 func (s *clientConn) requestDone() {
 	s.mu.Lock()
-	over := s.ended()
-	if over && s.tell != nil {
-		s.ask()
-		over = false
+	shouldClose := s.noteRequestEnded()
+	if shouldClose && s.wakeLoop != nil {
+		s.requestWrite()
+		shouldClose = false
 	}
 	s.mu.Unlock()
-	if over {
+	if shouldClose {
 		s.conn.Interrupt() // wakes the reader, which returns
 	}
 }
 
-// ended records the end of a request, and reports whether the connection is to end as well. s.mu is held.
-func (s *clientConn) ended() bool {
-	s.live--
-	if s.live == 0 {
-		s.busy.Store(int64(rawconn.Now()))
+// noteRequestEnded records the end of a request, and reports whether the connection should now be
+// closed. s.mu must be held.
+func (s *clientConn) noteRequestEnded() bool {
+	s.activeRequests--
+	if s.activeRequests == 0 {
+		s.idleSince.Store(int64(rawconn.Now()))
 	}
-	return s.live == 0 && s.m.GoneAway()
+	return s.activeRequests == 0 && s.m.GoneAway()
 }
 
 // Data implements handler.
@@ -264,7 +270,7 @@ func (e *requestEvents) Data(hs *streamState, p []byte, end bool) { e.addBody(hs
 func (e *requestEvents) Reset(hs *streamState, _ errorCode) { streamReset(hs) }
 
 // Window implements handler.
-func (e *requestEvents) Window(hs *streamState) { e.window(hs) }
+func (e *requestEvents) Window(hs *streamState) { e.windowOpened(hs) }
 
 // GoAway implements handler.
 func (e *requestEvents) GoAway(uint32, errorCode) {}

@@ -293,7 +293,7 @@ func TestHeaderBomb(t *testing.T) {
 		held := make(chan int)
 		addr, _ := listen(t, ServerConfig{Handle: func(c net.Conn) {
 			st := c.(*stream)
-			buf := make([]byte, 2*maxList)
+			buf := make([]byte, 2*maxHeaderList)
 			for st.Ready() {
 				_, _ = c.Read(buf)
 			}
@@ -312,7 +312,7 @@ func TestHeaderBomb(t *testing.T) {
 			t.Fatalf("%d bytes for 44 KB", b.Len())
 		}
 		_, _ = c.Write(append(clientHello(), frame(frameHeaders, ends, 1, get+b.String())...))
-		if n := <-held; n > keptHead {
+		if n := <-held; n > maxKeptInput {
 			t.Errorf("%d bytes are kept", n)
 		}
 	})
@@ -392,7 +392,7 @@ func TestManyResponsesOverASlowLine(t *testing.T) {
 		}()
 		go func() {
 			hello := append([]byte(clientPreface), settingsFrame(setWindow, 1<<20)...)
-			hello = append(hello, frame(frameWindow, 0, 0, u32(1<<30))...)
+			hello = append(hello, frame(frameWindowUpdate, 0, 0, u32(1<<30))...)
 			for i := range uint32(streams) {
 				hello = append(hello, frame(frameHeaders, ends, 2*i+1, get)...)
 			}

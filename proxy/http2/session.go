@@ -10,48 +10,49 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// Session is a client's connection that an event loop serves. It neither reads, writes nor waits:
+// Session is a client connection that an event loop serves. A Session never reads, writes or waits.
+// The loop passes input to Receive, handles the streams that NextReady returns, and writes Output,
+// after which it calls Sent.
 //
-//	loop --bytes--> Receive --> News --> Stream.Text, Stream.Send
-//	loop <--bytes-- Output, Sent
-//
-// A Stream that takes a goroutine is detached: then it is the same net.Conn as those of Serve. Only
-// the loop may call the methods of a Session, and of its Streams before they are detached.
+// If a request needs a goroutine, Detach turns its Stream into the same kind of net.Conn that Serve
+// uses. Only the loop may call the methods of a Session, and of the Streams that have not been
+// detached.
 type Session struct{ clientConn }
 
-// NewSession returns the session of the client on conn, which is only asked for its addresses.
-// cfg.Handle is not used. tell is called from any goroutine when there is output that the loop does not
-// know of, or the last detached stream has ended.
-func NewSession(conn net.Conn, cfg ServerConfig, tell func()) *Session {
-	s := &Session{clientConn{connState: connState{conn: rawconn.New(conn), tell: tell}, cfg: cfg.withDefaults()}}
+// NewSession returns a Session for the client on conn, which is used only for its addresses.
+// cfg.Handle is ignored. wakeLoop is called, from any goroutine, when a detached stream has
+// produced output or the connection may be ready to close.
+func NewSession(conn net.Conn, cfg ServerConfig, wakeLoop func()) *Session {
+	s := &Session{clientConn{connState: connState{conn: rawconn.New(conn), wakeLoop: wakeLoop}, cfg: cfg.withDefaults()}}
 	s.stall = s.cfg.Stall
 	s.m = newServerMachine((*requestEvents)(&s.clientConn), s.cfg.Streams)
-	s.busy.Store(int64(rawconn.Now()))
+	s.idleSince.Store(int64(rawconn.Now()))
 	return s
 }
 
-// Receive handles bytes from the client. After an error the output is to be written, and the connection
-// closed.
+// Receive handles bytes from the client. After an error, the loop must write the output and close
+// the connection.
 func (s *Session) Receive(p []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now := rawconn.Now(); now.Sub(s.period) > time.Minute {
-		s.period = now
+	if now := rawconn.Now(); now.Sub(s.minuteStart) > time.Minute {
+		s.minuteStart = now
 		s.m.NextMinute()
 	}
 	return s.m.Receive(p)
 }
 
-// News returns a stream that has begun, has got text, may send again or is lost, or nil.
-func (s *Session) News() *Stream {
+// NextReady returns a stream that needs attention, or nil. Such a stream is new, has more input,
+// can send again, or has been lost.
+func (s *Session) NextReady() *Stream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.news) == 0 {
+	if len(s.readyStreams) == 0 {
 		return nil
 	}
-	st := s.news[0]
-	s.news = slices.Delete(s.news, 0, 1)
-	st.listed = false
+	st := s.readyStreams[0]
+	s.readyStreams = slices.Delete(s.readyStreams, 0, 1)
+	st.isReady = false
 	return (*Stream)(st)
 }
 
@@ -59,90 +60,95 @@ func (s *Session) News() *Stream {
 func (s *Session) Output() []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.asked = false
-	out := s.m.Swap(s.spare)
-	s.spare = out
+	s.loopWoken = false
+	out := s.m.Swap(s.spareOutput)
+	s.spareOutput = out
 	return out
 }
 
-// Sent tells that the output has been written, or copied: streams that wait may send again.
+// Sent reports that the output has been written or copied. Streams that were blocked may send
+// again.
 func (s *Session) Sent() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if cap(s.spare) > smallOutput {
-		if cap(s.spare) == largeOutput {
-			outputs.Put((*[largeOutput]byte)(s.spare[:largeOutput]))
+	if cap(s.spareOutput) > smallOutput {
+		if cap(s.spareOutput) == largeOutput {
+			outputBuffers.Put((*[largeOutput]byte)(s.spareOutput[:largeOutput]))
 		}
-		s.spare = nil
+		s.spareOutput = nil
 	}
-	s.wakeWaiting()
+	s.wakeBlockedWriters()
 }
 
 const (
-	// smallOutput is the largest buffer that a connection keeps without output.
+	// smallOutput is the size of the largest output buffer that a connection keeps between writes.
 	smallOutput = 2 << 10
-	// largeOutput is room for outputLimit, and for heads.
+	// largeOutput leaves room for outputLimit and some headers.
 	largeOutput = outputLimit + 16<<10
 )
 
-// outputs has buffers for the output of connections that send much.
-var outputs = sync.Pool{New: func() any { return new([largeOutput]byte) }}
+// outputBuffers pools the output buffers of connections that send a lot.
+var outputBuffers = sync.Pool{New: func() any { return new([largeOutput]byte) }}
 
-// makeRoom prepares the output for n bytes that are added at once. s.mu is held.
-func (s *connState) makeRoom(n int) {
-	if out := s.m.Output(); n > smallOutput && cap(out) < largeOutput && s.tell != nil {
-		s.m.out = append(outputs.Get().(*[largeOutput]byte)[:0], out...)
+// reserveOutput switches a Session to a large pooled output buffer if n bytes are about to be
+// added. s.mu must be held.
+func (s *connState) reserveOutput(n int) {
+	if out := s.m.Output(); n > smallOutput && cap(out) < largeOutput && s.wakeLoop != nil {
+		s.m.out = append(outputBuffers.Get().(*[largeOutput]byte)[:0], out...)
 	}
 }
 
 // GoAway announces the end of the connection; see machine.GoAway.
 func (s *Session) GoAway(final bool) {
-	s.leaving.Store(true)
+	s.shuttingDown.Store(true)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.m.GoAway(final)
 }
 
-// Drained reports whether the connection is to be closed: its end was announced, and it has no requests.
+// Drained reports whether the connection should be closed, because it has sent its final GOAWAY and
+// has no requests.
 func (s *Session) Drained() bool { return s.drained() }
 
-// errIdle ends a connection that was without requests for too long.
+// errIdle ends a connection that has had no requests for too long.
 var errIdle = errors.New("no requests")
 
-// Idle returns when to ask again whether the connection has been without requests for too long, 0 while it has
-// requests. Then it returns an error, as Receive does.
-func (s *Session) Idle() (rawconn.Instant, error) {
-	if s.busy.Load() == 0 {
+// CheckIdle returns an error if the connection has had no requests for too long, which the loop
+// must handle like an error of Receive. Otherwise it returns the time of the next check, or 0 while
+// there are requests.
+func (s *Session) CheckIdle() (rawconn.Instant, error) {
+	if s.idleSince.Load() == 0 {
 		return 0, nil
 	}
 	if s.closeIfIdle() != nil {
 		return 0, errIdle
 	}
-	return s.limit(), nil
+	return s.idleDeadline(), nil
 }
 
-// Touch tells that a connection without requests is still in use.
+// Touch restarts the idle timeout of a connection without requests.
 func (s *Session) Touch() {
-	if s.busy.Load() != 0 {
-		s.busy.Store(int64(rawconn.Now()))
+	if s.idleSince.Load() != 0 {
+		s.idleSince.Store(int64(rawconn.Now()))
 	}
 }
 
-// End ends all streams.
+// End marks all streams as lost.
 func (s *Session) End() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lose(net.ErrClosed)
+	s.loseStreams(net.ErrClosed)
 }
 
-// Detach returns a stream as a connection for a goroutine, which has to close it. early is read from it
-// before the rest of the text.
+// Detach converts st to a net.Conn for a goroutine, which must close it. Reads return early before
+// the remaining input.
 func (s *Session) Detach(st *Stream, early []byte) net.Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := (*stream)(st)
-	s.unlist(p)
-	p.inline, p.owner, p.finished = false, nil, s.requestDone
+	s.forgetStream(p)
+	p.inLoop, p.owner = false, nil
+	p.finished = s.requestDone
 	p.readable, p.writable = make(chan struct{}, 1), make(chan struct{}, 1)
 	p.in, p.off = append(early, p.in[p.off:]...), 0
 	return p
@@ -154,67 +160,72 @@ func (s *Session) Close(st *Stream) {
 	p := (*stream)(st)
 	in := p.in[:0]
 	p.close()
-	s.unlist(p)
-	s.ended()
+	s.forgetStream(p)
+	s.noteRequestEnded()
 	s.mu.Unlock()
-	if cap(in) > keptHead {
+	if cap(in) > maxKeptInput {
 		in = nil
 	}
-	p.in, p.s, p.hs, p.owner, p.out.Buf = in, nil, nil, nil, nil
-	p.off, p.ended, p.lost, p.closed, p.complete = 0, false, false, false, false
-	inlines.Put(p)
+	p.in, p.off = in, 0
+	p.s, p.hs = nil, nil
+	p.owner, p.out.Buf = nil, nil
+	p.inputEnded, p.outputComplete = false, false
+	p.lost, p.closed = false, false
+	loopStreams.Put(p)
 }
 
-// unlist removes a stream from the lists of those to be woken. s.mu is held.
-func (s *connState) unlist(st *stream) {
-	is := func(other *stream) bool { return other == st }
-	if st.listed {
-		s.news = slices.DeleteFunc(s.news, is)
-		st.listed = false
+// forgetStream removes st from readyStreams and blockedWriters. s.mu must be held.
+func (s *connState) forgetStream(st *stream) {
+	isThis := func(other *stream) bool { return other == st }
+	if st.isReady {
+		s.readyStreams = slices.DeleteFunc(s.readyStreams, isThis)
+		st.isReady = false
 	}
-	if len(s.waiting) > 0 {
-		s.waiting = slices.DeleteFunc(s.waiting, is)
-	}
-}
-
-// list adds a stream to the news. s.mu is held.
-func (s *connState) list(st *stream) {
-	if !st.listed && !st.closed {
-		st.listed = true
-		s.news = append(s.news, st)
+	if len(s.blockedWriters) > 0 {
+		s.blockedWriters = slices.DeleteFunc(s.blockedWriters, isThis)
 	}
 }
 
-// ask asks the loop to write. s.mu is held.
-func (s *connState) ask() {
-	if !s.asked {
-		s.asked = true
-		s.tell()
+// markReady adds st to readyStreams. s.mu must be held.
+func (s *connState) markReady(st *stream) {
+	if !st.isReady && !st.closed {
+		st.isReady = true
+		s.readyStreams = append(s.readyStreams, st)
 	}
 }
 
-// Stream is a request of a Session.
+// requestWrite asks the event loop to write the output. s.mu must be held.
+func (s *connState) requestWrite() {
+	if !s.loopWoken {
+		s.loopWoken = true
+		s.wakeLoop()
+	}
+}
+
+// Stream is one request of a Session.
 type Stream stream
 
-// inlines holds streams that are not used.
-var inlines = sync.Pool{New: func() any { return new(stream) }}
+// loopStreams pools the streams of Sessions.
+var loopStreams = sync.Pool{New: func() any { return new(stream) }}
 
-// Owner returns what SetOwner has set, nil for a new stream.
+// Owner returns the value that was passed to SetOwner, or nil for a new stream.
 func (st *Stream) Owner() any { return st.owner }
 
-// SetOwner sets what Owner returns.
+// SetOwner attaches the loop's state for the request to the stream.
 func (st *Stream) SetOwner(o any) { st.owner = o }
 
-// Text returns what has come of the request, as HTTP/1.1. It is valid until Took is called.
-func (st *Stream) Text() []byte { return st.in[st.off:] }
+// Input returns the unread part of the request as HTTP/1.1 text. It is valid until Consume is
+// called.
+func (st *Stream) Input() []byte { return st.in[st.off:] }
 
-// Took removes the first n bytes of Text. It reports whether there is output: the client may wait for its window.
-func (st *Stream) Took(n int) bool {
+// Consume removes the first n bytes of Input. It reports whether the Session has output, which may
+// be a WINDOW_UPDATE that the client is waiting for.
+func (st *Stream) Consume(n int) bool {
 	s := st.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !st.closed {
-		(*stream)(st).took(n)
+		(*stream)(st).consumeInput(n)
 	}
 	return len(s.m.Output()) > 0
 }
@@ -222,18 +233,19 @@ func (st *Stream) Took(n int) bool {
 // Lost reports whether the client has canceled the request or is gone.
 func (st *Stream) Lost() bool { return st.lost }
 
-// DelayedByOthers reports whether a stream that cannot send waits only for others; see stream.Behind.
+// DelayedByOthers reports whether a stream that cannot send is waiting only for other streams; see
+// stream.DelayedByOthers.
 func (st *Stream) DelayedByOthers() bool { return (*stream)(st).DelayedByOthers() }
 
-// Send sends as much of p, text of the response, as the client's windows allow. The stream is among
-// the news when it can send more.
+// Send sends as much of p as flow control allows. p is a part of the response as HTTP/1.1 text.
+// NextReady returns the stream when it can send more.
 func (st *Stream) Send(p []byte) (int, error) {
 	s := st.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	n, err := (*stream)(st).put(p)
-	if err == nil && n < len(p) && st.hs.send > 0 { // else its own window has to open
-		(*stream)(st).await()
+	n, err := (*stream)(st).writeAvailable(p)
+	if err == nil && n < len(p) && st.hs.sendWindow > 0 { // with a closed stream window, the WINDOW_UPDATE wakes the stream
+		(*stream)(st).addToBlockedWriters()
 	}
 	return n, err
 }

@@ -47,14 +47,14 @@ func body(t *testing.T, frames []byte) string {
 // which they can.
 func TestSessionWindows(t *testing.T) {
 	s, _ := newSession(t, append(append([]byte(clientPreface), settingsFrame(setWindow, 0)...), frame(frameHeaders, ends, 1, get)...))
-	st := s.News()
-	if st == nil || st.Owner() != nil || s.News() != nil {
+	st := s.NextReady()
+	if st == nil || st.Owner() != nil || s.NextReady() != nil {
 		t.Fatal("not one new stream")
 	}
-	if text := string(st.Text()); !strings.HasPrefix(text, "GET / HTTP/1.1\r\n") {
+	if text := string(st.Input()); !strings.HasPrefix(text, "GET / HTTP/1.1\r\n") {
 		t.Fatalf("%q", text)
 	}
-	st.Took(len(st.Text()))
+	st.Consume(len(st.Input()))
 	rest := []byte("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nbody-text")
 	send := func(want string) {
 		t.Helper()
@@ -65,7 +65,7 @@ func TestSessionWindows(t *testing.T) {
 	}
 	send("body-text")
 	frames := bytes.Clone(s.Output())
-	if s.Sent(); s.News() != nil {
+	if s.Sent(); s.NextReady() != nil {
 		t.Error("told to send into a closed window")
 	}
 	for _, c := range []struct {
@@ -73,10 +73,10 @@ func TestSessionWindows(t *testing.T) {
 		left  string
 	}{
 		{settingsFrame(setWindow, 2), "dy-text"},
-		{frame(frameWindow, 0, 1, u32(3)), "text"},
-		{frame(frameWindow, 0, 1, u32(100)), ""},
+		{frame(frameWindowUpdate, 0, 1, u32(3)), "text"},
+		{frame(frameWindowUpdate, 0, 1, u32(100)), ""},
 	} {
-		if err := s.Receive(c.opens); err != nil || s.News() != st {
+		if err := s.Receive(c.opens); err != nil || s.NextReady() != st {
 			t.Fatalf("no news after %q: %v", c.opens, err)
 		}
 		send(c.left)
@@ -85,15 +85,15 @@ func TestSessionWindows(t *testing.T) {
 		t.Errorf("sent %q", body(t, frames))
 	}
 	s.Close(st)
-	if since, err := s.Idle(); since == 0 || err != nil || s.News() != nil {
+	if since, err := s.CheckIdle(); since == 0 || err != nil || s.NextReady() != nil {
 		t.Errorf("not idle: %v, %v", since, err)
 	}
 }
 
 // TestSessionGathers: output that is not written yet is limited, and the stream goes on after it.
 func TestSessionGathers(t *testing.T) {
-	s, _ := newSession(t, append(append([]byte(clientPreface), settingsFrame(setWindow, maxWindow)...), append(frame(frameWindow, 0, 0, u32(1<<30)), frame(frameHeaders, ends, 1, get)...)...))
-	st := s.News()
+	s, _ := newSession(t, append(append([]byte(clientPreface), settingsFrame(setWindow, maxWindow)...), append(frame(frameWindowUpdate, 0, 0, u32(1<<30)), frame(frameHeaders, ends, 1, get)...)...))
+	st := s.NextReady()
 	const size = 3 * outputLimit
 	rest := append([]byte("HTTP/1.1 200 OK\r\nContent-Length: 393216\r\n\r\n"), make([]byte, size)...)
 	got := 0
@@ -111,7 +111,7 @@ func TestSessionGathers(t *testing.T) {
 		if s.Sent(); len(rest) == 0 {
 			break
 		}
-		if s.News() != st {
+		if s.NextReady() != st {
 			t.Fatal("no news after the output was written")
 		}
 	}
@@ -123,13 +123,13 @@ func TestSessionGathers(t *testing.T) {
 // TestSessionCancel: the loop learns that a client has canceled its request, or that the connection has ended.
 func TestSessionCancel(t *testing.T) {
 	s, _ := newSession(t, append(clientHello(), append(frame(frameHeaders, ends, 1, get), frame(frameHeaders, ends, 3, get)...)...))
-	first, second := s.News(), s.News()
+	first, second := s.NextReady(), s.NextReady()
 	must(s.Receive(frame(frameReset, 0, 1, u32(uint32(codeCancel)))))
-	if s.News() != first || !first.Lost() || second.Lost() {
+	if s.NextReady() != first || !first.Lost() || second.Lost() {
 		t.Error("the canceled request is not lost")
 	}
 	s.Close(first)
-	if s.End(); s.News() != second || !second.Lost() {
+	if s.End(); s.NextReady() != second || !second.Lost() {
 		t.Error("the other request is not lost with the connection")
 	}
 	if n, err := second.Send([]byte("HTTP/1.1 200 OK\r\n\r\n")); err == nil {
@@ -142,14 +142,14 @@ func TestSessionCancel(t *testing.T) {
 // write its response.
 func TestSessionDetach(t *testing.T) {
 	s, asked := newSession(t, append(clientHello(), frame(frameHeaders, flagEndHeaders, 1, post)...))
-	st := s.News()
-	early := bytes.Clone(st.Text())
-	st.Took(len(early))
+	st := s.NextReady()
+	early := bytes.Clone(st.Input())
+	st.Consume(len(early))
 	must(s.Receive(frame(frameData, 0, 1, "bo")))
 	s.Output()
 	conn := s.Detach(st, early)
 	must(s.Receive(frame(frameData, flagEndStream, 1, "dy")))
-	if s.News() != nil {
+	if s.NextReady() != nil {
 		t.Error("news of a stream that a goroutine serves")
 	}
 	text, err := io.ReadAll(io.LimitReader(conn, int64(len(early)+4)))
@@ -188,9 +188,9 @@ func BenchmarkSession(b *testing.B) {
 		return text.String()
 	}
 	s := NewSession(nil, ServerConfig{}, func() {})
-	must(s.Receive(append(clientHello(), frame(frameWindow, 0, 0, u32(1<<30))...)))
+	must(s.Receive(append(clientHello(), frame(frameWindowUpdate, 0, 0, u32(1<<30))...)))
 	must(s.Receive(frame(frameHeaders, ends, 1, request())))
-	s.Close(s.News())
+	s.Close(s.NextReady())
 	asks := frame(frameHeaders, ends, 1, request())
 	response := []byte("HTTP/1.1 200 OK\r\nServer: nginx\r\nDate: Thu, 24 Dec 2026 08:00:00 GMT\r\nContent-Type: text/plain\r\nContent-Length: 5\r\nX-Request-Id: 551cefcbd62a1a4e\r\n\r\nhello")
 	id := uint32(1)
@@ -199,15 +199,15 @@ func BenchmarkSession(b *testing.B) {
 		id += 2
 		binary.BigEndian.PutUint32(asks[5:], id)
 		must(s.Receive(asks))
-		st := s.News()
-		st.Took(len(st.Text()))
+		st := s.NextReady()
+		st.Consume(len(st.Input()))
 		if n, err := st.Send(response); n < len(response) || err != nil {
 			b.Fatal(n, err)
 		}
 		s.Close(st)
 		s.Output()
 		if s.Sent(); id%1000 == 1 {
-			must(s.Receive(frame(frameWindow, 0, 0, u32(1000*5))))
+			must(s.Receive(frame(frameWindowUpdate, 0, 0, u32(1000*5))))
 		}
 	}
 }

@@ -2,9 +2,9 @@ package http2
 
 import "encoding/binary"
 
-// settings are the parameters of one side (RFC 9113 section 6.5.2).
+// settings holds the parameters that one side announces (RFC 9113 section 6.5.2).
 type settings struct {
-	// TableSize is the size of the HPACK table of the other side's encoder.
+	// TableSize limits the HPACK table of the other side's encoder.
 	TableSize uint32
 	// NoPush disables server push.
 	NoPush bool
@@ -14,13 +14,13 @@ type settings struct {
 	Window uint32
 	// Frame is the largest payload of a frame.
 	Frame uint32
-	// HeaderList is the largest list of fields (advisory).
+	// HeaderList is the size of the largest header list (advisory).
 	HeaderList uint32
 	// Connect allows extended CONNECT, which carries WebSockets (RFC 8441).
 	Connect bool
 }
 
-// defaultSettings returns the settings before a SETTINGS frame.
+// defaultSettings returns the settings that apply until a SETTINGS frame arrives.
 func defaultSettings() settings {
 	return settings{TableSize: 4096, Streams: 1<<32 - 1, Window: 1<<16 - 1, Frame: maxFrame, HeaderList: 1<<32 - 1}
 }
@@ -37,7 +37,7 @@ const (
 
 // apply applies a SETTINGS payload (sections 6.5.2 and 6.5.3).
 func (s *settings) apply(p []byte) error {
-	for ; len(p) >= 6; p = p[6:] {
+	for ; len(p) >= settingLen; p = p[settingLen:] {
 		id, v := binary.BigEndian.Uint16(p), binary.BigEndian.Uint32(p[2:])
 		switch id {
 		case setTableSize:
@@ -62,7 +62,7 @@ func (s *settings) apply(p []byte) error {
 		case setHeaderList:
 			s.HeaderList = v
 		case setConnect:
-			if v > 1 || s.Connect && v == 0 {
+			if v > 1 || (s.Connect && v == 0) {
 				return connError(codeProtocol, "SETTINGS_ENABLE_CONNECT_PROTOCOL is not 1")
 			}
 			s.Connect = v == 1
@@ -74,7 +74,7 @@ func (s *settings) apply(p []byte) error {
 // append appends a SETTINGS frame with the values that differ from the defaults.
 func (s *settings) append(b []byte) []byte {
 	start := len(b)
-	b = header{kind: frameSettings}.append(b)
+	b = frameHeader{kind: frameSettings}.append(b)
 	put := func(id uint16, v, standard uint32) {
 		if v != standard {
 			b = binary.BigEndian.AppendUint16(b, id)
@@ -87,14 +87,14 @@ func (s *settings) append(b []byte) []byte {
 		}
 		return 0
 	}
-	u := defaultSettings()
-	put(setTableSize, s.TableSize, u.TableSize)
+	defaults := defaultSettings()
+	put(setTableSize, s.TableSize, defaults.TableSize)
 	put(setPush, bit(!s.NoPush), 1)
-	put(setStreams, s.Streams, u.Streams)
-	put(setWindow, s.Window, u.Window)
-	put(setHeaderList, s.HeaderList, u.HeaderList)
+	put(setStreams, s.Streams, defaults.Streams)
+	put(setWindow, s.Window, defaults.Window)
+	put(setHeaderList, s.HeaderList, defaults.HeaderList)
 	put(setConnect, bit(s.Connect), 0)
-	n := len(b) - start - headerLen
+	n := len(b) - start - frameHeaderLen
 	b[start], b[start+1], b[start+2] = byte(n>>16), byte(n>>8), byte(n)
 	return b
 }

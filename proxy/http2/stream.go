@@ -12,39 +12,47 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// stream is a net.Conn for one exchange. On a server's side the request is read from it and
-// the response written to it, on a client's side the other way round. Its fields are
-// guarded by the connection's mu. One goroutine may read while another writes.
+// stream is a net.Conn for one exchange. On the server side the request is read from it and the
+// response is written to it, and on the client side it is the other way round. One goroutine may
+// read while another writes. The connection's mu guards all fields.
 type stream struct {
-	s  *connState
-	hs *streamState // nil on a client's side until the request head is written
+	s        *connState
+	hs       *streamState // on the client side, nil until the request headers have been written
+	isClient bool
 
-	in       []byte // text to read
-	off      int    // bytes of in that were read
-	unread   int    // bytes of the body in it, not returned to the window yet
-	body     httpconv.BodyFraming
-	ended    bool // nothing is added to in any more
-	lost     bool // reset by the peer, or the connection ended
-	closed   bool
-	deadline [2]time.Time // for reading and writing
-	readable chan struct{}
-	writable chan struct{}
-	onGone   func()
+	// Input: the peer's message, converted to HTTP/1.1 text.
+	in         []byte
+	off        int // bytes of in that have been read
+	uncredited int // body bytes that have not been returned to the receive window
+	body       httpconv.BodyFraming
+	inputEnded bool // in contains the end of the message
 
-	out      httpconv.Reader // parses the written text
-	complete bool            // the whole message has been written
-	head     bool            // the request's method is HEAD
-	sentAt   rawconn.Instant // on a client's side, when the request head was sent
-	client   bool
+	// Output: this side's message, which is written as HTTP/1.1 text.
+	out            httpconv.Reader
+	outputComplete bool            // the end of the message has been written
+	isHEAD         bool            // on the client side, the request's method is HEAD
+	sentAt         rawconn.Instant // on the client side, when the request headers were sent
+
+	// A stream can be lost and closed in either order, whatever the progress of input and output.
+	lost     bool   // the stream has been reset, or the connection has ended
+	closed   bool   // Close has been called
+	onGone   func() // see OnGone
 	finished func() // called once by Close
 
-	inline bool // an event loop serves it: see Session
-	listed bool // in the connection's news
-	owner  any  // what the loop knows about it
+	// These fields are used if a goroutine serves the stream.
+	deadline [2]time.Time // indexed by reading and writing
+	readable chan struct{}
+	writable chan struct{}
+
+	// These fields are used if an event loop serves the stream; see Session.
+	inLoop  bool
+	isReady bool // the stream is in connState.readyStreams
+	owner   any
 }
 
-// keptHead is the largest buffer of a message head that is kept after it was read.
-const keptHead = 4 << 10
+// maxKeptInput is the capacity of the largest input buffer that is kept after the headers have been
+// read.
+const maxKeptInput = 4 << 10
 
 const (
 	reading = iota
@@ -55,19 +63,19 @@ func newStream(s *connState, hs *streamState) *stream {
 	return &stream{s: s, hs: hs, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
 }
 
-// Read reads the text of the peer's message.
+// Read reads the peer's message as HTTP/1.1 text.
 func (st *stream) Read(p []byte) (int, error) {
 	st.s.mu.Lock()
 	n, err := st.read(p)
-	talk := len(st.s.m.Output()) > 0
+	hasOutput := len(st.s.m.Output()) > 0
 	st.s.mu.Unlock()
-	if talk {
+	if hasOutput {
 		st.s.flush()
 	}
 	return n, err
 }
 
-// Ready reports whether Read returns at once.
+// Ready reports whether Read has data to return without waiting.
 func (st *stream) Ready() bool {
 	st.s.mu.Lock()
 	defer st.s.mu.Unlock()
@@ -81,11 +89,11 @@ func (st *stream) read(p []byte) (int, error) {
 			return 0, net.ErrClosed
 		case st.off < len(st.in):
 			n := copy(p, st.in[st.off:])
-			st.took(n)
+			st.consumeInput(n)
 			return n, nil
 		case st.lost:
 			return 0, errGone
-		case st.ended, st.complete && !st.client && !st.out.Tunnel:
+		case st.inputEnded, st.outputComplete && !st.isClient && !st.out.Tunnel:
 			return 0, io.EOF
 		}
 		if err := st.wait(st.readable, reading); err != nil {
@@ -94,47 +102,50 @@ func (st *stream) read(p []byte) (int, error) {
 	}
 }
 
-// took removes the next n bytes of the text.
-func (st *stream) took(n int) {
-	if st.off += n; st.off == len(st.in) {
-		if st.unread == 0 && cap(st.in) > keptHead {
-			// A few bytes of HPACK can stand for a large head, and the stream may stay
-			// open for long (CVE-2026-49975).
+// consumeInput removes the next n bytes of the input.
+func (st *stream) consumeInput(n int) {
+	st.off += n
+	if st.off == len(st.in) {
+		if st.uncredited == 0 && cap(st.in) > maxKeptInput {
+			// A few bytes of HPACK can expand to large headers, and the stream may stay open for a
+			// long time, so free the buffer (CVE-2026-49975).
 			st.in = nil
 		}
 		st.in, st.off = st.in[:0], 0
 	}
-	st.credit(min(n, st.unread))
+	st.credit(min(n, st.uncredited))
 }
 
-// wakeReader tells who serves the stream that there is something to read, or that nothing more comes.
-// s.mu is held.
+// wakeReader notifies the goroutine or the loop that there is more input, or that there will be no
+// more. s.mu must be held.
 func (st *stream) wakeReader() {
-	if st.inline {
-		st.s.list(st)
+	if st.inLoop {
+		st.s.markReady(st)
 		return
 	}
 	wake(st.readable)
 }
 
-// wakeWriter tells who serves the stream that it may be able to send. s.mu is held.
+// wakeWriter notifies the goroutine or the loop that the stream may be able to send. s.mu must be
+// held.
 func (st *stream) wakeWriter() {
-	if st.inline {
-		st.s.list(st)
+	if st.inLoop {
+		st.s.markReady(st)
 		return
 	}
 	wake(st.writable)
 }
 
-// credit returns n bytes that were read to the window.
+// credit returns n bytes that have been read to the receive windows.
 func (st *stream) credit(n int) {
 	if n > 0 {
-		st.unread -= n
+		st.uncredited -= n
 		st.s.m.Consume(st.hs, n)
 	}
 }
 
-// wait waits for c or the deadline. It releases s.mu meanwhile.
+// wait waits for a signal on c or for the deadline, and releases s.mu meanwhile. It returns an
+// error only if the deadline had already passed, so callers must loop.
 func (st *stream) wait(c chan struct{}, direction int) error {
 	var expired <-chan time.Time
 	if d := st.deadline[direction]; !d.IsZero() {
@@ -155,8 +166,8 @@ func (st *stream) wait(c chan struct{}, direction int) error {
 	return nil
 }
 
-// Write sends the text of a message to the peer. After an expired deadline it can continue with
-// the rest.
+// Write sends a part of a message, given as HTTP/1.1 text. After an expired deadline, the caller
+// can continue with the unwritten rest.
 func (st *stream) Write(p []byte) (int, error) {
 	st.s.mu.Lock()
 	n, err := st.write(p)
@@ -167,13 +178,14 @@ func (st *stream) Write(p []byte) (int, error) {
 
 func (st *stream) write(p []byte) (done int, err error) {
 	for {
-		if st.client && st.hs == nil {
-			if err := st.mayOpen(); err != nil {
+		if st.isClient && st.hs == nil {
+			if err := st.waitToOpen(); err != nil {
 				return done, err
 			}
 		}
-		n, err := st.put(p[done:])
-		if done += n; err != nil || done == len(p) {
+		n, err := st.writeAvailable(p[done:])
+		done += n
+		if err != nil || done == len(p) {
 			return done, err
 		}
 		if err := st.waitToSend(); err != nil {
@@ -182,8 +194,8 @@ func (st *stream) write(p []byte) (done int, err error) {
 	}
 }
 
-// put sends as much of p as the windows allow, and returns how much.
-func (st *stream) put(p []byte) (done int, err error) {
+// writeAvailable sends as much of p as flow control allows, and returns the number of bytes.
+func (st *stream) writeAvailable(p []byte) (done int, err error) {
 	for done < len(p) {
 		if err := st.writeError(); err != nil {
 			return done, err
@@ -195,19 +207,20 @@ func (st *stream) put(p []byte) (done int, err error) {
 			st.resetWith(codeInternal)
 			return done, err
 		case ev == httpconv.GotHeaders:
-			st.sendHead()
+			st.sendHeaders()
 		case ev == httpconv.GotData:
 			left = len(data) - st.sendData(data)
 			st.out.Unread(left)
 		case ev == httpconv.GotEnd:
 			st.sendEnd()
 		case n == 0:
-			return len(p), nil // after the end of the message
+			return len(p), nil // ignore anything after the end of the message
 		}
-		if done += n - left; left > 0 {
+		done += n - left
+		if left > 0 {
 			return done, nil
 		}
-		st.complete = st.complete || st.out.Ended
+		st.outputComplete = st.outputComplete || st.out.Ended
 	}
 	return done, nil
 }
@@ -223,13 +236,13 @@ func (st *stream) writeError() error {
 	return nil
 }
 
-func (st *stream) sendHead() {
+func (st *stream) sendHeaders() {
 	m := st.s.m
 	field := func(name, value string) { m.Field(name, value, unindexed(name)) }
-	if st.client {
+	if st.isClient {
 		st.hs = m.Open()
 		st.hs.Owner = st
-		st.head, st.sentAt = st.out.Request.Method == http1.HEAD, rawconn.Now()
+		st.isHEAD, st.sentAt = st.out.Request.Method == http1.HEAD, rawconn.Now()
 		httpconv.EachRequestField(&st.out.Request, st.out.Buf, field)
 	} else {
 		httpconv.EachResponseField(&st.out.Response, st.out.Buf, st.out.Tunnel, field)
@@ -237,22 +250,22 @@ func (st *stream) sendHead() {
 	m.Headers(st.hs, st.out.Ended)
 }
 
-// unindexed reports whether HPACK keeps a field out of its table: a secret, or a value that does not come
-// again and would only displace others.
+// unindexed reports whether a header is kept out of the HPACK table. That applies to secrets, and
+// to values that never repeat and would only displace other entries.
 func unindexed(name string) bool {
 	return name == "set-cookie" || name == "authorization" || name == "x-request-id"
 }
 
-// mayOpen waits on a client's side until the peer allows another stream.
-func (st *stream) mayOpen() error {
+// waitToOpen waits until the backend allows another stream.
+func (st *stream) waitToOpen() error {
 	for {
 		err := st.writeError()
 		switch {
 		case err != nil:
 			return err
-		case st.s.m.MayOpen():
+		case st.s.m.CanOpenNow():
 			return nil
-		case !st.s.m.CanOpen():
+		case !st.s.m.CanOpenEventually():
 			st.lost = true
 			return errGone
 		}
@@ -262,28 +275,29 @@ func (st *stream) mayOpen() error {
 	}
 }
 
-// sendData sends what the windows allow of p, and returns how much.
+// sendData sends as much of p as flow control allows, and returns the number of bytes.
 func (st *stream) sendData(p []byte) int {
-	st.s.makeRoom(len(p))
+	st.s.reserveOutput(len(p))
 	n := st.s.m.Data(st.hs, p, st.out.Ended)
 	if n > 0 {
-		st.s.moved = rawconn.Now()
+		st.s.lastDataAt = rawconn.Now()
 	}
 	return n
 }
 
-// await adds the stream to those that are woken when something has been written.
-func (st *stream) await() {
-	if !slices.Contains(st.s.waiting, st) { // it may have been woken for its own window
-		st.s.waiting = append(st.s.waiting, st)
+// addToBlockedWriters arranges for the stream to be woken when output has been written or the
+// connection's window has grown.
+func (st *stream) addToBlockedWriters() {
+	if !slices.Contains(st.s.blockedWriters, st) { // it is still listed if its own window woke it
+		st.s.blockedWriters = append(st.s.blockedWriters, st)
 	}
 }
 
 // waitToSend waits until more can be sent.
 func (st *stream) waitToSend() error {
 	s := st.s
-	st.await()
-	// After it is on the list: a window may open while s.mu is free.
+	st.addToBlockedWriters()
+	// Flush only after the stream is on the list, because a window may open while s.mu is released.
 	if len(s.m.Output()) > 0 {
 		s.mu.Unlock()
 		s.flush()
@@ -295,6 +309,7 @@ func (st *stream) waitToSend() error {
 	return st.writeError()
 }
 
+// sendEnd ends the message, with its trailers if it has any.
 func (st *stream) sendEnd() {
 	m := st.s.m
 	trailers := false
@@ -309,19 +324,21 @@ func (st *stream) sendEnd() {
 	m.Data(st.hs, nil, true)
 }
 
-// addBody adds a part of the peer's body. s.mu is held.
+// addBody adds a part of the peer's body. s.mu must be held.
 func (s *connState) addBody(hs *streamState, p []byte, end bool) {
 	st, ok := hs.Owner.(*stream)
 	if !ok || st.lost || st.closed || st.body == httpconv.BodyNone {
 		s.m.Discard(len(p))
 		if ok && end {
-			st.ended = true
+			st.inputEnded = true
 			st.wakeReader()
 		}
 		return
 	}
-	st.unread += len(p)
-	if len(st.in)+len(p) > cap(st.in) && st.off >= len(st.in)/2 { // else a body that is never read up would fill memory
+	st.uncredited += len(p)
+	// Reclaim the space of the bytes that have been read. Otherwise the buffer would grow without
+	// limit if the reader never quite catches up.
+	if len(st.in)+len(p) > cap(st.in) && st.off >= len(st.in)/2 {
 		st.in, st.off = st.in[:copy(st.in, st.in[st.off:])], 0
 	}
 	if st.body == httpconv.BodyChunked {
@@ -332,11 +349,11 @@ func (s *connState) addBody(hs *streamState, p []byte, end bool) {
 	} else {
 		st.in = append(st.in, p...)
 	}
-	st.ended = end
+	st.inputEnded = end
 	st.wakeReader()
 }
 
-// addTrailers ends the peer's body. s.mu is held.
+// addTrailers ends the peer's body. s.mu must be held.
 func (st *stream) addTrailers(fields []headerField, end bool) {
 	if st.lost || st.closed {
 		return
@@ -350,7 +367,7 @@ func (st *stream) addTrailers(fields []headerField, end bool) {
 		}
 		st.in = in
 	}
-	st.ended = end
+	st.inputEnded = end
 	st.wakeReader()
 }
 
@@ -361,17 +378,17 @@ func (st *stream) markLost() {
 		return
 	}
 	st.lost = true
-	st.s.m.Discard(st.unread)
-	st.unread = 0
+	st.s.m.Discard(st.uncredited)
+	st.uncredited = 0
 	st.wakeReader()
 	st.wakeWriter()
-	if st.onGone != nil && !st.complete {
+	if st.onGone != nil && !st.outputComplete {
 		go st.onGone() // in a goroutine, because it may take locks
 		st.onGone = nil
 	}
 }
 
-// resetWith resets the stream. s.mu is held.
+// resetWith resets the stream. s.mu must be held.
 func (st *stream) resetWith(code errorCode) {
 	if st.hs != nil && !st.lost {
 		st.s.m.Reset(st.hs, code)
@@ -379,11 +396,12 @@ func (st *stream) resetWith(code errorCode) {
 	}
 }
 
-// CloseWrite ends one direction of a tunnel. Messages end by themselves.
+// CloseWrite ends the sending direction of a tunnel. It does nothing for a normal message, whose
+// framing marks its end.
 func (st *stream) CloseWrite() error {
 	st.s.mu.Lock()
-	if st.out.Tunnel && !st.complete && st.writeError() == nil {
-		st.complete = true
+	if st.out.Tunnel && !st.outputComplete && st.writeError() == nil {
+		st.outputComplete = true
 		st.s.m.Data(st.hs, nil, true)
 	}
 	st.s.mu.Unlock()
@@ -391,8 +409,8 @@ func (st *stream) CloseWrite() error {
 	return nil
 }
 
-// Close closes the stream. If the message is incomplete, the stream is reset, so that the
-// peer can see that.
+// Close closes the stream. If the message is incomplete, it resets the stream, so that the peer can
+// detect the truncation.
 func (st *stream) Close() error {
 	st.s.mu.Lock()
 	if st.closed {
@@ -409,25 +427,25 @@ func (st *stream) Close() error {
 	return nil
 }
 
-// close is Close, while s.mu is held.
+// close is Close for a caller that holds s.mu.
 func (st *stream) close() {
 	st.onGone = nil
 	switch {
-	case st.client && st.complete && st.ended:
-	case st.client:
+	case st.isClient && st.outputComplete && st.inputEnded:
+	case st.isClient:
 		st.resetWith(codeCancel)
-	case !st.complete:
+	case !st.outputComplete:
 		st.resetWith(codeInternal)
 	case st.hs != nil && !st.hs.Ended():
 		st.resetWith(codeNone) // RFC 9113 section 8.1: a response before the end of the request
 	}
 	st.closed = true
-	st.s.m.Discard(st.unread)
-	st.unread, st.in = 0, nil
+	st.s.m.Discard(st.uncredited)
+	st.uncredited, st.in = 0, nil
 	st.wakeReader()
 	st.wakeWriter()
-	if st.client {
-		st.s.wakeWaiting() // another request may open a stream now
+	if st.isClient {
+		st.s.wakeBlockedWriters() // another request may open a stream now
 	}
 }
 

@@ -24,7 +24,7 @@ func TestWaitingStreamIsListedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if len(s.waiting) != 1 {
-		t.Errorf("one stream is listed %d times", len(s.waiting))
+	if len(s.blockedWriters) != 1 {
+		t.Errorf("one stream is listed %d times", len(s.blockedWriters))
 	}
 }

@@ -76,17 +76,17 @@ func TestWindowsGrow(t *testing.T) {
 // TestBodyBuffer: the buffer of an upload that is always a little ahead of its reader does not grow with it.
 func TestBodyBuffer(t *testing.T) {
 	s, _ := newSession(t, append(clientHello(), frame(frameHeaders, flagEndHeaders, 1, block(":method=POST :scheme=http :path=/ :authority=a"))...))
-	st := s.News()
-	st.Took(len(st.Text()))
+	st := s.NextReady()
+	st.Consume(len(st.Input()))
 	part := frame(frameData, 0, 1, strings.Repeat("x", maxFrame))
 	must(s.Receive(part))
 	for range 1000 {
 		must(s.Receive(part))
-		st.Took(maxFrame)
+		st.Consume(maxFrame)
 		s.Output()
 		s.Sent()
 	}
 	if n := cap(st.in); n > 16*maxFrame {
-		t.Errorf("a buffer of %d bytes for one of %d", n, len(st.Text()))
+		t.Errorf("a buffer of %d bytes for one of %d", n, len(st.Input()))
 	}
 }

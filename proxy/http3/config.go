@@ -14,8 +14,8 @@ const (
 	streamWindow = 128 << 10
 	// maxGrowth is how much the window of a stream may grow while its body is read as fast as it arrives.
 	maxGrowth = 512 << 10
-	// maxList limits the decoded headers of a message. Each header counts with 32 bytes of overhead.
-	maxList = 48 << 10
+	// maxHeaderList limits the decoded headers of a message. Each header counts with 32 bytes of overhead.
+	maxHeaderList = 48 << 10
 	// resetAllowance is by how many the canceled requests may outnumber the completed ones in a minute.
 	resetAllowance = 1000
 )

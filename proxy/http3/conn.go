@@ -15,146 +15,151 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// h3Ping is how often a silent client is asked whether it is there: more often than most routers
-// forget the port of a UDP connection. QUIC asks after half the idle time if that is less.
-const h3Ping = 20 * time.Second
+// keepAlivePeriod is how often a silent client is pinged. It is shorter than the time after which
+// most NAT routers forget a UDP flow. quic-go uses half the idle timeout if that is shorter still.
+const keepAlivePeriod = 20 * time.Second
 
-// QUICConfig returns the configuration of QUIC for Serve. admit is asked for each new client.
+// QUICConfig returns the QUIC configuration for connections that are passed to Serve. admit is
+// called for each new client, and refuses it by returning an error.
 func QUICConfig(idle time.Duration, admit func() error) *quic.Config {
 	c := &quic.Config{
-		// A client that reads nothing, or whose server does not, holds no more than over HTTP/2.
+		// With these windows, a stalled upload occupies no more memory than it would over HTTP/2.
 		InitialStreamReceiveWindow: streamWindow, MaxStreamReceiveWindow: streamWindow + maxGrowth,
 		InitialConnectionReceiveWindow: 2 * streamWindow, MaxConnectionReceiveWindow: connWindow,
 		MaxIncomingStreams: 100, MaxIncomingUniStreams: 8, RequireStreamCreditRelease: true,
-		// A request or a WebSocket may be silent for longer. Serve ends connections without any.
-		HandshakeIdleTimeout: 5 * time.Second, MaxIdleTimeout: idle, KeepAlivePeriod: h3Ping,
-		// Requests in 0-RTT data could be repeated by others (RFC 8470).
+		// Keepalives stop QUIC from closing a connection whose request or WebSocket is silent.
+		// Serve closes connections that have no requests.
+		HandshakeIdleTimeout: 5 * time.Second, MaxIdleTimeout: idle, KeepAlivePeriod: keepAlivePeriod,
+		// An attacker could replay requests in 0-RTT data (RFC 8470).
 		Allow0RTT: false,
 	}
-	c.GetConfigForClient = func(*quic.ClientInfo) (*quic.Config, error) { return c, admit() } // nil would be QUIC's defaults
+	c.GetConfigForClient = func(*quic.ClientInfo) (*quic.Config, error) { return c, admit() } // returning nil would select the defaults of quic-go
 	return c
 }
 
-// h3Client is the connection of a client that speaks HTTP/3.
-type h3Client struct {
-	conn    *quic.Conn
-	control *quic.SendStream
-	cfg     ServerConfig
-	handled sync.WaitGroup
-	moved   atomic.Int64 // when a stream last sent data
+// clientConn is the connection of an HTTP/3 client.
+type clientConn struct {
+	conn       *quic.Conn
+	control    *quic.SendStream
+	cfg        ServerConfig
+	handlers   sync.WaitGroup
+	lastDataAt atomic.Int64 // a rawconn.Instant: when any stream last sent data
 
-	mu       sync.Mutex
-	kinds    [4]bool // unidirectional streams that the client has opened
-	live     int     // running handlers
-	leaving  bool
-	next     quic.StreamID // the first one that GOAWAY refuses
-	canceled int           // requests canceled less those answered, in this minute
-	minute   rawconn.Instant
-	idle     *time.Timer // closes the connection
+	mu              sync.Mutex // guards the fields below
+	seenStreamTypes [4]bool    // the types of unidirectional streams that the client has opened
+	activeRequests  int        // running handlers
+	sentGoAway      bool
+	nextStreamID    quic.StreamID // the next request stream, which is the first that GOAWAY refuses
+	canceled        int           // canceled minus completed requests since minuteStart
+	minuteStart     rawconn.Instant
+	idleTimer       *time.Timer // closes the connection
 }
 
-// h3Parting is the time for the last response to arrive before the connection ends: what has not
-// been acknowledged by then is lost.
-const h3Parting = time.Second
+// closeDelay is how long a connection stays open after its last response during shutdown. Closing a
+// QUIC connection discards all data that has not been acknowledged.
+const closeDelay = time.Second
 
-// Serve serves a client that speaks HTTP/3 (RFC 9114).
+// Serve serves the client on conn. When ctx ends, it finishes the requests in progress and accepts
+// no others. When it returns, conn is closed and every handler has returned.
 func Serve(ctx context.Context, conn *quic.Conn, cfg ServerConfig) {
-	s := &h3Client{conn: conn, cfg: cfg.withDefaults(), minute: rawconn.Now()}
-	defer s.handled.Wait()
-	defer s.close(h3NoError)
-	if err := s.greet(); err != nil {
+	s := &clientConn{conn: conn, cfg: cfg.withDefaults(), minuteStart: rawconn.Now()}
+	defer s.handlers.Wait()
+	defer s.close(codeNoError)
+	if err := s.sendSettings(); err != nil {
 		return
 	}
 	s.mu.Lock()
-	s.idle = time.AfterFunc(min(s.cfg.First, s.cfg.Idle), func() { s.close(h3NoError) })
+	s.idleTimer = time.AfterFunc(min(s.cfg.First, s.cfg.Idle), func() { s.close(codeNoError) })
 	s.mu.Unlock()
-	defer s.idle.Stop()
+	defer s.idleTimer.Stop()
 	stop := context.AfterFunc(ctx, s.shutdown)
 	defer stop()
-	s.handled.Go(s.acceptOthers)
+	s.handlers.Go(s.acceptUniStreams)
 	for {
 		qs, err := conn.AcceptStream(context.Background()) // fails once the connection ends
 		if err != nil {
 			return
 		}
-		if !s.begin(qs.StreamID()) {
-			refuseH3(qs, h3RequestRejected)
+		if !s.admitRequest(qs.StreamID()) {
+			resetStream(qs, codeRequestRejected)
 			qs.ReleaseStreamCredit()
 			continue
 		}
-		s.handled.Go(func() {
+		s.handlers.Go(func() {
 			defer s.requestDone(qs)
-			s.request(qs)
+			s.serveRequest(qs)
 		})
 	}
 }
 
-func (s *h3Client) close(code uint64) {
-	if s.conn != nil { // a test may have a stream alone
+func (s *clientConn) close(code uint64) {
+	if s.conn != nil { // tests use streams without a connection
 		_ = s.conn.CloseWithError(quic.ApplicationErrorCode(code), "")
 	}
 }
 
-// greet opens the control stream.
-func (s *h3Client) greet() (err error) {
-	if s.control, err = s.conn.OpenUniStream(); err != nil {
+// sendSettings opens the control stream and sends the SETTINGS frame.
+func (s *clientConn) sendSettings() (err error) {
+	s.control, err = s.conn.OpenUniStream()
+	if err != nil {
 		return err
 	}
 	var list []byte
-	for _, pair := range [][2]uint64{{h3SetFieldSection, maxList}, {h3SetConnect, 1}} {
+	for _, pair := range [][2]uint64{{settingMaxFieldSection, maxHeaderList}, {settingEnableConnect, 1}} {
 		list = quicvarint.Append(quicvarint.Append(list, pair[0]), pair[1])
 	}
-	_, err = s.control.Write(append(appendH3Frame([]byte{h3Control}, h3Settings, len(list)), list...))
+	_, err = s.control.Write(append(appendFrameHeader([]byte{streamTypeControl}, frameSettings, len(list)), list...))
 	return err
 }
 
-// begin counts a new request. It returns false if the connection accepts none.
-func (s *h3Client) begin(id quic.StreamID) bool {
+// admitRequest counts a new request. It returns false if GOAWAY has refused the stream.
+func (s *clientConn) admitRequest(id quic.StreamID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.leaving && id >= s.next {
+	if s.sentGoAway && id >= s.nextStreamID {
 		return false
 	}
-	s.next = id + 4
-	s.live++
-	s.idle.Stop()
+	s.nextStreamID = id + 4 // the two lowest bits of an ID are the stream's type
+	s.activeRequests++
+	s.idleTimer.Stop()
 	return true
 }
 
 // requestDone records the end of a handler.
-func (s *h3Client) requestDone(qs *quic.Stream) {
+func (s *clientConn) requestDone(qs *quic.Stream) {
 	qs.ReleaseStreamCredit()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.live--; s.live > 0 {
+	s.activeRequests--
+	if s.activeRequests > 0 {
 		return
 	}
 	wait := s.cfg.Idle
-	if s.leaving {
-		wait = h3Parting
+	if s.sentGoAway {
+		wait = closeDelay
 	}
-	s.idle.Reset(wait)
+	s.idleTimer.Reset(wait)
 }
 
-// shutdown sends GOAWAY. Requests under way may finish.
-func (s *h3Client) shutdown() {
+// shutdown sends GOAWAY. Requests in progress may finish.
+func (s *clientConn) shutdown() {
 	s.mu.Lock()
-	s.leaving = true
-	id := quicvarint.Append(nil, uint64(s.next))
-	if s.live == 0 {
-		s.idle.Reset(min(h3Parting, shutdownDelay))
+	s.sentGoAway = true
+	id := quicvarint.Append(nil, uint64(s.nextStreamID))
+	if s.activeRequests == 0 {
+		s.idleTimer.Reset(min(closeDelay, shutdownDelay))
 	}
 	s.mu.Unlock()
 	_ = s.control.SetWriteDeadline(time.Now().Add(s.cfg.Stall))
-	_, _ = s.control.Write(append(appendH3Frame(nil, h3GoAway, len(id)), id...)) // else the connection has ended
+	_, _ = s.control.Write(append(appendFrameHeader(nil, frameGoAway, len(id)), id...)) // fails only if the connection is broken
 }
 
-// count counts a request that the client has canceled, or one that was answered. Too many canceled
-// ones end the connection, as in HTTP/2.
-func (s *h3Client) count(canceled bool) {
+// countOutcome counts a canceled or a completed request. As in HTTP/2, too many canceled requests
+// end the connection.
+func (s *clientConn) countOutcome(canceled bool) {
 	s.mu.Lock()
-	if now := rawconn.Now(); now.Sub(s.minute) > time.Minute {
-		s.minute, s.canceled = now, 0
+	if now := rawconn.Now(); now.Sub(s.minuteStart) > time.Minute {
+		s.minuteStart, s.canceled = now, 0
 	}
 	if canceled {
 		s.canceled++
@@ -164,95 +169,97 @@ func (s *h3Client) count(canceled bool) {
 	flood := s.canceled > resetAllowance
 	s.mu.Unlock()
 	if flood {
-		s.close(h3ExcessiveLoad)
+		s.close(codeExcessiveLoad)
 	}
 }
 
-// request serves the request of a stream.
-func (s *h3Client) request(qs *quic.Stream) {
-	st := &h3Stream{c: s, qs: qs}
+// serveRequest serves the request of a stream.
+func (s *clientConn) serveRequest(qs *quic.Stream) {
+	st := &stream{c: s, qs: qs}
 	_ = qs.SetReadDeadline(time.Now().Add(s.cfg.First))
-	switch err := st.begin(); {
-	case errors.Is(err, errAnswered):
-		qs.CancelRead(h3StreamCode(h3NoError))
+	switch err := st.readRequestHeaders(); {
+	case errors.Is(err, errResponded):
+		qs.CancelRead(streamErrorCode(codeNoError))
 		return
 	case err != nil:
-		s.fail(qs, err)
+		s.failStream(qs, err)
 		return
 	}
 	_ = qs.SetReadDeadline(time.Time{})
 	defer context.AfterFunc(qs.Context(), func() {
 		if st.unfinished() {
-			s.count(true)
+			s.countOutcome(true)
 		}
 	})()
 	defer func() { _ = st.Close() }()
 	s.cfg.Handle(st)
 }
 
-// fail ends a stream whose client broke a rule, or the connection.
-func (s *h3Client) fail(qs h3Transport, err error) {
-	fault, ok := errors.AsType[h3Error](err)
+// failStream resets a stream whose request could not be read. For a fatal protocol error it closes
+// the connection instead.
+func (s *clientConn) failStream(qs quicStream, err error) {
+	protoErr, ok := errors.AsType[protocolError](err)
 	switch {
 	case !ok:
-		fault.code = h3RequestIncomplete
-	case fault.fatal:
-		s.close(fault.code)
+		protoErr.code = codeRequestIncomplete
+	case protoErr.fatal:
+		s.close(protoErr.code)
 		return
 	}
-	s.count(true)
-	refuseH3(qs, fault.code)
+	s.countOutcome(true)
+	resetStream(qs, protoErr.code)
 }
 
-func refuseH3(qs h3Transport, code uint64) {
-	qs.CancelRead(h3StreamCode(code))
-	qs.CancelWrite(h3StreamCode(code)) // not what Close has ended
+func resetStream(qs quicStream, code uint64) {
+	qs.CancelRead(streamErrorCode(code))
+	qs.CancelWrite(streamErrorCode(code)) // does not affect a response that Close has completed
 }
 
-// acceptOthers reads the client's unidirectional streams.
-func (s *h3Client) acceptOthers() {
+// acceptUniStreams accepts the client's unidirectional streams, and reads each in a goroutine.
+func (s *clientConn) acceptUniStreams() {
 	for {
 		qs, err := s.conn.AcceptUniStream(context.Background())
 		if err != nil {
 			return
 		}
-		s.handled.Go(func() {
+		s.handlers.Go(func() {
 			defer qs.ReleaseStreamCredit()
-			if err := s.other(qs); err != nil {
+			if err := s.readUniStream(qs); err != nil {
 				s.close(err.code)
 			}
 		})
 	}
 }
 
-// other reads a unidirectional stream. It returns an error if the connection must end.
-func (s *h3Client) other(qs *quic.ReceiveStream) *h3Error {
+// readUniStream reads a unidirectional stream. It returns an error if the connection must be
+// closed.
+func (s *clientConn) readUniStream(qs *quic.ReceiveStream) *protocolError {
 	r := bufio.NewReaderSize(qs, 64)
 	kind, err := quicvarint.Read(r)
 	if err != nil {
 		return nil
 	}
-	if kind > h3Decoder {
-		qs.CancelRead(h3StreamCode(h3StreamCreation))
+	if kind > streamTypeDecoder {
+		qs.CancelRead(streamErrorCode(codeStreamCreation))
 		return nil
 	}
 	s.mu.Lock()
-	again := s.kinds[kind]
-	s.kinds[kind] = true
+	duplicate := s.seenStreamTypes[kind]
+	s.seenStreamTypes[kind] = true
 	s.mu.Unlock()
-	if again || kind == h3Push {
-		return &h3Error{code: h3StreamCreation}
+	if duplicate || kind == streamTypePush {
+		return &protocolError{code: codeStreamCreation}
 	}
-	if kind == h3Control {
-		return readH3Control(r)
+	if kind == streamTypeControl {
+		return readControlStream(r)
 	}
-	_, _ = io.Copy(io.Discard, r) // there is no dynamic table
-	return &h3Error{code: h3ClosedCritical}
+	_, _ = io.Copy(io.Discard, r) // the QPACK streams are irrelevant without a dynamic table
+	return &protocolError{code: codeClosedCriticalStream}
 }
 
-// readH3Control reads the frames of the control stream, of which none matters to a server that does not
-// push.
-func readH3Control(r *bufio.Reader) *h3Error {
+// readControlStream validates and discards the frames of the control stream. None of them matters
+// to a server that does not push.
+func readControlStream(r *bufio.Reader) *protocolError {
 	for first := true; ; first = false {
 		kind, err := quicvarint.Read(r)
 		var size uint64
@@ -261,14 +268,14 @@ func readH3Control(r *bufio.Reader) *h3Error {
 		}
 		switch {
 		case err != nil:
-			return &h3Error{code: h3ClosedCritical}
-		case first && kind != h3Settings:
-			return &h3Error{code: h3MissingSettings}
-		case !first && kind == h3Settings, kind == h3Data, kind == h3Headers, kind == 2, kind == 5, kind == 6, kind == 8, kind == 9:
-			return &h3Error{code: h3FrameUnexpected}
+			return &protocolError{code: codeClosedCriticalStream}
+		case first && kind != frameSettings:
+			return &protocolError{code: codeMissingSettings}
+		case !first && kind == frameSettings, forbiddenOnControl(kind):
+			return &protocolError{code: codeFrameUnexpected}
 		}
 		if n, err := io.CopyN(io.Discard, r, int64(min(size, 1<<62))); err != nil || uint64(n) != size {
-			return &h3Error{code: h3ClosedCritical}
+			return &protocolError{code: codeClosedCriticalStream}
 		}
 	}
 }

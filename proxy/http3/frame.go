@@ -16,52 +16,56 @@ type headerField = hpack.HeaderField
 // Types of frames, of unidirectional streams and of settings (RFC 9114 sections 7.2 and 6.2, RFC
 // 9204, RFC 9220).
 const (
-	h3Data     = 0x0
-	h3Headers  = 0x1
-	h3Settings = 0x4
-	h3GoAway   = 0x7
+	frameData        = 0x0
+	frameHeaders     = 0x1
+	frameCancelPush  = 0x3
+	frameSettings    = 0x4
+	framePushPromise = 0x5
+	frameGoAway      = 0x7
+	frameMaxPushID   = 0xd
 
-	h3Control = 0x0
-	h3Push    = 0x1
-	h3Encoder = 0x2
-	h3Decoder = 0x3
+	streamTypeControl = 0x0
+	streamTypePush    = 0x1
+	streamTypeEncoder = 0x2
+	streamTypeDecoder = 0x3
 
-	h3SetFieldSection = 0x6
-	h3SetConnect      = 0x8
+	settingMaxFieldSection = 0x6
+	settingEnableConnect   = 0x8
 )
 
 // Error codes (RFC 9114 section 8.1, RFC 9204 section 6).
 const (
-	h3NoError           = 0x100
-	h3InternalError     = 0x102
-	h3StreamCreation    = 0x103
-	h3ClosedCritical    = 0x104
-	h3FrameUnexpected   = 0x105
-	h3FrameError        = 0x106
-	h3ExcessiveLoad     = 0x107
-	h3MissingSettings   = 0x10a
-	h3RequestRejected   = 0x10b
-	h3RequestCanceled   = 0x10c
-	h3RequestIncomplete = 0x10d
-	h3MessageError      = 0x10e
-	h3Decompression     = 0x200
+	codeNoError              = 0x100
+	codeInternalError        = 0x102
+	codeStreamCreation       = 0x103
+	codeClosedCriticalStream = 0x104
+	codeFrameUnexpected      = 0x105
+	codeFrameError           = 0x106
+	codeExcessiveLoad        = 0x107
+	codeMissingSettings      = 0x10a
+	codeRequestRejected      = 0x10b
+	codeRequestCanceled      = 0x10c
+	codeRequestIncomplete    = 0x10d
+	codeMessageError         = 0x10e
+	codeDecompressionFailed  = 0x200
 )
 
-// h3Error is a fault of the client. It ends the connection if fatal is set, else the stream.
-type h3Error struct {
+// protocolError is a violation of the protocol by the client. It ends the connection if fatal is
+// true, and only the stream otherwise.
+type protocolError struct {
 	code  uint64
 	fatal bool
 }
 
-func (h3Error) Error() string { return "http/3 protocol error" }
+func (protocolError) Error() string { return "http/3 protocol error" }
 
-// h3MaxHead is the largest HEADERS frame: no field is longer when compressed, except by the two
-// bytes of its name's and value's sizes.
-const h3MaxHead = 64 << 10
+// maxHeadersFrame is the size of the largest HEADERS frame. Every header list within maxHeaderList
+// fits, because encoding adds only a few bytes to each header.
+const maxHeadersFrame = 64 << 10
 
-// parseH3Frame returns the type and size of the frame that p begins with; n is the size of that head, 0
-// if it is incomplete.
-func parseH3Frame(p []byte) (kind, size uint64, n int) {
+// parseFrameHeader returns the type and the payload size of the frame at the start of p. n is the
+// size of the frame header, or 0 if the header is incomplete.
+func parseFrameHeader(p []byte) (kind, size uint64, n int) {
 	kind, a, err := quicvarint.Parse(p)
 	if err != nil {
 		return 0, 0, 0
@@ -73,15 +77,31 @@ func parseH3Frame(p []byte) (kind, size uint64, n int) {
 	return kind, size, a + b
 }
 
-// forbiddenOnRequest reports whether a frame must not come on a request's stream: those of the control
-// stream, of push and of HTTP/2. Unknown ones are ignored.
-func forbiddenOnRequest(kind uint64) bool {
-	return kind >= 2 && kind <= 9 || kind == 0xd
+// isReservedHTTP2Frame reports whether kind is an HTTP/2 frame type that HTTP/3 forbids: PRIORITY,
+// PING, WINDOW_UPDATE or CONTINUATION (RFC 9114 section 7.2.8).
+func isReservedHTTP2Frame(kind uint64) bool {
+	return kind == 0x2 || kind == 0x6 || kind == 0x8 || kind == 0x9
 }
 
-// decodeH3Fields decodes a HEADERS frame. Like in HTTP/2, fields that are too large together are left
-// out, and tooLong is set.
-func decodeH3Fields(p []byte) (fields []headerField, tooLong bool, err error) {
+// forbiddenOnRequest reports whether a client must not send this type of frame on a request
+// stream. Unknown types are allowed, and are ignored.
+func forbiddenOnRequest(kind uint64) bool {
+	switch kind {
+	case frameCancelPush, frameSettings, framePushPromise, frameGoAway, frameMaxPushID:
+		return true
+	}
+	return isReservedHTTP2Frame(kind)
+}
+
+// forbiddenOnControl reports whether a client must not send this type of frame on its control
+// stream.
+func forbiddenOnControl(kind uint64) bool {
+	return kind == frameData || kind == frameHeaders || kind == framePushPromise || isReservedHTTP2Frame(kind)
+}
+
+// decodeHeaders decodes the payload of a HEADERS frame. If the list exceeds maxHeaderList, the
+// remaining headers are omitted and tooLong is true.
+func decodeHeaders(p []byte) (fields []headerField, tooLong bool, err error) {
 	next := qpack.NewDecoder().Decode(p)
 	size := 0
 	for {
@@ -90,35 +110,36 @@ func decodeH3Fields(p []byte) (fields []headerField, tooLong bool, err error) {
 			return fields, tooLong, nil
 		}
 		if err != nil {
-			return nil, false, h3Error{h3Decompression, true}
+			return nil, false, protocolError{code: codeDecompressionFailed, fatal: true}
 		}
-		one := headerField{Name: f.Name, Value: f.Value}
-		if size += int(one.Size()); size > maxList {
+		field := headerField{Name: f.Name, Value: f.Value}
+		size += int(field.Size())
+		if size > maxHeaderList {
 			tooLong = true
 			continue
 		}
-		fields = append(fields, one)
+		fields = append(fields, field)
 	}
 }
 
-// appendH3Frame appends the head of a frame.
-func appendH3Frame(dst []byte, kind uint64, size int) []byte {
+// appendFrameHeader appends the type and the payload size of a frame.
+func appendFrameHeader(dst []byte, kind uint64, size int) []byte {
 	return quicvarint.Append(quicvarint.Append(dst, kind), uint64(size))
 }
 
-// h3Fields builds a HEADERS frame.
-type h3Fields struct {
+// headersBuilder builds a HEADERS frame.
+type headersBuilder struct {
 	block []byte
 	enc   *qpack.Encoder
 }
 
 // Write implements io.Writer for the encoder.
-func (h *h3Fields) Write(p []byte) (int, error) {
+func (h *headersBuilder) Write(p []byte) (int, error) {
 	h.block = append(h.block, p...)
 	return len(p), nil
 }
 
-func (h *h3Fields) add(name, value string) {
+func (h *headersBuilder) add(name, value string) {
 	if h.enc == nil {
 		h.enc = qpack.NewEncoder(h)
 	}
@@ -126,9 +147,9 @@ func (h *h3Fields) add(name, value string) {
 }
 
 // appendTo appends the frame to dst.
-func (h *h3Fields) appendTo(dst []byte) []byte {
-	return append(appendH3Frame(dst, h3Headers, len(h.block)), h.block...)
+func (h *headersBuilder) appendTo(dst []byte) []byte {
+	return append(appendFrameHeader(dst, frameHeaders, len(h.block)), h.block...)
 }
 
-// h3StreamCode converts an error code for a stream.
-func h3StreamCode(code uint64) quic.StreamErrorCode { return quic.StreamErrorCode(code) }
+// streamErrorCode converts an error code to the type that quic-go uses for streams.
+func streamErrorCode(code uint64) quic.StreamErrorCode { return quic.StreamErrorCode(code) }

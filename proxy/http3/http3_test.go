@@ -30,12 +30,12 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // h3Frame returns a frame.
 func h3Frame(kind uint64, payload string) string {
-	return string(appendH3Frame(nil, kind, len(payload))) + payload
+	return string(appendFrameHeader(nil, kind, len(payload))) + payload
 }
 
 // h3Head returns a HEADERS frame.
 func h3Head(pairs ...string) string {
-	var h h3Fields
+	var h headersBuilder
 	for i := 0; i < len(pairs); i += 2 {
 		h.add(pairs[i], pairs[i+1])
 	}
@@ -107,7 +107,7 @@ func dialH3(t *testing.T) *quic.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = conn.CloseWithError(h3NoError, "")
+		_ = conn.CloseWithError(codeNoError, "")
 		synctest.Wait() // the server gets the packet before the endpoint is closed
 	})
 	return conn
@@ -125,9 +125,9 @@ func TestHTTP3Limits(t *testing.T) {
 			}
 			_ = st.SetDeadline(time.Now().Add(testkit.Patience))
 			if i%2 == 0 { // canceled
-				_, _ = io.WriteString(st, h3Post()+h3Frame(h3Data, "x"))
-				st.CancelWrite(h3StreamCode(h3NoError))
-				st.CancelRead(h3StreamCode(h3NoError))
+				_, _ = io.WriteString(st, h3Post()+h3Frame(frameData, "x"))
+				st.CancelWrite(streamErrorCode(codeNoError))
+				st.CancelRead(streamErrorCode(codeNoError))
 				continue
 			}
 			_, _ = io.WriteString(st, h3Get())
@@ -142,7 +142,7 @@ func TestHTTP3Limits(t *testing.T) {
 		}
 		_, _ = io.WriteString(st, h3Post("x-wait", "yes"))
 		_ = st.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
-		body := h3Frame(h3Data, strings.Repeat("x", 8*streamWindow))
+		body := h3Frame(frameData, strings.Repeat("x", 8*streamWindow))
 		if n, err := io.WriteString(st, body); err == nil || n > 2*streamWindow {
 			t.Errorf("sent %d bytes that nobody read, %v", n, err)
 		}
@@ -152,33 +152,33 @@ func TestHTTP3Limits(t *testing.T) {
 // TestHTTP3Faults: what a client must not send ends its stream or its connection with the code that RFC
 // 9114 names.
 func TestHTTP3Faults(t *testing.T) {
-	settings := string([]byte{h3Control}) + h3Frame(h3Settings, "")
+	settings := string([]byte{streamTypeControl}) + h3Frame(frameSettings, "")
 	for name, c := range map[string]struct {
 		other  string // on a unidirectional stream
 		text   string
 		stream uint64 // the code that ends the stream
 		conn   uint64 // the code that ends the connection
 	}{
-		"data first":                   {text: h3Frame(h3Data, "x"), conn: h3FrameUnexpected},
-		"settings on a request":        {text: h3Frame(h3Settings, ""), conn: h3FrameUnexpected},
-		"a frame of HTTP/2":            {text: h3Get() + h3Frame(8, ""), conn: h3FrameUnexpected},
-		"headers behind trailers":      {text: h3Post() + h3Head("a", "b") + h3Head("a", "b"), conn: h3FrameUnexpected},
-		"cut frame":                    {text: h3Post() + string(appendH3Frame(nil, h3Data, 5)) + "x", conn: h3FrameError},
-		"dynamic table":                {text: h3Frame(h3Headers, "\x01\x00\x80"), conn: h3Decompression},
-		"no path":                      {text: h3Head(":method", "GET", ":scheme", "https"), stream: h3MessageError},
-		"a line break in a value":      {text: h3Get("a", "b\r\nc: d"), stream: h3MessageError},
-		"capitals in a name":           {text: h3Get("A", "b"), stream: h3MessageError},
-		"transfer-encoding":            {text: h3Post("transfer-encoding", "chunked"), stream: h3MessageError},
-		"two lengths":                  {text: h3Post("content-length", "1", "content-length", "2") + h3Frame(h3Data, "x"), stream: h3MessageError},
-		"more than the length":         {text: h3Post("content-length", "1") + h3Frame(h3Data, "xGET / HTTP/1.1\r\n"), stream: h3MessageError},
-		"less than the length":         {text: h3Post("content-length", "9") + h3Frame(h3Data, "x"), stream: h3MessageError},
-		"pseudo-header field in a end": {text: h3Post() + h3Head(":path", "/"), stream: h3MessageError},
-		"too large a head":             {text: string(appendH3Frame(nil, h3Headers, 1<<20)), stream: h3ExcessiveLoad},
-		"no head":                      {text: h3Frame(0x21, "grease"), stream: h3RequestIncomplete},
-		"control without settings":     {other: string([]byte{h3Control}) + h3Frame(h3GoAway, "\x00"), conn: h3MissingSettings},
-		"settings again":               {other: settings + h3Frame(h3Settings, ""), conn: h3FrameUnexpected},
-		"control stream ends":          {other: settings, conn: h3ClosedCritical},
-		"push by a client":             {other: string([]byte{h3Push}), conn: h3StreamCreation},
+		"data first":                   {text: h3Frame(frameData, "x"), conn: codeFrameUnexpected},
+		"settings on a request":        {text: h3Frame(frameSettings, ""), conn: codeFrameUnexpected},
+		"a frame of HTTP/2":            {text: h3Get() + h3Frame(8, ""), conn: codeFrameUnexpected},
+		"headers behind trailers":      {text: h3Post() + h3Head("a", "b") + h3Head("a", "b"), conn: codeFrameUnexpected},
+		"cut frame":                    {text: h3Post() + string(appendFrameHeader(nil, frameData, 5)) + "x", conn: codeFrameError},
+		"dynamic table":                {text: h3Frame(frameHeaders, "\x01\x00\x80"), conn: codeDecompressionFailed},
+		"no path":                      {text: h3Head(":method", "GET", ":scheme", "https"), stream: codeMessageError},
+		"a line break in a value":      {text: h3Get("a", "b\r\nc: d"), stream: codeMessageError},
+		"capitals in a name":           {text: h3Get("A", "b"), stream: codeMessageError},
+		"transfer-encoding":            {text: h3Post("transfer-encoding", "chunked"), stream: codeMessageError},
+		"two lengths":                  {text: h3Post("content-length", "1", "content-length", "2") + h3Frame(frameData, "x"), stream: codeMessageError},
+		"more than the length":         {text: h3Post("content-length", "1") + h3Frame(frameData, "xGET / HTTP/1.1\r\n"), stream: codeMessageError},
+		"less than the length":         {text: h3Post("content-length", "9") + h3Frame(frameData, "x"), stream: codeMessageError},
+		"pseudo-header field in a end": {text: h3Post() + h3Head(":path", "/"), stream: codeMessageError},
+		"too large a head":             {text: string(appendFrameHeader(nil, frameHeaders, 1<<20)), stream: codeExcessiveLoad},
+		"no head":                      {text: h3Frame(0x21, "grease"), stream: codeRequestIncomplete},
+		"control without settings":     {other: string([]byte{streamTypeControl}) + h3Frame(frameGoAway, "\x00"), conn: codeMissingSettings},
+		"settings again":               {other: settings + h3Frame(frameSettings, ""), conn: codeFrameUnexpected},
+		"control stream ends":          {other: settings, conn: codeClosedCriticalStream},
+		"push by a client":             {other: string([]byte{streamTypePush}), conn: codeStreamCreation},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
@@ -223,9 +223,9 @@ func TestHTTP3Faults(t *testing.T) {
 func TestHTTP3Text(t *testing.T) {
 	grease := h3Frame(0x21, "grease")
 	for text, want := range map[string]string{
-		grease + h3Get("cookie", "a=1", "cookie", "b=2") + grease:                             "GET / HTTP/1.1\r\nhost: h\r\ncookie: a=1; b=2\r\n\r\n",
-		h3Post("content-length", "3") + h3Frame(h3Data, "a") + grease + h3Frame(h3Data, "bc"): "POST / HTTP/1.1\r\nhost: h\r\ncontent-length: 3\r\n\r\nabc",
-		h3Post() + h3Frame(h3Data, "") + h3Frame(h3Data, "ab") + h3Head("sum", "7") + grease:  "POST / HTTP/1.1\r\nhost: h\r\ntransfer-encoding: chunked\r\n\r\n2\r\nab\r\n0\r\nsum: 7\r\n\r\n",
+		grease + h3Get("cookie", "a=1", "cookie", "b=2") + grease:                                   "GET / HTTP/1.1\r\nhost: h\r\ncookie: a=1; b=2\r\n\r\n",
+		h3Post("content-length", "3") + h3Frame(frameData, "a") + grease + h3Frame(frameData, "bc"): "POST / HTTP/1.1\r\nhost: h\r\ncontent-length: 3\r\n\r\nabc",
+		h3Post() + h3Frame(frameData, "") + h3Frame(frameData, "ab") + h3Head("sum", "7") + grease:  "POST / HTTP/1.1\r\nhost: h\r\ntransfer-encoding: chunked\r\n\r\n2\r\nab\r\n0\r\nsum: 7\r\n\r\n",
 		h3Post("content-length", "0"): "POST / HTTP/1.1\r\nhost: h\r\ncontent-length: 0\r\n\r\n",
 	} {
 		for _, piece := range []int{1, 7, 1 << 20} {
@@ -241,7 +241,7 @@ func TestHTTP3Text(t *testing.T) {
 
 // pieces is a stream whose client has sent text.
 type pieces struct {
-	h3Transport
+	quicStream
 	text []byte
 	size int
 }
@@ -264,8 +264,8 @@ func (p *pieces) SetWriteDeadline(time.Time) error { return nil }
 
 // readH3 returns the text of a request that comes in pieces of a size.
 func readH3(text string, size int) (string, error) {
-	st := &h3Stream{c: &h3Client{}, qs: &pieces{text: []byte(text), size: size}}
-	if err := st.begin(); err != nil {
+	st := &stream{c: &clientConn{}, qs: &pieces{text: []byte(text), size: size}}
+	if err := st.readRequestHeaders(); err != nil {
 		return "", err
 	}
 	got, err := io.ReadAll(st)
@@ -275,8 +275,8 @@ func readH3(text string, size int) (string, error) {
 // FuzzHTTP3: no bytes of a client break the server, and how they are divided does not matter.
 func FuzzHTTP3(f *testing.F) {
 	f.Add([]byte(h3Get()), uint8(1))
-	f.Add([]byte(h3Post()+h3Frame(h3Data, "abc")+h3Head("a", "b")), uint8(3))
-	f.Add([]byte(h3Post("content-length", "3")+h3Frame(h3Data, "abc")), uint8(9))
+	f.Add([]byte(h3Post()+h3Frame(frameData, "abc")+h3Head("a", "b")), uint8(3))
+	f.Add([]byte(h3Post("content-length", "3")+h3Frame(frameData, "abc")), uint8(9))
 	f.Add(append(quicvarint.Append(nil, 1<<60), 0xff), uint8(2))
 	f.Fuzz(func(t *testing.T, text []byte, size uint8) {
 		whole, err := readH3(string(text), 1<<20)

@@ -17,8 +17,8 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// h3Transport is a stream of QUIC; see quic.Stream.
-type h3Transport interface {
+// quicStream is the part of quic.Stream that this package uses. Tests replace it.
+type quicStream interface {
 	io.ReadWriteCloser
 	CancelRead(code quic.StreamErrorCode)
 	CancelWrite(code quic.StreamErrorCode)
@@ -28,62 +28,65 @@ type h3Transport interface {
 	SetWriteDeadline(t time.Time) error
 }
 
-// h3Stream is a net.Conn for one request over HTTP/3: the request is read from it as HTTP/1.1, and the
-// response written to it. One goroutine may read while another writes, and any may close it.
-type h3Stream struct {
-	c  *h3Client
-	qs h3Transport
+// stream is a net.Conn for one HTTP/3 request. The request is read from it, and the response is
+// written to it, as HTTP/1.1 text. One goroutine may read while another writes, and any goroutine
+// may close it.
+type stream struct {
+	c  *clientConn
+	qs quicStream
 
-	// The request.
-	raw    []byte // received, not parsed yet
-	eof    bool   // nothing comes behind raw
-	left   uint64 // bytes of the DATA frame, or of an ignored one, that remain
-	skip   bool   // the frame is ignored
-	ahead  bool   // nextFrame has already read the head of this frame, of this kind
-	kind   uint64
-	in     []byte // text to read
-	body   httpconv.BodyFraming
-	length int64 // Content-Length, or -1
-	got    int64
-	ended  bool
+	// The frames of the request. These fields belong to the reader.
+	raw        []byte // received bytes that have not been parsed
+	eof        bool   // the client has sent nothing after raw, and never will
+	frameLeft  uint64 // bytes that remain of the current frame's payload
+	skipFrame  bool   // the current frame has an unknown type and is ignored
+	peeked     bool   // lookAhead has read the current frame's header, and nextFrame must repeat it
+	peekedType uint64
+
+	// The request as HTTP/1.1 text. These fields belong to the reader too.
+	in            []byte // text that Read returns next
+	body          httpconv.BodyFraming
+	contentLength int64 // -1 if there is none
+	bodyReceived  int64
+	inputEnded    bool // in contains the end of the request
 
 	// The response.
-	out      httpconv.Reader
-	owed     []byte // heads of frames that are to be sent before anything else
-	frame    int    // bytes that the DATA frame under way still needs
-	complete atomic.Bool
-	closed   atomic.Bool
-	gone     func() bool // forgets the function of OnGone
+	out        httpconv.Reader
+	pending    []byte      // HEADERS frames and DATA frame headers that must be sent next
+	dataLeft   int         // bytes that remain to be sent of the current DATA frame
+	complete   atomic.Bool // the entire response has been written
+	closed     atomic.Bool
+	stopOnGone func() bool // unregisters the function that was passed to OnGone
 }
 
-// Reads of a stream: at the start, and for the frames behind it.
-const h3Read = 2 << 10
+// readSize is the initial size of stream.raw. Body data bypasses that buffer once it is empty.
+const readSize = 2 << 10
 
-// begin reads the head of the request.
-func (st *h3Stream) begin() error {
+// readRequestHeaders reads the first HEADERS frame and converts it to text.
+func (st *stream) readRequestHeaders() error {
 	for {
 		kind, err := st.nextFrame()
 		switch {
 		case err != nil:
 			return err
-		case kind == h3Data:
-			return h3Error{h3FrameUnexpected, true}
-		case kind == h3Headers:
-			return st.head()
+		case kind == frameData:
+			return protocolError{code: codeFrameUnexpected, fatal: true}
+		case kind == frameHeaders:
+			return st.convertHeaders()
 		}
-		if err := st.discard(); err != nil {
+		if err := st.discardFrame(); err != nil {
 			return err
 		}
 	}
 }
 
 // fill receives more bytes into raw.
-func (st *h3Stream) fill() error {
+func (st *stream) fill() error {
 	if st.eof {
 		return io.EOF
 	}
-	if cap(st.raw)-len(st.raw) < h3Read/4 {
-		st.raw = append(make([]byte, 0, 2*len(st.raw)+h3Read), st.raw...)
+	if cap(st.raw)-len(st.raw) < readSize/4 {
+		st.raw = append(make([]byte, 0, 2*len(st.raw)+readSize), st.raw...)
 	}
 	n, err := st.qs.Read(st.raw[len(st.raw):cap(st.raw)])
 	st.raw = st.raw[:len(st.raw)+n]
@@ -93,23 +96,25 @@ func (st *h3Stream) fill() error {
 	return err
 }
 
-// nextFrame reads the head of a frame; io.EOF is the end between two of them. left is its size.
-func (st *h3Stream) nextFrame() (kind uint64, err error) {
-	if st.ahead {
-		st.ahead = false
-		return st.kind, nil
+// nextFrame reads a frame header and sets frameLeft to the size of the payload. It returns io.EOF
+// if the stream ends between two frames.
+func (st *stream) nextFrame() (kind uint64, err error) {
+	if st.peeked {
+		st.peeked = false
+		return st.peekedType, nil
 	}
 	for {
-		kind, size, n := parseH3Frame(st.raw)
+		kind, size, n := parseFrameHeader(st.raw)
 		if n > 0 {
 			if forbiddenOnRequest(kind) {
-				return kind, h3Error{h3FrameUnexpected, true}
+				return kind, protocolError{code: codeFrameUnexpected, fatal: true}
 			}
-			st.raw, st.left, st.skip = st.raw[n:], size, kind != h3Data && kind != h3Headers
+			st.raw, st.frameLeft = st.raw[n:], size
+			st.skipFrame = kind != frameData && kind != frameHeaders
 			return kind, nil
 		}
 		if st.eof && len(st.raw) > 0 {
-			return 0, h3Error{h3FrameError, true}
+			return 0, protocolError{code: codeFrameError, fatal: true}
 		}
 		if err := st.fill(); err != nil {
 			return 0, err
@@ -117,34 +122,34 @@ func (st *h3Stream) nextFrame() (kind uint64, err error) {
 	}
 }
 
-// fields reads the rest of a HEADERS frame.
-func (st *h3Stream) fields() (list []headerField, tooLong bool, err error) {
-	if st.left > h3MaxHead {
-		return nil, false, h3Error{h3ExcessiveLoad, false}
+// readHeaderList reads and decodes the payload of a HEADERS frame.
+func (st *stream) readHeaderList() (list []headerField, tooLong bool, err error) {
+	if st.frameLeft > maxHeadersFrame {
+		return nil, false, protocolError{code: codeExcessiveLoad}
 	}
-	for uint64(len(st.raw)) < st.left {
+	for uint64(len(st.raw)) < st.frameLeft {
 		if st.eof {
-			return nil, false, h3Error{h3FrameError, true}
+			return nil, false, protocolError{code: codeFrameError, fatal: true}
 		}
 		if err := st.fill(); err != nil {
 			return nil, false, err
 		}
 	}
-	list, tooLong, err = decodeH3Fields(st.raw[:st.left])
-	st.raw, st.left = st.raw[st.left:], 0
+	list, tooLong, err = decodeHeaders(st.raw[:st.frameLeft])
+	st.raw, st.frameLeft = st.raw[st.frameLeft:], 0
 	return list, tooLong, err
 }
 
-// discard reads the rest of an ignored frame.
-func (st *h3Stream) discard() error {
+// discardFrame skips the rest of the current frame.
+func (st *stream) discardFrame() error {
 	for {
-		n := min(uint64(len(st.raw)), st.left)
-		st.raw, st.left = st.raw[n:], st.left-n
-		if st.left == 0 {
+		n := min(uint64(len(st.raw)), st.frameLeft)
+		st.raw, st.frameLeft = st.raw[n:], st.frameLeft-n
+		if st.frameLeft == 0 {
 			return nil
 		}
 		if st.eof {
-			return h3Error{h3FrameError, true}
+			return protocolError{code: codeFrameError, fatal: true}
 		}
 		st.raw = st.raw[:0]
 		if err := st.fill(); err != nil {
@@ -153,216 +158,226 @@ func (st *h3Stream) discard() error {
 	}
 }
 
-// finTime is how long to wait for the end of a request that has no body in all likelihood: some clients
-// send it in a packet of its own, and its server should not be told of a body.
-const finTime = 20 * time.Millisecond
+// finWait is how long to wait for the end of a request that probably has no body. Some clients send
+// the end of the stream in a separate packet, and the backend should not get a chunked body for
+// that reason.
+const finWait = 20 * time.Millisecond
 
 // errGone is returned by Read after a protocol error has ended the stream or the connection.
 var errGone = errors.New("http/3 stream ended early")
 
-// errAnswered is returned for a request that needs no handler any more.
-var errAnswered = errors.New("answered")
+// errResponded means that the request has already received its response and needs no handler.
+var errResponded = errors.New("the request already has a response")
 
-// head turns the HEADERS frame of a request into text.
-func (st *h3Stream) head() error {
-	list, tooLong, err := st.fields()
+// convertHeaders reads the request's HEADERS frame and converts it to text.
+func (st *stream) convertHeaders() error {
+	list, tooLong, err := st.readHeaderList()
 	if err != nil {
 		return err
 	}
 	method := http1.GET
-	waits := true
+	probablyBodiless := true
 	for i := range list {
 		switch f := &list[i]; f.Name {
 		case ":method":
 			if f.Value == "HEAD" {
 				method = http1.HEAD
 			}
-			waits = waits && !httpconv.ExpectsBody(f.Value) && f.Value != "CONNECT"
+			probablyBodiless = probablyBodiless && !httpconv.ExpectsBody(f.Value) && f.Value != "CONNECT"
 		case "content-length":
-			waits = false
+			probablyBodiless = false
 		}
 	}
-	if waits {
-		_ = st.qs.SetReadDeadline(time.Now().Add(finTime))
+	if probablyBodiless {
+		_ = st.qs.SetReadDeadline(time.Now().Add(finWait))
 		if err := st.lookAhead(); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err
 		}
 	}
-	st.ended = st.ended || st.eof && len(st.raw) == 0
+	st.inputEnded = st.inputEnded || (st.eof && len(st.raw) == 0)
 	st.out.Begin(false, method)
 	if tooLong {
-		var h h3Fields
+		var h headersBuilder
 		h.add(":status", "431")
 		_ = st.qs.SetWriteDeadline(time.Now().Add(st.c.cfg.Stall))
 		_, _ = st.qs.Write(h.appendTo(nil))
 		_ = st.qs.Close()
-		return errAnswered
+		return errResponded
 	}
 	var ok bool
-	st.length, ok = httpconv.ContentLength(list)
-	if !ok || (st.ended && st.length > 0) {
-		return h3Error{h3MessageError, false}
+	st.contentLength, ok = httpconv.ContentLength(list)
+	if !ok || (st.inputEnded && st.contentLength > 0) {
+		return protocolError{code: codeMessageError}
 	}
-	if st.in, st.body, err = httpconv.AppendRequest(nil, list, st.ended, httpconv.WebSocketKey(list)); err != nil {
-		return h3Error{h3MessageError, false}
+	st.in, st.body, err = httpconv.AppendRequest(nil, list, st.inputEnded, httpconv.WebSocketKey(list))
+	if err != nil {
+		return protocolError{code: codeMessageError}
 	}
 	return nil
 }
 
-// lookAhead reads up to the first frame of the body, or the end.
-func (st *h3Stream) lookAhead() error {
+// lookAhead reads up to the header of the next DATA or HEADERS frame, or to the end of the stream.
+func (st *stream) lookAhead() error {
 	for {
 		kind, err := st.nextFrame()
 		switch {
 		case errors.Is(err, io.EOF):
-			st.ended = true
+			st.inputEnded = true
 			return nil
 		case err != nil:
 			return err
-		case !st.skip:
-			st.ahead, st.kind = true, kind
+		case !st.skipFrame:
+			st.peeked, st.peekedType = true, kind
 			return nil
 		}
-		if err := st.discard(); err != nil {
+		if err := st.discardFrame(); err != nil {
 			return err
 		}
 	}
 }
 
-// Read reads the text of the request.
-func (st *h3Stream) Read(p []byte) (int, error) {
+// Read reads the request as HTTP/1.1 text.
+func (st *stream) Read(p []byte) (int, error) {
 	for {
 		switch {
 		case len(st.in) > 0:
 			n := copy(p, st.in)
-			if st.in = st.in[n:]; len(st.in) == 0 {
-				st.in = nil // a few bytes of QPACK can stand for a large head
+			st.in = st.in[n:]
+			if len(st.in) == 0 {
+				st.in = nil // free the buffer: a few bytes of QPACK can expand to large headers
 			}
 			return n, nil
-		case st.ended, st.complete.Load() && !st.out.Tunnel:
+		case st.inputEnded, st.complete.Load() && !st.out.Tunnel:
 			return 0, io.EOF
 		case len(p) == 0:
 			return 0, nil
 		}
-		if n, err := st.more(p); n > 0 || err != nil {
-			return n, st.broken(err)
+		if n, err := st.readBody(p); n > 0 || err != nil {
+			return n, st.handleReadError(err)
 		}
 	}
 }
 
-// broken ends the stream, or the connection, if the client broke a rule.
-func (st *h3Stream) broken(err error) error {
-	if _, ok := errors.AsType[h3Error](err); !ok {
+// handleReadError ends the stream or the connection if err is a protocol error. It returns the
+// error for Read.
+func (st *stream) handleReadError(err error) error {
+	if _, ok := errors.AsType[protocolError](err); !ok {
 		return err
 	}
-	st.c.fail(st.qs, err)
+	st.c.failStream(st.qs, err)
 	return errGone
 }
 
-// more reads the next part of the body: into p, or what is not data into in.
-func (st *h3Stream) more(p []byte) (int, error) {
-	if st.left == 0 || st.ahead {
+// readBody reads the next part of the body. It puts body data into p, and other text such as the
+// last chunk into st.in. It may return (0, nil).
+func (st *stream) readBody(p []byte) (int, error) {
+	if st.frameLeft == 0 || st.peeked {
 		kind, err := st.nextFrame()
 		switch {
 		case errors.Is(err, io.EOF):
-			return 0, st.end(nil)
+			return 0, st.endRequest(nil)
 		case err != nil:
 			return 0, err
-		case kind == h3Headers:
-			return 0, st.trailers()
-		case kind == h3Data:
-			st.got += int64(min(st.left, 1<<62))
-			if st.got < 0 || st.length >= 0 && st.got > st.length || st.body == httpconv.BodyNone && st.left > 0 {
-				return 0, h3Error{h3MessageError, false}
+		case kind == frameHeaders:
+			return 0, st.readTrailers()
+		case kind == frameData:
+			st.bodyReceived += int64(min(st.frameLeft, 1<<62))
+			tooLong := st.bodyReceived < 0 || (st.contentLength >= 0 && st.bodyReceived > st.contentLength)
+			unexpected := st.body == httpconv.BodyNone && st.frameLeft > 0
+			if tooLong || unexpected {
+				return 0, protocolError{code: codeMessageError}
 			}
 		}
-		if st.left == 0 {
+		if st.frameLeft == 0 {
 			return 0, nil
 		}
 	}
-	if st.skip {
-		return 0, st.discard()
+	if st.skipFrame {
+		return 0, st.discardFrame()
 	}
 	if st.body != httpconv.BodyChunked {
-		return st.data(p)
+		return st.readData(p)
 	}
-	// The size of a chunk is known only behind its data.
-	const before = 6
-	if len(p) < 2*before {
+	// The size of a chunk is known only after its data has been read. Leave room for the longest
+	// size line in p, and then move the data up to the actual line.
+	const sizeRoom = len("ffff\r\n")
+	if len(p) < 2*sizeRoom {
 		var small [64]byte
-		n, err := st.data(small[:])
+		n, err := st.readData(small[:])
 		st.in = httpconv.AppendChunk(st.in, small[:n])
 		return 0, err
 	}
-	n, err := st.data(p[before:min(len(p)-2, 0xffff)])
+	n, err := st.readData(p[sizeRoom:min(len(p)-2, 0xffff)])
 	if n == 0 {
 		return 0, err
 	}
-	size := append(strconv.AppendInt(p[:0:before], int64(n), 16), '\r', '\n')
-	copy(p[len(size):], p[before:before+n])
+	size := append(strconv.AppendInt(p[:0:sizeRoom], int64(n), 16), '\r', '\n')
+	copy(p[len(size):], p[sizeRoom:sizeRoom+n])
 	n += copy(p, size)
 	return n + copy(p[n:], "\r\n"), err
 }
 
-// data reads a part of the DATA frame.
-func (st *h3Stream) data(p []byte) (n int, err error) {
-	p = p[:min(uint64(len(p)), st.left)]
+// readData reads a part of the current DATA frame.
+func (st *stream) readData(p []byte) (n int, err error) {
+	p = p[:min(uint64(len(p)), st.frameLeft)]
 	switch {
 	case len(st.raw) > 0:
 		n = copy(p, st.raw)
 		st.raw = st.raw[n:]
 	case st.eof:
-		return 0, h3Error{h3FrameError, true}
+		return 0, protocolError{code: codeFrameError, fatal: true}
 	default:
 		n, err = st.qs.Read(p)
 		if errors.Is(err, io.EOF) {
 			st.eof, err = true, nil
 		}
 	}
-	st.left -= uint64(n)
+	st.frameLeft -= uint64(n)
 	return n, err
 }
 
-// trailers reads the HEADERS frame behind the body.
-func (st *h3Stream) trailers() error {
-	list, tooLong, err := st.fields()
+// readTrailers reads the HEADERS frame after the body, which must be the last known frame.
+func (st *stream) readTrailers() error {
+	list, tooLong, err := st.readHeaderList()
 	if err != nil {
 		return err
 	}
 	if tooLong || httpconv.HasPseudoHeader(list) {
-		return h3Error{h3MessageError, false}
+		return protocolError{code: codeMessageError}
 	}
 	for {
 		switch _, err := st.nextFrame(); {
 		case errors.Is(err, io.EOF):
-			return st.end(list)
+			return st.endRequest(list)
 		case err != nil:
 			return err
-		case !st.skip:
-			return h3Error{h3FrameUnexpected, true}
+		case !st.skipFrame:
+			return protocolError{code: codeFrameUnexpected, fatal: true}
 		}
-		if err := st.discard(); err != nil {
+		if err := st.discardFrame(); err != nil {
 			return err
 		}
 	}
 }
 
-// end ends the request.
-func (st *h3Stream) end(trailers []headerField) (err error) {
-	if st.length >= 0 && st.got != st.length {
-		return h3Error{h3MessageError, false}
+// endRequest checks the length of the body, and queues the last chunk if the body is chunked.
+func (st *stream) endRequest(trailers []headerField) (err error) {
+	if st.contentLength >= 0 && st.bodyReceived != st.contentLength {
+		return protocolError{code: codeMessageError}
 	}
-	st.ended = true
+	st.inputEnded = true
 	if st.body == httpconv.BodyChunked {
-		if st.in, err = httpconv.AppendLastChunk(st.in, trailers); err != nil {
-			return h3Error{h3MessageError, false}
+		st.in, err = httpconv.AppendLastChunk(st.in, trailers)
+		if err != nil {
+			return protocolError{code: codeMessageError}
 		}
 	}
 	return nil
 }
 
-// Write sends the text of the response. After an expired deadline it can continue with the rest.
-func (st *h3Stream) Write(p []byte) (done int, err error) {
+// Write sends a part of the response, given as HTTP/1.1 text. After an expired deadline, the caller
+// can continue with the unwritten rest.
+func (st *stream) Write(p []byte) (done int, err error) {
 	if err := st.flush(); err != nil {
 		return 0, err
 	}
@@ -370,25 +385,25 @@ func (st *h3Stream) Write(p []byte) (done int, err error) {
 		n, ev, data, err := st.out.Next(p[done:])
 		switch {
 		case err != nil:
-			refuseH3(st.qs, h3InternalError)
+			resetStream(st.qs, codeInternalError)
 			return done, err
 		case ev == httpconv.GotHeaders:
-			var h h3Fields
+			var h headersBuilder
 			httpconv.EachResponseField(&st.out.Response, st.out.Buf, st.out.Tunnel, h.add)
-			st.owed = h.appendTo(st.owed)
+			st.pending = h.appendTo(st.pending)
 		case ev == httpconv.GotData:
 			var sent int
-			sent, err = st.send(data)
+			sent, err = st.sendData(data)
 			st.out.Unread(len(data) - sent)
 			n -= len(data) - sent
 		case ev == httpconv.GotEnd:
-			var h h3Fields
+			var h headersBuilder
 			st.out.EachTrailer(h.add)
 			if len(h.block) > 0 {
-				st.owed = h.appendTo(st.owed)
+				st.pending = h.appendTo(st.pending)
 			}
 		case n == 0:
-			return len(p), nil // after the end of the message
+			return len(p), nil // ignore anything after the end of the message
 		}
 		done += n
 		if err == nil && ev != httpconv.GotData {
@@ -399,25 +414,26 @@ func (st *h3Stream) Write(p []byte) (done int, err error) {
 		}
 		if st.out.Ended && !st.complete.Swap(true) {
 			_ = st.qs.Close() // fails if the client has canceled the request
-			st.c.count(false)
+			st.c.countOutcome(false)
 		}
 	}
 	return done, nil
 }
 
-// send sends a part of the body. A DATA frame is as large as what the caller has at once.
-func (st *h3Stream) send(p []byte) (sent int, err error) {
+// sendData sends p as one DATA frame. If an earlier call has left a frame incomplete, it completes
+// that frame first.
+func (st *stream) sendData(p []byte) (sent int, err error) {
 	for sent < len(p) {
-		if st.frame == 0 {
-			st.frame = len(p) - sent
-			st.owed = appendH3Frame(st.owed, h3Data, st.frame)
+		if st.dataLeft == 0 {
+			st.dataLeft = len(p) - sent
+			st.pending = appendFrameHeader(st.pending, frameData, st.dataLeft)
 		}
 		if err := st.flush(); err != nil {
 			return sent, err
 		}
-		n, err := st.qs.Write(p[sent:min(len(p), sent+st.frame)])
-		sent, st.frame = sent+n, st.frame-n
-		st.moved(n)
+		n, err := st.qs.Write(p[sent:min(len(p), sent+st.dataLeft)])
+		sent, st.dataLeft = sent+n, st.dataLeft-n
+		st.noteProgress(n)
 		if err != nil {
 			return sent, err
 		}
@@ -425,51 +441,52 @@ func (st *h3Stream) send(p []byte) (sent int, err error) {
 	return sent, nil
 }
 
-// flush sends what is owed.
-func (st *h3Stream) flush() error {
-	if len(st.owed) == 0 {
+// flush sends the pending bytes.
+func (st *stream) flush() error {
+	if len(st.pending) == 0 {
 		return nil
 	}
-	n, err := st.qs.Write(st.owed)
-	st.owed = append(st.owed[:0], st.owed[n:]...)
-	st.moved(n)
+	n, err := st.qs.Write(st.pending)
+	st.pending = append(st.pending[:0], st.pending[n:]...)
+	st.noteProgress(n)
 	return err
 }
 
-func (st *h3Stream) moved(n int) {
+func (st *stream) noteProgress(n int) {
 	if n > 0 {
-		st.c.moved.Store(int64(rawconn.Now()))
+		st.c.lastDataAt.Store(int64(rawconn.Now()))
 	}
 }
 
-// CloseWrite ends one direction of a tunnel. Messages end by themselves.
-func (st *h3Stream) CloseWrite() error {
+// CloseWrite ends the sending direction of a tunnel. It does nothing for a normal response, whose
+// framing marks its end.
+func (st *stream) CloseWrite() error {
 	if st.out.Tunnel && !st.complete.Swap(true) {
 		return st.qs.Close()
 	}
 	return nil
 }
 
-// Close closes the stream. If the response is incomplete, the stream is reset, so that the client can
-// see that.
-func (st *h3Stream) Close() error {
+// Close closes the stream. If the response is incomplete, it resets the stream, so that the client
+// can detect the truncation.
+func (st *stream) Close() error {
 	if st.closed.Swap(true) {
 		return nil
 	}
-	st.qs.CancelRead(h3StreamCode(h3NoError)) // nothing happens if the request has ended
+	st.qs.CancelRead(streamErrorCode(codeNoError)) // nothing happens if the request has ended
 	if !st.complete.Load() {
-		st.qs.CancelWrite(h3StreamCode(h3InternalError))
+		st.qs.CancelWrite(streamErrorCode(codeInternalError))
 	}
 	return nil
 }
 
 // OnGone registers fn, which is called in a goroutine if the client cancels the request, or the
 // connection ends, before the response is complete.
-func (st *h3Stream) OnGone(fn func()) {
-	if st.gone != nil {
-		st.gone()
+func (st *stream) OnGone(fn func()) {
+	if st.stopOnGone != nil {
+		st.stopOnGone()
 	}
-	st.gone = context.AfterFunc(st.qs.Context(), func() {
+	st.stopOnGone = context.AfterFunc(st.qs.Context(), func() {
 		if st.unfinished() {
 			fn()
 		}
@@ -477,30 +494,31 @@ func (st *h3Stream) OnGone(fn func()) {
 }
 
 // unfinished reports whether this side has neither ended nor closed the stream.
-func (st *h3Stream) unfinished() bool { return !st.complete.Load() && !st.closed.Load() }
+func (st *stream) unfinished() bool { return !st.complete.Load() && !st.closed.Load() }
 
-// HTTP3 tells streams of HTTP/3, which use TLS, from others.
-func (st *h3Stream) HTTP3() bool { return true }
+// HTTP3 returns true. Its presence lets callers recognize an HTTP/3 stream.
+func (st *stream) HTTP3() bool { return true }
 
-// Ready reports whether Read returns at once.
-func (st *h3Stream) Ready() bool { return len(st.in) > 0 || len(st.raw) > 0 }
+// Ready reports whether received data is buffered, so that Read is unlikely to wait.
+func (st *stream) Ready() bool { return len(st.in) > 0 || len(st.raw) > 0 }
 
-// DelayedByOthers is like that of a stream of HTTP/2.
-func (st *h3Stream) DelayedByOthers() bool {
-	return st.qs.Context().Err() == nil && rawconn.Now().Sub(rawconn.Instant(st.c.moved.Load())) < st.c.cfg.Stall
+// DelayedByOthers reports whether a write that has timed out was probably waiting for other
+// streams, because the connection as a whole is still making progress.
+func (st *stream) DelayedByOthers() bool {
+	return st.qs.Context().Err() == nil && rawconn.Now().Sub(rawconn.Instant(st.c.lastDataAt.Load())) < st.c.cfg.Stall
 }
 
 // LocalAddr returns the local address of the connection.
-func (st *h3Stream) LocalAddr() net.Addr { return st.c.conn.LocalAddr() }
+func (st *stream) LocalAddr() net.Addr { return st.c.conn.LocalAddr() }
 
 // RemoteAddr returns the remote address of the connection.
-func (st *h3Stream) RemoteAddr() net.Addr { return st.c.conn.RemoteAddr() }
+func (st *stream) RemoteAddr() net.Addr { return st.c.conn.RemoteAddr() }
 
 // SetDeadline implements net.Conn.
-func (st *h3Stream) SetDeadline(t time.Time) error { return st.qs.SetDeadline(t) }
+func (st *stream) SetDeadline(t time.Time) error { return st.qs.SetDeadline(t) }
 
 // SetReadDeadline implements net.Conn.
-func (st *h3Stream) SetReadDeadline(t time.Time) error { return st.qs.SetReadDeadline(t) }
+func (st *stream) SetReadDeadline(t time.Time) error { return st.qs.SetReadDeadline(t) }
 
 // SetWriteDeadline implements net.Conn.
-func (st *h3Stream) SetWriteDeadline(t time.Time) error { return st.qs.SetWriteDeadline(t) }
+func (st *stream) SetWriteDeadline(t time.Time) error { return st.qs.SetWriteDeadline(t) }

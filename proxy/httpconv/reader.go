@@ -7,32 +7,35 @@ import (
 	"pingd/proxy/http1"
 )
 
-// errHTTP1 is returned for malformed text. It means a bug in the caller, which validates
-// what it forwards.
-var errHTTP1 = errors.New("malformed HTTP/1.1 message")
+// errMalformedText is returned for invalid HTTP/1.1 text. It indicates a bug in the caller, which
+// should have validated the message.
+var errMalformedText = errors.New("malformed HTTP/1.1 message")
 
 // Event is a result of Reader.Next.
 type Event uint8
 
-// The events, in their order.
+// The events, in the order in which they occur.
 const (
-	// More bytes are needed.
+	// NeedMore means that the input was used up without producing an event.
 	NeedMore Event = iota
-	// Request or Response holds a head. Its fields must be read before the next call.
+	// GotHeaders means that Request or Response holds a complete header section. The caller must
+	// read it before the next call.
 	GotHeaders
-	// A part of the body.
+	// GotData means that Next has returned a part of the body.
 	GotData
-	// The message has ended, with Trailers.
+	// GotEnd means that a chunked body has ended, and that Trailers is complete. Other messages end
+	// without this event; see Reader.Ended.
 	GotEnd
 )
 
-// Reader parses the text of a message. Begin prepares it for the next one.
+// Reader parses an HTTP/1.1 message that arrives in pieces. Call Begin before each message.
 type Reader struct {
-	// Request or Response is the head, parsed from Buf.
+	// Request or Response holds the headers, which were parsed from Buf.
 	Request  http1.Request
 	Response http1.Response
 	Buf      []byte
-	// Final is false for a 1xx response.
+	// Final is true once the headers of the request, or of a response other than an interim
+	// response, have been read.
 	Final bool
 	// Ended is set when the message is complete.
 	Ended bool
@@ -41,124 +44,125 @@ type Reader struct {
 	// Tunnel is set when the connection has switched protocols.
 	Tunnel bool
 
-	request bool
-	method  http1.Method
-	begun   bool // the final head has been read
-	interim bool // the last head was a 1xx
-	kept    []byte
-	left    int64
-	kind    http1.BodyKind
-	chunk   http1.Chunked
+	isRequest      bool
+	method         http1.Method // of the request, when reading a response
+	interim        bool         // Response holds a 1xx response, and must be reset before the next
+	partialHeaders []byte       // an incomplete header section
+	bodyLeft       int64
+	bodyKind       http1.BodyKind
+	chunk          http1.Chunked
 }
 
 // Begin prepares r to read a request, or a response to method.
 func (r *Reader) Begin(request bool, method http1.Method) {
-	r.request, r.method = request, method
-	r.begun, r.interim, r.Final, r.Ended, r.Tunnel = false, false, false, false, false
-	r.kept, r.Trailers = r.kept[:0], r.Trailers[:0]
-	r.Request.Reset(noLimits)
-	r.Response.Reset(noLimits)
+	r.isRequest, r.method = request, method
+	r.interim, r.Final = false, false
+	r.Ended, r.Tunnel = false, false
+	r.partialHeaders, r.Trailers = r.partialHeaders[:0], r.Trailers[:0]
+	r.Request.Reset(relaxedLimits)
+	r.Response.Reset(relaxedLimits)
 }
 
-// noLimits are limits for heads that were checked when they were received, and to which the
-// proxy has added fields.
-var noLimits = http1.Limits{Head: 1<<16 - 1}
+// relaxedLimits allows the largest possible header section. The proxy has checked the size on
+// receipt, and has added headers since.
+var relaxedLimits = http1.Limits{Head: 1<<16 - 1}
 
-// Next parses p, which follows the bytes of the previous calls, and returns how many bytes
-// it used. data is a part of p.
+// Next parses p, which continues the input of earlier calls, up to the next event. It returns the
+// number of bytes consumed. With GotData, data is a subslice of p.
 func (r *Reader) Next(p []byte) (n int, ev Event, data []byte, err error) {
 	switch {
-	case !r.begun:
-		return r.head(p)
+	case !r.Final:
+		return r.nextHeaders(p)
 	case r.Tunnel:
 		return len(p), GotData, p, nil
 	case r.Ended || len(p) == 0:
 		return 0, NeedMore, nil, nil
-	case r.kind == http1.Length:
-		n = int(min(int64(len(p)), r.left))
-		r.left -= int64(n)
-		r.Ended = r.left == 0
+	case r.bodyKind == http1.Length:
+		n = int(min(int64(len(p)), r.bodyLeft))
+		r.bodyLeft -= int64(n)
+		r.Ended = r.bodyLeft == 0
 		return n, GotData, p[:n], nil
-	case r.kind == http1.ChunkedBody:
-		return r.chunks(p)
+	case r.bodyKind == http1.ChunkedBody:
+		return r.nextChunk(p)
 	}
 	return len(p), GotData, p, nil
 }
 
-// Unread takes back the last n bytes of the data that Next has just returned: they come again.
+// Unread pushes back the last n bytes of the data that Next has just returned. The caller must pass
+// them to Next again.
 func (r *Reader) Unread(n int) {
 	switch {
 	case n == 0 || r.Tunnel:
-	case r.kind == http1.Length:
-		r.left += int64(n)
+	case r.bodyKind == http1.Length:
+		r.bodyLeft += int64(n)
 		r.Ended = false
-	case r.kind == http1.ChunkedBody:
+	case r.bodyKind == http1.ChunkedBody:
 		r.chunk.Unread(n)
 	}
 }
 
-// head parses a head, directly from p if it is complete there.
-func (r *Reader) head(p []byte) (n int, ev Event, data []byte, err error) {
-	before := len(r.kept)
+// nextHeaders parses a header section. It does not copy the section if p contains all of it.
+func (r *Reader) nextHeaders(p []byte) (n int, ev Event, data []byte, err error) {
+	before := len(r.partialHeaders)
 	r.Buf = p
 	if before > 0 {
-		r.kept = append(r.kept, p...)
-		r.Buf = r.kept
+		r.partialHeaders = append(r.partialHeaders, p...)
+		r.Buf = r.partialHeaders
 	}
 	size, herr := r.parse()
 	if herr != nil {
-		return 0, NeedMore, nil, errHTTP1
+		return 0, NeedMore, nil, errMalformedText
 	}
 	if size == 0 {
 		if before == 0 {
-			r.kept = append(r.kept, p...)
+			r.partialHeaders = append(r.partialHeaders, p...)
 		}
 		return len(p), NeedMore, nil, nil
 	}
-	r.kept = r.kept[:0]
+	r.partialHeaders = r.partialHeaders[:0]
 	return size - before, GotHeaders, nil, nil
 }
 
 func (r *Reader) parse() (int, *http1.Error) {
-	if r.request {
+	if r.isRequest {
 		n, err := r.Request.Parse(r.Buf)
 		if n > 0 {
-			r.kind, r.left = r.Request.Body()
-			r.start()
+			r.bodyKind, r.bodyLeft = r.Request.Body()
+			r.startBody()
 		}
 		return n, err
 	}
 	if r.interim {
-		r.Response.Reset(noLimits)
+		r.Response.Reset(relaxedLimits)
 		r.interim = false
 	}
 	n, err := r.Response.Parse(r.Buf)
 	switch {
 	case n == 0:
 	case r.Response.Status == 101:
-		r.begun, r.Final, r.Tunnel = true, true, true
+		r.Final, r.Tunnel = true, true
 	case r.Response.Status < 200:
 		r.interim = true
 	default:
-		r.kind, r.left = r.Response.Body(r.method)
-		r.start()
+		r.bodyKind, r.bodyLeft = r.Response.Body(r.method)
+		r.startBody()
 	}
 	return n, err
 }
 
-func (r *Reader) start() {
-	r.begun, r.Final = true, true
-	r.Ended = r.kind == http1.NoBody
-	r.chunk.Reset(!r.request)
+func (r *Reader) startBody() {
+	r.Final = true
+	r.Ended = r.bodyKind == http1.NoBody
+	r.chunk.Reset(!r.isRequest)
 }
 
-// chunks parses a chunked body up to the next data, or the end.
-func (r *Reader) chunks(p []byte) (n int, ev Event, data []byte, err error) {
+// nextChunk parses a chunked body up to the next data or to its end.
+func (r *Reader) nextChunk(p []byte) (n int, ev Event, data []byte, err error) {
 	before := r.chunk
 	n, data, herr := r.chunk.Next(p)
 	switch {
 	case herr != nil:
-		return n, NeedMore, nil, errHTTP1
+		return n, NeedMore, nil, errMalformedText
 	case data != nil:
 		return n, GotData, data, nil
 	}
@@ -170,7 +174,7 @@ func (r *Reader) chunks(p []byte) (n int, ev Event, data []byte, err error) {
 	return n, NeedMore, nil, nil
 }
 
-// EachTrailer calls fn with each trailer, its name in lower case.
+// EachTrailer calls fn with each end-to-end trailer. The names are in lower case.
 func (r *Reader) EachTrailer(fn func(name, value string)) {
 	for line := range bytes.SplitSeq(r.Trailers, []byte("\r\n")) {
 		name, value, ok := bytes.Cut(line, []byte(":"))

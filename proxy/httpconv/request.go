@@ -12,44 +12,48 @@ import (
 	"pingd/proxy/http1"
 )
 
-// errMalformed is returned for invalid messages (RFC 9113 section 8.1.1). Their streams are
-// reset with PROTOCOL_ERROR.
-var errMalformed = errors.New("malformed HTTP/2 message")
+// errMalformed is returned for an invalid message (RFC 9113 section 8.1.1). The caller should reset
+// its stream.
+var errMalformed = errors.New("malformed HTTP/2 or HTTP/3 message")
 
-// BodyFraming is how a body is written in HTTP/1.1.
+// BodyFraming says how the body of a converted message must be written in HTTP/1.1.
 type BodyFraming uint8
 
 // The kinds of framing.
 const (
 	BodyNone    BodyFraming = iota // no body
 	BodyLength                     // with Content-Length
-	BodyChunked                    // chunked: AppendChunk and AppendLastChunk
-	BodyTunnel                     // until either side closes: an extended CONNECT
+	BodyChunked                    // in chunks, with AppendChunk and AppendLastChunk
+	BodyTunnel                     // raw bytes until either side closes, after an extended CONNECT
 )
 
-// requestLine holds the pseudo-header fields.
-type requestLine struct{ method, scheme, authority, path, protocol string }
+// pseudoHeaders holds the pseudo-headers of a request.
+type pseudoHeaders struct{ method, scheme, authority, path, protocol string }
 
-// AppendRequest appends the HTTP/1.1 head of a request. If end is set, it has no body.
-// Method and path are unchanged, :authority becomes Host, and cookie fields are joined (RFC
-// 9113 section 8.2.3). An extended CONNECT (RFC 8441) becomes an upgrade with key as its
-// Sec-WebSocket-Key.
+// AppendRequest appends the HTTP/1.1 request line and headers for a header list, and returns the
+// framing for the body. end is true if the request has no body. The caller must have checked the
+// list with ContentLength.
+//
+// The method and the path are unchanged, :authority becomes Host, and cookie headers are joined
+// (RFC 9113 section 8.2.3). An extended CONNECT (RFC 8441) becomes an upgrade request with key as
+// its Sec-WebSocket-Key.
 func AppendRequest(dst []byte, fields []hpack.HeaderField, end bool, key string) ([]byte, BodyFraming, error) {
 	p, rest, ok := splitRequest(fields)
 	if !ok {
 		return dst, BodyNone, errMalformed
 	}
 	connect := p.protocol != ""
-	dst = append(dst, p.method...)
 	if connect {
-		dst = append(dst[:len(dst)-len(p.method)], "GET"...)
+		dst = append(dst, "GET"...)
+	} else {
+		dst = append(dst, p.method...)
 	}
 	dst = append(dst, ' ')
 	dst = append(append(dst, p.path...), " HTTP/1.1\r\n"...)
 	if p.authority != "" {
 		dst = appendField(dst, "host", p.authority)
 	}
-	dst, sized, ok := appendRequestFields(dst, rest, &p, end)
+	dst, hasLength, ok := appendRequestFields(dst, rest, &p, end)
 	switch {
 	case !ok:
 		return dst, BodyNone, errMalformed
@@ -58,10 +62,10 @@ func AppendRequest(dst []byte, fields []hpack.HeaderField, end bool, key string)
 		dst = appendField(dst, "upgrade", p.protocol)
 		dst = appendField(dst, "sec-websocket-key", key)
 		return append(dst, '\r', '\n'), BodyTunnel, nil
-	case end && !sized && ExpectsBody(p.method):
+	case end && !hasLength && ExpectsBody(p.method):
 		dst = appendField(dst, "content-length", "0") // RFC 9110 section 8.6
 	case end:
-	case sized:
+	case hasLength:
 		return append(dst, '\r', '\n'), BodyLength, nil
 	default:
 		dst = appendField(dst, "transfer-encoding", "chunked")
@@ -70,32 +74,34 @@ func AppendRequest(dst []byte, fields []hpack.HeaderField, end bool, key string)
 	return append(dst, '\r', '\n'), BodyNone, nil
 }
 
+// ExpectsBody reports whether requests with this method normally have a body.
 func ExpectsBody(method string) bool { return method == "POST" || method == "PUT" || method == "PATCH" }
 
-// splitRequest separates the pseudo-header fields (RFC 9113 section 8.3.1).
-func splitRequest(fields []hpack.HeaderField) (p requestLine, rest []hpack.HeaderField, ok bool) {
+// splitRequest validates the pseudo-headers (RFC 9113 section 8.3.1) and separates them from the
+// other headers.
+func splitRequest(fields []hpack.HeaderField) (p pseudoHeaders, rest []hpack.HeaderField, ok bool) {
 	n := 0
 	for n < len(fields) && fields[n].IsPseudo() {
 		f := &fields[n]
-		var at *string
+		var target *string
 		switch f.Name {
 		case ":method":
-			at = &p.method
+			target = &p.method
 		case ":scheme":
-			at = &p.scheme
+			target = &p.scheme
 		case ":authority":
-			at = &p.authority
+			target = &p.authority
 		case ":path":
-			at = &p.path
+			target = &p.path
 		case ":protocol":
-			at = &p.protocol
+			target = &p.protocol
 		default:
 			return p, nil, false
 		}
-		if *at != "" || f.Value == "" && f.Name != ":authority" {
+		if *target != "" || (f.Value == "" && f.Name != ":authority") {
 			return p, nil, false
 		}
-		*at = f.Value
+		*target = f.Value
 		n++
 	}
 	switch {
@@ -111,10 +117,11 @@ func splitRequest(fields []hpack.HeaderField) (p requestLine, rest []hpack.Heade
 	return p, fields[n:], true
 }
 
-// appendRequestFields appends the end-to-end fields.
-func appendRequestFields(dst []byte, fields []hpack.HeaderField, p *requestLine, end bool) (_ []byte, sized, ok bool) {
+// appendRequestFields appends the end-to-end headers. hasLength says whether they include a
+// Content-Length, and ok whether they are valid.
+func appendRequestFields(dst []byte, fields []hpack.HeaderField, p *pseudoHeaders, end bool) (_ []byte, hasLength, ok bool) {
 	cookies := 0
-	skip := p.protocol != "" || !end && announcesTrailers(fields)
+	dropLength := p.protocol != "" || (!end && announcesTrailers(fields))
 	for i := range fields {
 		f := &fields[i]
 		if !validField(f) {
@@ -143,15 +150,15 @@ func appendRequestFields(dst []byte, fields []hpack.HeaderField, p *requestLine,
 				continue
 			}
 		case "content-length":
-			if sized || skip {
-				continue // duplicates are equal: the machine has compared them
+			if hasLength || dropLength {
+				continue // ContentLength has checked that duplicates are equal
 			}
-			sized = true
+			hasLength = true
 		}
 		dst = appendField(dst, f.Name, f.Value)
 	}
 	if cookies == 0 {
-		return dst, sized, true
+		return dst, hasLength, true
 	}
 	dst = append(dst, "cookie: "...)
 	for i := range fields {
@@ -159,11 +166,12 @@ func appendRequestFields(dst []byte, fields []hpack.HeaderField, p *requestLine,
 			continue
 		}
 		dst = append(dst, fields[i].Value...)
-		if cookies--; cookies > 0 {
+		cookies--
+		if cookies > 0 {
 			dst = append(dst, ';', ' ')
 		}
 	}
-	return append(dst, '\r', '\n'), sized, true
+	return append(dst, '\r', '\n'), hasLength, true
 }
 
 // validField reports whether f is valid (RFC 9113 section 8.2.1).
@@ -177,10 +185,10 @@ func validField(f *hpack.HeaderField) bool {
 		}
 	}
 	v := f.Value
-	return v == "" || !blank(v[0]) && !blank(v[len(v)-1])
+	return v == "" || (!isBlank(v[0]) && !isBlank(v[len(v)-1]))
 }
 
-func blank(c byte) bool { return c == ' ' || c == '\t' }
+func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 
 func appendField(dst []byte, name, value string) []byte {
 	dst = append(dst, name...)
@@ -203,8 +211,8 @@ func AppendChunk(dst, p []byte) []byte {
 	return append(dst, '\r', '\n')
 }
 
-// AppendLastChunk appends the last chunk and the trailers. It returns errMalformed for
-// invalid ones.
+// AppendLastChunk appends the last chunk and the trailers. It returns an error if a trailer is
+// invalid.
 func AppendLastChunk(dst []byte, trailers []hpack.HeaderField) ([]byte, error) {
 	dst = append(dst, "0\r\n"...)
 	for i := range trailers {
@@ -216,8 +224,8 @@ func AppendLastChunk(dst []byte, trailers []hpack.HeaderField) ([]byte, error) {
 	return append(dst, '\r', '\n'), nil
 }
 
-// WebSocketKey returns a Sec-WebSocket-Key for an extended CONNECT: HTTP/2 has none, and
-// HTTP/1.1 servers require one.
+// WebSocketKey returns a new Sec-WebSocket-Key if fields are an extended CONNECT, and "" otherwise.
+// HTTP/2 and HTTP/3 do not use the key, but HTTP/1.1 backends require it.
 func WebSocketKey(fields []hpack.HeaderField) string {
 	for i := range fields {
 		if fields[i].Name == ":protocol" {
@@ -229,8 +237,8 @@ func WebSocketKey(fields []hpack.HeaderField) string {
 	return ""
 }
 
-// HasPseudoHeader reports whether fields contains pseudo-header fields, which trailers must not
-// (section 8.1).
+// HasPseudoHeader reports whether fields contains a pseudo-header, which is forbidden in trailers
+// (RFC 9113 section 8.1).
 func HasPseudoHeader(fields []hpack.HeaderField) bool {
 	for i := range fields {
 		if fields[i].IsPseudo() {

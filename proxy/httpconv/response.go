@@ -8,9 +8,10 @@ import (
 	"pingd/proxy/http1"
 )
 
-// AppendResponse appends the HTTP/1.1 head of a response. If end is set, it has no body;
-// head is set for the response to a HEAD request.
-func AppendResponse(dst []byte, fields []hpack.HeaderField, end, head bool) ([]byte, BodyFraming, error) {
+// AppendResponse appends the HTTP/1.1 status line and headers for a header list, and returns the
+// framing for the body. end is true if the response has no body, and isHEAD if the request's method
+// was HEAD.
+func AppendResponse(dst []byte, fields []hpack.HeaderField, end, isHEAD bool) ([]byte, BodyFraming, error) {
 	if len(fields) == 0 || fields[0].Name != ":status" {
 		return dst, BodyNone, errMalformed
 	}
@@ -20,7 +21,7 @@ func AppendResponse(dst []byte, fields []hpack.HeaderField, end, head bool) ([]b
 	}
 	dst = append(dst, "HTTP/1.1 "...)
 	dst = append(append(dst, status...), ' ', '\r', '\n')
-	sized, trailers := false, !end && announcesTrailers(fields)
+	hasLength, trailers := false, !end && announcesTrailers(fields)
 	for i := range fields[1:] {
 		f := &fields[1+i]
 		if !validField(f) {
@@ -30,23 +31,23 @@ func AppendResponse(dst []byte, fields []hpack.HeaderField, end, head bool) ([]b
 		case "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade":
 			return dst, BodyNone, errMalformed
 		case "content-length":
-			if sized || trailers {
+			if hasLength || trailers {
 				continue
 			}
-			sized = true
+			hasLength = true
 		}
 		dst = appendField(dst, f.Name, f.Value)
 	}
 	body := BodyChunked
 	switch {
-	case status[0] == '1', status == "204", status == "304", head:
+	case status[0] == '1', status == "204", status == "304", isHEAD:
 		body = BodyNone
-	case end && !sized:
+	case end && !hasLength:
 		dst = appendField(dst, "content-length", "0")
 		body = BodyNone
 	case end:
 		body = BodyNone
-	case sized:
+	case hasLength:
 		body = BodyLength
 	default:
 		dst = appendField(dst, "transfer-encoding", "chunked")
@@ -54,8 +55,8 @@ func AppendResponse(dst []byte, fields []hpack.HeaderField, end, head bool) ([]b
 	return append(dst, '\r', '\n'), body, nil
 }
 
-// announcesTrailers reports whether fields contains Trailer. In HTTP/1.1 trailers require a
-// chunked body, which excludes Content-Length.
+// announcesTrailers reports whether fields contains a Trailer header. In HTTP/1.1, trailers require
+// a chunked body, so Content-Length must then be dropped.
 func announcesTrailers(fields []hpack.HeaderField) bool {
 	for i := range fields {
 		if fields[i].Name == "trailer" {
@@ -65,8 +66,8 @@ func announcesTrailers(fields []hpack.HeaderField) bool {
 	return false
 }
 
-// hopByHop reports whether a field of HTTP/1.1, its name in lower case, must not be sent in
-// HTTP/2.
+// hopByHop reports whether an HTTP/1.1 header must not be sent in HTTP/2 or HTTP/3. name must be in
+// lower case.
 func hopByHop(name string) bool {
 	switch name {
 	case "connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade", "te", "http2-settings":
@@ -75,7 +76,7 @@ func hopByHop(name string) bool {
 	return false
 }
 
-// commonNames avoids an allocation for common field names.
+// commonNames lets lowerName return common header names without allocating.
 var commonNames = func() map[string]string {
 	m := map[string]string{}
 	for _, n := range []string{
@@ -92,20 +93,20 @@ var commonNames = func() map[string]string {
 	return m
 }()
 
-// lowerName returns a field name in lower case, as HTTP/2 requires.
+// lowerName returns a header name in lower case, as HTTP/2 and HTTP/3 require.
 func lowerName(name []byte) string {
 	var buf [64]byte
 	if len(name) > len(buf) {
-		return string(appendLower(make([]byte, len(name)), name))
+		return string(copyLower(make([]byte, len(name)), name))
 	}
-	low := appendLower(buf[:len(name)], name)
+	low := copyLower(buf[:len(name)], name)
 	if n, ok := commonNames[string(low)]; ok {
 		return n
 	}
 	return string(low)
 }
 
-func appendLower(dst, name []byte) []byte {
+func copyLower(dst, name []byte) []byte {
 	for i, c := range name {
 		if c >= 'A' && c <= 'Z' {
 			c |= 0x20
@@ -115,7 +116,7 @@ func appendLower(dst, name []byte) []byte {
 	return dst
 }
 
-// statusText formats a status code.
+// statusText formats a status code, without allocating for the most common codes.
 func statusText(status int) string {
 	switch status {
 	case 200:
@@ -130,11 +131,12 @@ func statusText(status int) string {
 	return string([]byte{byte('0' + status/100), byte('0' + status/10%10), byte('0' + status%10)})
 }
 
-// text returns b as a string, which changes with b.
-func text(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+// unsafeString returns b as a string without copying it. The string changes if b does.
+func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// EachResponseField calls fn with the HTTP/2 fields of a response head that was parsed from
-// buf, :status first. The values are valid as long as buf does not change. tunnel is set for a 101 that accepts an extended CONNECT.
+// EachResponseField calls fn with each entry of the header list for r, which was parsed from buf.
+// :status comes first. The values are valid only while buf does not change. tunnel is true for a
+// 101 response to an extended CONNECT, which becomes a 200 response.
 func EachResponseField(r *http1.Response, buf []byte, tunnel bool, fn func(name, value string)) {
 	if tunnel {
 		fn(":status", "200")
@@ -143,15 +145,16 @@ func EachResponseField(r *http1.Response, buf []byte, tunnel bool, fn func(name,
 	}
 	r.Each(buf, func(name, value []byte) bool {
 		n := lowerName(name)
-		if !hopByHop(n) && (!tunnel || n != "sec-websocket-accept" && n != "content-length") {
-			fn(n, text(value))
+		http1UpgradeOnly := n == "sec-websocket-accept" || n == "content-length"
+		if !hopByHop(n) && (!tunnel || !http1UpgradeOnly) {
+			fn(n, unsafeString(value))
 		}
 		return true
 	})
 }
 
-// EachRequestField calls fn with the HTTP/2 fields of a request head that was parsed from
-// buf, pseudo-header fields first.
+// EachRequestField calls fn with each entry of the header list for r, which was parsed from buf.
+// The pseudo-headers come first.
 func EachRequestField(r *http1.Request, buf []byte, fn func(name, value string)) {
 	fn(":method", string(r.MethodBytes(buf)))
 	fn(":scheme", "http")

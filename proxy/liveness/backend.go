@@ -13,7 +13,7 @@ import (
 type Verdict uint32
 
 const (
-	// Alive means that nothing speaks against the backend.
+	// Alive means that there is no evidence against the backend.
 	Alive Verdict = iota
 	// Unreachable means that the backend does not respond to connection attempts.
 	Unreachable
@@ -56,7 +56,7 @@ type Backend struct {
 	watcher *Watcher
 	cfg     Config
 
-	awake     atomic.Bool // the Watcher's next round includes it
+	awake     atomic.Bool // the Watcher's next round examines this backend
 	removed   atomic.Bool
 	verdict   atomic.Uint32
 	reached   atomic.Bool  // Reached has been called since the last round
@@ -103,7 +103,8 @@ func (b *Backend) Wake() {
 	}
 }
 
-// Alert has the backend probed although nothing may wait for it, because its machine is in trouble.
+// Alert makes the Watcher probe the backend even if nothing is waiting for it, because its machine
+// may have failed.
 func (b *Backend) Alert() {
 	if b != nil {
 		b.alerted.Store(true)
@@ -144,14 +145,14 @@ func (b *Backend) track(s socket) {
 	b.sockets = append(b.sockets, s)
 }
 
-// pruneLocked removes the closed sockets. b.mu is held.
+// pruneLocked removes the closed sockets. b.mu must be held.
 func (b *Backend) pruneLocked() {
 	b.sockets = slices.DeleteFunc(b.sockets, socket.isClosed)
 	b.pruneAt = 2*len(b.sockets) + sampleSize
 }
 
-// Reached reports a connection to the backend that has just been established, such as for a health
-// check. It proves that the backend is reachable, and shows how far away it is.
+// Reached reports a connection to the backend that has just been established, for example for a
+// health check. It proves that the backend is reachable, and provides the round-trip time.
 func (b *Backend) Reached(raw RawSocket) {
 	if b != nil {
 		b.noteReached(newSocket(raw).state().roundTrip)
@@ -169,8 +170,8 @@ func (b *Backend) noteReached(roundTrip time.Duration) {
 // sampleSize bounds the sockets whose state is read in a round.
 const sampleSize = 32
 
-// sample returns the oldest and the newest open sockets. The oldest are likely to be accepted, and
-// the newest are likely to wait for the backend.
+// sample returns the oldest and the newest open sockets. The backend has probably accepted the
+// oldest, and the newest are probably waiting for it.
 func (b *Backend) sample() []socket {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -206,7 +207,8 @@ func (b *Backend) trySleep() bool {
 	w := b.watcher
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// A concurrent Wake either sees the flag cleared, or its cause is seen here.
+	// Either a concurrent Wake sees the cleared flag, or the check below sees the reason for that
+	// Wake.
 	b.awake.Store(false)
 	if busy, _ := b.cfg.Activity(); busy || b.reached.Load() || b.alerted.Load() {
 		b.awake.Store(true)

@@ -5,7 +5,7 @@
 // a timeout ends them. A short timeout on responses would cut off slow backends. TCP_USER_TIMEOUT
 // would too: Linux applies it to a peer that acknowledges every packet but does not read an upload,
 // and to a connection that has merely lost two packets in a row. This package instead judges a
-// backend by all connections to it together, and asks before it concludes anything.
+// backend by all connections to it together, and probes the backend before it concludes anything.
 //
 // While a backend has requests in flight and completes none, a Watcher reads the kernel's state of
 // a sample of its sockets ten times per timeout. It has the kernel send keepalive probes on quiet
@@ -13,10 +13,10 @@
 // from the backend, except a retransmission, proves that it is alive. A backend that responds costs
 // no system call, and an idle one only a single round for each health check.
 //
-// The kernel of a paused container or a hung machine still acknowledges packets, and from outside
-// its application looks like a slow one. For a backend that a pingd process has registered, the
-// Watcher therefore also asks that process, the backend's owner, which is never too busy to close
-// a connection.
+// The kernel of a paused container or a hung machine still acknowledges packets, so from outside
+// its application merely looks slow. If a pingd process has registered the backend, the Watcher
+// therefore also probes that process, the backend's "owner". A running owner is never too busy to
+// close a connection.
 //
 //	verdict      evidence                                     connections that are reset
 //	Alive        any packet from the backend                  none

@@ -10,16 +10,16 @@ const (
 	quietTicks ticks = 2
 	// keepAliveTicks is how long a backend is silent before keepalive probes are requested.
 	keepAliveTicks = timeoutTicks / 2
-	// maxKeepAlives bounds the connections of one backend that send them.
+	// maxKeepAlives limits how many connections to one backend send keepalive probes.
 	maxKeepAlives = 4
 	// unacceptedTicks is how long a connection that the backend never accepted survives silence. The
 	// backend may only have a full accept queue, so this resembles a timeout for connecting.
 	unacceptedTicks = 5 * timeoutTicks
 )
 
-// episode is the evidence about a backend since its last response. The spans count rounds.
+// episode is the evidence about a backend since its last response. Durations are counted in rounds.
 type episode struct {
-	// withoutData is for how long no data has arrived.
+	// withoutData is the time since data last arrived.
 	withoutData ticks
 	// alerted is set if another backend on the same machine is in trouble.
 	alerted bool
@@ -28,13 +28,13 @@ type episode struct {
 
 // silence is the evidence about a backend since its last packet.
 type silence struct {
-	// withoutPacket is for how long no packet has arrived.
+	// withoutPacket is the time since a packet last arrived.
 	withoutPacket ticks
-	// unanswered is for how long any packet has been unanswered, and unansweredAccepted for how long
-	// a packet on an accepted connection has.
+	// unanswered is how long some packet has been unanswered. unansweredAccepted is the same for
+	// packets on connections that the backend has accepted.
 	unanswered, unansweredAccepted ticks
 	probes                         probeList
-	keepAlives                     []socket // those with urgent keepalive probes
+	keepAlives                     []socket // the sockets that are sending frequent keepalive probes
 	// suspected is set together with episode.alerted. It causes probes although nothing is unanswered.
 	suspected     bool
 	alertedOthers bool
@@ -42,18 +42,19 @@ type silence struct {
 
 // observation summarizes a sample of sockets in one round.
 type observation struct {
-	packet, data                   bool // has arrived since the previous round
+	packet, data                   bool // a packet, or data, has arrived since the previous round
 	unanswered, unansweredAccepted bool
-	quiet                          []socket // able to send keepalive probes, the accepted ones first
+	quiet                          []socket // sockets that can send keepalive probes, accepted connections first
 }
 
-// examine is one round for the backend. It reports whether the backend needs the next round, too.
+// examine performs one round for the backend. It reports whether the backend needs the next round
+// too.
 func (b *Backend) examine() bool {
 	e := &b.episode
 	busy, responses := b.cfg.Activity()
 	progressed := responses != b.responses
 	b.responses = responses
-	if progressed && b.Verdict() == Alive { // otherwise, responses may end because they were reset
+	if progressed && b.Verdict() == Alive { // with another verdict, the count may grow because of resets
 		b.endEpisode()
 		return true
 	}
@@ -102,7 +103,7 @@ func (b *Backend) observe() (seen observation) {
 		}
 		seen.data = seen.data || b.watcher.isRecent(state.sinceData)
 		seen.unanswered = seen.unanswered || state.unanswered
-		seen.unansweredAccepted = seen.unansweredAccepted || state.unanswered && state.accepted
+		seen.unansweredAccepted = seen.unansweredAccepted || (state.unanswered && state.accepted)
 		switch {
 		case state.sending:
 		case state.accepted:
@@ -124,7 +125,7 @@ func (b *Backend) networkDelay() ticks {
 	return ticks(3 * b.RoundTrip() / b.watcher.tick)
 }
 
-// prolongSilence records a round without a packet, and asks the backend for one if that is due.
+// prolongSilence records a round without a packet, and sends keepalives and probes if they are due.
 func (b *Backend) prolongSilence(seen observation) {
 	e, w := &b.episode, b.watcher
 	e.withoutPacket++
@@ -149,7 +150,7 @@ func (b *Backend) prolongSilence(seen observation) {
 
 	overdue := e.unanswered > 1+b.networkDelay() && e.withoutPacket >= quietTicks
 	addr := b.cfg.Addr()
-	if !addr.IsValid() || !overdue && !e.suspected {
+	if !addr.IsValid() || (!overdue && !e.suspected) {
 		return
 	}
 	count := 1
@@ -169,20 +170,22 @@ func (b *Backend) conclude(busy bool) {
 	silent := unreachable && e.withoutPacket >= timeoutTicks
 	o := b.watchOwner()
 
+	appIsSilent := e.withoutData >= timeoutTicks || (e.alerted && !busy)
 	verdict := b.Verdict()
 	switch {
 	case silent && e.unansweredAccepted > 1+delay:
 		verdict = Lost
 	case unreachable:
 		verdict = Unreachable
-	case o != nil && o.isFrozen(now, delay) && (e.withoutData >= timeoutTicks || e.alerted && !busy):
+	case o != nil && o.isFrozen(now, delay) && appIsSilent:
 		verdict = Frozen
 	case e.withoutPacket == 0 || verdict == Frozen:
 		verdict = Alive
 	}
-	// An alerted backend has no traffic that would keep it awake, so the alert lasts until its own
-	// probes and its owner have had their say.
-	if verdict != Alive || e.withoutData > timeoutTicks+delay || len(e.probes) == 0 && (o == nil || len(o.probes) == 0) {
+	// An alerted backend may have no traffic that keeps it awake, so the alert lasts until the
+	// probes of the backend and of its owner have produced a result.
+	noProbesPending := len(e.probes) == 0 && (o == nil || len(o.probes) == 0)
+	if verdict != Alive || e.withoutData > timeoutTicks+delay || noProbesPending {
 		e.alerted = false
 	}
 	if verdict == Frozen {
@@ -190,7 +193,8 @@ func (b *Backend) conclude(busy bool) {
 	}
 	newlyFrozen := verdict == Frozen && b.Verdict() != Frozen
 	b.setVerdict(verdict)
-	if newlyFrozen || missed > 0 && !e.alerted && !e.alertedOthers {
+	firstMiss := missed > 0 && !e.alerted && !e.alertedOthers
+	if newlyFrozen || firstMiss {
 		e.alertedOthers = true
 		b.watcher.alertMachine(b)
 	}
@@ -199,20 +203,21 @@ func (b *Backend) conclude(busy bool) {
 		return
 	}
 	alternative := b.cfg.HasAlternative()
-	resetAll := verdict == Lost || verdict == Frozen && alternative
-	resetUnaccepted := silent && (e.withoutPacket >= unacceptedTicks || o != nil && o.isUnreachable(now, delay))
+	resetAll := verdict == Lost || (verdict == Frozen && alternative)
+	ownerUnreachable := o != nil && o.isUnreachable(now, delay)
+	resetUnaccepted := silent && (e.withoutPacket >= unacceptedTicks || ownerUnreachable)
 	if alternative || resetAll || resetUnaccepted {
 		b.resetSockets(func(s socketState) bool {
 			if s.phase == connecting {
 				return alternative
 			}
-			return s.phase == established && (resetAll || resetUnaccepted && !s.accepted)
+			return s.phase == established && (resetAll || (resetUnaccepted && !s.accepted))
 		})
 	}
 }
 
-// watchOwner has the backend's owner probed if the backend has sent no data for a while. It returns
-// nil otherwise, and if there is no owner.
+// watchOwner returns the backend's owner and keeps it probed, if the backend has sent no data for a
+// while. It returns nil otherwise, or if there is no owner.
 func (b *Backend) watchOwner() *owner {
 	if e := &b.episode; e.withoutData < quietTicks && !e.alerted {
 		return nil

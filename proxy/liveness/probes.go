@@ -25,8 +25,8 @@ type sentProbe struct {
 // probeList holds the unanswered probes of one address, oldest first.
 type probeList []sentProbe
 
-// add appends p, unless it is nil. If the list is full, a probe from the middle gives way: the old
-// probes are the evidence, and the new ones are the most likely to be answered.
+// add appends p, unless it is nil. If the list is full, it drops a probe from the middle: the old
+// probes are the evidence, and the new probes are the most likely to be answered.
 func (l *probeList) add(p probe, now ticks) {
 	if p == nil {
 		return

@@ -7,17 +7,18 @@ import (
 	"time"
 )
 
-// phase is the part of its life that a TCP connection is in.
+// phase is the state of a TCP connection, simplified.
 type phase uint8
 
 const (
-	// notConnected is a socket that has not begun to connect, or whose connection has ended.
+	// notConnected means that the socket has not begun to connect, or that its connection has
+	// ended.
 	notConnected phase = iota
-	// connecting has sent a SYN that is unanswered.
+	// connecting means that the SYN is unanswered.
 	connecting
-	// established can receive data.
+	// established means that the connection can receive data.
 	established
-	// finished has received the end of the peer's data.
+	// finished means that the peer has closed its sending side.
 	finished
 )
 
@@ -43,8 +44,8 @@ type socket interface {
 	isClosed() bool
 	// state returns the kernel's state of the connection.
 	state() socketState
-	// setKeepAlive(true) has a keepalive probe sent as soon as the connection has been quiet for a
-	// second, which is the least that Linux allows. setKeepAlive(false) restores the long interval.
+	// setKeepAlive(true) makes the kernel send a keepalive probe once the connection has been quiet
+	// for a second, which is the minimum on Linux. setKeepAlive(false) restores the long interval.
 	setKeepAlive(urgent bool)
 	// reset aborts the connection, unless it has received data that has not been read yet.
 	reset()
@@ -74,7 +75,8 @@ type probe interface {
 	close()
 }
 
-// probeFunc starts a probe. It returns nil if this machine cannot, such as for lack of descriptors.
+// probeFunc starts a probe. It returns nil if that fails locally, for example for lack of
+// descriptors.
 type probeFunc func(netip.AddrPort) probe
 
 // RawSocket gives access to a descriptor while it is open, as syscall.RawConn does.

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// kernelSocket is a socket of Linux. One goroutine at a time may read its state.
+// kernelSocket implements socket on Linux. Only one goroutine at a time may read its state.
 type kernelSocket struct {
 	raw RawSocket
 	// counted holds the counters at the previous reading.
@@ -75,8 +75,8 @@ func (s *kernelSocket) interpret(info *unix.TCPInfo) socketState {
 
 	switch {
 	case info.Unacked > 0:
-		// A peer whose buffers are full drops data but replies to it, and the next attempt may be
-		// far off. That is no unanswered packet.
+		// A peer whose buffers are full drops data but still replies to it, and the next
+		// retransmission may be far off. That does not count as unanswered.
 		lostFIN := info.State == unix.BPF_TCP_FIN_WAIT1 && info.Retransmits > 0 && info.Snd_wnd > 0
 		state.unanswered = info.Last_data_sent < info.Last_ack_recv || s.onlyDuplicates || lostFIN
 	case info.Notsent_bytes > 0:
@@ -118,7 +118,7 @@ func (s *kernelSocket) reset() {
 // kernelProbe is a non-blocking socket.
 type kernelProbe struct {
 	fd     int
-	failed bool // an error has been read that does not come from the peer
+	failed bool // the connection failed with an error that did not come from the peer
 }
 
 var startProbe probeFunc = func(addr netip.AddrPort) probe {

@@ -39,7 +39,7 @@ type Watcher struct {
 	owners    map[netip.AddrPort]*owner
 }
 
-// NewWatcher returns a Watcher that gives a backend up after it has been silent for timeout. It
+// NewWatcher returns a Watcher that gives up on a backend after it has been silent for timeout. It
 // returns nil if timeout is not positive or the system is not Linux.
 func NewWatcher(timeout time.Duration) *Watcher {
 	if timeout <= 0 || startProbe == nil {
@@ -102,7 +102,8 @@ func (w *Watcher) runRound() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.awake = append(w.awake, busy...)
-	if w.running = len(w.awake) > 0 || len(w.owners) > 0; w.running {
+	w.running = len(w.awake) > 0 || len(w.owners) > 0
+	if w.running {
 		time.AfterFunc(w.tick, w.runRound)
 	}
 }
@@ -110,8 +111,8 @@ func (w *Watcher) runRound() {
 // isRecent reports whether something that happened the given time ago is new in this round.
 func (w *Watcher) isRecent(ago time.Duration) bool { return ago <= w.elapsed+kernelJiffy }
 
-// alertMachine has the other backends on the machine of suspect examined, also the idle ones.
-// Otherwise a request that leaves suspect could wait for each of them in turn.
+// alertMachine alerts the other backends on the same machine as suspect, even if they are idle.
+// Otherwise a request that is retried could wait for each of them in turn.
 func (w *Watcher) alertMachine(suspect *Backend) {
 	ip := suspect.cfg.Addr().Addr()
 	var neighbors []*Backend

@@ -16,64 +16,68 @@ import (
 	"pingd/proxy/proxyproto"
 )
 
-// Backend is the description of a server in the configuration or the registry. Equal values
-// describe the same server.
+// Backend describes a backend as it appears in the configuration or the registry. Backends can be
+// compared with ==.
 type Backend struct {
-	// Name identifies the server in status, metrics and log.
+	// Name identifies the backend in the status, the metrics and the log.
 	Name string
-	// Addr is host:port, or unix:FILE. Host names are resolved for each connection,
-	// those of FastCGI servers for each check.
+	// Addr is host:port or unix:FILE. A host name is resolved for each connection that Server.Dial
+	// makes. Event loops and FastCGI requests use the address that the last health check found.
 	Addr string
-	// Weight is the share of requests relative to other servers (1 to 256, default 1). A
-	// server of weight 0 gets only requests with its sticky cookie, as in HAProxy.
+	// Weight is the share of requests relative to the other backends (up to 256, default 1). As in
+	// HAProxy, a backend of weight 0 gets only requests that carry its sticky cookie.
 	Weight int
-	// Backup servers get requests only if no other server can (HAProxy keyword "backup").
+	// Backup marks a backend that gets requests only if no other backend can (HAProxy's "backup").
 	Backup bool
 	// Check is the health check.
 	Check health.Check
-	// CheckPort is the port for checks, which are then without TLS (0: that of Addr; HAProxy
-	// keyword "port").
+	// CheckPort, if not 0, is a separate port for health checks, which then do not use TLS
+	// (HAProxy's "port").
 	CheckPort int
-	// Timing overrides the intervals and thresholds of the Set; zero fields do not.
+	// Timing overrides the Set's check intervals and thresholds with its non-zero fields.
 	Timing health.Config
-	// SlowStart is the time in which a server that came up reaches its full weight (0: that
-	// of the Set; HAProxy keyword "slowstart").
+	// SlowStart is the time that a backend takes to reach its full weight after coming up (0: the
+	// Set's value; HAProxy's "slowstart").
 	SlowStart time.Duration
-	// Keyed servers get an Idempotency-Key with each request, and count requests with the
-	// same key once (idempotency=key).
+	// Keyed marks a backend that deduplicates requests by their Idempotency-Key (idempotency=key).
+	// The proxy adds a key to every request, and can then retry any method.
 	Keyed bool
-	// ConnectOnly forbids retries of requests that the server may have received
+	// ConnectOnly forbids retries of requests that the backend may have received
 	// (retry=connect).
 	ConnectOnly bool
-	// MaxConn is the number of concurrent requests; more wait in a queue (0, the default:
-	// no limit; HAProxy keyword "maxconn").
+	// MaxConn limits the concurrent requests; further requests wait in a queue (default 0: no
+	// limit; HAProxy's "maxconn").
 	MaxConn int
-	// Local servers are in this proxy's own configuration. Other proxies may not know them.
+	// Local marks a backend from this proxy's own configuration. Other proxies may not know it.
 	Local bool
-	// HTTP2 servers get HTTP/2 without TLS (proto=h2).
+	// HTTP2 selects HTTP/2, with or without TLS (proto=h2).
 	HTTP2 bool
-	// FastCGI servers are applications such as php-fpm (proto=fastcgi), with the scripts of Site.
+	// FastCGI marks an application such as php-fpm (proto=fastcgi). Site describes its scripts.
 	FastCGI bool
 	Site    fastcgi.Site
 	// SendProxy sends a PROXY protocol header with the client's address on each connection
 	// (HAProxy keywords "send-proxy" and "send-proxy-v2"). Connections are then not reused
 	// for other clients.
 	SendProxy proxyproto.Version
-	// TLS is how connections are encrypted (https://).
+	// TLS configures the encryption of connections (https://).
 	TLS TLS
 }
 
-// Special reports whether the server needs more than HTTP/1.1 over TCP.
-func (b *Backend) Special() bool { return b.single() || b.TLS.On || b.socket() != "" }
+// Special reports whether the backend needs more than HTTP/1.1 over TCP, so that an event loop
+// cannot use it.
+func (b *Backend) Special() bool { return b.oneRequestPerConn() || b.TLS.On || b.socketPath() != "" }
 
-// single reports whether a connection serves one request: the first of a client, a stream of
-// HTTP/2, or one of FastCGI, because a kept connection would occupy a process of php-fpm.
-func (b *Backend) single() bool { return b.HTTP2 || b.FastCGI || b.SendProxy != proxyproto.Off }
+// oneRequestPerConn reports whether a Conn to the backend must not be reused. With HTTP/2 a Conn is
+// a single stream. With FastCGI an idle connection would occupy a php-fpm process. With the PROXY
+// protocol the connection is tied to one client.
+func (b *Backend) oneRequestPerConn() bool {
+	return b.HTTP2 || b.FastCGI || b.SendProxy != proxyproto.Off
+}
 
-// socket returns the file of a Unix socket, or "" if Addr is another address.
-func (b *Backend) socket() string { return socketIn(b.Addr) }
+// socketPath returns the path of the backend's Unix socket, or "" if the backend uses TCP.
+func (b *Backend) socketPath() string { return unixSocketPath(b.Addr) }
 
-func socketIn(addr string) string {
+func unixSocketPath(addr string) string {
 	file, ok := strings.CutPrefix(addr, "unix:")
 	if !ok {
 		return ""
@@ -81,11 +85,11 @@ func socketIn(addr string) string {
 	return file
 }
 
-// Host returns the server's address as it may stand in a Host field.
-func (b *Backend) Host() string { return hostField(b.Addr) }
+// Host returns the backend's address in a form that is valid in a Host header.
+func (b *Backend) Host() string { return hostHeader(b.Addr) }
 
-func hostField(addr string) string {
-	if socketIn(addr) != "" {
+func hostHeader(addr string) string {
+	if unixSocketPath(addr) != "" {
 		return "localhost"
 	}
 	return addr
@@ -95,7 +99,7 @@ func hostField(addr string) string {
 type ParseError struct {
 	// Name and Value are the input, Rule is the rule that it breaks.
 	Name, Value, Rule string
-	// Instead is what was probably meant (empty: it is not known).
+	// Instead is a suggested correction. It may be empty.
 	Instead string
 }
 
@@ -104,8 +108,8 @@ func (e *ParseError) Error() string {
 	return fmt.Sprintf("backend %s %q: %s\nhint: %s", e.Name, e.Value, e.Rule, cmp.Or(e.Instead, "10.0.0.5:8000 weight=2 check=/healthz"))
 }
 
-// Parse parses host:port, https://host:port for a server with TLS, or unix:FILE, and options, separated by
-// spaces:
+// Parse parses the description of a backend: an address (host:port, https://host:port or
+// unix:FILE), followed by options, all separated by spaces:
 //
 //	weight=N maxconn=N slowstart=TIME backup
 //	check=/path|tcp|tls|redis|mysql|pgsql|smtp|ldap check-port=N check-host=NAME check-status=200,300-399 check-body=TEXT
@@ -121,8 +125,8 @@ func Parse(name, value string) (Backend, error) {
 	fail := func(format string, a ...any) (Backend, error) {
 		return Backend{}, &ParseError{Name: name, Value: value, Rule: fmt.Sprintf(format, a...)}
 	}
-	if !printable(name) {
-		name = strconv.Quote(name) // the error is printed
+	if !isPrintable(name) {
+		name = strconv.Quote(name) // the error will be printed, so escape the name
 		return fail("the name is not printable UTF-8")
 	}
 	words := strings.Fields(value)
@@ -130,64 +134,68 @@ func Parse(name, value string) (Backend, error) {
 		return fail("is empty")
 	}
 	b := Backend{Name: name, Weight: 1}
-	b.Addr, b.TLS.On = address(words[0])
-	if socket := CheckSocket(words); socket != nil {
-		return Backend{}, socket
+	b.Addr, b.TLS.On = parseAddress(words[0])
+	if err := CheckSocket(words); err != nil {
+		return Backend{}, err
 	}
-	if rule := addressRule(b.Addr, words[0]); rule != "" {
+	if rule := validateAddress(b.Addr, words[0]); rule != "" {
 		return fail("%s", rule)
 	}
 	if b.Name == "" {
 		b.Name = b.Addr
 	}
 	for _, word := range words[1:] {
-		if rule := b.option(word); rule != "" {
+		if rule := b.applyOption(word); rule != "" {
 			return fail("%s", rule)
 		}
 	}
 	if rule := b.Check.Validate(); rule != "" {
 		return fail("%s", rule)
 	}
-	if rule := b.TLS.rule(b.Addr); rule != "" {
+	if rule := b.TLS.validate(b.Addr); rule != "" {
 		return fail("%s", rule)
 	}
-	if rule := b.fastcgiRule(); rule != "" {
+	if rule := b.validateFastCGI(); rule != "" {
 		return fail("%s", rule)
 	}
-	if b.socket() != "" && b.CheckPort > 0 {
-		return fail("check-port is for servers with a port, not for %s", b.Addr)
+	if b.socketPath() != "" && b.CheckPort > 0 {
+		return fail("check-port is for backends with a port, not for %s", b.Addr)
 	}
 	return b, nil
 }
 
-// CheckSocket returns an error if a server, of which words are its description, is the path of a Unix socket without
-// "unix:", or the socket of php-fpm without its protocol.
+// CheckSocket detects two common mistakes in the description of a backend, given as a list of
+// words: the path of a Unix socket without "unix:", and the socket of php-fpm without
+// proto=fastcgi.
 func CheckSocket(words []string) error {
 	file := strings.TrimPrefix(words[0], "unix:")
 	php := strings.Contains(file, "fpm") || strings.Contains(file, "php")
 	fastCGI := slices.Contains(words, "proto=fastcgi")
 	bare := file == words[0]
-	if !strings.HasPrefix(file, "/") || !strings.HasSuffix(file, ".sock") || !bare && (!php || fastCGI) {
+	isSocket := strings.HasPrefix(file, "/") && strings.HasSuffix(file, ".sock")
+	lacksProto := php && !fastCGI
+	if !isSocket || (!bare && !lacksProto) {
 		return nil
 	}
 	e := &ParseError{Value: strings.Join(words, " "), Rule: "a Unix socket begins with unix:", Instead: "unix:" + strings.Join(append([]string{file}, words[1:]...), " ")}
-	if php && !fastCGI {
+	if lacksProto {
 		e.Rule = "php-fpm speaks FastCGI, which needs proto=fastcgi and the directory of the scripts"
 		e.Instead = "unix:" + file + " proto=fastcgi fastcgi-root=/srv/www"
 	}
 	return e
 }
 
-// addressRule returns the rule that an address breaks, or "". given is how it was written.
-func addressRule(addr, given string) string {
+// validateAddress returns a message for the user if addr is invalid, and "" otherwise. given is the
+// address as the user wrote it.
+func validateAddress(addr, given string) string {
 	if strings.HasPrefix(addr, "unix:") {
-		if file := socketIn(addr); !strings.HasPrefix(file, "/") || strings.ContainsAny(file, ",;\"") || !printable(file) {
+		if file := unixSocketPath(addr); !strings.HasPrefix(file, "/") || strings.ContainsAny(file, ",;\"") || !isPrintable(file) {
 			return fmt.Sprintf("%q is not the path of a Unix socket, such as unix:/run/app.sock", addr)
 		}
 		return ""
 	}
 	if strings.ContainsAny(addr, "{}<>$") || strings.Count(addr, "%") > 1 { // an IPv6 address may have a zone
-		return fmt.Sprintf("%q holds a placeholder: write the server's own name or address, and its port, in its place", given)
+		return fmt.Sprintf("%q contains a placeholder: replace it with the backend's host and port", given)
 	}
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host == "" {
@@ -196,15 +204,15 @@ func addressRule(addr, given string) string {
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
 		return fmt.Sprintf("port %q is not a number from 1 to 65535", port)
 	}
-	if strings.ContainsAny(host, "/@?#,\\\"") || !printable(host) {
+	if strings.ContainsAny(host, "/@?#,\\\"") || !isPrintable(host) {
 		return fmt.Sprintf("%q is not a host name or address", host)
 	}
 	return ""
 }
 
-// address returns host:port of a server that is given like that or as a URL, whose port may be
-// missing; secure is set for https.
-func address(text string) (addr string, secure bool) {
+// parseAddress converts an http or https URL to host:port, using the default port if there is none.
+// Any other text is returned unchanged. secure is true for https.
+func parseAddress(text string) (addr string, secure bool) {
 	scheme, rest, ok := strings.Cut(text, "://")
 	port := map[string]string{"http": "80", "https": "443"}[strings.ToLower(scheme)]
 	if !ok || port == "" {
@@ -217,65 +225,67 @@ func address(text string) (addr string, secure bool) {
 	return rest, port == "443"
 }
 
-// printable reports whether s can be printed as it is. Names come from anyone who can write
-// to the store, and are printed on terminals and in logs and metrics.
-func printable(s string) bool {
+// isPrintable reports whether s can be printed safely. Names come from anyone who can write to the
+// store, and appear on terminals and in logs and metrics.
+func isPrintable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
 }
 
-// option applies a key=value word and returns the rule that it breaks, or "".
-func (b *Backend) option(word string) (rule string) {
+// applyOption applies one key=value option. It returns a message for the user if the option is
+// invalid, and "" otherwise.
+func (b *Backend) applyOption(word string) (problem string) {
 	key, v, _ := strings.Cut(word, "=")
 	switch key {
 	case "weight":
-		b.Weight, rule = number(word, 0, 256)
+		b.Weight, problem = parseNumberOption(word, 0, 256)
 	case "backup":
 		b.Backup = true
 		if word != key {
-			rule = fmt.Sprintf("%q: backup has no value", word)
+			problem = fmt.Sprintf("%q: backup has no value", word)
 		}
 	case "maxconn":
-		b.MaxConn, rule = number(word, 0, 1<<20)
+		b.MaxConn, problem = parseNumberOption(word, 0, 1<<20)
 	case "slowstart":
-		b.SlowStart, rule = duration(word)
+		b.SlowStart, problem = parseDurationOption(word)
 	case "idempotency":
-		b.Keyed, rule = v == "key", literalOption(word, "key")
+		b.Keyed, problem = v == "key", literalOption(word, "key")
 	case "retry":
-		b.ConnectOnly, rule = v == "connect", literalOption(word, "connect")
+		b.ConnectOnly, problem = v == "connect", literalOption(word, "connect")
 	case "proto":
 		b.HTTP2, b.FastCGI = v == "h2", v == "fastcgi"
 		if !b.HTTP2 && !b.FastCGI {
-			rule = fmt.Sprintf("proto %q is neither h2 nor fastcgi", v)
+			problem = fmt.Sprintf("proto %q is neither h2 nor fastcgi", v)
 		}
 	case "send-proxy":
 		var err error
-		if b.SendProxy, err = proxyproto.ParseVersion(v); err != nil {
-			rule = "send-proxy " + err.Error()
+		b.SendProxy, err = proxyproto.ParseVersion(v)
+		if err != nil {
+			problem = "send-proxy " + err.Error()
 		}
 	default:
-		return b.checkOption(word, key, v)
+		return b.applyOtherOption(word, key, v)
 	}
-	return rule
+	return problem
 }
 
-// checkOption applies an option of the health check.
-func (b *Backend) checkOption(word, key, v string) (rule string) {
+// applyOtherOption continues applyOption with the options for health checks, TLS and FastCGI.
+func (b *Backend) applyOtherOption(word, key, v string) (problem string) {
 	t := &b.Timing
 	switch key {
 	case "check-port":
-		b.CheckPort, rule = number(word, 1, 65535)
+		b.CheckPort, problem = parseNumberOption(word, 1, 65535)
 	case "check-interval":
-		t.Interval, rule = duration(word)
+		t.Interval, problem = parseDurationOption(word)
 	case "check-fast-interval":
-		t.FastInterval, rule = duration(word)
+		t.FastInterval, problem = parseDurationOption(word)
 	case "check-down-interval":
-		t.DownInterval, rule = duration(word)
+		t.DownInterval, problem = parseDurationOption(word)
 	case "check-timeout":
-		t.Timeout, rule = duration(word)
+		t.Timeout, problem = parseDurationOption(word)
 	case "check-rise":
-		t.Rise, rule = number(word, 1, 1000)
+		t.Rise, problem = parseNumberOption(word, 1, 1000)
 	case "check-fall":
-		t.Fall, rule = number(word, 1, 1000)
+		t.Fall, problem = parseNumberOption(word, 1, 1000)
 	default:
 		sub, isCheck := strings.CutPrefix(key, "check")
 		if isCheck {
@@ -283,36 +293,37 @@ func (b *Backend) checkOption(word, key, v string) (rule string) {
 				return rule
 			}
 		}
-		if rule, known := b.TLS.option(key, v); known {
+		if rule, known := b.TLS.applyOption(key, v); known {
 			return rule
 		}
-		if rule, known := b.fastcgiOption(key, v); known {
+		if rule, known := b.applyFastCGIOption(key, v); known {
 			return rule
 		}
 		return fmt.Sprintf("unknown option %q (weight, maxconn, slowstart, backup, check, check-*, idempotency, retry, proto, send-proxy, fastcgi-* and tls-* are known)", key)
 	}
-	return rule
+	return problem
 }
 
-func number(word string, least, most int) (int, string) {
+func parseNumberOption(word string, lowest, highest int) (int, string) {
 	key, v, _ := strings.Cut(word, "=")
 	n, err := strconv.Atoi(v)
-	if err != nil || n < least || n > most {
-		return 0, fmt.Sprintf("%s %q is not a number from %d to %d", key, v, least, most)
+	if err != nil || n < lowest || n > highest {
+		return 0, fmt.Sprintf("%s %q is not a number from %d to %d", key, v, lowest, highest)
 	}
 	return n, ""
 }
 
-func duration(word string) (time.Duration, string) {
+func parseDurationOption(word string) (time.Duration, string) {
 	key, v, _ := strings.Cut(word, "=")
-	const most = time.Hour
+	const longest = time.Hour
 	d, err := time.ParseDuration(v)
-	if err != nil || d < time.Millisecond || d > most {
-		return 0, fmt.Sprintf("%s %q is not a time from 1ms to %s, such as 2s", key, v, most)
+	if err != nil || d < time.Millisecond || d > longest {
+		return 0, fmt.Sprintf("%s %q is not a duration from 1ms to %s, such as 2s", key, v, longest)
 	}
 	return d, ""
 }
 
+// literalOption returns a message for the user unless the option has exactly the given value.
 func literalOption(word, value string) string {
 	key, v, _ := strings.Cut(word, "=")
 	if v == value {

@@ -35,15 +35,15 @@ func (m *Server) checkLoop(ctx context.Context) {
 		m.mu.Lock()
 		next := m.machine.Next()
 		m.mu.Unlock()
-		if m.set.holds() > 0 {
-			next = min(next, checkSoon)
+		if m.set.holdRemaining() > 0 {
+			next = min(next, outageCheckInterval)
 		}
 		timer.Reset(jitter(next))
 	}
 }
 
-// jitter varies d by up to 10 %, so that proxies that were started together do not check a
-// server at the same moment.
+// jitter varies d by up to 10 %, so that proxies that were started together do not check a backend
+// at the same moment.
 func jitter(d time.Duration) time.Duration {
 	return d*9/10 + time.Duration(rand.Int64N(int64(d)/5+1))
 }
@@ -56,6 +56,7 @@ func (m *Server) requestCheck() {
 	}
 }
 
+// check runs one health check and applies its result.
 func (m *Server) check(ctx context.Context) {
 	if checks := m.set.cfg.Checks; checks != nil {
 		select {
@@ -68,29 +69,30 @@ func (m *Server) check(ctx context.Context) {
 	m.mu.Lock()
 	timeout := m.machine.Config().Timeout
 	m.mu.Unlock()
-	sub, cancel := context.WithTimeout(ctx, timeout)
-	result := m.probe(sub)
+	checkCtx, cancel := context.WithTimeout(ctx, timeout)
+	result := m.probe(checkCtx)
 	cancel()
 	if ctx.Err() != nil {
-		return // canceled: says nothing about the server
+		return // a canceled check says nothing about the backend
 	}
 	if !result.Passed {
 		m.ChecksFailed.Add(1)
 	}
 	m.mu.Lock()
-	m.result = result.Text
+	m.lastResult = result.Text
 	changed := m.machine.Check(result.Passed)
 	m.mu.Unlock()
 	if changed {
 		m.updateState("check " + result.Text)
 	}
-	// Must come last: a request that finds a server checked and still new gives up.
+	// This must come after the state has been updated, because a request gives up if it finds the
+	// backend checked but not up.
 	if first := !m.checked.Swap(true); first && !changed {
-		m.set.wakeWaiting() // requests may wait for this result
+		m.set.wakeWaiting() // requests may be waiting for this result
 	}
 }
 
-// probe runs a check until ctx ends.
+// probe performs the I/O of one check, which ends with ctx at the latest.
 func (m *Server) probe(ctx context.Context) health.Result {
 	if m.liveness.Verdict() == liveness.Frozen { // its kernel would still accept a connection
 		return health.Result{Text: "L7TOUT " + liveness.Frozen.String()}
@@ -98,10 +100,10 @@ func (m *Server) probe(ctx context.Context) health.Result {
 	b := m.Backend()
 	m.checkConnecting.Store(true)
 	m.liveness.Wake()
-	c, err := m.reach(ctx, b)
+	c, err := m.dialForCheck(ctx, b)
 	m.checkConnecting.Store(false)
 	if err != nil {
-		if errors.Is(err, syscall.ECONNRESET) && m.Silent() { // by the watcher
+		if errors.Is(err, syscall.ECONNRESET) && m.Silent() { // the liveness watcher has reset the socket
 			err = os.ErrDeadlineExceeded
 		}
 		return health.Result{Text: connectResult(err)}
@@ -146,21 +148,21 @@ func (m *Server) probe(ctx context.Context) health.Result {
 	return p.End()
 }
 
-// reach connects to the server for a check. TCP checks connect without HTTP/2.
-func (m *Server) reach(ctx context.Context, b *Backend) (net.Conn, error) {
+// dialForCheck connects to the backend for a check. Only HTTP checks use HTTP/2 or FastCGI.
+func (m *Server) dialForCheck(ctx context.Context, b *Backend) (net.Conn, error) {
 	if b.CheckPort > 0 {
 		host, _, _ := net.SplitHostPort(m.addr)
 		return m.dial(ctx, net.JoinHostPort(host, strconv.Itoa(b.CheckPort)))
 	}
 	if b.HTTP2 && b.Check.Kind == health.CheckHTTP {
-		return m.pool.Dial(ctx)
+		return m.h2Pool.Dial(ctx)
 	}
 	// The connection is the proxy's own, so it has no client address.
 	c, err := m.connect(ctx, m.addr, b, netip.AddrPort{}, netip.AddrPort{})
 	if err == nil && b.FastCGI && b.Check.Kind == health.CheckHTTP {
 		exact := *b
 		exact.Site.Exact = true
-		return m.speakFastCGI(c, &exact, netip.AddrPort{}, netip.AddrPort{}), nil
+		return m.wrapFastCGI(c, &exact, netip.AddrPort{}, netip.AddrPort{}), nil
 	}
 	return c, err
 }
@@ -172,11 +174,12 @@ func portOf(addr string) uint16 {
 	return uint16(n)
 }
 
+// connectResult returns the check result for a failed connection, in the notation of HAProxy.
 func connectResult(err error) string {
-	var secure tlsError
+	var tlsErr tlsError
 	switch {
-	case errors.As(err, &secure) && !isTimeout(err):
-		return "L6RSP " + secure.Error()
+	case errors.As(err, &tlsErr) && !isTimeout(err):
+		return "L6RSP " + tlsErr.Error()
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "L4CON connection refused"
 	case isTimeout(err):
@@ -186,18 +189,19 @@ func connectResult(err error) string {
 	if errors.As(err, &dns) {
 		return "L4CON name not found"
 	}
-	return "L4CON " + errno(err) + groupHint(err)
+	return "L4CON " + errnoText(err) + groupHint(err)
 }
 
-// groupHint says how to get access to a Unix socket, if err means that there is none.
+// groupHint returns advice on how to get access to a Unix socket if err is a permission error, and
+// "" otherwise.
 func groupHint(err error) string {
-	var at *net.OpError
-	if !errors.As(err, &at) || !errors.Is(err, os.ErrPermission) || at.Addr == nil || at.Addr.Network() != "unix" {
+	var opErr *net.OpError
+	if !errors.As(err, &opErr) || !errors.Is(err, os.ErrPermission) || opErr.Addr == nil || opErr.Addr.Network() != "unix" {
 		return ""
 	}
-	info, err := os.Stat(at.Addr.String())
+	info, err := os.Stat(opErr.Addr.String())
 	if err != nil {
-		return "" // its directory is closed
+		return "" // the directory is not accessible either
 	}
 	owner, _ := info.Sys().(*syscall.Stat_t)
 	if owner == nil || info.Mode()&0o020 == 0 {
@@ -210,7 +214,7 @@ func groupHint(err error) string {
 	return ": pingd needs the group " + group + ", as a service with SupplementaryGroups=" + group
 }
 
-func errno(err error) string {
+func errnoText(err error) string {
 	var e syscall.Errno
 	if errors.As(err, &e) {
 		return e.Error()

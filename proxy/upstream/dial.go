@@ -14,9 +14,9 @@ import (
 // MaxRedials is how often an unanswered connection attempt is replaced by a new one.
 const MaxRedials = 4
 
-// RedialAfter returns how long to wait for the reply to a connection attempt before replacing it. The
-// kernel repeats a lost SYN only after a second. The result is 0 if the server is not watched, so
-// that its distance is unknown.
+// RedialAfter returns how long to wait for the reply to a connection attempt before replacing the
+// attempt. The kernel would retransmit a lost SYN only after a second. The result is 0 if package
+// liveness does not watch the backend, because its round-trip time is then unknown.
 func (s *Server) RedialAfter() time.Duration {
 	if s.liveness == nil {
 		return 0
@@ -26,8 +26,9 @@ func (s *Server) RedialAfter() time.Duration {
 
 var errRedial = errors.New("no reply to the connection attempt")
 
-// dialRepeatedly connects to addr, and replaces attempts that get no reply. That applies only to the
-// address that checks have reached: the other addresses of a name need their turn.
+// dialRepeatedly connects to addr, and replaces attempts that get no reply. It does so only for the
+// IP address that health checks have reached. Otherwise the dialer would never get to the other
+// addresses of a host name.
 func (s *Server) dialRepeatedly(ctx context.Context, addr string) (net.Conn, error) {
 	for redials := 0; ; redials++ {
 		attempt, cancel := context.WithCancelCause(ctx)
@@ -39,7 +40,7 @@ func (s *Server) dialRepeatedly(ctx context.Context, addr string) (net.Conn, err
 				return
 			}
 			timer.Store(time.AfterFunc(wait, func() {
-				if !connected(socket) {
+				if !isConnected(socket) {
 					cancel(errRedial)
 				}
 			}))
@@ -58,7 +59,7 @@ func (s *Server) dialRepeatedly(ctx context.Context, addr string) (net.Conn, err
 // dial connects to host:port or unix:FILE. It passes each TCP socket to track before it connects,
 // with the IP address and port.
 func dial(ctx context.Context, addr string, track func(socket syscall.RawConn, to string)) (net.Conn, error) {
-	if file := socketIn(addr); file != "" {
+	if file := unixSocketPath(addr); file != "" {
 		return net.DialUnix("unix", nil, &net.UnixAddr{Name: file, Net: "unix"})
 	}
 	var socket atomic.Pointer[syscall.RawConn]
@@ -67,7 +68,7 @@ func dial(ctx context.Context, addr string, track func(socket syscall.RawConn, t
 		track(c, to)
 		return nil
 	}}
-	if literal(addr) == nil { // the time is divided among the addresses of a name
+	if parseLiteralAddr(addr) == nil { // for a host name, the dialer needs the deadline to divide it among the addresses
 		return d.DialContext(ctx, "tcp", addr)
 	}
 
@@ -76,7 +77,7 @@ func dial(ctx context.Context, addr string, track func(socket syscall.RawConn, t
 	attempt, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	defer context.AfterFunc(ctx, func() {
-		if s := socket.Load(); s == nil || context.Cause(ctx) != context.DeadlineExceeded || !connected(*s) {
+		if s := socket.Load(); s == nil || context.Cause(ctx) != context.DeadlineExceeded || !isConnected(*s) {
 			end()
 		}
 	})()
@@ -87,8 +88,8 @@ func dial(ctx context.Context, addr string, track func(socket syscall.RawConn, t
 	return c, err
 }
 
-// connected reports whether the socket has a peer.
-func connected(c syscall.RawConn) bool {
+// isConnected reports whether the socket has a peer.
+func isConnected(c syscall.RawConn) bool {
 	var err error
 	if c.Control(func(fd uintptr) { _, err = syscall.Getpeername(int(fd)) }) != nil {
 		return false

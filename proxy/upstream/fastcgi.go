@@ -14,23 +14,27 @@ import (
 	"pingd/proxy/http1"
 )
 
-// fastcgiOption applies an option whose name begins with "fastcgi-".
-func (b *Backend) fastcgiOption(key, value string) (rule string, known bool) {
+// applyFastCGIOption applies an option whose name begins with "fastcgi-". It returns a message for
+// the user if the value is invalid. known is false if there is no such option.
+func (b *Backend) applyFastCGIOption(key, value string) (problem string, known bool) {
 	text, err := url.PathUnescape(value)
 	if err != nil || text == "" || strings.ContainsRune(text, 0) {
 		text = ""
 	}
 	switch key {
 	case "fastcgi-root":
-		if b.Site.Root = text; !strings.HasPrefix(text, "/") {
+		b.Site.Root = text
+		if !strings.HasPrefix(text, "/") {
 			return fmt.Sprintf("%s %q is not the directory of the scripts, such as /srv/www", key, value), true
 		}
 	case "fastcgi-index":
-		if b.Site.Index = text; path.Ext(text) == "" || strings.Contains(text, "/") {
+		b.Site.Index = text
+		if path.Ext(text) == "" || strings.Contains(text, "/") {
 			return fmt.Sprintf("%s %q is not the name of a script, such as %s", key, value, fastcgi.DefaultIndex), true
 		}
 	case "fastcgi-script":
-		if b.Site.Front = text; !strings.HasPrefix(text, "/") {
+		b.Site.Front = text
+		if !strings.HasPrefix(text, "/") {
 			return fmt.Sprintf("%s %q is not the path of a script, such as /%s", key, value, fastcgi.DefaultIndex), true
 		}
 	case "fastcgi-param":
@@ -45,43 +49,45 @@ func (b *Backend) fastcgiOption(key, value string) (rule string, known bool) {
 	return "", true
 }
 
-// fastcgiRule completes the Site, or returns what is wrong with it.
-func (b *Backend) fastcgiRule() string {
+// validateFastCGI fills in the defaults of Site. It returns a message for the user if the FastCGI
+// options do not fit together, and "" otherwise.
+func (b *Backend) validateFastCGI() string {
 	switch {
 	case !b.FastCGI && b.Site != fastcgi.Site{}:
-		return "fastcgi- options are for a server with proto=fastcgi"
+		return "fastcgi- options are for a backend with proto=fastcgi"
 	case !b.FastCGI:
 		return ""
 	case b.TLS.On:
-		return "FastCGI has no TLS: leave https:// out"
+		return "FastCGI does not support TLS: remove https://"
 	case b.Site.Root == "":
-		return "proto=fastcgi needs the directory of the scripts: fastcgi-root=/srv/www, or root=/srv/www of a route, whose other files the proxy serves"
+		return "proto=fastcgi needs the directory of the scripts: fastcgi-root=/srv/www, or root=/srv/www on the route if the proxy should also serve the static files"
 	}
 	b.Site.Index = cmp.Or(b.Site.Index, fastcgi.DefaultIndex)
 	return ""
 }
 
-// dialFastCGI connects for a request of a visitor at src that has come to dst. Each request has a connection of its
-// own, so it uses the address that the last check has found for the server's name.
+// dialFastCGI connects for a request from the client src to the local address dst. Each request
+// needs a new connection, so it avoids a DNS lookup by using the address that the last health check
+// found.
 func (s *Server) dialFastCGI(ctx context.Context, b *Backend, src, dst netip.AddrPort) (c net.Conn, err error) {
 	addr, known := s.addr, s.resolved.Load()
 	if known != nil {
 		addr = known.String()
 	}
 	c, err = s.connect(ctx, addr, b, src, dst)
-	if err != nil && addr != s.addr { // which may have changed
+	if err != nil && addr != s.addr { // the name may now resolve to another address
 		s.resolved.CompareAndSwap(known, nil)
 		c, err = s.connect(ctx, s.addr, b, src, dst)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return s.speakFastCGI(c, b, src, dst), nil
+	return s.wrapFastCGI(c, b, src, dst), nil
 }
 
-// speakFastCGI returns c as a connection for a request of a visitor at src that has come to dst.
-func (s *Server) speakFastCGI(c net.Conn, b *Backend, src, dst netip.AddrPort) net.Conn {
+// wrapFastCGI makes c speak FastCGI for a request from the client src to the local address dst.
+func (s *Server) wrapFastCGI(c net.Conn, b *Backend, src, dst netip.AddrPort) net.Conn {
 	return fastcgi.NewConn(c, &b.Site, fastcgi.Addrs{Client: src, Local: dst}, func(text string) {
-		s.set.log.Warn("message of a FastCGI application", "backend", s.name, "text", printed(text))
+		s.set.log.Warn("message from a FastCGI application", "backend", s.name, "text", sanitize(text))
 	})
 }

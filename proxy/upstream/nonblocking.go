@@ -2,11 +2,11 @@ package upstream
 
 import "net/netip"
 
-// The functions below are for event loops, which keep their own connections and must never
+// The functions in this file are for event loops, which manage their own connections and must never
 // block.
 
-// Resolved returns the address to connect to, or an invalid one while none is known. Host
-// names are resolved by health checks.
+// Resolved returns the IP address and port to connect to. The result is invalid until a health
+// check has resolved the backend's host name.
 func (s *Server) Resolved() netip.AddrPort {
 	if p := s.resolved.Load(); p != nil {
 		return *p
@@ -14,8 +14,8 @@ func (s *Server) Resolved() netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-// ReportConnect reports whether a connection attempt succeeded, as a passive check. The
-// Set's goroutine applies it.
+// ReportConnect reports the outcome of a connection attempt as a passive health check. The
+// goroutine of Set.Run applies it.
 func (s *Server) ReportConnect(connected bool) {
 	if connected && !s.connectFailed.Load() {
 		return
@@ -24,23 +24,24 @@ func (s *Server) ReportConnect(connected bool) {
 		s.ConnectErrors.Add(1)
 	}
 	select {
-	case s.set.signals <- connectReport{s, connected}:
-	default: // with a full queue one more report changes nothing
+	case s.set.connectReports <- connectReport{s, connected}:
+	default: // the channel is full, and one more report would change nothing
 	}
 }
 
-// AddIdle changes the number of idle connections that the caller keeps, for View.
+// AddIdle adds n to the number of idle connections that event loops keep. The number is only used
+// for View.
 func (s *Server) AddIdle(n int) { s.loopIdle.Add(int64(n)) }
 
-// Removed reports whether the server has been removed. It then gets no new requests, and
+// Removed reports whether the backend has been removed. It then gets no new requests, and
 // connections to it are not kept.
 func (s *Server) Removed() bool { return s.removed.Load() }
 
-// Pipelines reports whether requests that may be sent again are pipelined. The server's
-// answer to the last check asks for it.
+// Pipelines reports whether the backend has asked for pipelined requests in its response to the
+// last health check.
 func (s *Server) Pipelines() bool { return s.pipelines.Load() }
 
-// connectReport is a passive check for the Set's goroutine.
+// connectReport carries the outcome of a connection attempt to the goroutine of Set.Run.
 type connectReport struct {
 	server    *Server
 	connected bool
@@ -48,25 +49,25 @@ type connectReport struct {
 
 func (g connectReport) apply() {
 	if g.connected {
-		g.server.connected()
+		g.server.noteConnected()
 	} else {
-		g.server.refused()
+		g.server.noteRefused()
 	}
 }
 
 // HasQueue reports whether requests are queued. A new one must then join the queue instead
 // of overtaking them.
-func (s *Set) HasQueue() bool { return s.queue.Load() > 0 }
+func (s *Set) HasQueue() bool { return s.queueLen.Load() > 0 }
 
 // OnChange registers changed, which is called after each change of the members, from any
 // goroutine. It must not block. Call OnChange before Run.
-func (s *Set) OnChange(changed func()) { s.changed = append(s.changed, changed) }
+func (s *Set) OnChange(changed func()) { s.onChange = append(s.onChange, changed) }
 
-// MaxIdle returns the number of idle connections to keep for each server.
+// MaxIdle returns the number of idle connections to keep for each backend.
 func (s *Set) MaxIdle() int { return s.cfg.MaxIdle }
 
-// literal parses addr, or returns nil if it contains a host name.
-func literal(addr string) *netip.AddrPort {
+// parseLiteralAddr parses an IP address with a port. It returns nil for any other address.
+func parseLiteralAddr(addr string) *netip.AddrPort {
 	p, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return nil

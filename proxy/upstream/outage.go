@@ -8,40 +8,42 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// outage knows since when no server of a Set is up. Requests of the first moments wait: mostly the
-// only server is being restarted.
+// outage records since when no backend of a Set has been up. During the first moments of an outage
+// requests wait instead of failing, because usually the only backend is just being restarted.
 type outage struct {
-	began atomic.Int64 // a rawconn.Instant; 0: a server is up, or none has ever been
+	began atomic.Int64 // a rawconn.Instant; 0 if a backend is up, or if none has ever been
 	wasUp bool         // guarded by the Set's mu
 }
 
-// checkSoon is the time between checks while requests may wait for a server to come back.
-const checkSoon = 100 * time.Millisecond
+// outageCheckInterval is the time between health checks while requests are waiting for a backend to
+// come back.
+const outageCheckInterval = 100 * time.Millisecond
 
-// watchOutage is called after each change of members and states. s.mu is held.
-func (s *Set) watchOutage() {
+// updateOutage must be called after each change of the members or their states. The caller must
+// hold s.mu.
+func (s *Set) updateOutage() {
 	for _, m := range s.members {
 		if m.State() == health.Up {
-			s.out.wasUp = true
-			s.out.began.Store(0)
+			s.outage.wasUp = true
+			s.outage.began.Store(0)
 			return
 		}
 	}
-	if s.out.wasUp && s.out.began.Load() == 0 {
-		s.out.began.Store(int64(rawconn.Now()))
+	if s.outage.wasUp && s.outage.began.Load() == 0 {
+		s.outage.began.Store(int64(rawconn.Now()))
 	}
 }
 
-// Hold returns how long a request waits at most for the last server to come back, 0 for not at
-// all.
+// Hold returns Config.Hold.
 func (s *Set) Hold() time.Duration { return s.cfg.Hold }
 
-// Out reports whether no server is up, although one has been.
-func (s *Set) Out() bool { return s.out.began.Load() != 0 }
+// Out reports whether the Set has an outage: no backend is up, although one was up before.
+func (s *Set) Out() bool { return s.outage.began.Load() != 0 }
 
-// holds returns how much longer requests wait for a server, 0 or less if they do not.
-func (s *Set) holds() time.Duration {
-	began := rawconn.Instant(s.out.began.Load())
+// holdRemaining returns how much longer requests will wait during the current outage. The result is
+// 0 or less if they do not wait.
+func (s *Set) holdRemaining() time.Duration {
+	began := rawconn.Instant(s.outage.began.Load())
 	if began == 0 || s.cfg.Hold <= 0 {
 		return 0
 	}

@@ -8,14 +8,14 @@ import (
 	"pingd/proxy/sticky"
 )
 
-// Tried lists the servers that failed a request. They are avoided while there are others.
-// The zero value is empty.
+// Tried lists the backends on which a request has failed. They are avoided while there are others.
+// The zero value is an empty list.
 type Tried struct {
 	servers [4]*Server
 	n       int
 }
 
-// Add adds m. With more than four servers the oldest is dropped.
+// Add adds m. The list keeps only the four most recent backends.
 func (t *Tried) Add(m *Server) {
 	t.servers[t.n%len(t.servers)] = m
 	t.n++
@@ -26,7 +26,7 @@ func (t *Tried) Has(m *Server) bool {
 	return t.n > 0 && slices.Contains(t.servers[:], m)
 }
 
-// ServerByMark returns the server named by the value of a sticky cookie, or nil.
+// ServerByMark returns the backend named by the value of a sticky cookie, or nil.
 func (s *Set) ServerByMark(value []byte) *Server {
 	if len(value) != sticky.Len {
 		return nil
@@ -41,27 +41,27 @@ func (s *Set) ServerByMark(value []byte) *Server {
 	return nil
 }
 
-// Empty reports whether the list of members is known and empty.
+// Empty reports whether the Set has received its list of backends, and that list is empty.
 func (s *Set) Empty() bool {
 	list := s.list.Load()
 	return list.known && len(list.members) == 0
 }
 
-// Try is Acquire for a request that does not wait: it returns nil if there is no free slot, or if
-// other requests wait for one.
+// Try is like Acquire, but never waits. It returns nil if there is no free slot, or if other
+// requests are waiting.
 func (s *Set) Try(want *Want) *Server {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.waiting) > 0 {
+	if len(s.waiters) > 0 {
 		return nil
 	}
 	m, _ := s.picker.Pick(want)
 	return m
 }
 
-// Acquire picks a server for want and takes one of its slots, which Release returns. If all
-// slots are taken it waits for one, and if no server has been checked yet it waits for the
-// first check. Otherwise it returns at once.
+// Acquire picks a backend for want and takes one of its slots. The caller must pass the backend to
+// Release. Acquire waits if all slots are taken, if the first health checks are still running, or
+// during Config.Hold. Otherwise it returns at once.
 func (s *Set) Acquire(ctx context.Context, want *Want) (*Server, error) {
 	if m := s.Try(want); m != nil {
 		return m, nil
@@ -73,7 +73,7 @@ func (s *Set) Acquire(ctx context.Context, want *Want) (*Server, error) {
 		want.Why = w.Want.Why
 		return m, nil
 	}
-	if wait <= 0 { // from here on w belongs to the queue, until it gets a server or leaves
+	if wait <= 0 { // w has not been queued
 		return nil, ErrNoServer
 	}
 	timer := time.NewTimer(wait)
@@ -89,7 +89,7 @@ func (s *Set) Acquire(ctx context.Context, want *Want) (*Server, error) {
 	case <-ctx.Done():
 	}
 	if !s.Leave(w) {
-		if m := <-got; m != nil { // received at the last moment
+		if m := <-got; m != nil { // granted at the last moment
 			want.Why = w.Want.Why
 			return m, nil
 		}
@@ -99,53 +99,54 @@ func (s *Set) Acquire(ctx context.Context, want *Want) (*Server, error) {
 
 // Waiter is a queued request.
 type Waiter struct {
-	// Set is the Set whose queue it is in; Wait sets it.
+	// Set is the Set in whose queue the request waits. Wait sets it.
 	Set *Set
 	// Want holds the requirements of the request.
 	Want Want
-	// Got is called once with a server, of which a slot is taken, or with nil if there is
-	// none any more. The caller holds the Set's lock, so Got must not block or call the
-	// Set.
+	// Got is called once, with a backend of which a slot has been taken, or with nil if no backend
+	// is available any more. It is called with the Set's lock held, so it must not block or call
+	// the Set.
 	Got func(*Server)
 }
 
-// Wait is like Acquire but does not block. If it returns no server and wait is above 0, w
-// has been queued, and its owner must call Leave after that time. The lock is held only for
-// microseconds.
+// Wait is like Acquire, but does not block. If it returns no backend and a positive wait, w has
+// been queued, and the caller must call Leave if Got has not been called within that time. Wait
+// holds the Set's lock for only microseconds.
 func (s *Set) Wait(w *Waiter) (m *Server, wait time.Duration) {
 	w.Set = s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Counted before slots are checked, so that a concurrent Release sees the waiter.
-	s.queue.Add(1)
+	// Count the request before looking for a slot, so that a concurrent Release does not skip the
+	// queue.
+	s.queueLen.Add(1)
 	s.serveWaiting() // earlier requests come first
 	m, wait = s.pick(&w.Want)
 	if m != nil || wait <= 0 {
-		s.queue.Add(-1)
+		s.queueLen.Add(-1)
 		return m, wait
 	}
-	s.waiting = append(s.waiting, w)
+	s.waiters = append(s.waiters, w)
 	return nil, wait
 }
 
-// Leave removes w from the queue. It returns false if w is not in it: Got has been called,
-// or is being called.
+// Leave removes w from the queue. It returns false if w is no longer queued, in which case Got has
+// been called.
 func (s *Set) Leave(w *Waiter) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := slices.Index(s.waiting, w)
+	i := slices.Index(s.waiters, w)
 	if i < 0 {
 		return false
 	}
-	s.waiting = slices.Delete(s.waiting, i, i+1)
-	s.queue.Add(-1)
+	s.waiters = slices.Delete(s.waiters, i, i+1)
+	s.queueLen.Add(-1)
 	return true
 }
 
-// Release returns a slot, which goes to the request that has waited longest.
+// Release frees a slot of m, which goes to the request that has waited longest.
 func (s *Set) Release(m *Server) {
 	left := m.active.Add(-1)
-	if s.queue.Load() == 0 && (left > 0 || !m.removed.Load()) {
+	if s.queueLen.Load() == 0 && (left > 0 || !m.removed.Load()) {
 		return
 	}
 	s.mu.Lock()
@@ -156,30 +157,31 @@ func (s *Set) Release(m *Server) {
 	s.mu.Unlock()
 }
 
-// serveWaiting assigns slots to queued requests in their order. Requests that need a
-// certain server may be overtaken. s.mu is held.
+// serveWaiting assigns free slots to queued requests in order. A request that needs a particular
+// backend may be overtaken. The caller must hold s.mu.
 func (s *Set) serveWaiting() {
-	for i := 0; i < len(s.waiting); {
-		w := s.waiting[i]
+	for i := 0; i < len(s.waiters); {
+		w := s.waiters[i]
 		m, wait := s.pick(&w.Want)
 		if m == nil && wait > 0 {
 			if !w.Want.Keyed && w.Want.Prefer == nil {
-				return // no server has a free slot
+				return // no backend has a free slot
 			}
 			i++
 			continue
 		}
-		s.waiting = slices.Delete(s.waiting, i, i+1)
-		s.queue.Add(-1)
+		s.waiters = slices.Delete(s.waiters, i, i+1)
+		s.queueLen.Add(-1)
 		w.Got(m)
 	}
 }
 
-// pick takes a slot, or returns how long the request should wait for one. s.mu is held.
+// pick takes a slot, or returns how long the request should wait for one. The caller must hold
+// s.mu.
 func (s *Set) pick(want *Want) (m *Server, wait time.Duration) {
-	// Must be read before the states, which change without s.mu: the result of a check in
-	// between is applied to the queue once s.mu is free.
-	unchecked := s.unchecked()
+	// Read this before the states, which change without s.mu. If a check finishes in between, the
+	// request is queued, and the check serves the queue as soon as s.mu is free.
+	unchecked := s.hasUnchecked()
 	m, full := s.picker.Pick(want)
 	switch {
 	case m != nil:
@@ -189,26 +191,28 @@ func (s *Set) pick(want *Want) (m *Server, wait time.Duration) {
 	case !s.known:
 		return nil, time.Until(s.began.Add(s.cfg.Queue))
 	case len(s.members) == 0:
-		return nil, max(time.Until(s.began.Add(firstServer)), s.holds())
+		return nil, max(time.Until(s.began.Add(firstBackendWait)), s.holdRemaining())
 	case unchecked:
-		return nil, max(s.cfg.Queue, s.holds())
+		return nil, max(s.cfg.Queue, s.holdRemaining())
 	}
-	return nil, s.holds()
+	return nil, s.holdRemaining()
 }
 
-// firstServer is how long after the start of a Set without servers requests wait for one to register.
-const firstServer = time.Second
+// firstBackendWait is how long after startup requests wait for a backend to register with an empty
+// Set.
+const firstBackendWait = time.Second
 
-// unchecked reports whether the first check of a member is still running. s.mu is held.
-func (s *Set) unchecked() bool {
+// hasUnchecked reports whether the first check of any member with a positive weight is still
+// running. The caller must hold s.mu.
+func (s *Set) hasUnchecked() bool {
 	return slices.ContainsFunc(s.members, func(m *Server) bool {
 		return !m.checked.Load() && m.weight() > 0
 	})
 }
 
-// Settled reports whether there are members and each has been checked once.
+// Settled reports whether the Set has members and their first checks have finished.
 func (s *Set) Settled() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.members) > 0 && !s.unchecked()
+	return len(s.members) > 0 && !s.hasUnchecked()
 }

@@ -5,15 +5,15 @@ import (
 	"pingd/proxy/health"
 )
 
-// Picker picks servers of a Set without a lock. Each worker has its own Picker with its own
-// order, so shares deviate by at most one request per worker. Create it with Set.NewPicker.
-// It is not safe for concurrent use.
+// Picker picks backends of a Set without a lock. Each worker has its own Picker with its own
+// rotation, so the shares deviate by at most one request for each worker. Create it with
+// Set.NewPicker. It is not safe for concurrent use.
 type Picker struct {
-	set  *Set
-	list *membership // the list that ring was built from
-	ring balance.Balancer[*Server]
-	// spares has the backup servers (nil: there are none).
-	spares balance.Balancer[*Server]
+	set       *Set
+	list      *membership // the list from which the balancers were built
+	primaries balance.Balancer[*Server]
+	// backups holds the backup backends. It is nil if there have been none.
+	backups balance.Balancer[*Server]
 	filter
 	admit func(*Server) bool // filter.admits, bound once to avoid allocations
 }
@@ -21,56 +21,69 @@ type Picker struct {
 // NewPicker returns a Picker for s.
 func (s *Set) NewPicker() *Picker {
 	p := &Picker{set: s}
-	p.ring = p.newRing()
+	p.primaries = p.newBalancer()
 	p.admit = p.admits
 	return p
 }
 
-func (p *Picker) newRing() balance.Balancer[*Server] {
+func (p *Picker) newBalancer() balance.Balancer[*Server] {
 	if p.set.cfg.Balance == nil {
 		return &balance.RoundRobin[*Server]{}
 	}
 	return p.set.cfg.Balance(func(m *Server) int64 { return m.active.Load() })
 }
 
-// Want holds the requirements of a request. The zero value accepts any server.
+// Want holds the requirements of a request. The zero value accepts any backend.
 type Want struct {
-	// Tried are servers that failed the request. They are picked only if there is no other.
+	// Tried lists the backends on which the request has failed. They are picked only if there is no
+	// other.
 	Tried Tried
-	// Keyed restricts the choice to servers that count a key once.
+	// Keyed restricts the choice to backends that deduplicate requests by Idempotency-Key.
 	Keyed bool
 	// Key is the key for consistent hashing.
 	Key uint64
-	// Prefer is the server named by the sticky cookie (nil: none). It is picked, or waited
-	// for, while it is up and not drained.
+	// Prefer is the backend that the sticky cookie names, or nil. As long as it is up and not being
+	// drained, the request goes to it or waits for it.
 	Prefer *Server
-	// Why is set to the reason for the choice.
+	// Why is an output: the reason for the choice.
 	Why Reason
 }
 
-// Reason is the reason why a server was picked.
+// Reason says why a backend was picked.
 type Reason uint8
 
 // The reasons.
 const (
 	ByTurn     Reason = iota // chosen by the balancing algorithm
 	ByCookie                 // named by the sticky cookie
-	Only                     // all servers had failed the request
-	LastResort               // no server is up, and this one only refused connections
-	Backup                   // a backup server, because no other one can be picked
+	Only                     // the request has already failed on every backend that is up
+	LastResort               // no backend is up, and this one has only refused connections
+	Backup                   // a backup, because no other backend can be picked
 )
 
 // String returns the reason as text.
 func (r Reason) String() string {
 	return [...]string{
-		"it was its turn", "the client's cookie names it", "every server had failed the request", "no server is up, and this one only refused connections",
-		"it is a backup server, and no other one was left",
+		ByTurn:     "it was its turn",
+		ByCookie:   "the client's cookie names it",
+		Only:       "the request had failed on every backend",
+		LastResort: "no backend is up, and this one only refused connections",
+		Backup:     "it is a backup, and no other backend was available",
 	}[min(r, Backup)]
 }
 
-// Pick takes a slot of a server, which Set.Release returns. The order of preference is: the
-// sticky server, up and untried, backup, up, refusing. If full is set, there are such servers, but
-// all their slots are taken.
+// Pick takes a slot of a backend. The caller must pass the backend to Set.Release. The order of
+// preference is:
+//
+//  1. the backend that the sticky cookie names
+//  2. a backend that is up and has not been tried
+//  3. a backup that has not been tried
+//  4. a backend that is up and has been tried
+//  5. a backup that has been tried
+//  6. a backend in the state Refusing
+//
+// If Pick returns no backend, full says whether there are suitable backends whose slots are all
+// taken.
 func (p *Picker) Pick(w *Want) (m *Server, full bool) {
 	p.refresh()
 	for {
@@ -83,14 +96,16 @@ func (p *Picker) Pick(w *Want) (m *Server, full bool) {
 		if m.takeSlot() {
 			p.Want = nil
 			return m, false
-		} // another worker took the last slot: try again
+		}
+		// Another worker has taken the last slot, so try again.
 	}
 }
 
 func (p *Picker) find(w *Want) (*Server, bool) {
 	p.filter = filter{state: health.Up, Want: w}
 	if m := w.Prefer; m != nil && !m.removed.Load() && !m.Draining() {
-		if w.Why = ByCookie; p.admits(m) {
+		w.Why = ByCookie
+		if p.admits(m) {
 			return m, true
 		}
 		if p.full {
@@ -98,18 +113,18 @@ func (p *Picker) find(w *Want) (*Server, bool) {
 		}
 	}
 	w.Why = ByTurn
-	if m, ok := p.ring.Pick(w.Key, p.admit); ok {
+	if m, ok := p.primaries.Pick(w.Key, p.admit); ok {
 		return m, true
 	}
 	if !p.full {
-		if m, ok := p.spare(); ok {
+		if m, ok := p.pickBackup(); ok {
 			return m, true
 		}
 	}
-	// Tried servers are picked before waiting for an untried one: the failure was not the
-	// request's fault.
-	if p.again = true; w.Tried.n > 0 {
-		if m, ok := p.ring.Pick(w.Key, p.admit); ok {
+	// Retry on a tried backend rather than wait for a slot of an untried backend.
+	p.includeTried = true
+	if w.Tried.n > 0 {
+		if m, ok := p.primaries.Pick(w.Key, p.admit); ok {
 			w.Why = Only
 			return m, true
 		}
@@ -117,32 +132,32 @@ func (p *Picker) find(w *Want) (*Server, bool) {
 	if p.full {
 		return nil, false
 	}
-	if m, ok := p.spare(); ok {
+	if m, ok := p.pickBackup(); ok {
 		return m, true
 	}
 	if p.full {
 		return nil, false
 	}
-	if p.set.holds() > 0 { // it is probably being restarted, and checks will tell when it is back
+	if p.set.holdRemaining() > 0 { // the backend is probably being restarted; wait for a check to pass
 		return nil, false
 	}
 	p.state, w.Why = health.Refusing, LastResort
-	return p.ring.Pick(w.Key, p.admit)
+	return p.primaries.Pick(w.Key, p.admit)
 }
 
-// spare picks a backup server.
-func (p *Picker) spare() (*Server, bool) {
-	if p.spares == nil {
+// pickBackup picks a backup backend.
+func (p *Picker) pickBackup() (*Server, bool) {
+	if p.backups == nil {
 		return nil, false
 	}
-	m, ok := p.spares.Pick(p.Key, p.admit)
+	m, ok := p.backups.Pick(p.Key, p.admit)
 	if ok {
 		p.Why = Backup
 	}
 	return m, ok
 }
 
-// refresh updates the members and weights.
+// refresh updates the balancers if the Set has published a new list.
 func (p *Picker) refresh() {
 	list := p.set.list.Load()
 	if list == p.list {
@@ -151,50 +166,50 @@ func (p *Picker) refresh() {
 	if p.list != nil {
 		for _, m := range p.list.members {
 			if m.removed.Load() {
-				p.ring.Remove(m)
-				if p.spares != nil {
-					p.spares.Remove(m)
+				p.primaries.Remove(m)
+				if p.backups != nil {
+					p.backups.Remove(m)
 				}
 			}
 		}
 	}
 	p.list = list
 	for i, m := range list.members {
-		in := p.ring
-		if backup := m.Backend().Backup; backup || p.spares != nil {
-			if p.spares == nil {
-				p.spares = p.newRing()
+		target := p.primaries
+		if backup := m.Backend().Backup; backup || p.backups != nil {
+			if p.backups == nil {
+				p.backups = p.newBalancer()
 			}
-			other := p.spares
+			other := p.backups
 			if backup {
-				in, other = other, in
+				target, other = other, target
 			}
-			other.Remove(m) // its description may have changed
+			other.Remove(m) // the backend may have become a backup, or stopped being one
 		}
-		in.Set(m, list.weights[i])
+		target.Set(m, list.weights[i])
 	}
 }
 
 // membership is an immutable list of the members of a Set.
 type membership struct {
-	known   bool // a list has been received
+	known   bool // Set.Update has been called
 	members []*Server
 	weights []int
 }
 
-// filter selects the candidates of one pass over the members.
+// filter selects the candidates for one pass over the members.
 type filter struct {
 	*Want
-	state health.State
-	again bool // include Tried
-	full  bool // set if a member was skipped only because its slots are taken
+	state        health.State
+	includeTried bool // accept backends in Want.Tried
+	full         bool // an output: a member was skipped only because its slots are taken
 }
 
 func (c *filter) admits(m *Server) bool {
-	if m.State() != c.state || (!c.again && c.Tried.Has(m)) || (c.Keyed && !m.Backend().Keyed) {
+	if m.State() != c.state || (!c.includeTried && c.Tried.Has(m)) || (c.Keyed && !m.Backend().Keyed) {
 		return false
 	}
-	if m.full() {
+	if m.isFull() {
 		c.full = true
 		return false
 	}

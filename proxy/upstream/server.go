@@ -16,8 +16,8 @@ import (
 	"pingd/proxy/sticky"
 )
 
-// Server is a member of a Set with its state. Its exported fields are counters, which may
-// be used by any goroutine.
+// Server is a backend at run time: a member of a Set, with its health, counters and idle
+// connections. It is safe for concurrent use.
 type Server struct {
 	Counters
 
@@ -25,58 +25,58 @@ type Server struct {
 	name string
 	set  *Set
 
-	backend   atomic.Pointer[Backend]
-	state     atomic.Uint32 // health.State, for readers without the lock
-	active    atomic.Int64  // requests in flight
-	peak      atomic.Int64
-	removed   atomic.Bool
-	drained   atomic.Bool // by an operator
-	checked   atomic.Bool // a check has ended
-	pipelines atomic.Bool // see Pipelines
-	stop      context.CancelFunc
-	checkNow  chan struct{} // requests an immediate check
+	backend    atomic.Pointer[Backend]
+	state      atomic.Uint32 // the effective health.State, readable without mu
+	active     atomic.Int64  // requests in flight
+	peak       atomic.Int64  // the highest value of active
+	removed    atomic.Bool
+	drained    atomic.Bool // by an operator
+	checked    atomic.Bool // at least one check has finished
+	pipelines  atomic.Bool // see Pipelines
+	stopChecks context.CancelFunc
+	checkNow   chan struct{} // requests an immediate check
 
-	resolved      atomic.Pointer[netip.AddrPort] // address of the last successful connection for a check, or addr itself
-	connectFailed atomic.Bool                    // the last connection failed
+	resolved      atomic.Pointer[netip.AddrPort] // the address that the last check reached, or addr if it is an IP address
+	connectFailed atomic.Bool                    // the last connection attempt failed
 	loopIdle      atomic.Int64                   // idle connections of event loops
 
-	liveness        *liveness.Backend // nil: the server is not watched
-	checkConnecting atomic.Bool       // a check waits for its connection
+	liveness        *liveness.Backend // nil if the backend is not watched
+	checkConnecting atomic.Bool       // a check is waiting for its connection
 	checkAfter      atomic.Int64      // a rawconn.Instant before which no check starts; 0: none
 
-	stickyMarks []sticky.Mark // the first is in new cookies
-	id          uint64        // hash of the name, equal in every proxy
-	pool        *http2.Pool
-	tls         atomic.Pointer[tls.Config] // nil: not read yet
+	stickyMarks []sticky.Mark // one for each sticky key; new cookies use the first
+	id          uint64        // hash of the name, the same in every proxy
+	h2Pool      *http2.Pool
+	tls         atomic.Pointer[tls.Config] // nil until the files have been read
 
 	override Override  // guarded by the Set's mu
-	upSince  time.Time // when it came up, zero for the first server; guarded by the Set's mu
+	upSince  time.Time // start of the slow start, or zero; guarded by the Set's mu
 
-	mu       sync.Mutex
-	machine  *health.Machine
-	votes    health.Votes
-	ownDown  bool
-	result   string    // of the last check, as HAProxy writes it: L4OK, L7STS 500
-	changed  time.Time // of state
-	downtime time.Duration
-	idle     []*Conn // last in, first out
+	mu         sync.Mutex // guards the fields below; taken after the Set's mu
+	machine    *health.Machine
+	votes      health.Votes
+	ownDown    bool      // this proxy's own checks have found the backend down
+	lastResult string    // of the last check, in the notation of HAProxy: L4OK, L7STS 500
+	changedAt  time.Time // when state last changed
+	downtime   time.Duration
+	idle       []*Conn // the most recently used connection is last
 }
 
-// Counters holds a server's totals since it appeared.
+// Counters holds a backend's totals since it was added.
 type Counters struct {
-	Requests      atomic.Int64 // requests sent, including retries
-	Responses     [6]atomic.Int64
+	Requests      atomic.Int64    // requests sent, including retries
+	Responses     [6]atomic.Int64 // by status class: Responses[2] counts 2xx
 	ConnectErrors atomic.Int64
 	Deaths        atomic.Int64 // connections that ended before a response
-	Timeouts      atomic.Int64 // timeouts of responses
+	Timeouts      atomic.Int64 // responses that did not begin in time
 	Invalid       atomic.Int64 // invalid responses
 	Truncated     atomic.Int64 // responses that ended early
-	Retries       atomic.Int64 // retries after a failure of this server
-	Redispatches  atomic.Int64 // retries that went to another server
+	Retries       atomic.Int64 // retries after a failure of this backend
+	Redispatches  atomic.Int64 // retries that went to another backend
 	BytesIn       atomic.Int64 // from clients
 	BytesOut      atomic.Int64 // to clients
 	ChecksFailed  atomic.Int64
-	Answer        Histogram // from having a connection to the response head
+	Answer        Histogram // time from having a connection to receiving the response headers
 }
 
 // Backend returns the current description.
@@ -85,13 +85,13 @@ func (s *Server) Backend() *Backend { return s.backend.Load() }
 // Name returns the name, which never changes.
 func (s *Server) Name() string { return s.name }
 
-// ID returns a number that identifies the server in every proxy.
+// ID returns a number that identifies the backend in every proxy.
 func (s *Server) ID() uint64 { return s.id }
 
-// Mark returns the server's value in a sticky cookie.
+// Mark returns the value that names the backend in a sticky cookie.
 func (s *Server) Mark() *sticky.Mark { return &s.stickyMarks[0] }
 
-// Draining reports whether an operator drains the server.
+// Draining reports whether an operator is draining the backend.
 func (s *Server) Draining() bool { return s.drained.Load() }
 
 // setBackend replaces the description.
@@ -106,25 +106,25 @@ func (s *Server) setBackend(b *Backend) {
 // State returns the effective health state.
 func (s *Server) State() health.State { return health.State(s.state.Load()) }
 
-// Conn is a connection to a server.
+// Conn is a connection to a backend.
 type Conn struct {
 	*rawconn.Conn
 	Server *Server
-	// Reused is set once the connection has carried a response: the server may have closed
-	// it since.
-	Reused bool
-	single bool            // must not be reused
-	since  rawconn.Instant // idle since
+	// Reused is true once the connection has carried a response. The backend may have closed it
+	// since.
+	Reused    bool
+	noReuse   bool
+	idleSince rawconn.Instant
 }
 
-// SureFor is how long a kept connection is good for a request that must not be sent again. Later
-// the server may be closing it at this moment, because its own limit for idle connections is over:
-// that of gunicorn is 2 s, of Apache and Node.js 5 s.
+// SureFor is how long an idle connection may be used for a request that cannot be retried. After
+// that, the backend might be closing the connection at the very moment of the request because of
+// its own idle timeout. That timeout is 2 s in Gunicorn, and 5 s in Apache and Node.js.
 const SureFor = time.Second
 
-// Idle returns an idle connection that is still open, or nil; with sure only one that the server
-// is not about to close.
-func (s *Server) Idle(sure bool) *Conn {
+// Idle returns an idle connection that is still open, or nil. With verify, the connection must also
+// have been idle for less than SureFor.
+func (s *Server) Idle(verify bool) *Conn {
 	for {
 		s.mu.Lock()
 		n := len(s.idle)
@@ -137,18 +137,18 @@ func (s *Server) Idle(sure bool) *Conn {
 		s.idle = s.idle[:n-1]
 		s.mu.Unlock()
 		s.set.cfg.Spares.Free(1)
-		if c.Quiet() && (!sure || rawconn.Now()-c.since < rawconn.Instant(SureFor)) {
+		if c.Quiet() && (!verify || rawconn.Now()-c.idleSince < rawconn.Instant(SureFor)) {
 			return c
 		}
-		_ = c.Close() // closed by the server or soon, or it sent unexpected data
+		_ = c.Close() // closed by the backend, too old, or it has unexpected data
 	}
 }
 
-// Dial makes a new connection for a client at src that connected to dst, which may take as long as wait. The result
-// counts as a passive check.
+// Dial opens a new connection for a request from the client src to the local address dst. wait is
+// the timeout. The outcome counts as a passive health check.
 func (s *Server) Dial(ctx context.Context, wait time.Duration, src, dst netip.AddrPort) (*Conn, error) {
 	b := s.Backend()
-	if b.HTTP2 || b.socket() == "" { // a Unix socket alone connects or fails at once
+	if b.HTTP2 || b.socketPath() == "" { // a plain Unix socket connects or fails at once, and needs no timer
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, wait)
 		defer cancel()
@@ -157,7 +157,7 @@ func (s *Server) Dial(ctx context.Context, wait time.Duration, src, dst netip.Ad
 	var err error
 	switch {
 	case b.HTTP2:
-		c, err = s.pool.Dial(ctx)
+		c, err = s.h2Pool.Dial(ctx)
 	case b.FastCGI:
 		c, err = s.dialFastCGI(ctx, b, src, dst)
 	default:
@@ -166,20 +166,20 @@ func (s *Server) Dial(ctx context.Context, wait time.Duration, src, dst netip.Ad
 	if err != nil {
 		if ctx.Err() == nil || context.Cause(ctx) == context.DeadlineExceeded {
 			s.ConnectErrors.Add(1)
-			s.refused()
+			s.noteRefused()
 		}
 		return nil, err
 	}
-	s.connected()
-	return &Conn{Conn: rawconn.New(c), Server: s, single: b.single()}, nil
+	s.noteConnected()
+	return &Conn{Conn: rawconn.New(c), Server: s, noReuse: b.oneRequestPerConn()}, nil
 }
 
-// Keep returns a connection after a complete exchange. It is closed if the server has been
-// removed or enough idle connections are kept.
+// Keep takes back a connection after a complete exchange. It closes the connection if the backend
+// has been removed or there are enough idle connections.
 func (s *Server) Keep(c *Conn) {
-	c.Reused, c.since = true, rawconn.Now()
+	c.Reused, c.idleSince = true, rawconn.Now()
 	s.mu.Lock()
-	if c.single || s.removed.Load() || len(s.idle) >= s.set.cfg.MaxIdle || !s.set.cfg.Spares.Keep() {
+	if c.noReuse || s.removed.Load() || len(s.idle) >= s.set.cfg.MaxIdle || !s.set.cfg.Spares.Keep() {
 		s.mu.Unlock()
 		_ = c.Close()
 		return
@@ -188,11 +188,11 @@ func (s *Server) Keep(c *Conn) {
 	s.mu.Unlock()
 }
 
-// sweep closes connections that have been idle since before.
-func (s *Server) sweep(before rawconn.Instant) {
+// closeIdleBefore closes the connections that became idle before the given time.
+func (s *Server) closeIdleBefore(before rawconn.Instant) {
 	s.mu.Lock()
 	n := 0
-	for n < len(s.idle) && s.idle[n].since < before {
+	for n < len(s.idle) && s.idle[n].idleSince < before {
 		n++
 	}
 	old := append([]*Conn(nil), s.idle[:n]...)
@@ -204,7 +204,8 @@ func (s *Server) sweep(before rawconn.Instant) {
 	}
 }
 
-func (s *Server) connected() {
+// noteConnected records a successful connection as a passive health check.
+func (s *Server) noteConnected() {
 	if s.connectFailed.Load() && s.connectFailed.Swap(false) {
 		s.mu.Lock()
 		s.machine.Connected()
@@ -212,7 +213,8 @@ func (s *Server) connected() {
 	}
 }
 
-func (s *Server) refused() {
+// noteRefused records a failed connection attempt as a passive health check.
+func (s *Server) noteRefused() {
 	s.connectFailed.Store(true)
 	s.mu.Lock()
 	changed := s.machine.ConnectFailed()
@@ -223,7 +225,8 @@ func (s *Server) refused() {
 	}
 }
 
-// updateState applies a change of the machine's state or the votes.
+// updateState recomputes the effective state after a change of this proxy's own result or of the
+// votes. why is the reason for the log.
 func (s *Server) updateState(why string) {
 	now := time.Now()
 	s.mu.Lock()
@@ -231,24 +234,24 @@ func (s *Server) updateState(why string) {
 	from, to := s.State(), s.votes.Decide(own)
 	if from != to {
 		if from == health.Down || from == health.Refusing {
-			s.downtime += now.Sub(s.changed)
+			s.downtime += now.Sub(s.changedAt)
 		}
-		s.changed = now
+		s.changedAt = now
 		s.state.Store(uint32(to))
 	}
-	opinion := (own == health.Down) != s.ownDown
+	ownVoteChanged := (own == health.Down) != s.ownDown
 	s.ownDown = own == health.Down
 	s.mu.Unlock()
 	if from != to {
 		s.set.stateChanged(s, from, to, why)
 	}
-	if opinion && s.set.cfg.Changed != nil {
+	if ownVoteChanged && s.set.cfg.Changed != nil {
 		s.set.cfg.Changed()
 	}
 }
 
-// closeIdle marks the server as removed and closes its idle connections. Requests in flight
-// close their own.
+// closeIdle marks the backend as removed and closes its idle connections. Connections in use are
+// closed when their requests end.
 func (s *Server) closeIdle() {
 	s.mu.Lock()
 	s.removed.Store(true)
@@ -261,8 +264,8 @@ func (s *Server) closeIdle() {
 	}
 }
 
-// full reports whether all slots are taken.
-func (s *Server) full() bool {
+// isFull reports whether all slots are taken.
+func (s *Server) isFull() bool {
 	limit := int64(s.Backend().MaxConn)
 	return limit > 0 && s.active.Load() >= limit
 }
@@ -281,7 +284,7 @@ func (s *Server) takeSlot() bool {
 	return true
 }
 
-// View is a snapshot of a server's state.
+// View is a snapshot of a backend's state.
 type View struct {
 	State    health.State
 	Check    string    // result of the last check
@@ -291,7 +294,7 @@ type View struct {
 	Peak     int64
 	Idle     int // idle connections
 	Draining bool
-	Weight   int // as overridden, without slow start
+	Weight   int // including an override, but without the slow start
 	Votes    health.Votes
 }
 
@@ -304,11 +307,11 @@ func (s *Server) View() View {
 	defer s.mu.Unlock()
 	v := View{
 		Draining: s.Draining(), Weight: weight, Votes: s.votes,
-		State: s.State(), Check: s.result, Changed: s.changed, Downtime: s.downtime,
+		State: s.State(), Check: s.lastResult, Changed: s.changedAt, Downtime: s.downtime,
 		Active: s.active.Load(), Peak: s.peak.Load(), Idle: len(s.idle) + int(s.loopIdle.Load()),
 	}
 	if v.State == health.Down || v.State == health.Refusing {
-		v.Downtime += time.Since(s.changed)
+		v.Downtime += time.Since(s.changedAt)
 	}
 	return v
 }

@@ -23,82 +23,82 @@ import (
 
 // Errors of Acquire. The client gets 503 for both.
 var (
-	// ErrNoServer means that no server may get traffic. It is returned at once.
-	ErrNoServer = errors.New("no server is available")
+	// ErrNoServer means that no backend may get traffic.
+	ErrNoServer = errors.New("no backend is available")
 	// ErrQueue means that no slot became free in time.
-	ErrQueue = errors.New("no server had a free slot in time")
+	ErrQueue = errors.New("no backend had a free slot in time")
 )
 
-// Config of a Set. Zero fields take their defaults.
+// Config configures a Set. Zero fields take their defaults.
 type Config struct {
-	// Name is the name of the service, empty for the only one.
+	// Name is the name of the service, or empty for the unnamed default service.
 	Name string
-	// Balance returns a balancer (nil: round robin). load returns the number of requests
-	// that a server has in flight.
+	// Balance creates a balancer (nil: round robin). load returns the number of requests that a
+	// backend has in flight.
 	Balance func(load func(*Server) int64) balance.Balancer[*Server]
-	// StickyKeys are the keys for the marks of servers in sticky cookies: the first makes them, all
-	// are accepted.
+	// StickyKeys are the secrets from which the values of sticky cookies are derived. New cookies
+	// use the first key, and all keys are accepted.
 	StickyKeys []string
-	// SlowStart is the time in which a server that came up reaches its full weight (default
-	// 0; HAProxy keyword "slowstart").
+	// SlowStart is the time that a backend takes to reach its full weight after coming up (default
+	// 0; HAProxy's "slowstart").
 	SlowStart time.Duration
-	// Changed is called by any goroutine when a server went down or came up by this proxy's
-	// own checks (nil: not called).
+	// Changed, if not nil, is called when this proxy's own checks find that a backend has gone down
+	// or come up. Any goroutine may call it.
 	Changed func()
 	// Health holds the intervals and thresholds of checks.
 	Health health.Config
-	// Queue is the time limit for waiting for a slot, and at startup for the list of servers and their first
-	// checks (default 5s).
+	// Queue limits how long a request waits for a slot. At startup it also limits the wait for the
+	// list of backends and their first checks (default 5s).
 	Queue time.Duration
-	// Hold is how long after the last server went down requests wait for one to come back (default
-	// 0: they fail at once).
+	// Hold is how long after the last backend has gone down requests wait for one to come back
+	// (default 0: they fail at once).
 	Hold time.Duration
 	// IdleTime is how long an idle connection is kept (default 30s).
 	IdleTime time.Duration
-	// MaxIdle is the number of idle connections to keep for each server (default 1024).
+	// MaxIdle is the number of idle connections to keep for each backend (default 1024).
 	MaxIdle int
-	// Spares limits the idle connections to all servers of the proxy (nil: no limit).
+	// Spares limits the idle connections to all backends of the proxy (nil: no limit).
 	Spares *rawconn.Spares
-	// Checks has room for as many health checks as may run at once in the proxy (nil: no
+	// Checks is a semaphore that limits the concurrent health checks of the entire proxy (nil: no
 	// limit).
 	Checks chan struct{}
-	// Logger receives each change of a server's state (nil: none).
+	// Logger receives each change of a backend's state (nil: none).
 	Logger *slog.Logger
-	// Dial makes connections (nil: TCP).
+	// Dial replaces the function that opens connections, if it is not nil.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Watcher detects servers that have become silent (nil: only checks and timeouts do).
+	// Watcher detects backends that have gone silent (nil: only checks and timeouts detect them).
 	Watcher *liveness.Watcher
 	// OwnerPort returns a port of the pingd process that has registered b, or 0 (nil: always 0).
 	OwnerPort func(b *Backend) uint16
 }
 
-// Set holds the current members. Create it with NewSet. It is safe for concurrent use.
+// Set holds the backends of one service. Create it with NewSet. It is safe for concurrent use.
 type Set struct {
 	cfg Config
 	log *slog.Logger
 
-	mu      sync.Mutex
-	known   bool // Update has been called
+	mu      sync.Mutex // guards this group of fields, and the last group
+	known   bool       // Update has been called
 	members []*Server
 	leaving []*Server // removed, but with requests in flight
 	picker  *Picker
-	waiting []*Waiter
-	ctx     context.Context // context of Run; nil before
-	began   time.Time       // creation of the Set, then start of Run
+	waiters []*Waiter
+	ctx     context.Context // the context of Run; nil before Run
+	began   time.Time       // when Run started, or when the Set was created if it has not
 	wg      sync.WaitGroup
 
-	list    atomic.Pointer[membership] // current members, for Pickers
-	queue   atomic.Int64               // len(waiting), plus requests about to be queued
-	special atomic.Bool                // a member is Special
-	out     outage
-	signals chan connectReport
-	ramp    chan struct{} // signals that a slow start has begun
-	changed []func()
+	list           atomic.Pointer[membership] // current members, for Pickers
+	queueLen       atomic.Int64               // len(waiters), plus requests that are about to be queued
+	special        atomic.Bool                // a member is Special
+	outage         outage
+	connectReports chan connectReport
+	rampStarted    chan struct{} // signals that a slow start is in progress
+	onChange       []func()
 
-	retired   []*http2.Pool // HTTP/2 pools of removed servers
-	overrides map[string]Override
-	votes     func(server string) health.Votes
-	downs     map[string]bool // servers that were down before a restart
+	retired           []*http2.Pool // HTTP/2 pools of removed backends
+	overrides         map[string]Override
+	votes             func(server string) health.Votes
+	downBeforeRestart map[string]bool // by name
 }
 
 // NewSet returns an empty Set.
@@ -112,8 +112,8 @@ func NewSet(cfg Config) *Set {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	// A request that comes before Run waits for it.
-	s := &Set{cfg: cfg, log: cfg.Logger, began: time.Now(), signals: make(chan connectReport, 256), ramp: make(chan struct{}, 1)}
+	// began is set here too, so that a request that arrives before Run waits.
+	s := &Set{cfg: cfg, log: cfg.Logger, began: time.Now(), connectReports: make(chan connectReport, 256), rampStarted: make(chan struct{}, 1)}
 	s.list.Store(&membership{})
 	s.picker = s.NewPicker()
 	return s
@@ -126,13 +126,13 @@ func orDefault(d, def time.Duration) time.Duration {
 	return d
 }
 
-// Run checks the members and closes stale connections until ctx ends. Members added before
-// are checked at its start.
+// Run checks the members and closes stale idle connections until ctx ends. The checks of members
+// that were added earlier start now.
 func (s *Set) Run(ctx context.Context) {
 	s.mu.Lock()
 	s.ctx, s.began = ctx, time.Now()
 	for _, m := range s.members {
-		s.launch(m)
+		s.startChecks(m)
 	}
 	s.mu.Unlock()
 
@@ -142,7 +142,7 @@ func (s *Set) Run(ctx context.Context) {
 	defer ramping.Stop()
 	for ctx.Err() == nil {
 		select {
-		case <-s.ramp:
+		case <-s.rampStarted:
 			ramping.Reset(rampTick)
 		case <-ramping.C:
 			s.mu.Lock()
@@ -151,9 +151,9 @@ func (s *Set) Run(ctx context.Context) {
 		case <-tick.C:
 			before := rawconn.Now() - rawconn.Instant(s.cfg.IdleTime)
 			for _, m := range s.Servers() {
-				m.sweep(before)
+				m.closeIdleBefore(before)
 			}
-		case g := <-s.signals:
+		case g := <-s.connectReports:
 			g.apply()
 		case <-ctx.Done():
 		}
@@ -180,7 +180,7 @@ func (s *Set) Servers() []*Server {
 	return append([]*Server(nil), s.members...)
 }
 
-// Leaving returns removed servers that still have requests in flight.
+// Leaving returns removed backends that still have requests in flight.
 func (s *Set) Leaving() []*Server {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -191,11 +191,12 @@ func (s *Set) Leaving() []*Server {
 func (s *Set) Waiting() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.waiting)
+	return len(s.waiters)
 }
 
-// Update replaces the members with list. A server keeps its state and connections while its
-// name and address stay the same. Of several with the same name the first counts.
+// Update replaces the members with list. A backend keeps its state and connections as long as its
+// name, address and TLS settings stay the same. If several backends have the same name, the first
+// is used.
 func (s *Set) Update(list []Backend) {
 	s.mu.Lock()
 	old := make(map[string]*Server, len(s.members))
@@ -225,10 +226,10 @@ func (s *Set) Update(list []Backend) {
 		s.remove(m)
 	}
 	s.publish()
-	s.watchOutage()
+	s.updateOutage()
 	if s.ctx != nil {
 		for _, m := range added {
-			s.launch(m)
+			s.startChecks(m)
 		}
 	}
 	s.serveWaiting()
@@ -240,13 +241,13 @@ func (s *Set) Update(list []Backend) {
 		m.closeIdle()
 		s.log.Info("backend removed", "backend", m.name, "addr", m.addr)
 	}
-	for _, changed := range s.changed {
+	for _, changed := range s.onChange {
 		changed()
 	}
 }
 
 func (s *Set) newServer(b *Backend) *Server {
-	m := &Server{addr: b.Addr, name: b.Name, set: s, machine: health.NewMachine(s.cfg.Health), checkNow: make(chan struct{}, 1), changed: time.Now()}
+	m := &Server{addr: b.Addr, name: b.Name, set: s, machine: health.NewMachine(s.cfg.Health), checkNow: make(chan struct{}, 1), changedAt: time.Now()}
 	keys := s.cfg.StickyKeys
 	if len(keys) == 0 {
 		keys = []string{""}
@@ -255,7 +256,7 @@ func (s *Set) newServer(b *Backend) *Server {
 		m.stickyMarks = append(m.stickyMarks, sticky.MarkOf([]byte(key), s.cfg.Name, b.Name))
 	}
 	m.id = xxhash.Sum64String(b.Name)
-	m.pool = http2.NewPool(http2.PoolConfig{
+	m.h2Pool = http2.NewPool(http2.PoolConfig{
 		Dial: func(ctx context.Context) (net.Conn, error) {
 			return m.connect(ctx, m.addr, m.Backend(), netip.AddrPort{}, netip.AddrPort{})
 		},
@@ -263,39 +264,39 @@ func (s *Set) newServer(b *Backend) *Server {
 	})
 	m.override = s.overrides[m.name]
 	m.drained.Store(m.override.Drain)
-	m.resolved.Store(literal(b.Addr))
+	m.resolved.Store(parseLiteralAddr(b.Addr))
 	m.setBackend(b)
-	m.watch()
+	m.startWatching()
 	m.votes = s.votesAbout(m, s.votes)
-	if s.downs[m.name] {
+	if s.downBeforeRestart[m.name] {
 		m.machine.Restore()
 		m.state.Store(uint32(m.votes.Decide(m.machine.State())))
 	}
 	return m
 }
 
-// remove removes m. s.mu is held.
+// remove stops the checks of m and takes it out of service. The caller must hold s.mu.
 func (s *Set) remove(m *Server) {
 	m.removed.Store(true)
 	m.liveness.Remove()
-	if m.stop != nil {
-		m.stop()
+	if m.stopChecks != nil {
+		m.stopChecks()
 	}
 	if m.active.Load() > 0 {
 		s.leaving = append(s.leaving, m)
 	}
-	m.pool.Retire()
-	s.retired = append(slices.DeleteFunc(s.retired, func(p *http2.Pool) bool { return p.Conns() == 0 }), m.pool)
+	m.h2Pool.Retire()
+	s.retired = append(slices.DeleteFunc(s.retired, func(p *http2.Pool) bool { return p.Conns() == 0 }), m.h2Pool)
 }
 
-// launch starts the health checks of m. s.mu is held, and Run has not stopped waiting for
-// s.wg.
-func (s *Set) launch(m *Server) {
+// startChecks starts the health checks of m, unless Run's context has ended. The caller must hold
+// s.mu.
+func (s *Set) startChecks(m *Server) {
 	if s.ctx.Err() != nil {
 		return
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
-	m.stop = cancel
+	m.stopChecks = cancel
 	s.wg.Go(func() {
 		defer cancel()
 		m.checkLoop(ctx)
@@ -315,9 +316,10 @@ func (s *Set) stateChanged(m *Server, from, to health.State, why string) {
 	s.wakeWaiting()
 }
 
+// wakeWaiting serves the queue after a backend's state has changed.
 func (s *Set) wakeWaiting() {
 	s.mu.Lock()
-	s.watchOutage()
+	s.updateOutage()
 	s.serveWaiting()
 	s.mu.Unlock()
 }

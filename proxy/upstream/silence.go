@@ -11,9 +11,10 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// watch hands the server to the watcher of silent servers. Unix sockets cannot become silent.
-func (s *Server) watch() {
-	if socketIn(s.addr) != "" {
+// startWatching registers the backend with the liveness watcher. A backend on a Unix socket cannot
+// go silent.
+func (s *Server) startWatching() {
+	if unixSocketPath(s.addr) != "" {
 		return
 	}
 	s.liveness = s.set.cfg.Watcher.Add(liveness.Config{
@@ -21,7 +22,8 @@ func (s *Server) watch() {
 	})
 }
 
-// dial connects to addr, an address of the server, and has the socket watched.
+// dial connects to addr, which is an address of the backend, and lets the liveness watcher track
+// the socket.
 func (s *Server) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if custom := s.set.cfg.Dial; custom != nil {
 		return custom(ctx, addr)
@@ -35,21 +37,21 @@ func (s *Server) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c, err
 }
 
-// Track has a socket watched that the caller connects to the server itself. The socket is reset if
-// the server becomes silent.
+// Track lets the liveness watcher track a socket that the caller connects to the backend itself.
+// The watcher resets the socket if the backend goes silent.
 func (s *Server) Track(socket liveness.RawSocket) { s.liveness.Track(socket) }
 
-// suspicionLasts is how long checks are put off after Suspect. The kernel of a frozen machine passes
-// them, and the watcher needs about a second for its verdict.
-const suspicionLasts = 1200 * time.Millisecond
+// suspicionCheckDelay is how long health checks are postponed after Suspect. The kernel of a frozen
+// machine would pass a TCP check, and the watcher needs about a second for its verdict.
+const suspicionCheckDelay = 1200 * time.Millisecond
 
-// Suspect takes the server out of the rotation because there is other evidence that its machine has
+// Suspect takes the backend out of the rotation because there is other evidence that its machine has
 // failed, and has it probed. No connection is reset unless the probes confirm the failure.
 func (s *Server) Suspect(why string) {
 	if s.liveness == nil || !s.hasAlternative() {
 		return
 	}
-	s.checkAfter.Store(int64(rawconn.Now().After(suspicionLasts)))
+	s.checkAfter.Store(int64(rawconn.Now().After(suspicionCheckDelay)))
 	s.liveness.Alert()
 	s.leaveRotation(why)
 	s.requestCheck()
@@ -79,7 +81,7 @@ func (s *Server) leaveRotation(why string) {
 	}
 }
 
-// Silent reports whether the server has stopped responding to packets, or is frozen.
+// Silent reports whether the backend has stopped responding to packets, or is frozen.
 func (s *Server) Silent() bool { return s.liveness.Verdict() != liveness.Alive }
 
 func (s *Server) ownerPort() uint16 {
@@ -89,16 +91,17 @@ func (s *Server) ownerPort() uint16 {
 	return 0
 }
 
-// activity implements liveness.Config.Activity. A check counts too, so that a server without
-// traffic is found silent before a request has to wait for it.
+// activity implements liveness.Config.Activity. A check counts as activity, so that an idle backend
+// is found silent before a request has to wait for it.
 func (s *Server) activity() (busy bool, responses int64) {
 	for i := range s.Responses {
 		responses += s.Responses[i].Load()
 	}
-	return s.active.Load() > 0 || s.checkConnecting.Load() && s.State() == health.Up, responses
+	checking := s.checkConnecting.Load() && s.State() == health.Up
+	return s.active.Load() > 0 || checking, responses
 }
 
-// hasAlternative reports whether another server of the Set can take requests.
+// hasAlternative reports whether another backend of the Set can take requests.
 func (s *Server) hasAlternative() bool {
 	list := s.set.list.Load()
 	return slices.ContainsFunc(list.members, func(other *Server) bool {
@@ -106,7 +109,7 @@ func (s *Server) hasAlternative() bool {
 	})
 }
 
-// verdictChanged takes a silent server out of the rotation.
+// verdictChanged takes a silent backend out of the rotation.
 func (s *Server) verdictChanged(verdict liveness.Verdict) {
 	if verdict == liveness.Alive {
 		s.requestCheck()

@@ -18,28 +18,28 @@ import (
 	"pingd/proxy/tlscert"
 )
 
-// TLS is how connections to a server are encrypted. The zero value is not at all.
+// TLS configures the encryption of connections to a backend. The zero value means no TLS.
 type TLS struct {
 	// On is set for https://.
 	On bool
-	// Name is sent to the server and must be in its certificate (tls-name; empty: the host in
-	// its address).
+	// Name is sent as SNI and must be in the backend's certificate (tls-name; empty: the host in
+	// the backend's address).
 	Name string
-	// CA is a PEM file with the authorities that may have signed the certificate (tls-ca; empty:
-	// the system's).
+	// CA is a PEM file with the trusted CAs (tls-ca; empty: the system's CAs).
 	CA string
-	// Cert and Key are PEM files with the certificate that the proxy shows (tls-cert, tls-key;
-	// empty: none, and Cert has the key too).
+	// Cert and Key are PEM files with the proxy's client certificate and its key (tls-cert,
+	// tls-key). If Key is empty, Cert must contain the key too.
 	Cert, Key string
 	// Unverified accepts any certificate (tls-verify=off).
 	Unverified bool
 }
 
-// tlsOption applies an option whose name begins with "tls-".
-func (t *TLS) option(key, value string) (rule string, known bool) {
+// applyOption applies an option whose name begins with "tls-". It returns a message for the user if
+// the value is invalid. known is false if there is no such option.
+func (t *TLS) applyOption(key, value string) (problem string, known bool) {
 	text, err := url.PathUnescape(value)
 	if err != nil || text == "" {
-		return fmt.Sprintf("%s %q is not a text in which %%20 stands for a space", key, value), true
+		return fmt.Sprintf("%s %q is empty or not valid percent-encoding; write %%20 for a space", key, value), true
 	}
 	switch key {
 	case "tls-name":
@@ -51,8 +51,9 @@ func (t *TLS) option(key, value string) (rule string, known bool) {
 	case "tls-key":
 		t.Key = text
 	case "tls-verify":
-		if t.Unverified = value == "off"; !t.Unverified {
-			return fmt.Sprintf("tls-verify %q is not off; leave it out to verify certificates", value), true
+		t.Unverified = value == "off"
+		if !t.Unverified {
+			return fmt.Sprintf("tls-verify %q is invalid: the only value is off; omit the option to verify certificates", value), true
 		}
 	default:
 		return "", false
@@ -60,24 +61,24 @@ func (t *TLS) option(key, value string) (rule string, known bool) {
 	return "", true
 }
 
-// rule returns what is wrong with the combination of options, or "".
-func (t *TLS) rule(addr string) string {
+// validate returns a message for the user if the options do not fit together, and "" otherwise.
+func (t *TLS) validate(addr string) string {
 	switch {
 	case !t.On && *t != TLS{}:
-		return "tls- options are for a server with TLS: https://" + addr
+		return "tls- options are for a backend with TLS: https://" + addr
 	case t.Key != "" && t.Cert == "":
 		return "tls-key needs tls-cert"
 	}
 	return ""
 }
 
-// Check reads the files and returns what is wrong with them.
+// Check reads the CA, certificate and key files, and returns any error.
 func (t *TLS) Check() error {
 	_, err := t.config("")
 	return err
 }
 
-// config returns the configuration for a server at host.
+// config returns the client configuration for a backend at host.
 func (t *TLS) config(host string) (*tls.Config, error) {
 	c := &tls.Config{
 		ServerName: t.Name, MinVersion: tls.VersionTLS12, ClientSessionCache: tls.NewLRUClientSessionCache(0),
@@ -95,7 +96,8 @@ func (t *TLS) config(host string) (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("tls-ca=%s: %w", t.CA, err)
 		}
-		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM([]byte(plain)) {
+		c.RootCAs = x509.NewCertPool()
+		if !c.RootCAs.AppendCertsFromPEM([]byte(plain)) {
 			return nil, fmt.Errorf("tls-ca=%s: %w", t.CA, errNoPEM)
 		}
 	}
@@ -114,47 +116,48 @@ func (t *TLS) config(host string) (*tls.Config, error) {
 }
 
 var (
-	errNoPEM = errors.New("has no certificate in PEM")
-	errNoH2  = errors.New("the server does not speak HTTP/2 over TLS; leave proto=h2 out")
+	errNoPEM = errors.New("contains no PEM certificate")
+	errNoH2  = errors.New("the backend does not speak HTTP/2 over TLS; remove proto=h2")
 )
 
-// tlsError is the reason why a connection was made but TLS on it was not.
+// tlsError means that the TCP connection was established but the TLS handshake failed.
 type tlsError struct{ err error }
 
 func (e tlsError) Unwrap() error { return e.err }
 
-// Error returns the reason in one line, with what to type if an option helps.
+// Error returns the reason in one line, and names the option that would fix it if there is one.
 func (e tlsError) Error() string {
 	var unknown x509.UnknownAuthorityError
 	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(e.err, &unknown):
-		return "certificate of an unknown authority; tls-ca=FILE names it"
+		return "certificate signed by an unknown authority; use tls-ca=FILE to trust its CA"
 	case errors.As(e.err, &name):
 		names := name.Certificate.DNSNames
 		if len(names) == 0 {
-			return fmt.Sprintf("certificate without the name %s", name.Host)
+			return fmt.Sprintf("certificate is not for %s", name.Host)
 		}
-		return fmt.Sprintf("certificate is not for %s; tls-name=%s would fit", name.Host, printed(names[0]))
+		return fmt.Sprintf("certificate is not for %s; try tls-name=%s", name.Host, sanitize(names[0]))
 	case errors.As(e.err, &invalid) && invalid.Reason == x509.Expired:
 		return "certificate has expired or is not valid yet: " + invalid.Cert.NotBefore.Format(time.DateOnly) + " to " + invalid.Cert.NotAfter.Format(time.DateOnly)
 	}
-	return printed(e.err.Error())
+	return sanitize(e.err.Error())
 }
 
-// printed replaces what could forge a line of a log: some of the text is the server's.
-func printed(s string) string {
+// sanitize replaces control characters, with which a backend could forge a log line.
+func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r < ' ' || r >= 0x7f && r < 0xa0 {
+		if r < ' ' || (r >= 0x7f && r < 0xa0) {
 			return '?'
 		}
 		return r
 	}, s)
 }
 
-// connect makes a connection to the server at addr for a client at src that connected to dst: TCP, then
-// the PROXY protocol header and TLS if the server expects them.
+// connect connects to the backend at addr for a request from the client src to the local address
+// dst. It then sends the PROXY protocol header and performs the TLS handshake, if the backend
+// expects them.
 func (s *Server) connect(ctx context.Context, addr string, b *Backend, src, dst netip.AddrPort) (net.Conn, error) {
 	c, err := s.dial(ctx, addr)
 	if err != nil {
@@ -169,21 +172,22 @@ func (s *Server) connect(ctx context.Context, addr string, b *Backend, src, dst 
 	if !b.TLS.On {
 		return c, nil
 	}
-	over, err := s.encrypt(ctx, b, c)
+	tlsConn, err := s.handshakeTLS(ctx, b, c)
 	if err != nil {
 		_ = c.Close()
 		return nil, tlsError{err}
 	}
-	return over, nil
+	return tlsConn, nil
 }
 
-// encrypt makes the TLS handshake on c.
-func (s *Server) encrypt(ctx context.Context, b *Backend, c net.Conn) (net.Conn, error) {
+// handshakeTLS performs the TLS handshake on c.
+func (s *Server) handshakeTLS(ctx context.Context, b *Backend, c net.Conn) (net.Conn, error) {
 	cfg := s.tls.Load()
 	if cfg == nil {
 		host, _, _ := net.SplitHostPort(s.addr)
 		var err error
-		if cfg, err = b.TLS.config(host); err != nil {
+		cfg, err = b.TLS.config(host)
+		if err != nil {
 			return nil, err
 		}
 		if b.HTTP2 {
@@ -191,17 +195,17 @@ func (s *Server) encrypt(ctx context.Context, b *Backend, c net.Conn) (net.Conn,
 		}
 		s.tls.Store(cfg)
 	}
-	if by := rawconn.NewCarrier(rawconn.New(c)); by != nil {
-		c = by
+	if carrier := rawconn.NewCarrier(rawconn.New(c)); carrier != nil {
+		c = carrier
 	}
-	over := tls.Client(c, cfg)
-	err := over.HandshakeContext(ctx)
-	if err == nil && b.HTTP2 && over.ConnectionState().NegotiatedProtocol != "h2" {
+	tlsConn := tls.Client(c, cfg)
+	err := tlsConn.HandshakeContext(ctx)
+	if err == nil && b.HTTP2 && tlsConn.ConnectionState().NegotiatedProtocol != "h2" {
 		err = errNoH2
 	}
 	if err != nil {
-		s.tls.Store(nil) // the files may have changed
+		s.tls.Store(nil) // read the files again next time, because they may have changed
 		return nil, err
 	}
-	return over, nil
+	return tlsConn, nil
 }

@@ -6,13 +6,13 @@ import (
 	"pingd/proxy/health"
 )
 
-// Override is an operator's setting for a server, which takes precedence over its
+// Override is an operator's setting for a backend, which takes precedence over the backend's
 // description. The zero value changes nothing.
 type Override struct {
-	// Drain stops new requests to the server, including those with its sticky cookie.
+	// Drain stops new requests to the backend, including those with its sticky cookie.
 	// Requests in flight finish.
 	Drain bool
-	// Weight replaces the server's weight if Weighted is set.
+	// Weight replaces the backend's weight if Weighted is set.
 	Weight   int
 	Weighted bool
 }
@@ -20,12 +20,12 @@ type Override struct {
 // rampTick is the interval of weight updates during a slow start.
 const rampTick = 100 * time.Millisecond
 
-// Override replaces all overrides, by server name.
-func (s *Set) Override(by map[string]Override) {
+// Override replaces all overrides, by backend name.
+func (s *Set) Override(byName map[string]Override) {
 	s.mu.Lock()
-	s.overrides = by
+	s.overrides = byName
 	for _, m := range s.members {
-		if o := by[m.name]; o != m.override {
+		if o := byName[m.name]; o != m.override {
 			s.log.Info("backend overridden", "backend", m.name, "drain", o.Drain, "weighted", o.Weighted, "weight", o.Weight)
 			m.override = o
 			m.drained.Store(o.Drain)
@@ -36,14 +36,14 @@ func (s *Set) Override(by map[string]Override) {
 	s.mu.Unlock()
 }
 
-// OverrideOf returns the override of a server.
+// OverrideOf returns the override of a backend.
 func (s *Set) OverrideOf(server string) Override {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.overrides[server]
 }
 
-// weight returns m's weight without the slow start. s.mu is held.
+// weight returns the weight of m without the slow start. The caller must hold the Set's mu.
 func (m *Server) weight() int {
 	switch {
 	case m.override.Drain:
@@ -54,14 +54,15 @@ func (m *Server) weight() int {
 	return m.Backend().Weight
 }
 
-// publish updates the members and weights for Pickers, and continues a slow start. s.mu is
-// held.
+// publish makes the current members and weights visible to Pickers. During a slow start it
+// schedules the next update. The caller must hold s.mu.
 func (s *Set) publish() {
 	now := time.Now()
 	list := &membership{known: s.known, members: s.members, weights: make([]int, len(s.members))}
 	ramping := false
 	for i, m := range s.members {
-		if list.weights[i] = m.weight(); m.slow(now) {
+		list.weights[i] = m.weight()
+		if m.inSlowStart(now) {
 			ramping = true
 		}
 	}
@@ -82,20 +83,20 @@ func (s *Set) publish() {
 	s.special.Store(special)
 	if ramping {
 		select {
-		case s.ramp <- struct{}{}:
+		case s.rampStarted <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// slow reports whether m is in its slow start.
-func (m *Server) slow(now time.Time) bool {
+// inSlowStart reports whether m is in its slow start.
+func (m *Server) inSlowStart(now time.Time) bool {
 	slow := orDefault(m.Backend().SlowStart, m.set.cfg.SlowStart)
 	return slow > 0 && !m.upSince.IsZero() && m.State() == health.Up && now.Sub(m.upSince) < slow
 }
 
-// markUp records that m came up. The first server has no slow start, because there is no
-// other.
+// markUp starts the slow start of m, which has come up. If no other backend is up, m gets its full
+// weight at once.
 func (s *Set) markUp(m *Server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,8 +109,8 @@ func (s *Set) markUp(m *Server) {
 	s.publish()
 }
 
-// Votes applies the check results of other proxies, by server name. Local servers are
-// exempt, because other proxies may not know them.
+// Votes applies the check results of the other proxies, which about returns for each backend name.
+// Local backends are exempt, because other proxies may not know them.
 func (s *Set) Votes(about func(server string) health.Votes) {
 	s.mu.Lock()
 	s.votes = about
@@ -130,10 +131,11 @@ func (s *Set) votesAbout(m *Server, about func(string) health.Votes) health.Vote
 	return about(m.name)
 }
 
-// Restore sets unchecked servers to down that were down before a restart.
+// Restore marks the named backends as down if they have not been checked yet. It carries their
+// state over a restart.
 func (s *Set) Restore(down map[string]bool) {
 	s.mu.Lock()
-	s.downs = down
+	s.downBeforeRestart = down
 	members := s.members
 	s.mu.Unlock()
 	for _, m := range members {
@@ -153,7 +155,7 @@ func (m *Server) restore(down map[string]bool) {
 	}
 }
 
-// Down returns the servers that this proxy's own checks found down.
+// Down returns the names of the backends that this proxy's own checks have found down.
 func (s *Set) Down() []string {
 	var down []string
 	for _, m := range s.Servers() {
@@ -166,7 +168,7 @@ func (s *Set) Down() []string {
 	return down
 }
 
-// Has reports whether there is a server of that name.
+// Has reports whether there is a backend with that name.
 func (s *Set) Has(name string) bool {
 	for _, m := range s.list.Load().members {
 		if m.name == name {
@@ -176,5 +178,5 @@ func (s *Set) Has(name string) bool {
 	return false
 }
 
-// Special reports whether a server needs more than HTTP/1.1 over TCP.
+// Special reports whether any backend needs more than HTTP/1.1 over TCP.
 func (s *Set) Special() bool { return s.special.Load() }

@@ -16,39 +16,39 @@ func (st *stream) RemoteAddr() net.Addr { return st.s.conn.RemoteAddr() }
 // Base returns the underlying connection.
 func (st *stream) Base() net.Conn { return st.s.conn.Conn }
 
-// DelayedByOthers reports whether a write that met its deadline has waited for other streams: over a slow
-// line, a client with many requests gets some responses later. A client that takes nothing ends
-// the connection.
+// DelayedByOthers reports whether a write that has timed out was waiting for other streams. On a
+// slow link, a client with many requests gets some responses late, and that is no reason to fail
+// them. If the client reads nothing at all, the write to the connection times out instead.
 func (st *stream) DelayedByOthers() bool {
 	s := st.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if st.hs == nil || st.hs.send <= 0 || st.writeError() != nil {
+	if st.hs == nil || st.hs.sendWindow <= 0 || st.writeError() != nil {
 		return false
 	}
-	return len(s.m.Output()) >= outputLimit || rawconn.Now().Sub(s.moved) < s.stall
+	return len(s.m.Output()) >= outputLimit || rawconn.Now().Sub(s.lastDataAt) < s.stall
 }
 
 // SetDeadline implements net.Conn.
 func (st *stream) SetDeadline(t time.Time) error {
-	st.limit(reading, t)
-	st.limit(writing, t)
+	st.setDeadline(reading, t)
+	st.setDeadline(writing, t)
 	return nil
 }
 
 // SetReadDeadline implements net.Conn.
 func (st *stream) SetReadDeadline(t time.Time) error {
-	st.limit(reading, t)
+	st.setDeadline(reading, t)
 	return nil
 }
 
 // SetWriteDeadline implements net.Conn.
 func (st *stream) SetWriteDeadline(t time.Time) error {
-	st.limit(writing, t)
+	st.setDeadline(writing, t)
 	return nil
 }
 
-func (st *stream) limit(direction int, t time.Time) {
+func (st *stream) setDeadline(direction int, t time.Time) {
 	st.s.mu.Lock()
 	defer st.s.mu.Unlock()
 	st.deadline[direction] = t
