@@ -37,6 +37,9 @@ type TLS struct {
 // applyOption applies an option whose name begins with "tls-". It returns a message for the user if
 // the value is invalid. known is false if there is no such option.
 func (t *TLS) applyOption(key, value string) (problem string, known bool) {
+	if !strings.HasPrefix(key, "tls-") {
+		return "", false
+	}
 	text, err := url.PathUnescape(value)
 	if err != nil || text == "" {
 		return fmt.Sprintf("%s %q is empty or not valid percent-encoding; write %%20 for a space", key, value), true
