@@ -112,13 +112,13 @@ func TestExpiringKeyViolations(t *testing.T) {
 	}{ // The key is set between times 10 and 20 with a TTL of 100. A read is {call, done, exists}.
 		"valid":              {Answered, []keyRead{{5, 6, false}, {12, 13, false}, {21, 30, true}, {105, 115, true}, {112, 116, false}, {130, 131, false}}, ""},
 		"set late":           {Answered, []keyRead{{115, 119, true}, {119, 125, true}}, ""},
-		"missing too early":  {Answered, []keyRead{{21, 30, false}}, "not there"},
-		"exists too long":    {Answered, []keyRead{{121, 122, true}}, "there, and was set"},
-		"reappears":          {Answered, []keyRead{{111, 112, false}, {113, 114, true}}, "there again"},
+		"missing too early":  {Answered, []keyRead{{21, 30, false}}, "the key is missing"},
+		"exists too long":    {Answered, []keyRead{{121, 122, true}}, "still exists, although it was set"},
+		"reappears":          {Answered, []keyRead{{111, 112, false}, {113, 114, true}}, "the key is back"},
 		"refused":            {Refused, []keyRead{{30, 31, true}}, "refused"},
 		"refused, missing":   {Refused, []keyRead{{30, 31, false}}, ""},
 		"unknown, late":      {Unknown, []keyRead{{30, 31, false}, {500, 501, true}, {700, 701, false}}, ""},
-		"unknown, reappears": {Unknown, []keyRead{{500, 501, true}, {520, 521, false}, {530, 531, true}}, "there again"},
+		"unknown, reappears": {Unknown, []keyRead{{500, 501, true}, {520, 521, false}, {530, 531, true}}, "the key is back"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := &ExpiringKey{TTL: 100, call: 10, done: 20, outcome: c.outcome, reads: c.reads}

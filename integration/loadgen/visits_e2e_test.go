@@ -108,7 +108,7 @@ func TestVisitsReportErrors(t *testing.T) {
 	if n == 0 || sum != n {
 		t.Errorf("%d errors of kinds %v", n, kinds)
 	}
-	for _, want := range []string{"status 503", "read answer", "answer is not a number"} {
+	for _, want := range []string{"status 503", "read response", "response is not a number"} {
 		if !strings.Contains(fmt.Sprint(kinds), want) {
 			t.Errorf("no %q among %v", want, kinds)
 		}
