@@ -11,15 +11,15 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; a command-line flag overrides this
 }
 
-// loads holds the requests in flight of each server.
+// loads holds the requests in flight of each backend.
 type loads map[int]int64
 
 func (l loads) of(i int) int64 { return l[i] }
 
-func anyone(int) bool { return true }
+func allUsable(int) bool { return true }
 
 // kinds returns one of each Balancer, all with the same loads.
 func kinds(l loads, seed uint64) map[string]Balancer[int] {
@@ -32,9 +32,9 @@ func kinds(l loads, seed uint64) map[string]Balancer[int] {
 	}
 }
 
-// TestAgreements checks the rules of the package comment for all balancers, with random
+// TestCommonRules checks the rules of the package comment for all balancers, with random
 // members, weights and loads.
-func TestAgreements(t *testing.T) {
+func TestCommonRules(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := loads{}
 		weights := map[int]int{}
@@ -82,7 +82,7 @@ func TestSharesOnAnIdleSystem(t *testing.T) {
 		}
 		got := make([]float64, len(weights))
 		for k := range n {
-			i, _ := b.Pick(Mix(uint64(k)), anyone)
+			i, _ := b.Pick(Mix(uint64(k)), allUsable)
 			got[i]++
 		}
 		for i, w := range weights {
@@ -101,13 +101,13 @@ func TestLeastLoad(t *testing.T) {
 	b.Set(0, 1)
 	b.Set(1, 1)
 	b.Set(2, 4)
-	if i, _ := b.Pick(0, anyone); i != 2 {
+	if i, _ := b.Pick(0, allUsable); i != 2 {
 		t.Errorf("picked %d: 10 requests at weight 4 are fewer than 3 at weight 1", i)
 	}
 	l[2] = 13
 	seen := loads{}
 	for range 10 {
-		i, _ := b.Pick(0, anyone)
+		i, _ := b.Pick(0, allUsable)
 		seen[i]++
 	}
 	if seen[0] != 5 || seen[1] != 5 {
@@ -129,7 +129,7 @@ func TestLoadIsShared(t *testing.T) {
 		}
 		var flight []int
 		for range 10_000 {
-			i, _ := b.Pick(0, anyone)
+			i, _ := b.Pick(0, allUsable)
 			l[i]++
 			if flight = append(flight, i); len(flight) > 1000 {
 				l[flight[0]]--
@@ -152,7 +152,7 @@ func TestTwoChoicesAvoidsTheBusyOne(t *testing.T) {
 	b.Set(0, 1)
 	b.Set(1, 1)
 	for range 100 {
-		if i, _ := b.Pick(0, anyone); i == 0 {
+		if i, _ := b.Pick(0, allUsable); i == 0 {
 			t.Fatal("picked the busy one of two")
 		}
 	}
@@ -183,18 +183,18 @@ func TestHashMovesNoMoreThanItMust(t *testing.T) {
 		into bool
 		most float64
 	}{
-		{"removed", func(b *Hash[int]) func(int) bool { b.Remove(3); return anyone }, 3, false, 1.0 / 10},
+		{"removed", func(b *Hash[int]) func(int) bool { b.Remove(3); return allUsable }, 3, false, 1.0 / 10},
 		{"down", func(*Hash[int]) func(int) bool { return func(i int) bool { return i != 3 } }, 3, false, 1.0 / 10},
-		{"drained", func(b *Hash[int]) func(int) bool { b.Set(3, 0); return anyone }, 3, false, 1.0 / 10},
-		{"added", func(b *Hash[int]) func(int) bool { b.Set(10, 2); return anyone }, 10, true, 1.0 / 11},
-		{"heavier", func(b *Hash[int]) func(int) bool { b.Set(3, 4); return anyone }, 3, true, 1.0 / 11},
-		{"lighter", func(b *Hash[int]) func(int) bool { b.Set(3, 1); return anyone }, 3, false, 1.0 / 19},
+		{"drained", func(b *Hash[int]) func(int) bool { b.Set(3, 0); return allUsable }, 3, false, 1.0 / 10},
+		{"added", func(b *Hash[int]) func(int) bool { b.Set(10, 2); return allUsable }, 10, true, 1.0 / 11},
+		{"heavier", func(b *Hash[int]) func(int) bool { b.Set(3, 4); return allUsable }, 3, true, 1.0 / 11},
+		{"lighter", func(b *Hash[int]) func(int) bool { b.Set(3, 1); return allUsable }, 3, false, 1.0 / 19},
 	} {
 		b := NewHash(id)
 		for i := range 10 {
 			b.Set(i, 2)
 		}
-		before := owners(b, anyone)
+		before := owners(b, allUsable)
 		after := owners(b, change.do(b))
 		moved := 0
 		for k := range before {
@@ -213,7 +213,7 @@ func TestHashMovesNoMoreThanItMust(t *testing.T) {
 	}
 }
 
-// TestHashesAgree: the pick does not depend on the order in which servers were added.
+// TestHashesAgree: the pick does not depend on the order in which backends were added.
 func TestHashesAgree(t *testing.T) {
 	a := NewHash(func(s string) uint64 { return uint64(len(s)) << 3 })
 	b := NewHash(func(s string) uint64 { return uint64(len(s)) << 3 })
@@ -231,8 +231,8 @@ func TestHashesAgree(t *testing.T) {
 	}
 }
 
-// TestHashIsPlainRendezvous: the member is the one of the highest score, as in every version, so
-// that proxies of two versions agree and no key moves with an update.
+// TestHashIsPlainRendezvous: the member with the highest score wins, as in every release. Proxies
+// of different versions therefore agree, and an upgrade moves no key.
 func TestHashIsPlainRendezvous(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		b := NewHash(func(i int) uint64 { return uint64(i) })
@@ -255,7 +255,7 @@ func TestHashIsPlainRendezvous(t *testing.T) {
 				b.Set(i, weights[i])
 			}
 			down := rapid.IntRange(1, 5).Draw(t, "down")
-			for _, usable := range []func(int) bool{anyone, func(i int) bool { return i%down != 0 }, anyone} {
+			for _, usable := range []func(int) bool{allUsable, func(i int) bool { return i%down != 0 }, allUsable} {
 				for _, key := range keys {
 					want := plain(key, usable)
 					if got, ok := b.Pick(key, usable); ok != (want >= 0) || ok && got != want {
@@ -267,8 +267,9 @@ func TestHashIsPlainRendezvous(t *testing.T) {
 	})
 }
 
-// TestLeastLoadIsTheLeast compares picks with a look at all members, whose loads, weights and
-// health change at random: one that grew is seen at once, one that fell after some picks.
+// TestLeastLoadIsTheLeast compares each pick with a scan of all members, whose loads, weights and
+// health change at random. An increased load must be seen at once, and a decreased load after a few
+// picks.
 func TestLeastLoadIsTheLeast(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := loads{}
@@ -320,7 +321,7 @@ func TestLeastLoadIsTheLeast(t *testing.T) {
 	})
 }
 
-// TestLeastLoadIsFlat: a pick looks at as many of 1,000 members as of 100, also if most of them
+// TestLeastLoadIsFlat: a pick examines no more of 1,000 members than of 100, even if most of them
 // are unusable.
 func TestLeastLoadIsFlat(t *testing.T) {
 	for _, n := range []int{100, 1000} {
@@ -363,7 +364,7 @@ func BenchmarkPick(b *testing.B) {
 			b.Run(fmt.Sprintf("%s of %d", name, n), func(b *testing.B) {
 				b.ReportAllocs()
 				for k := uint64(0); b.Loop(); k++ {
-					x.Pick(k, anyone)
+					x.Pick(k, allUsable)
 				}
 			})
 		}

@@ -55,8 +55,7 @@ func TestWeightZeroAndUnusable(t *testing.T) {
 	}
 }
 
-// TestFair: over one whole round each member gets exactly its weight, whatever happened
-// before.
+// TestFair: over one complete round each member gets exactly its weight, whatever happened before.
 func TestFair(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var r RoundRobin[int]
@@ -84,8 +83,8 @@ func TestFair(t *testing.T) {
 	})
 }
 
-// TestNoBursts: whatever happens to the others, a member never gets more than its share of a
-// round at once: not when it comes, nor when it is usable again after a long time.
+// TestNoBursts: a member never gets more than its share of a round at once, even when it has just
+// been added or becomes usable after a long time.
 func TestNoBursts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var r RoundRobin[int]

@@ -19,7 +19,7 @@ import (
 type inbox struct {
 	mu    sync.Mutex
 	text  []byte
-	ended error // io.EOF after a proper end
+	ended error // io.EOF after an orderly close
 }
 
 func (i *inbox) fill(r io.Reader) {
@@ -41,18 +41,18 @@ func (i *inbox) all() (text string, ended error) {
 	return string(i.text), i.ended
 }
 
-// serverEnd is a server's end of a connection.
-type serverEnd struct {
+// backendEnd is the backend's end of a connection.
+type backendEnd struct {
 	inbox
 	socket
-	x    *talk
+	x    *conversation
 	over chan struct{}
 	once sync.Once
 }
 
-// talk is a client and a server with an engine between them. The test controls both ends, so that
-// the order of events is the same for every engine.
-type talk struct {
+// conversation is a client and a backend with an engine between them. The test controls both ends,
+// so the order of events is the same for every engine.
+type conversation struct {
 	t      *testing.T
 	e      *env
 	client socket
@@ -60,15 +60,15 @@ type talk struct {
 	server string // its address
 
 	mu    sync.Mutex
-	conns []*serverEnd
-	quits bool // the server has closed a connection
+	conns []*backendEnd
+	quits bool // the backend has closed a connection
 }
 
-func newTalk(t *testing.T, k engine, options string) *talk {
+func newConversation(t *testing.T, k engine, options string) *conversation {
 	t.Helper()
-	x := &talk{t: t}
+	x := &conversation{t: t}
 	x.server = backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		end := &serverEnd{socket: c.(socket), x: x, over: make(chan struct{})}
+		end := &backendEnd{socket: c.(socket), x: x, over: make(chan struct{})}
 		x.mu.Lock()
 		x.conns = append(x.conns, end)
 		x.mu.Unlock()
@@ -90,16 +90,16 @@ func newTalk(t *testing.T, k engine, options string) *talk {
 	return x
 }
 
-// say sends text from the client.
-func (x *talk) say(text string) {
+// clientSends sends text from the client.
+func (x *conversation) clientSends(text string) {
 	x.t.Helper()
 	if _, err := io.WriteString(x.client, text); err != nil {
 		x.t.Fatalf("say %q: %v", text, err)
 	}
 }
 
-// hear waits until the client has received text.
-func (x *talk) hear(text string) {
+// awaitClientReceives waits until the client has received text.
+func (x *conversation) awaitClientReceives(text string) {
 	x.t.Helper()
 	testkit.Eventually(x.t, fmt.Sprintf("%q at the client", text), func() bool {
 		got, _ := x.heard.all()
@@ -107,15 +107,15 @@ func (x *talk) hear(text string) {
 	})
 }
 
-// awaitEnd waits until the proxy has ended its exchange with the server. What the client does afterwards
-// cannot race with the end of the response.
-func (x *talk) awaitEnd() {
+// awaitEnd waits until the proxy has finished its exchange with the backend, so that the client's
+// next step cannot race with the end of the response.
+func (x *conversation) awaitEnd() {
 	x.t.Helper()
 	testkit.Eventually(x.t, "the end of the exchange", func() bool { return x.e.set.Servers()[0].View().Active == 0 })
 }
 
-// conn waits for the server's connection number i.
-func (x *talk) conn(i int) (end *serverEnd) {
+// conn waits for the backend's connection number i.
+func (x *conversation) conn(i int) (end *backendEnd) {
 	x.t.Helper()
 	testkit.Eventually(x.t, fmt.Sprintf("connection %d to the server", i), func() bool {
 		x.mu.Lock()
@@ -128,8 +128,8 @@ func (x *talk) conn(i int) (end *serverEnd) {
 	return end
 }
 
-// gets waits until the server has received text on this connection.
-func (s *serverEnd) gets(text string) *serverEnd {
+// awaitReceives waits until the backend has received text on this connection.
+func (s *backendEnd) awaitReceives(text string) *backendEnd {
 	s.x.t.Helper()
 	testkit.Eventually(s.x.t, fmt.Sprintf("%q at the server", text), func() bool {
 		got, _ := s.all()
@@ -138,8 +138,8 @@ func (s *serverEnd) gets(text string) *serverEnd {
 	return s
 }
 
-// says sends text from the server.
-func (s *serverEnd) says(text string) *serverEnd {
+// sends sends text from the backend.
+func (s *backendEnd) sends(text string) *backendEnd {
 	s.x.t.Helper()
 	if _, err := io.WriteString(s.socket, text); err != nil {
 		s.x.t.Fatalf("server says %q: %v", text, err)
@@ -147,8 +147,8 @@ func (s *serverEnd) says(text string) *serverEnd {
 	return s
 }
 
-// quit ends the server's connection, with a reset or properly.
-func (s *serverEnd) quit(reset bool) {
+// quit closes the backend's connection, with a reset if reset is true.
+func (s *backendEnd) quit(reset bool) {
 	s.x.quits = true
 	if reset {
 		_ = s.SetLinger(0)
@@ -163,9 +163,9 @@ var (
 	keys  = regexp.MustCompile(`Idempotency-Key: [0-9a-f]{24}-[0-9a-z]+`)
 )
 
-// transcript returns everything that client and server received and how it ended, without dates
+// transcript returns everything that client and backend received and how it ended, without dates
 // and generated keys.
-func (x *talk) transcript() string {
+func (x *conversation) transcript() string {
 	x.t.Helper()
 	x.awaitEnd()
 	_ = x.client.CloseWrite()
@@ -193,13 +193,14 @@ func (x *talk) transcript() string {
 	return keys.ReplaceAllString(dates.ReplaceAllString(text, "Date: D"), "Idempotency-Key: K")
 }
 
-// agree plays a conversation with every engine. All transcripts must be equal.
-func agree(t *testing.T, name, options string, play func(x *talk)) {
+// checkEnginesAgree plays a conversation with every engine, and checks that all transcripts are
+// equal.
+func checkEnginesAgree(t *testing.T, name, options string, play func(x *conversation)) {
 	t.Run(name, func(t *testing.T) {
 		t.Parallel()
 		var first string
 		for _, k := range []engine{goroutines, loops, secure} {
-			x := newTalk(t, k, options)
+			x := newConversation(t, k, options)
 			play(x)
 			got := x.transcript()
 			if first == "" {
@@ -219,75 +220,75 @@ const (
 	headEnd    = "\r\n\r\n"
 )
 
-// TestEnginesAgreeOnBodies: request bodies that come after the head, in pieces and in chunks, and
-// interim responses.
+// TestEnginesAgreeOnBodies covers request bodies that arrive after the headers, in pieces and in
+// chunks, and interim responses.
 func TestEnginesAgreeOnBodies(t *testing.T) {
 	t.Parallel()
-	agree(t, "later", "", func(x *talk) {
-		x.say(headOnly)
-		x.conn(0).gets(headEnd)
-		x.say("abcdef")
-		x.conn(0).gets("abcdef").says(hello)
-		x.hear("hello")
-		x.say(getOnce) // on the same connections
-		x.conn(0).gets("/g").says(hello)
+	checkEnginesAgree(t, "later", "", func(x *conversation) {
+		x.clientSends(headOnly)
+		x.conn(0).awaitReceives(headEnd)
+		x.clientSends("abcdef")
+		x.conn(0).awaitReceives("abcdef").sends(hello)
+		x.awaitClientReceives("hello")
+		x.clientSends(getOnce) // on the same connections
+		x.conn(0).awaitReceives("/g").sends(hello)
 	})
-	agree(t, "in pieces, with the next request behind", "", func(x *talk) {
-		x.say(headOnly + "a")
-		x.conn(0).gets(headEnd + "a")
-		x.say("bcde")
-		x.conn(0).gets("abcde")
-		x.say("f" + getOnce)
-		x.conn(0).gets("abcdef").says(hello).gets("/g").says(hello)
+	checkEnginesAgree(t, "in pieces, with the next request behind", "", func(x *conversation) {
+		x.clientSends(headOnly + "a")
+		x.conn(0).awaitReceives(headEnd + "a")
+		x.clientSends("bcde")
+		x.conn(0).awaitReceives("abcde")
+		x.clientSends("f" + getOnce)
+		x.conn(0).awaitReceives("abcdef").sends(hello).awaitReceives("/g").sends(hello)
 	})
-	agree(t, "chunks and trailers both ways", "", func(x *talk) {
-		x.say(chunkedPut)
-		x.conn(0).gets(headEnd)
-		x.say("3;a=b\r\nab")
-		x.conn(0).gets("\r\nab")
-		x.say("c\r\n0\r\nT: 1\r\n")
-		x.conn(0).gets("T: 1")
-		x.say("\r\n")
-		x.conn(0).gets("T: 1\r\n\r\n").says(ok + "Transfer-Encoding: chunked\r\nTrailer: T\r\n\r\n2\r\nh")
-		x.hear("\r\nh")
-		x.conn(0).says("i\r\n0\r\nT: 2\r\n\r\n")
+	checkEnginesAgree(t, "chunks and trailers both ways", "", func(x *conversation) {
+		x.clientSends(chunkedPut)
+		x.conn(0).awaitReceives(headEnd)
+		x.clientSends("3;a=b\r\nab")
+		x.conn(0).awaitReceives("\r\nab")
+		x.clientSends("c\r\n0\r\nT: 1\r\n")
+		x.conn(0).awaitReceives("T: 1")
+		x.clientSends("\r\n")
+		x.conn(0).awaitReceives("T: 1\r\n\r\n").sends(ok + "Transfer-Encoding: chunked\r\nTrailer: T\r\n\r\n2\r\nh")
+		x.awaitClientReceives("\r\nh")
+		x.conn(0).sends("i\r\n0\r\nT: 2\r\n\r\n")
 	})
-	agree(t, "bad chunk later", "", func(x *talk) {
-		x.say(chunkedPut + "3\r\nabc\r\n")
-		x.conn(0).gets("abc")
-		x.say("zz\r\n")
+	checkEnginesAgree(t, "bad chunk later", "", func(x *conversation) {
+		x.clientSends(chunkedPut + "3\r\nabc\r\n")
+		x.conn(0).awaitReceives("abc")
+		x.clientSends("zz\r\n")
 	})
 	for name, answer := range map[string]string{"taken": "HTTP/1.1 100 Continue\r\n\r\n", "not waited for": ""} {
-		agree(t, "100-continue "+name, "", func(x *talk) {
-			x.say("POST /p HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n")
-			x.conn(0).gets(headEnd).says(answer)
-			x.hear(answer)
-			x.say("abc")
-			x.conn(0).gets("abc").says(hello)
+		checkEnginesAgree(t, "100-continue "+name, "", func(x *conversation) {
+			x.clientSends("POST /p HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n")
+			x.conn(0).awaitReceives(headEnd).sends(answer)
+			x.awaitClientReceives(answer)
+			x.clientSends("abc")
+			x.conn(0).awaitReceives("abc").sends(hello)
 		})
 	}
-	agree(t, "100-continue refused", "", func(x *talk) {
-		x.say("POST /p HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n")
-		x.conn(0).gets(headEnd).says("HTTP/1.1 417 No\r\nContent-Length: 0\r\n\r\n")
-		x.hear(headEnd)
+	checkEnginesAgree(t, "100-continue refused", "", func(x *conversation) {
+		x.clientSends("POST /p HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n")
+		x.conn(0).awaitReceives(headEnd).sends("HTTP/1.1 417 No\r\nContent-Length: 0\r\n\r\n")
+		x.awaitClientReceives(headEnd)
 	})
 	for name, size := range map[string]int{"is held": 60 << 10, "is too large to hold": 200 << 10} {
-		agree(t, "server dies after a body that "+name, "", func(x *talk) {
+		checkEnginesAgree(t, "server dies after a body that "+name, "", func(x *conversation) {
 			body := strings.Repeat("x", size)
-			x.say(fmt.Sprintf("PUT /p HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n", size+1))
-			x.conn(0).gets(headEnd)
-			x.say(body + "y")
-			x.conn(0).gets("xy").quit(false)
+			x.clientSends(fmt.Sprintf("PUT /p HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n", size+1))
+			x.conn(0).awaitReceives(headEnd)
+			x.clientSends(body + "y")
+			x.conn(0).awaitReceives("xy").quit(false)
 			if name == "is held" {
-				x.conn(1).gets("xy").says(hello)
+				x.conn(1).awaitReceives("xy").sends(hello)
 			}
-			x.hear(headEnd)
+			x.awaitClientReceives(headEnd)
 		})
 	}
 }
 
-// TestEnginesAgreeOnEnds: who closes which connection, for both versions and all kinds of
-// response bodies.
+// TestEnginesAgreeOnEnds compares which connections are closed, for HTTP/1.0 and HTTP/1.1 and all
+// kinds of response bodies.
 func TestEnginesAgreeOnEnds(t *testing.T) {
 	t.Parallel()
 	requests := map[string]string{
@@ -309,24 +310,24 @@ func TestEnginesAgreeOnEnds(t *testing.T) {
 	}
 	for asked, request := range requests {
 		for answered, response := range responses {
-			agree(t, asked+" and "+answered, "", func(x *talk) {
+			checkEnginesAgree(t, asked+" and "+answered, "", func(x *conversation) {
 				if strings.HasPrefix(request, "HEAD") {
 					response, _, _ = strings.Cut(response, headEnd)
 					response += headEnd
 				}
-				x.say(request)
-				x.conn(0).gets(headEnd).says(response)
+				x.clientSends(request)
+				x.conn(0).awaitReceives(headEnd).sends(response)
 				if answered == "until close" {
 					x.conn(0).quit(false)
 				}
-				x.hear(headEnd)
+				x.awaitClientReceives(headEnd)
 			})
 		}
 	}
 }
 
-// TestEnginesAgreeOnEarlyAnswers: a server may answer while the request body still comes.
-func TestEnginesAgreeOnEarlyAnswers(t *testing.T) {
+// TestEnginesAgreeOnEarlyResponses: a backend may respond while the request body is still arriving.
+func TestEnginesAgreeOnEarlyResponses(t *testing.T) {
 	t.Parallel()
 	for name, response := range map[string]string{
 		"refused":     "HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\nConnection: close\r\n\r\nbig",
@@ -334,26 +335,25 @@ func TestEnginesAgreeOnEarlyAnswers(t *testing.T) {
 		"in chunks":   ok + "Transfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n",
 		"after a 103": "HTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\n" + hello,
 	} {
-		agree(t, name, "", func(x *talk) {
-			x.say(headOnly + "a")
-			x.conn(0).gets(headEnd + "a").says(response)
-			x.hear("\r\n\r\n")
+		checkEnginesAgree(t, name, "", func(x *conversation) {
+			x.clientSends(headOnly + "a")
+			x.conn(0).awaitReceives(headEnd + "a").sends(response)
+			x.awaitClientReceives("\r\n\r\n")
 			x.awaitEnd()
 			_, _ = io.WriteString(x.client, "bcdef") // the proxy may have closed
 		})
 	}
-	agree(t, "begun, and ended after the body", "", func(x *talk) {
-		x.say(headOnly + "a")
-		x.conn(0).gets(headEnd + "a").says(ok + "Content-Length: 4\r\n\r\nab")
-		x.hear("\r\n\r\nab")
-		x.say("bcdef")
-		x.conn(0).gets("abcdef").says("cd")
-		x.hear("abcd")
+	checkEnginesAgree(t, "begun, and ended after the body", "", func(x *conversation) {
+		x.clientSends(headOnly + "a")
+		x.conn(0).awaitReceives(headEnd + "a").sends(ok + "Content-Length: 4\r\n\r\nab")
+		x.awaitClientReceives("\r\n\r\nab")
+		x.clientSends("bcdef")
+		x.conn(0).awaitReceives("abcdef").sends("cd")
+		x.awaitClientReceives("abcd")
 	})
 }
 
-// TestEnginesAgreeOnDeaths: the server's connection ends, properly or with a reset, at each
-// point of an exchange.
+// TestEnginesAgreeOnDeaths closes or resets the backend's connection at each point of an exchange.
 func TestEnginesAgreeOnDeaths(t *testing.T) {
 	t.Parallel()
 	points := []struct {
@@ -383,80 +383,80 @@ func TestEnginesAgreeOnDeaths(t *testing.T) {
 		{"PUT", " retry=connect", false},
 	} {
 		for _, p := range points {
-			agree(t, fmt.Sprintf("%s%s %s, reset %v", c.method, c.options, p.name, c.reset), c.options, func(x *talk) {
-				x.say(strings.Replace(headOnly, "POST", c.method, 1))
-				x.conn(0).gets(headEnd)
-				x.say(p.upload)
-				x.conn(0).gets(headEnd + p.upload) // a key in the head may have the same letters
-				x.conn(0).says(p.says)
+			checkEnginesAgree(t, fmt.Sprintf("%s%s %s, reset %v", c.method, c.options, p.name, c.reset), c.options, func(x *conversation) {
+				x.clientSends(strings.Replace(headOnly, "POST", c.method, 1))
+				x.conn(0).awaitReceives(headEnd)
+				x.clientSends(p.upload)
+				x.conn(0).awaitReceives(headEnd + p.upload) // an Idempotency-Key in the headers may contain the same letters
+				x.conn(0).sends(p.says)
 				if p.begins {
-					x.hear(p.says[:len("HTTP/1.1 ")])
-					x.hear(p.says[len(p.says)-2:])
+					x.awaitClientReceives(p.says[:len("HTTP/1.1 ")])
+					x.awaitClientReceives(p.says[len(p.says)-2:])
 				}
 				x.conn(0).quit(c.reset)
-				x.afterDeath(c.method, c.options, p.upload, p.says)
+				x.serveRetry(c.method, c.options, p.upload, p.says)
 			})
 		}
 	}
 }
 
-// afterDeath lets the second attempt succeed, if there is to be one.
-func (x *talk) afterDeath(method, options, upload, says string) {
+// serveRetry lets the second attempt succeed, if a retry is expected.
+func (x *conversation) serveRetry(method, options, upload, says string) {
 	again := says == "" && (method == "PUT" && options != " retry=connect" || options == " idempotency=key")
 	if again {
-		c := x.conn(1).gets(headEnd + upload)
+		c := x.conn(1).awaitReceives(headEnd + upload)
 		if len(upload) < 6 {
-			x.say("abcdef"[len(upload):])
-			c.gets("abcdef")
+			x.clientSends("abcdef"[len(upload):])
+			c.awaitReceives("abcdef")
 		}
-		c.says(hello)
+		c.sends(hello)
 	}
-	x.hear(headEnd)
+	x.awaitClientReceives(headEnd)
 }
 
 // TestEnginesAgreeOnTables plays the cases of the other tests.
 func TestEnginesAgreeOnTables(t *testing.T) {
 	t.Parallel()
 	for _, c := range exchanges {
-		agree(t, "request: "+c.name, "", func(x *talk) {
-			x.say(c.request)
+		checkEnginesAgree(t, "request: "+c.name, "", func(x *conversation) {
+			x.clientSends(c.request)
 			if c.server != "" {
 				_, body, _ := strings.Cut(c.server, headEnd)
-				x.conn(0).gets(headEnd + body).says(hello)
+				x.conn(0).awaitReceives(headEnd + body).sends(hello)
 			}
-			x.hear(headEnd)
+			x.awaitClientReceives(headEnd)
 		})
 	}
-	const once = " retry=connect" // the server answers only one request
-	for _, c := range answers {
+	const once = " retry=connect" // the backend answers only one request
+	for _, c := range responseCases {
 		if c.reset {
 			continue
 		}
-		agree(t, "response: "+c.name, once, func(x *talk) {
+		checkEnginesAgree(t, "response: "+c.name, once, func(x *conversation) {
 			version, field, _ := strings.Cut(c.version, "+")
 			if strings.HasSuffix(c.version, "+") {
 				field = "Connection: keep-alive\r\n"
 			}
-			x.say(c.method + " / HTTP/" + version + "\r\nHost: h\r\n" + field + "\r\n")
-			x.conn(0).gets(headEnd).says(c.server).quit(false)
-			x.hear(headEnd)
+			x.clientSends(c.method + " / HTTP/" + version + "\r\nHost: h\r\n" + field + "\r\n")
+			x.conn(0).awaitReceives(headEnd).sends(c.server).quit(false)
+			x.awaitClientReceives(headEnd)
 		})
 	}
 	for _, c := range rawRequests {
-		agree(t, "raw request: "+c.name, "", func(x *talk) {
-			x.say(c.raw)
+		checkEnginesAgree(t, "raw request: "+c.name, "", func(x *conversation) {
+			x.clientSends(c.raw)
 			if c.status == "200" {
 				_, body, _ := strings.Cut(c.raw, headEnd)
-				x.conn(0).gets(headEnd + body).says(hello)
+				x.conn(0).awaitReceives(headEnd + body).sends(hello)
 			}
-			x.hear(headEnd)
+			x.awaitClientReceives(headEnd)
 		})
 	}
 	for _, c := range rawResponses {
-		agree(t, "raw response: "+c.name, once, func(x *talk) {
-			x.say(c.method + " / HTTP/" + c.version + "\r\nHost: a\r\n\r\n")
-			x.conn(0).gets(headEnd).says(c.raw).quit(false)
-			x.hear(headEnd)
+		checkEnginesAgree(t, "raw response: "+c.name, once, func(x *conversation) {
+			x.clientSends(c.method + " / HTTP/" + c.version + "\r\nHost: a\r\n\r\n")
+			x.conn(0).awaitReceives(headEnd).sends(c.raw).quit(false)
+			x.awaitClientReceives(headEnd)
 		})
 	}
 }

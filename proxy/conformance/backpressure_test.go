@@ -16,13 +16,13 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// flood is a script that sends bodies as fast as the proxy reads them. The path is the length, and sent
-// counts the bytes.
+// flood is a script that sends bodies as fast as the proxy reads them. The request path gives the
+// length, and sent counts the bytes.
 func flood(sent *atomic.Int64) script {
 	return func(c net.Conn, r *bufio.Reader, _ int) {
 		part := make([]byte, 64<<10)
 		for {
-			head, err := readHead(r)
+			head, err := readHeaders(r)
 			if err != nil {
 				return
 			}
@@ -40,7 +40,7 @@ func flood(sent *atomic.Int64) script {
 	}
 }
 
-// largeBody returns a size that is several times what the connections between a client and a server buffer.
+// largeBody returns a size that is several times what the connections between a client and a backend buffer.
 // Allocations for such a body are counted only on real sockets: a simulated connection copies each write.
 func largeBody(t *testing.T) int64 {
 	if testkit.Simulated(t) {
@@ -49,9 +49,11 @@ func largeBody(t *testing.T) int64 {
 	return 64 << 20
 }
 
-// TestSlowReaderSlowsTheServer: a client that does not read makes the proxy stop reading from the server,
+// TestSlowReaderSlowsTheServer: a client that does not read makes the proxy stop reading from the backend,
 // instead of buffering the response, and gets everything once it reads.
-func TestSlowReaderSlowsTheServer(t *testing.T) { alone(t, testSlowReaderSlowsTheServer) }
+func TestSlowReaderSlowsTheServer(t *testing.T) {
+	onBothEnginesSerially(t, testSlowReaderSlowsTheServer)
+}
 
 func testSlowReaderSlowsTheServer(t *testing.T, k engine) {
 	var sent atomic.Int64
@@ -59,8 +61,8 @@ func testSlowReaderSlowsTheServer(t *testing.T, k engine) {
 	e.allUp(1)
 	size := largeBody(t)
 	p := e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", size))
-	p.head()
-	// The server is stopped when the buffers of the sockets are full.
+	p.readHeaders()
+	// The backend is stopped when the buffers of the sockets are full.
 	last := int64(-1)
 	testkit.Eventually(t, "the server to be stopped", func() bool {
 		time.Sleep(50 * time.Millisecond)
@@ -83,13 +85,13 @@ func testSlowReaderSlowsTheServer(t *testing.T, k engine) {
 		t.Errorf("%d bytes allocated for %d", grown, size)
 	}
 	p.send("GET /3 HTTP/1.1\r\nHost: h\r\n\r\n") // the connection still works
-	if head := p.head(); status(head) != "200" {
+	if head := p.readHeaders(); status(head) != "200" {
 		t.Error(head)
 	}
 }
 
-// TestServerStopsReading: a server that neither reads the request body nor answers costs the client the body
-// time, and then a 504.
+// TestServerStopsReading: if a backend neither reads the request body nor responds, the client gets
+// 504 after Timeouts.Body.
 func TestServerStopsReading(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) { testServerStopsReading(t, goroutines) })
 }
@@ -99,7 +101,7 @@ func testServerStopsReading(t *testing.T, k engine) {
 	e := k.start(t, func(c *exchange.Config) {
 		c.Timeouts.Body, c.Timeouts.Response = time.Second, time.Second
 	}, backend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
-		_, _ = readHead(r)
+		_, _ = readHeaders(r)
 		<-hang
 	}))
 	t.Cleanup(func() { close(hang) })
@@ -107,7 +109,7 @@ func testServerStopsReading(t *testing.T, k engine) {
 	p := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000000\r\n\r\n")
 	began := time.Now()
 	go func() { _, _ = io.Copy(p, zeros{}) }()
-	if head := p.head(); status(head) != "504" || !strings.Contains(head, "Connection: close\r\n") {
+	if head := p.readHeaders(); status(head) != "504" || !strings.Contains(head, "Connection: close\r\n") {
 		t.Error(head)
 	}
 	// Without raw system calls, the proxy learns only at the timeout whether its last write was partial. If so,
@@ -122,8 +124,9 @@ func testServerStopsReading(t *testing.T, k engine) {
 	}
 }
 
-// TestClientStopsReading: a client that does not read a response is disconnected after the body time.
-func TestClientStopsReading(t *testing.T) { every(t, testClientStopsReading) }
+// TestClientStopsReading: a client that does not read its response is disconnected after
+// Timeouts.Body.
+func TestClientStopsReading(t *testing.T) { onEveryEngine(t, testClientStopsReading) }
 
 func testClientStopsReading(t *testing.T, k engine) {
 	var sent atomic.Int64
@@ -131,7 +134,7 @@ func testClientStopsReading(t *testing.T, k engine) {
 	e.allUp(1)
 	began := time.Now()
 	p := e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", int64(1)<<40))
-	p.head()
+	p.readHeaders()
 	if r := <-e.records; r.End != exchange.EndClientStall || r.Status != 200 {
 		t.Errorf("recorded %d %q", r.Status, r.End)
 	}
@@ -139,14 +142,14 @@ func testClientStopsReading(t *testing.T, k engine) {
 	testkit.Eventually(t, "the slot to be free", func() bool { return e.set.Servers()[0].View().Active == 0 })
 }
 
-// TestBothDirectionsAtOnce: a server that echoes a body while it still comes must not lead to a
-// deadlock.
-func TestBothDirectionsAtOnce(t *testing.T) { every(t, testBothDirectionsAtOnce) }
+// TestBothDirectionsAtOnce: a backend that echoes a body while it is still arriving must not cause
+// a deadlock.
+func TestBothDirectionsAtOnce(t *testing.T) { onEveryEngine(t, testBothDirectionsAtOnce) }
 
 func testBothDirectionsAtOnce(t *testing.T, k engine) {
 	const size = 8 << 20
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		head, err := readHead(r)
+		head, err := readHeaders(r)
 		if err != nil {
 			return
 		}
@@ -157,7 +160,7 @@ func testBothDirectionsAtOnce(t *testing.T, k engine) {
 	e.allUp(1)
 	p := e.dial().send(fmt.Sprintf("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n", size))
 	go func() { _, _ = io.Copy(p, io.LimitReader(zeros{}, size)) }()
-	if head := p.head(); status(head) != "200" {
+	if head := p.readHeaders(); status(head) != "200" {
 		t.Fatal(head)
 	}
 	if n, err := io.CopyN(io.Discard, p.r, size); n != size || err != nil {
@@ -165,15 +168,15 @@ func testBothDirectionsAtOnce(t *testing.T, k engine) {
 	}
 }
 
-// TestClientGoneDuringDownload: the server's connection ends with the client's.
-func TestClientGoneDuringDownload(t *testing.T) { every(t, testClientGoneDuringDownload) }
+// TestClientGoneDuringDownload: the backend connection is closed when the client leaves.
+func TestClientGoneDuringDownload(t *testing.T) { onEveryEngine(t, testClientGoneDuringDownload) }
 
 func testClientGoneDuringDownload(t *testing.T, k engine) {
 	var sent atomic.Int64
 	e := k.start(t, nil, backend(t, flood(&sent)))
 	e.allUp(1)
 	p := e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", int64(1)<<40))
-	p.head()
+	p.readHeaders()
 	_ = p.SetLinger(0)
 	_ = p.Close()
 	if r := <-e.records; r.End != exchange.EndClientGone || r.Status != 200 {
@@ -185,20 +188,20 @@ func testClientGoneDuringDownload(t *testing.T, k engine) {
 	}
 }
 
-// TestServerByName: a server may have a host name in place of an address.
-func TestServerByName(t *testing.T) { both(t, testServerByName) }
+// TestServerByName: a backend may have a host name in place of an address.
+func TestServerByName(t *testing.T) { onBothEngines(t, testServerByName) }
 
 func testServerByName(t *testing.T, k engine) {
 	_, port, _ := net.SplitHostPort(backend(t, replies(hello)))
 	e := k.start(t, nil, "localhost:"+port)
 	e.allUp(1)
-	if head := e.dial().send("GET / HTTP/1.1\r\nHost: h\r\n\r\n").head(); status(head) != "200" {
+	if head := e.dial().send("GET / HTTP/1.1\r\nHost: h\r\n\r\n").readHeaders(); status(head) != "200" {
 		t.Error(head)
 	}
 }
 
-// TestConnectTimeout: when a server neither accepts nor refuses the connection, the request goes to
-// another one after the configured time.
+// TestConnectTimeout: if a backend neither accepts nor refuses the connection, the request goes to
+// another backend after the connect timeout.
 func TestConnectTimeout(t *testing.T) { testkit.Simulate(t, testConnectTimeout) }
 
 func testConnectTimeout(t *testing.T) {
@@ -208,7 +211,7 @@ func testConnectTimeout(t *testing.T) {
 	e.allUp(2)
 	testkit.Network(t).Partition("127.0.0.1", "10.0.0.2")
 	began := time.Now()
-	head := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n").head()
+	head := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n").readHeaders()
 	checkElapsed(t, began, timeout)
 	if r := <-e.records; status(head) != "200" || r.Retries != 1 || r.Redispatches != 1 {
 		t.Errorf("got %q after %d retries", head, r.Retries)
@@ -219,14 +222,14 @@ func testConnectTimeout(t *testing.T) {
 }
 
 // TestFairQueue: requests get free slots in the order in which they came.
-func TestFairQueue(t *testing.T) { both(t, testFairQueue) }
+func TestFairQueue(t *testing.T) { onBothEngines(t, testFairQueue) }
 
 func testFairQueue(t *testing.T, k engine) {
 	next := make(chan struct{})
 	served := make(chan string, 20)
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			head, err := readHead(r)
+			head, err := readHeaders(r)
 			if err != nil {
 				return
 			}
@@ -237,7 +240,7 @@ func testFairQueue(t *testing.T, k engine) {
 	})+" maxconn=1")
 	t.Cleanup(func() { close(next) })
 	e.allUp(1)
-	var peers []*peer
+	var peers []*rawClient
 	for i := range 8 {
 		peers = append(peers, e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", i)))
 		testkit.Eventually(t, "the request to wait", func() bool { return e.set.Waiting() == max(i, 0) && (i > 0 || len(served) == 1) })
@@ -247,20 +250,20 @@ func testFairQueue(t *testing.T, k engine) {
 			t.Errorf("%s was served as number %d", got, i)
 		}
 		next <- struct{}{}
-		if head := p.head(); status(head) != "200" {
+		if head := p.readHeaders(); status(head) != "200" {
 			t.Error(head)
 		}
 	}
 }
 
 // TestWaitingClientLeaves: a client that disconnects while it waits does not keep a slot from others.
-func TestWaitingClientLeaves(t *testing.T) { every(t, testWaitingClientLeaves) }
+func TestWaitingClientLeaves(t *testing.T) { onEveryEngine(t, testWaitingClientLeaves) }
 
 func testWaitingClientLeaves(t *testing.T, k engine) {
 	next := make(chan struct{})
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			if _, err := readHead(r); err != nil {
+			if _, err := readHeaders(r); err != nil {
 				return
 			}
 			<-next
@@ -279,22 +282,22 @@ func testWaitingClientLeaves(t *testing.T, k engine) {
 	_ = gone.SetLinger(0)
 	_ = gone.Close()
 	next <- struct{}{}
-	first.head()
-	answer() // also the second one, if its engine did not notice the end
-	if head := last.head(); status(head) != "200" {
+	first.readHeaders()
+	answer() // the abandoned request too, if the engine did not notice that its client left
+	if head := last.readHeaders(); status(head) != "200" {
 		t.Error(head)
 	}
 }
 
 // TestEventsPassAtOnce: each part of a response reaches the client at once, however the response is
-// framed. The server sends an event only when the client has got the one before.
-func TestEventsPassAtOnce(t *testing.T) { every(t, testEventsPassAtOnce) }
+// framed. The backend sends an event only after the client has received the previous event.
+func TestEventsPassAtOnce(t *testing.T) { onEveryEngine(t, testEventsPassAtOnce) }
 
 func testEventsPassAtOnce(t *testing.T, k engine) {
 	for _, framed := range []string{"Transfer-Encoding: chunked\r\n", "Content-Length: 50\r\n", ""} {
 		seen := make(chan struct{})
 		e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-			if _, err := readHead(r); err != nil {
+			if _, err := readHeaders(r); err != nil {
 				return
 			}
 			_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n"+framed+"\r\n")
@@ -309,7 +312,7 @@ func testEventsPassAtOnce(t *testing.T, k engine) {
 		}))
 		e.allUp(1)
 		p := e.dial().send("GET / HTTP/1.1\r\nHost: h\r\n\r\n")
-		if head := p.head(); status(head) != "200" {
+		if head := p.readHeaders(); status(head) != "200" {
 			t.Fatal(head)
 		}
 		for range 5 {
@@ -317,7 +320,7 @@ func testEventsPassAtOnce(t *testing.T, k engine) {
 			if !strings.Contains(framed, "Length") {
 				size += len("a\r\n\r\n")
 			}
-			if got := p.body(size); !strings.Contains(got, "data: xxx\n") {
+			if got := p.readBody(size); !strings.Contains(got, "data: xxx\n") {
 				t.Errorf("%q: event %q", framed, got)
 			}
 			seen <- struct{}{}

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// BenchmarkGet sends GETs over one connection and reports the processor time that the whole process
-// needs for each, client and server included. Unlike elapsed time it hardly depends on the load of
-// the machine.
+// BenchmarkGet sends GETs over one connection, and reports the CPU time of the entire process for
+// each, including the client and the backend. Unlike elapsed time, this hardly depends on the load
+// of the machine.
 func BenchmarkGet(b *testing.B) {
 	for _, k := range []engine{goroutines, loops} {
 		b.Run(string(k), func(b *testing.B) { benchmarkGet(b, k) })
@@ -35,17 +35,17 @@ func benchmarkGet(b *testing.B, k engine) {
 	p := e.dial()
 	_ = p.SetDeadline(time.Time{})
 	request, buf := []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n"), make([]byte, 4096)
-	before := processorTime()
+	before := cpuTime()
 	for b.Loop() {
 		_, _ = p.Write(request)
 		if n, err := p.Read(buf); err != nil || !bytes.HasSuffix(buf[:n], []byte("hello")) {
 			b.Fatalf("%q %v", buf[:n], err)
 		}
 	}
-	b.ReportMetric(float64(processorTime()-before)/float64(b.N), "cpu-ns/op")
+	b.ReportMetric(float64(cpuTime()-before)/float64(b.N), "cpu-ns/op")
 }
 
-func processorTime() time.Duration {
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())

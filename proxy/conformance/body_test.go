@@ -17,12 +17,12 @@ import (
 	"pingd/proxy/exchange"
 )
 
-func TestContinue(t *testing.T) { every(t, testContinue) }
+func TestContinue(t *testing.T) { onEveryEngine(t, testContinue) }
 
 func testContinue(t *testing.T, k engine) {
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for { // a closed connection could fail the next POST
-			head, err := readHead(r)
+			head, err := readHeaders(r)
 			if err != nil {
 				return
 			}
@@ -37,34 +37,34 @@ func testContinue(t *testing.T, k engine) {
 		}
 	}))
 	p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n")
-	if head := p.head(); status(head) != "100" {
+	if head := p.readHeaders(); status(head) != "100" {
 		t.Fatal(head)
 	}
 	p.send("abc")
-	if head := p.head(); status(head) != "200" {
+	if head := p.readHeaders(); status(head) != "200" {
 		t.Fatal(head)
 	}
 	p = e.dial().send("POST /no HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n")
-	if head := p.head(); status(head) != "417" || !strings.Contains(head, "Connection: close") {
+	if head := p.readHeaders(); status(head) != "417" || !strings.Contains(head, "Connection: close") {
 		t.Fatal(head)
 	}
-	_, _ = p.rest()
+	_, _ = p.readToEnd()
 }
 
-func TestEarlyResponse(t *testing.T) { every(t, testEarlyResponse) }
+func TestEarlyResponse(t *testing.T) { onEveryEngine(t, testEarlyResponse) }
 
 func testEarlyResponse(t *testing.T, k engine) {
-	e := k.start(t, nil, backend(t, early("HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\nConnection: close\r\n\r\nbig")))
+	e := k.start(t, nil, backend(t, respondEarly("HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\nConnection: close\r\n\r\nbig")))
 	p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100000000\r\n\r\n")
 	go func() { _, _ = io.Copy(p, io.LimitReader(zeros{}, 4<<20)) }()
-	if head := p.head(); status(head) != "413" || !strings.Contains(head, "Connection: close") || p.body(3) != "big" {
+	if head := p.readHeaders(); status(head) != "413" || !strings.Contains(head, "Connection: close") || p.readBody(3) != "big" {
 		t.Error(head)
 	}
 }
 
-// refuser is a connection whose server has answered the head and closed: writes fail after the first
-// ones, and only then the answer can be read.
-type refuser struct {
+// earlyCloseConn is a connection to a backend that has responded to the request headers and closed.
+// The first writes succeed, later writes fail, and only then can the response be read.
+type earlyCloseConn struct {
 	net.Conn
 	answer *strings.Reader
 	broken chan struct{} // closed by the first failed write
@@ -73,7 +73,7 @@ type refuser struct {
 	once   sync.Once
 }
 
-func (r *refuser) Write(p []byte) (int, error) {
+func (r *earlyCloseConn) Write(p []byte) (int, error) {
 	if r.writes.Add(1) <= r.after {
 		return len(p), nil
 	}
@@ -81,7 +81,7 @@ func (r *refuser) Write(p []byte) (int, error) {
 	return 0, &net.OpError{Op: "write", Net: "tcp", Err: syscall.EPIPE}
 }
 
-func (r *refuser) Read(p []byte) (int, error) {
+func (r *earlyCloseConn) Read(p []byte) (int, error) {
 	<-r.broken
 	if r.answer.Len() > 0 {
 		return r.answer.Read(p)
@@ -89,14 +89,14 @@ func (r *refuser) Read(p []byte) (int, error) {
 	return 0, &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET}
 }
 
-func (r *refuser) Close() error {
+func (r *earlyCloseConn) Close() error {
 	r.once.Do(func() { close(r.broken) })
 	return r.Conn.Close()
 }
 
-// TestAnswerBeforeFailedWrite: a response that has arrived reaches the client even if writing the
-// request, its head or its body, failed.
-func TestAnswerBeforeFailedWrite(t *testing.T) {
+// TestResponseBeforeFailedWrite: a response that has arrived reaches the client even if writing the
+// request headers or body has failed.
+func TestResponseBeforeFailedWrite(t *testing.T) {
 	const answer = "HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\n\r\nbig"
 	for _, c := range []struct {
 		name, answer, want string
@@ -115,26 +115,26 @@ func TestAnswerBeforeFailedWrite(t *testing.T) {
 				if err != nil {
 					return nil, err
 				}
-				return &refuser{Conn: conn, answer: strings.NewReader(c.answer), broken: make(chan struct{}), after: c.after}, nil
+				return &earlyCloseConn{Conn: conn, answer: strings.NewReader(c.answer), broken: make(chan struct{}), after: c.after}, nil
 			}, checks)
 			p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n")
 			testkit.Eventually(t, "the head at the backend", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
 			_, _ = p.Write([]byte("more")) // may be refused already
-			head := p.head()
+			head := p.readHeaders()
 			if status(head) != c.want || !strings.Contains(head, "Connection: close\r\n") {
 				t.Fatal(head)
 			}
-			if c.want == "413" && p.body(3) != "big" {
+			if c.want == "413" && p.readBody(3) != "big" {
 				t.Error("body lost")
 			}
 			_ = p.CloseWrite()
-			_, _ = p.rest()
+			_, _ = p.readToEnd()
 		})
 	}
 }
 
-// TestHalfSentRequestEndsTheConnection: a backend that answers before it has read all of a request
-// would take the next one for the rest of the first.
+// TestHalfSentRequestEndsTheConnection: a backend that responds before it has read the complete
+// request would mistake the next request for the rest of the first.
 func TestHalfSentRequestEndsTheConnection(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		e := goroutines.startDialing(t, func(ctx context.Context, addr string) (net.Conn, error) {
@@ -142,14 +142,14 @@ func TestHalfSentRequestEndsTheConnection(t *testing.T) {
 			if err != nil {
 				return nil, err
 			}
-			return &refuser{Conn: conn, answer: strings.NewReader(hello), broken: make(chan struct{})}, nil
+			return &earlyCloseConn{Conn: conn, answer: strings.NewReader(hello), broken: make(chan struct{})}, nil
 		}, backend(t, func(net.Conn, *bufio.Reader, int) {}))
 		p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx")
-		if head := p.head(); status(head) != "200" || !strings.Contains(head, "Connection: close\r\n") || p.body(5) != "hello" {
+		if head := p.readHeaders(); status(head) != "200" || !strings.Contains(head, "Connection: close\r\n") || p.readBody(5) != "hello" {
 			t.Fatal(head)
 		}
 		_ = p.CloseWrite()
-		p.closed()
+		p.expectClosed()
 		if r := <-e.records; r.End != exchange.EndEarly {
 			t.Errorf("recorded as %q", r.End)
 		}
@@ -163,12 +163,14 @@ type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
-func TestUploadStreamsInConstantMemory(t *testing.T) { alone(t, testUploadStreamsInConstantMemory) }
+func TestUploadStreamsInConstantMemory(t *testing.T) {
+	onBothEnginesSerially(t, testUploadStreamsInConstantMemory)
+}
 
 func testUploadStreamsInConstantMemory(t *testing.T, k engine) {
 	var got atomic.Int64
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		head, _ := readHead(r)
+		head, _ := readHeaders(r)
 		buf := make([]byte, 32<<10)
 		for left := contentLength(head); left > 0; {
 			n, err := r.Read(buf[:min(left, int64(len(buf)))])
@@ -189,7 +191,7 @@ func testUploadStreamsInConstantMemory(t *testing.T, k engine) {
 	if _, err := io.Copy(p, io.LimitReader(zeros{}, size-1)); err != nil {
 		t.Fatal(err)
 	}
-	if head := p.head(); status(head) != "200" || got.Load() != size {
+	if head := p.readHeaders(); status(head) != "200" || got.Load() != size {
 		t.Fatalf("%q after %d bytes", head, got.Load())
 	}
 	runtime.ReadMemStats(&after)
@@ -198,12 +200,12 @@ func testUploadStreamsInConstantMemory(t *testing.T, k engine) {
 	}
 }
 
-func TestClientGoneDuringUpload(t *testing.T) { every(t, testClientGoneDuringUpload) }
+func TestClientGoneDuringUpload(t *testing.T) { onEveryEngine(t, testClientGoneDuringUpload) }
 
 func testClientGoneDuringUpload(t *testing.T, k engine) {
 	ended := make(chan error, 1)
 	e := k.start(t, nil, backend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
-		_, _ = readHead(r)
+		_, _ = readHeaders(r)
 		_, err := io.Copy(io.Discard, r)
 		ended <- err
 	}))

@@ -22,8 +22,8 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// compressing starts an engine that compresses responses, with one backend.
-func compressing(t *testing.T, o compress.Options, do script) *env {
+// startCompressing starts an engine that compresses responses, with one backend.
+func startCompressing(t *testing.T, o compress.Options, do script) *env {
 	t.Helper()
 	return goroutines.start(t, func(c *exchange.Config) {
 		var err error
@@ -38,7 +38,7 @@ const (
 	htmlHead = "HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n"
 )
 
-// eachCoding runs a test for each coding, with a request that accepts it alone.
+// eachCoding runs a test for each content coding, with a request that accepts only that coding.
 func eachCoding(t *testing.T, test func(t *testing.T, o compress.Options, request string)) {
 	for _, c := range []compress.Coding{compress.Gzip, compress.Brotli, compress.Zstd} {
 		t.Run(c.String(), func(t *testing.T) {
@@ -63,8 +63,8 @@ func decoder(resp *http.Response) (io.Reader, error) {
 // chunk returns text as a chunk.
 func chunk(text string) string { return fmt.Sprintf("%x\r\n%s\r\n", len(text), text) }
 
-// unpack reads a compressed response and decompresses its body.
-func (p *peer) unpack() (*http.Response, string, error) {
+// readCompressed reads a compressed response and decompresses its body.
+func (p *rawClient) readCompressed() (*http.Response, string, error) {
 	p.t.Helper()
 	resp, err := http.ReadResponse(p.r, nil)
 	if err != nil {
@@ -83,8 +83,8 @@ func (p *peer) unpack() (*http.Response, string, error) {
 	return resp, string(text), errors.Join(err, zerr)
 }
 
-// TestCompressed: however the server frames a body, the client gets all of it compressed, the head is
-// right, and the connection is kept.
+// TestCompressed: however the backend frames a body, the client gets all of it compressed, with the
+// right headers, and the connection is kept.
 func TestCompressed(t *testing.T) {
 	text := strings.Repeat("All work and no play makes Jack a dull boy. ", 5000)
 	half := len(text) / 3
@@ -110,12 +110,12 @@ func TestCompressed(t *testing.T) {
 			}
 			do := replies(raw)
 			if c.closes {
-				do = once(raw)
+				do = respondOnce(raw)
 			}
-			e := compressing(t, compress.Options{}, do)
+			e := startCompressing(t, compress.Options{}, do)
 			p := e.dial()
 			for range 3 {
-				resp, got, err := p.send(wantGzip).unpack()
+				resp, got, err := p.send(wantGzip).readCompressed()
 				h := resp.Header
 				if err != nil || got != text {
 					t.Fatalf("%d of %d bytes, %v", len(got), len(text), err)
@@ -143,9 +143,9 @@ func TestCompressed(t *testing.T) {
 func TestCompressedInPieces(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		raw := htmlHead + "Transfer-Encoding: chunked\r\n\r\n" + chunk("hello ") + "5;a=\"b\"\r\nworld\r\n0\r\nX-Sum: 7\r\n\r\n"
-		e := compressing(t, compress.Options{}, func(c net.Conn, r *bufio.Reader, _ int) {
+		e := startCompressing(t, compress.Options{}, func(c net.Conn, r *bufio.Reader, _ int) {
 			for {
-				if _, err := readHead(r); err != nil {
+				if _, err := readHeaders(r); err != nil {
 					return
 				}
 				for i := range raw {
@@ -157,7 +157,7 @@ func TestCompressedInPieces(t *testing.T) {
 		})
 		p := e.dial()
 		for range 3 {
-			resp, got, err := p.send(wantGzip).unpack()
+			resp, got, err := p.send(wantGzip).readCompressed()
 			if err != nil || got != "hello world" || resp.Trailer.Get("X-Sum") != "7" {
 				t.Errorf("%q, %v, %v", got, resp.Trailer, err)
 			}
@@ -165,7 +165,7 @@ func TestCompressedInPieces(t *testing.T) {
 	})
 }
 
-// TestCompressedStream: everything that a server has sent reaches the client, even if the server then
+// TestCompressedStream: everything that a backend has sent reaches the client, even if the backend then
 // stays silent.
 func TestCompressedStream(t *testing.T) {
 	eachCoding(t, func(t *testing.T, o compress.Options, request string) {
@@ -175,8 +175,8 @@ func TestCompressedStream(t *testing.T) {
 
 func testCompressedStream(t *testing.T, o compress.Options, request string) {
 	next := make(chan struct{})
-	e := compressing(t, o, func(c net.Conn, r *bufio.Reader, _ int) {
-		_, _ = readHead(r)
+	e := startCompressing(t, o, func(c net.Conn, r *bufio.Reader, _ int) {
+		_, _ = readHeaders(r)
 		_, _ = io.WriteString(c, htmlHead+"Transfer-Encoding: chunked\r\n\r\n")
 		for i := range 5 {
 			<-next
@@ -185,7 +185,7 @@ func testCompressedStream(t *testing.T, o compress.Options, request string) {
 		_, _ = io.WriteString(c, "0\r\n\r\n")
 	})
 	p := e.dial().send(request)
-	resp, err := http.ReadResponse(p.r, nil) // the head does not wait for a body
+	resp, err := http.ReadResponse(p.r, nil) // the headers are sent without waiting for the body
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,8 +208,8 @@ func testCompressedStream(t *testing.T, o compress.Options, request string) {
 	}
 }
 
-// TestCompressedAndCut: for a truncated body the client gets neither the end of the chunks nor that of
-// the compressed data.
+// TestCompressedAndCut: if the body is truncated, the client gets neither the last chunk nor the
+// end of the compressed stream.
 func TestCompressedAndCut(t *testing.T) { eachCoding(t, testCompressedAndCut) }
 
 func testCompressedAndCut(t *testing.T, o compress.Options, request string) {
@@ -225,8 +225,8 @@ func testCompressedAndCut(t *testing.T, o compress.Options, request string) {
 		"no body":    "Content-Length: 5000\r\n\r\n",
 	} {
 		runCase(t, name, func(t *testing.T) {
-			e := compressing(t, o, once(htmlHead+raw))
-			rest, _ := e.dial().send(request).rest()
+			e := startCompressing(t, o, respondOnce(htmlHead+raw))
+			rest, _ := e.dial().send(request).readToEnd()
 			_, body, ok := strings.Cut(rest, "\r\n\r\n")
 			if !strings.HasPrefix(rest, "HTTP/1.1 200") || !ok || strings.HasSuffix(body, "0\r\n\r\n") {
 				t.Fatalf("%.200q ... %q", rest, rest[max(0, len(rest)-20):])
@@ -249,7 +249,7 @@ func testCompressedAndCut(t *testing.T, o compress.Options, request string) {
 			if err == nil {
 				n, err = io.Copy(io.Discard, z)
 			}
-			if err == nil && (n > 0 || resp.Header.Get("Content-Encoding") != "zstd") { // no frame is valid Zstandard
+			if err == nil && (n > 0 || resp.Header.Get("Content-Encoding") != "zstd") { // empty input is valid Zstandard
 				t.Error("the compressed data looks complete")
 			}
 			testkit.Eventually(t, "the record", func() bool { return len(e.records) == 1 })
@@ -263,8 +263,8 @@ func testCompressedAndCut(t *testing.T, o compress.Options, request string) {
 // TestInvalidFirstChunk: before anything has been sent the client can still get a 502.
 func TestInvalidFirstChunk(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		e := compressing(t, compress.Options{}, once(htmlHead+"Transfer-Encoding: chunked\r\n\r\nzz\r\n"))
-		if head := e.dial().send(wantGzip).head(); status(head) != "502" {
+		e := startCompressing(t, compress.Options{}, respondOnce(htmlHead+"Transfer-Encoding: chunked\r\n\r\nzz\r\n"))
+		if head := e.dial().send(wantGzip).readHeaders(); status(head) != "502" {
 			t.Error(head)
 		}
 	})
@@ -284,32 +284,32 @@ func TestNotCompressed(t *testing.T) {
 		"not grammar": {"GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip;q=9\r\n\r\n", whole},
 	} {
 		runCase(t, name, func(t *testing.T) {
-			p := compressing(t, compress.Options{}, replies(c.response+"\r\n"+text)).dial()
+			p := startCompressing(t, compress.Options{}, replies(c.response+"\r\n"+text)).dial()
 			for range 1 + strings.Count(c.request, "HTTP/1.1") {
-				head := p.send(c.request).head()
-				if strings.Contains(head, "gzip") || strings.Contains(head, "W/") || !strings.Contains(head, "Content-Length: 5000\r\n") || p.body(5000) != text {
+				head := p.send(c.request).readHeaders()
+				if strings.Contains(head, "gzip") || strings.Contains(head, "W/") || !strings.Contains(head, "Content-Length: 5000\r\n") || p.readBody(5000) != text {
 					t.Fatal(head)
 				}
 			}
 		})
 	}
 	runCase(t, "HEAD", func(t *testing.T) {
-		p := compressing(t, compress.Options{}, replies(whole+"\r\n")).dial()
-		for range 2 { // the head alone, without a body that would be taken for the next response
-			if head := p.send(strings.Replace(wantGzip, "GET", "HEAD", 1)).head(); strings.Contains(head, "gzip") || !strings.Contains(head, "Content-Length: 5000\r\n") {
+		p := startCompressing(t, compress.Options{}, replies(whole+"\r\n")).dial()
+		for range 2 { // only headers: a body would be mistaken for the next response
+			if head := p.send(strings.Replace(wantGzip, "GET", "HEAD", 1)).readHeaders(); strings.Contains(head, "gzip") || !strings.Contains(head, "Content-Length: 5000\r\n") {
 				t.Fatal(head)
 			}
 		}
 	})
 }
 
-// TestCompressionLimit: when the allowed number of responses is being compressed, others pass
-// unchanged.
+// TestCompressionLimit: while the maximum number of responses is being compressed, further
+// responses are forwarded unchanged.
 func TestCompressionLimit(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		first, over := make(chan struct{}), make(chan struct{})
-		e := compressing(t, compress.Options{Streams: 1}, func(c net.Conn, r *bufio.Reader, _ int) {
-			head, _ := readHead(r)
+		e := startCompressing(t, compress.Options{Streams: 1}, func(c net.Conn, r *bufio.Reader, _ int) {
+			head, _ := readHeaders(r)
 			if strings.HasPrefix(head, "GET /slow") {
 				_, _ = io.WriteString(c, htmlHead+"\r\nbegun")
 				close(first)
@@ -321,13 +321,13 @@ func TestCompressionLimit(t *testing.T) {
 		t.Cleanup(func() { close(over) })
 		slow := e.dial().send(strings.Replace(wantGzip, "/ ", "/slow ", 1))
 		<-first
-		if head := slow.head(); !strings.Contains(head, "gzip") {
+		if head := slow.readHeaders(); !strings.Contains(head, "gzip") {
 			t.Fatal(head)
 		}
 		p := e.dial()
-		if head := p.send(wantGzip).head(); strings.Contains(head, "gzip") || !strings.Contains(head, "ETag: \"v1\"") || !strings.Contains(head, "Vary: Accept-Encoding") {
+		if head := p.send(wantGzip).readHeaders(); strings.Contains(head, "gzip") || !strings.Contains(head, "ETag: \"v1\"") || !strings.Contains(head, "Vary: Accept-Encoding") {
 			t.Error(head)
 		}
-		p.body(5000)
+		p.readBody(5000)
 	})
 }

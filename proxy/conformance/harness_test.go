@@ -36,9 +36,10 @@ import (
 
 func TestMain(m *testing.M) {
 	if testkit.E2E {
-		// Event loops count among Go's processors, see eventloop.Config: two for each test that runs at a time.
+		// Each busy event loop occupies a P (see eventloop.Config), so allow two for each
+		// concurrent test.
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 16)
-		_ = flag.Set("test.parallel", "8") // most tests wait; an argument has precedence
+		_ = flag.Set("test.parallel", "8") // most tests only wait; a command-line flag overrides this
 	}
 	goleak.VerifyTestMain(m)
 }
@@ -47,8 +48,8 @@ func TestMain(m *testing.M) {
 // number of connections before it.
 type script func(c net.Conn, r *bufio.Reader, n int)
 
-// backend starts a backend that runs do for each connection, and returns its address. do is not called
-// for health checks, connections on which nothing is sent.
+// backend starts a backend that runs do for each connection, and returns its address. do is not
+// called for health checks, which are connections on which nothing is sent.
 func backend(t testing.TB, do script) string {
 	t.Helper()
 	addr, _ := killableBackend(t, listen(t), do)
@@ -90,8 +91,8 @@ func killableBackend(t testing.TB, ln net.Listener, do script) (addr string, kil
 	return ln.Addr().String(), kill
 }
 
-// readHead reads a head and returns it with its empty line.
-func readHead(r *bufio.Reader) (string, error) {
+// readHeaders reads a start line and headers, and returns them including the empty line.
+func readHeaders(r *bufio.Reader) (string, error) {
 	var head strings.Builder
 	for {
 		line, err := r.ReadString('\n')
@@ -102,11 +103,11 @@ func readHead(r *bufio.Reader) (string, error) {
 	}
 }
 
-// replies is a script that answers every request with raw. It does not read request bodies.
+// replies is a script that responds to every request with raw. It does not read request bodies.
 func replies(raw string) script {
 	return func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			if _, err := readHead(r); err != nil {
+			if _, err := readHeaders(r); err != nil {
 				return
 			}
 			if _, err := io.WriteString(c, raw); err != nil {
@@ -116,21 +117,22 @@ func replies(raw string) script {
 	}
 }
 
-// early is a script that answers before it has read the request's body, and closes the connection as
-// RFC 9112 section 9.6 requires: half-close, read the rest, close. If it closed at once, the kernel
-// would send a reset when more of the body comes, which can overtake the answer.
-func early(raw string) script {
+// respondEarly is a script that responds before it has read the request body. It closes the
+// connection as RFC 9112 section 9.6 requires: half-close, read the rest, close. If it closed at
+// once, the kernel would send a reset when more of the body arrives, and the reset could overtake
+// the response.
+func respondEarly(raw string) script {
 	return func(c net.Conn, r *bufio.Reader, n int) {
-		once(raw)(c, r, n)
+		respondOnce(raw)(c, r, n)
 		_ = c.(socket).CloseWrite()
 		_, _ = io.Copy(io.Discard, r)
 	}
 }
 
-// once is a script that answers the first request with raw and closes the connection.
-func once(raw string) script {
+// respondOnce is a script that responds to the first request with raw and closes the connection.
+func respondOnce(raw string) script {
 	return func(c net.Conn, r *bufio.Reader, _ int) {
-		if _, err := readHead(r); err == nil {
+		if _, err := readHeaders(r); err == nil {
 			_, _ = io.WriteString(c, raw)
 		}
 	}
@@ -138,8 +140,8 @@ func once(raw string) script {
 
 const hello = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"
 
-// heldFor is how long the proxy holds back a short response that is incomplete.
-const heldFor = 50 * time.Millisecond
+// holdBackTime is how long the proxy holds back a short response that is incomplete.
+const holdBackTime = 50 * time.Millisecond
 
 // engine names an engine and how clients connect to it.
 type engine string
@@ -164,25 +166,29 @@ func inBothTiers(test func(*testing.T, engine)) func(*testing.T, engine) {
 	return func(t *testing.T, k engine) { testkit.InBothTiers(t, func(t *testing.T) { test(t, k) }) }
 }
 
-// both runs test with both engines, in parallel with other tests.
-func both(t *testing.T, test func(*testing.T, engine)) { bothWithCases(t, inBothTiers(test)) }
+// onBothEngines runs test with both engines, in parallel with other tests.
+func onBothEngines(t *testing.T, test func(*testing.T, engine)) {
+	onBothEnginesWithCases(t, inBothTiers(test))
+}
 
-// alone is both for a test that measures memory, or keeps all processors busy.
-func alone(t *testing.T, test func(*testing.T, engine)) {
+// onBothEnginesSerially is onBothEngines for a test that measures memory or keeps all CPUs busy.
+func onBothEnginesSerially(t *testing.T, test func(*testing.T, engine)) {
 	eachEngine(t, inBothTiers(test), goroutines, loops)
 }
 
-// every runs test with both engines, and with event loops for TLS clients.
-func every(t *testing.T, test func(*testing.T, engine)) { everyWithCases(t, inBothTiers(test)) }
+// onEveryEngine runs test with both engines, and with event loops for TLS clients.
+func onEveryEngine(t *testing.T, test func(*testing.T, engine)) {
+	onEveryEngineWithCases(t, inBothTiers(test))
+}
 
-// bothWithCases is both for a test that does its work in calls of runCase.
-func bothWithCases(t *testing.T, test func(*testing.T, engine)) {
+// onBothEnginesWithCases is both for a test that does its work in calls of runCase.
+func onBothEnginesWithCases(t *testing.T, test func(*testing.T, engine)) {
 	t.Parallel()
 	eachEngine(t, test, goroutines, loops)
 }
 
-// everyWithCases is every for a test that does its work in calls of runCase.
-func everyWithCases(t *testing.T, test func(*testing.T, engine)) {
+// onEveryEngineWithCases is every for a test that does its work in calls of runCase.
+func onEveryEngineWithCases(t *testing.T, test func(*testing.T, engine)) {
 	t.Parallel()
 	eachEngine(t, test, goroutines, loops, secure)
 }
@@ -227,7 +233,7 @@ type env struct {
 	adopted atomic.Int64 // clients that loops handed over
 	secure  bool         // clients use TLS
 
-	multiplexed []*http.Transport // clients of HTTP/2
+	multiplexed []*http.Transport // HTTP/2 clients
 }
 
 // start runs an engine with these backends, in the notation of upstream.Parse, and waits for their first
@@ -243,7 +249,7 @@ func (k engine) startDialing(t testing.TB, dial func(context.Context, string) (n
 	return k.startWith(t, func(c *upstream.Config) { c.Dial = dial }, nil, values...)
 }
 
-// startWith is start with other settings of the set of backends.
+// startWith is like start, but lets tune change the configuration of the set of backends.
 func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func(*exchange.Config), values ...string) *env {
 	t.Helper()
 	ln := listenReserved(t)
@@ -344,10 +350,10 @@ func (e *env) update(values ...string) {
 	e.set.Update(list)
 }
 
-// closeKept waits until no request is under way and the proxy keeps no connection to a backend. The
-// backends must have closed their connections: event loops notice that, and the pool of the other engine
-// is emptied here.
-func (e *env) closeKept() {
+// closeIdleBackendConns waits until no request is in progress and the proxy has no idle backend
+// connection. The backends must have closed their connections. Event loops notice that by
+// themselves, and this function empties the pool of package perconn.
+func (e *env) closeIdleBackendConns() {
 	e.t.Helper()
 	for _, s := range e.set.Servers() {
 		testkit.Eventually(e.t, "the end of all connections to "+s.Name(), func() bool {
@@ -376,8 +382,8 @@ func closedGate(slots int) (gate *exchange.Gate, open func()) {
 	}
 }
 
-// peer is a client that sends and receives raw bytes.
-type peer struct {
+// rawClient is a client that sends and receives raw bytes.
+type rawClient struct {
 	t testing.TB
 	socket
 	r *bufio.Reader
@@ -419,12 +425,12 @@ var serverTLS = func() func(testing.TB) *tls.Config {
 	}
 }()
 
-// trusting is the TLS configuration of clients of serverTLS.
-var trusting = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // the certificate is made for these tests
+// clientTLS is the TLS configuration for clients of serverTLS.
+var clientTLS = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // the certificate is made for these tests
 
 // http2 returns a client that speaks HTTP/2, over TLS if the engine does.
 func (e *env) http2() *http.Transport {
-	tr := &http.Transport{DialContext: testkit.Dialer(e.t).DialContext, Protocols: new(http.Protocols), TLSClientConfig: trusting.Clone()}
+	tr := &http.Transport{DialContext: testkit.Dialer(e.t).DialContext, Protocols: new(http.Protocols), TLSClientConfig: clientTLS.Clone()}
 	tr.Protocols.SetUnencryptedHTTP2(!e.secure)
 	tr.Protocols.SetHTTP2(e.secure)
 	e.t.Cleanup(tr.CloseIdleConnections)
@@ -432,7 +438,7 @@ func (e *env) http2() *http.Transport {
 	return tr
 }
 
-// closeIdle ends the connections of all clients of HTTP/2.
+// closeIdle ends the connections of all HTTP/2 clients.
 func (e *env) closeIdle() {
 	for _, tr := range e.multiplexed {
 		tr.CloseIdleConnections()
@@ -454,12 +460,13 @@ func (e *env) connect() (socket, error) {
 		return nil, err
 	}
 	if tcp := c.(socket); e.secure {
-		return tlsSocket{tls.Client(tcp, trusting), tcp}, nil
+		return tlsSocket{tls.Client(tcp, clientTLS), tcp}, nil
 	}
 	return c.(socket), nil
 }
 
-// forwarded returns text, the expected request at a server, with the scheme that clients use.
+// forwarded returns text, the request that a backend is expected to receive, adjusted for the
+// scheme that clients use.
 func (e *env) forwarded(text string) string {
 	if e.secure {
 		return strings.ReplaceAll(text, "X-Forwarded-Proto: http\r\n", "X-Forwarded-Proto: https\r\n")
@@ -467,7 +474,7 @@ func (e *env) forwarded(text string) string {
 	return text
 }
 
-func (e *env) dial() *peer {
+func (e *env) dial() *rawClient {
 	e.t.Helper()
 	s, err := e.connect()
 	if err != nil {
@@ -475,10 +482,10 @@ func (e *env) dial() *peer {
 	}
 	_ = s.SetDeadline(time.Now().Add(testkit.Patience))
 	e.t.Cleanup(func() { _ = s.Close() })
-	return &peer{t: e.t, socket: s, r: bufio.NewReader(s)}
+	return &rawClient{t: e.t, socket: s, r: bufio.NewReader(s)}
 }
 
-func (p *peer) send(raw string) *peer {
+func (p *rawClient) send(raw string) *rawClient {
 	p.t.Helper()
 	if _, err := io.WriteString(p, raw); err != nil {
 		p.t.Fatal(err)
@@ -486,18 +493,18 @@ func (p *peer) send(raw string) *peer {
 	return p
 }
 
-// head reads a response head.
-func (p *peer) head() string {
+// readHeaders reads the status line and the headers of a response.
+func (p *rawClient) readHeaders() string {
 	p.t.Helper()
-	h, err := readHead(p.r)
+	h, err := readHeaders(p.r)
 	if err != nil {
 		p.t.Fatalf("head: %v after %q", err, h)
 	}
 	return h
 }
 
-// body reads n bytes.
-func (p *peer) body(n int) string {
+// readBody reads n bytes.
+func (p *rawClient) readBody(n int) string {
 	p.t.Helper()
 	b := make([]byte, n)
 	if m, err := io.ReadFull(p.r, b); err != nil {
@@ -506,8 +513,9 @@ func (p *peer) body(n int) string {
 	return string(b)
 }
 
-// rest reads up to the end of the connection, and returns an error unless it was a proper end.
-func (p *peer) rest() (string, error) {
+// readToEnd reads up to the end of the connection. It returns an error unless the close was
+// orderly.
+func (p *rawClient) readToEnd() (string, error) {
 	b, err := io.ReadAll(p.r)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		p.t.Fatalf("the connection stays open after %q", b)
@@ -515,10 +523,10 @@ func (p *peer) rest() (string, error) {
 	return string(b), err
 }
 
-// closed checks that the connection ends without more data.
-func (p *peer) closed() {
+// expectClosed checks that the connection ends without more data.
+func (p *rawClient) expectClosed() {
 	p.t.Helper()
-	if rest, err := p.rest(); rest != "" || err != nil {
+	if rest, err := p.readToEnd(); rest != "" || err != nil {
 		p.t.Errorf("rest %q, %v", rest, err)
 	}
 }

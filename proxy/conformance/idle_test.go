@@ -11,14 +11,14 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// TestLimitOfIdleConnections: a request that must not be sent again gets no connection that has been idle
-// for so long that the server may be closing it at this moment.
+// TestLimitOfIdleConnections: a request that cannot be retried does not get a connection that has
+// been idle for so long that the backend may be about to close it.
 func TestLimitOfIdleConnections(t *testing.T) {
-	both(t, func(t *testing.T, k engine) {
+	onBothEngines(t, func(t *testing.T, k engine) {
 		asked := make(chan int, 3) // the connections of the requests
 		e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, n int) {
 			for {
-				if _, err := readHead(r); err != nil {
+				if _, err := readHeaders(r); err != nil {
 					return
 				}
 				asked <- n
@@ -33,7 +33,7 @@ func TestLimitOfIdleConnections(t *testing.T) {
 				time.Sleep(upstream.SureFor)
 			}
 			p.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
-			if head := p.head(); status(head) != "200" || p.body(5) != "hello" {
+			if head := p.readHeaders(); status(head) != "200" || p.readBody(5) != "hello" {
 				t.Errorf("request %d got %q", i, head)
 			}
 			<-e.records // the connection is idle from now on at the latest

@@ -15,7 +15,7 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// stages of a response in which a client leaves: what the server has sent until then.
+// leavingAt lists the points at which a client leaves, by what the backend has sent until then.
 var leavingAt = []struct{ name, sent string }{
 	{"before the response", ""},
 	{"after an interim response", "HTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\n"},
@@ -23,8 +23,9 @@ var leavingAt = []struct{ name, sent string }{
 	{"between events of an old server", "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\none"},
 }
 
-// TestHalfClosedClient: a client that only ends its requests gets the whole response.
-func TestHalfClosedClient(t *testing.T) { everyWithCases(t, testHalfClosedClient) }
+// TestHalfClosedClient: a client that only closes its sending side still gets the complete
+// response.
+func TestHalfClosedClient(t *testing.T) { onEveryEngineWithCases(t, testHalfClosedClient) }
 
 func testHalfClosedClient(t *testing.T, k engine) {
 	const chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -39,7 +40,7 @@ func testHalfClosedClient(t *testing.T, k engine) {
 	} {
 		runCase(t, c.name, func(t *testing.T) {
 			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
-				_, _ = readHead(r)
+				_, _ = readHeaders(r)
 				_, _ = io.WriteString(conn, c.sent)
 				time.Sleep(400 * time.Millisecond) // long enough for either engine to notice
 				_, _ = io.WriteString(conn, c.later)
@@ -66,14 +67,14 @@ func testHalfClosedClient(t *testing.T, k engine) {
 				}
 				break
 			}
-			p.closed()
+			p.expectClosed()
 		})
 	}
 }
 
-// TestCancelledStream: a client of HTTP/2 cancels its request. The server learns it, or never gets the
-// request, and nothing is sent again.
-func TestCancelledStream(t *testing.T) { everyWithCases(t, testCancelledStream) }
+// TestCancelledStream: when an HTTP/2 client cancels its request, the backend notices that or never
+// gets the request, and there is no retry.
+func TestCancelledStream(t *testing.T) { onEveryEngineWithCases(t, testCancelledStream) }
 
 func testCancelledStream(t *testing.T, k engine) {
 	for _, c := range []struct {
@@ -88,7 +89,7 @@ func testCancelledStream(t *testing.T, k engine) {
 		runCase(t, c.name, func(t *testing.T) {
 			asked, told, release := make(chan string, 9), make(chan error, 9), make(chan struct{})
 			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
-				head, _ := readHead(r)
+				head, _ := readHeaders(r)
 				asked <- head[:strings.IndexByte(head, ' ')]
 				if strings.HasPrefix(head, "POST") {
 					<-release

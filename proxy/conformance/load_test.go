@@ -64,7 +64,7 @@ func getHello(c *http.Client, url string) error {
 	return nil
 }
 
-// awaitRound waits until all requests that are under way have ended.
+// awaitRound waits until all requests that are in progress have ended.
 func (l *traffic) awaitRound() {
 	l.e.t.Helper()
 	for i := range l.sent {
@@ -92,7 +92,7 @@ func killable(t *testing.T) (addr string, kill func()) {
 	}
 	return killableBackend(t, listenReserved(t), func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			if _, err := readHead(r); err != nil {
+			if _, err := readHeaders(r); err != nil {
 				return
 			}
 			time.Sleep(delay)
@@ -101,7 +101,9 @@ func killable(t *testing.T) (addr string, kill func()) {
 	})
 }
 
-func TestKilledBackendCostsNothing(t *testing.T) { alone(t, testKilledBackendCostsNothing) }
+func TestKilledBackendCostsNothing(t *testing.T) {
+	onBothEnginesSerially(t, testKilledBackendCostsNothing)
+}
 
 func testKilledBackendCostsNothing(t *testing.T, k engine) {
 	a, kill := killable(t)
@@ -119,7 +121,7 @@ func testKilledBackendCostsNothing(t *testing.T, k engine) {
 	load.stop()
 }
 
-func TestMembershipUnderLoad(t *testing.T) { alone(t, testMembershipUnderLoad) }
+func TestMembershipUnderLoad(t *testing.T) { onBothEnginesSerially(t, testMembershipUnderLoad) }
 
 func testMembershipUnderLoad(t *testing.T, k engine) {
 	a, _ := killable(t)
@@ -156,7 +158,7 @@ func testMembershipUnderLoad(t *testing.T, k engine) {
 	load.stop()
 }
 
-func TestMaxConn(t *testing.T) { alone(t, testMaxConn) }
+func TestMaxConn(t *testing.T) { onBothEnginesSerially(t, testMaxConn) }
 
 func testMaxConn(t *testing.T, k engine) {
 	gate, open := closedGate(1)
@@ -164,7 +166,7 @@ func testMaxConn(t *testing.T, k engine) {
 	first := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	second := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	open()
-	first.head()
+	first.readHeaders()
 	if testkit.Simulated(t) { // in real time the idle client may have lost its slot already
 		synctest.Wait()
 		if s := gate.Stats(); s.Connections != 1 || s.Accepted != 1 {
@@ -172,7 +174,7 @@ func testMaxConn(t *testing.T, k engine) {
 		}
 	}
 	_ = first.Close()
-	if head := second.head(); status(head) != "200" {
+	if head := second.readHeaders(); status(head) != "200" {
 		t.Error(head)
 	}
 	if peak := gate.Stats().Peak; peak != 1 {

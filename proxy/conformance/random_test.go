@@ -20,44 +20,44 @@ import (
 	"pingd/integration/testkit"
 )
 
-// moody is a server whose responses repeat the request's path, in one of many ways, valid and invalid,
-// chosen at random. It counts the POSTs that it gets.
-type moody struct {
+// erraticBackend is a backend whose response bodies repeat the request path. It responds in one of
+// many valid and invalid ways, chosen at random, and counts the POSTs that it receives.
+type erraticBackend struct {
 	seed uint64
 	mu   sync.Mutex
 	seen map[string]int // POSTs by path
 }
 
-// The ways in which a moody server handles a request.
+// The ways in which an erraticBackend handles a request.
 const (
 	moodLength = iota
 	moodChunked
 	moodUntilClose
-	moodHints  // 103 before the answer
+	moodHints  // sends 103 before the response
 	moodLast   // Connection: close
 	moodStale  // closes afterwards without Connection: close
 	moodDrops  // a byte at a time
-	moodEarly  // answers before the request's body, and closes
-	moodReset  // before the answer
-	moodClose  // before the answer
+	moodEarly  // responds before reading the request body, and closes
+	moodReset  // resets before the response
+	moodClose  // closes before the response
 	moodShort  // closes within the body
 	moodBroken // resets within the body
 	moodNoise  // sends something other than HTTP
 	moods
 )
 
-func (m *moody) serve(c net.Conn, in *bufio.Reader, n int) {
+func (m *erraticBackend) serve(c net.Conn, in *bufio.Reader, n int) {
 	r := rand.New(rand.NewPCG(m.seed, uint64(n)))
 	for {
 		time.Sleep(time.Duration(n%3) * time.Millisecond) // so that clients cancel requests in fake time too
-		if !m.one(c.(socket), in, r) {
+		if !m.serveOne(c.(socket), in, r) {
 			return
 		}
 	}
 }
 
-// one serves one request, and reports whether the connection is kept.
-func (m *moody) one(c socket, in *bufio.Reader, r *rand.Rand) bool {
+// serveOne serves one request, and reports whether the connection is kept.
+func (m *erraticBackend) serveOne(c socket, in *bufio.Reader, r *rand.Rand) bool {
 	req, err := http.ReadRequest(in)
 	if err != nil {
 		return false
@@ -69,7 +69,7 @@ func (m *moody) one(c socket, in *bufio.Reader, r *rand.Rand) bool {
 		m.mu.Unlock()
 	}
 	if mood != moodEarly {
-		if b, err := io.ReadAll(req.Body); err != nil || len(b) > 0 && !whole(b, path, len(b)) {
+		if b, err := io.ReadAll(req.Body); err != nil || len(b) > 0 && !isCompleteBody(b, path, len(b)) {
 			return false
 		}
 	}
@@ -142,34 +142,34 @@ func chunks(body string, head bool, r *rand.Rand) string {
 	return b.String()
 }
 
-// whole reports whether b consists of size bytes of repeated path.
-func whole(b []byte, path string, size int) bool {
+// isCompleteBody reports whether b consists of size bytes of the repeated path.
+func isCompleteBody(b []byte, path string, size int) bool {
 	return len(b) == size && string(b) == strings.Repeat(path, size/len(path)+1)[:size]
 }
 
-// TestRandomTraffic sends requests of random clients to servers that behave at random. No client may get
-// the response to another request, or a truncated one that looks complete; no POST may reach servers
+// TestRandomTraffic sends requests of random clients to backends that behave at random. No client may get
+// the response to another request, or a truncated one that looks complete; no POST may reach backends
 // twice; and in the end no connection or slot may be in use.
-func TestRandomTraffic(t *testing.T) { every(t, testRandomTraffic) }
+func TestRandomTraffic(t *testing.T) { onEveryEngine(t, testRandomTraffic) }
 
 func testRandomTraffic(t *testing.T, k engine) {
-	storm(t, k, func(e *env) func(*rand.Rand, string) error { return e.caller })
+	runRandomClients(t, k, func(e *env) func(*rand.Rand, string) error { return e.runRandomClient })
 }
 
-// TestRandomStreams is TestRandomTraffic with clients of HTTP/2, each of which has many requests at a time.
-func TestRandomStreams(t *testing.T) { every(t, testRandomStreams) }
+// TestRandomStreams is TestRandomTraffic with HTTP/2 clients, each of which has many requests at a time.
+func TestRandomStreams(t *testing.T) { onEveryEngine(t, testRandomStreams) }
 
 func testRandomStreams(t *testing.T, k engine) {
-	storm(t, k, func(e *env) func(*rand.Rand, string) error {
+	runRandomClients(t, k, func(e *env) func(*rand.Rand, string) error {
 		clients := []*http.Transport{e.http2(), e.http2(), e.http2()}
 		return func(r *rand.Rand, id string) error { return e.stream(clients[r.IntN(len(clients))], r, id) }
 	})
 }
 
-// storm runs clients that prepare returns.
-func storm(t *testing.T, k engine, prepare func(*env) func(r *rand.Rand, id string) error) {
+// runRandomClients runs many clients, each of which calls the function that prepare returns.
+func runRandomClients(t *testing.T, k engine, prepare func(*env) func(r *rand.Rand, id string) error) {
 	t.Helper()
-	servers := []*moody{{seed: 1}, {seed: 2}, {seed: 3}}
+	servers := []*erraticBackend{{seed: 1}, {seed: 2}, {seed: 3}}
 	var values []string
 	for i, m := range servers {
 		m.seen = map[string]int{}
@@ -220,15 +220,15 @@ func storm(t *testing.T, k engine, prepare func(*env) func(r *rand.Rand, id stri
 	}
 }
 
-var errStorm = errors.New("wrong answer")
+var errWrongResponse = errors.New("wrong answer")
 
-// isHang reports whether err means that a client has waited in vain until its deadline.
+// isHang reports whether err means that a client has waited until its deadline.
 func isHang(err error) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// caller is one client connection that behaves at random.
-func (e *env) caller(r *rand.Rand, id string) error {
+// runRandomClient uses one client connection in a random way.
+func (e *env) runRandomClient(r *rand.Rand, id string) error {
 	c, err := e.connect()
 	if err != nil {
 		return err
@@ -270,7 +270,7 @@ func (e *env) caller(r *rand.Rand, id string) error {
 			_ = c.SetLinger(0)
 			return nil // the client disconnects before or within the response
 		}
-		if on, err := readAnswer(in, method, fmt.Sprintf("%s-%d", id, n)); err != nil || !on {
+		if on, err := readResponse(in, method, fmt.Sprintf("%s-%d", id, n)); err != nil || !on {
 			return err
 		}
 	}
@@ -310,11 +310,12 @@ func (e *env) stream(c *http.Transport, r *rand.Rand, id string) error {
 		return nil //nolint:nilerr // the proxy may end a stream without a response
 	}
 	defer resp.Body.Close()
-	_, err = checkAnswer(resp, method, id)
+	_, err = checkResponse(resp, method, id)
 	return err
 }
 
-// requests returns a few pipelined requests. After an early answer to one the proxy ignores the others.
+// requests returns a few pipelined requests. After an early response to one of them, the proxy
+// ignores the rest.
 func requests(r *rand.Rand, id string) (methods []string, raw string) {
 	for n := range 1 + r.IntN(5) {
 		path := fmt.Sprintf("%s-%d", id, n)
@@ -340,8 +341,8 @@ func requests(r *rand.Rand, id string) (methods []string, raw string) {
 	return methods, raw
 }
 
-// readAnswer reads the response to one request, and reports whether another one may follow.
-func readAnswer(in *bufio.Reader, method, path string) (on bool, err error) {
+// readResponse reads the response to one request, and reports whether another one may follow.
+func readResponse(in *bufio.Reader, method, path string) (on bool, err error) {
 	if _, err := in.Peek(1); isHang(err) {
 		return false, fmt.Errorf("%s %s: %w", method, path, err)
 	}
@@ -350,12 +351,12 @@ func readAnswer(in *bufio.Reader, method, path string) (on bool, err error) {
 		return false, nil // the connection may end without a response
 	}
 	if resp.StatusCode == http.StatusEarlyHints {
-		return readAnswer(in, method, path)
+		return readResponse(in, method, path)
 	}
-	return checkAnswer(resp, method, path)
+	return checkResponse(resp, method, path)
 }
 
-func checkAnswer(resp *http.Response, method, path string) (on bool, err error) {
+func checkResponse(resp *http.Response, method, path string) (on bool, err error) {
 	body, err := io.ReadAll(resp.Body)
 	_ = resp.Body.Close()
 	switch {
@@ -364,19 +365,19 @@ func checkAnswer(resp *http.Response, method, path string) (on bool, err error) 
 	case resp.StatusCode == http.StatusBadGateway || resp.StatusCode == http.StatusServiceUnavailable:
 		return err == nil && !resp.Close, nil
 	case resp.StatusCode != http.StatusOK:
-		return false, fmt.Errorf("%w: %s %s: %s %q", errStorm, method, path, resp.Status, body)
+		return false, fmt.Errorf("%w: %s %s: %s %q", errWrongResponse, method, path, resp.Status, body)
 	}
 	size, _ := strconv.Atoi(resp.Header.Get("X-Size"))
 	switch {
 	case method == http.MethodHead:
 		return !resp.Close, nil
 	case err != nil: // truncated, as the client can see
-		if !whole(body, path, len(body)) {
-			return false, fmt.Errorf("%w: %s %s: %w after %q", errStorm, method, path, err, bytes.TrimSpace(body))
+		if !isCompleteBody(body, path, len(body)) {
+			return false, fmt.Errorf("%w: %s %s: %w after %q", errWrongResponse, method, path, err, bytes.TrimSpace(body))
 		}
 		return false, nil
-	case !whole(body, path, size):
-		return false, fmt.Errorf("%w: %s %s: %d of %d bytes look complete", errStorm, method, path, len(body), size)
+	case !isCompleteBody(body, path, size):
+		return false, fmt.Errorf("%w: %s %s: %d of %d bytes look complete", errWrongResponse, method, path, len(body), size)
 	}
 	return !resp.Close, nil
 }

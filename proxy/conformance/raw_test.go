@@ -48,12 +48,12 @@ var rawRequests = []struct {
 
 // TestRawRequests sends raw requests and checks the status, and with a second request whether the
 // connection is kept.
-func TestRawRequests(t *testing.T) { every(t, testRawRequests) }
+func TestRawRequests(t *testing.T) { onEveryEngine(t, testRawRequests) }
 
 func testRawRequests(t *testing.T, k engine) {
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			head, err := readHead(r)
+			head, err := readHeaders(r)
 			if err != nil {
 				return
 			}
@@ -63,7 +63,7 @@ func testRawRequests(t *testing.T, k engine) {
 						return
 					}
 				}
-				if _, err = readHead(r); err != nil {
+				if _, err = readHeaders(r); err != nil {
 					return
 				}
 			} else if _, after, ok := strings.Cut(head, "Content-Length: "); ok {
@@ -76,7 +76,7 @@ func testRawRequests(t *testing.T, k engine) {
 		checkCase(t, c.name, func() {
 			p := e.dial()
 			p.send(c.raw)
-			head := p.head()
+			head := p.readHeaders()
 			if status(head) != c.status {
 				t.Fatalf("got %q, want %s", head, c.status)
 			}
@@ -84,28 +84,28 @@ func testRawRequests(t *testing.T, k engine) {
 				t.Errorf("Connection: close announced: %v in %q", closing, head)
 			}
 			if !c.keeps {
-				if _, err := p.rest(); err != nil {
+				if _, err := p.readToEnd(); err != nil {
 					t.Errorf("end of the connection: %v", err)
 				}
 				return
 			}
-			p.body(5)
+			p.readBody(5)
 			p.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
-			if head := p.head(); status(head) != "200" || p.body(5) != "hello" {
+			if head := p.readHeaders(); status(head) != "200" || p.readBody(5) != "hello" {
 				t.Errorf("next request: %q", head)
 			}
-			p.closed()
+			p.expectClosed()
 		})
 	}
 }
 
 const plainOK = "HTTP/1.1 200 OK\r\n"
 
-// rawResponses are responses of a server and what the client gets.
+// rawResponses are responses of a backend and what the client gets.
 var rawResponses = []struct {
 	name, method, version, raw string
 	status                     string
-	body                       string // what follows the head, with its framing
+	body                       string // what follows the headers, with its framing
 	keeps                      bool
 }{
 	{"length", "GET", "1.1", hello, "200", "hello", true},
@@ -140,38 +140,38 @@ var rawResponses = []struct {
 
 // TestRawResponses sends raw responses from a backend and checks what the client gets: status, body, and
 // whether the connection is kept.
-func TestRawResponses(t *testing.T) { everyWithCases(t, testRawResponses) }
+func TestRawResponses(t *testing.T) { onEveryEngineWithCases(t, testRawResponses) }
 
 func testRawResponses(t *testing.T, k engine) {
 	for _, c := range rawResponses {
 		runCase(t, c.name, func(t *testing.T) {
-			e := k.start(t, nil, backend(t, once(c.raw)))
+			e := k.start(t, nil, backend(t, respondOnce(c.raw)))
 			p := e.dial().send(c.method + " / HTTP/" + c.version + "\r\nHost: a\r\n\r\n")
-			head := p.head()
+			head := p.readHeaders()
 			if status(head) != c.status {
 				t.Fatalf("got %q, want %s", head, c.status)
 			}
 			if c.status == "103" {
-				if head = p.head(); status(head) != "200" {
+				if head = p.readHeaders(); status(head) != "200" {
 					t.Fatalf("after the 103: %q", head)
 				}
 				c.body = "hello"
 			}
 			if !c.keeps {
-				if rest, _ := p.rest(); rest != c.body {
+				if rest, _ := p.readToEnd(); rest != c.body {
 					t.Errorf("rest %q, want %q", rest, c.body)
 				}
 				return
 			}
 			if c.body != "*" {
-				if got := p.body(len(c.body)); got != c.body {
+				if got := p.readBody(len(c.body)); got != c.body {
 					t.Errorf("body %q, want %q", got, c.body)
 				}
 			} else if _, err := io.ReadAll(io.LimitReader(p.r, contentLength(head))); err != nil {
 				t.Fatal(err)
 			}
 			p.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-			if next := p.head(); !strings.HasPrefix(next, "HTTP/1.1 ") {
+			if next := p.readHeaders(); !strings.HasPrefix(next, "HTTP/1.1 ") {
 				t.Errorf("the connection is not kept: %q", next)
 			}
 		})
@@ -191,24 +191,24 @@ func contentLength(head string) (n int64) {
 
 // TestResetIsNotAnEnd: a body that ends with the connection must not look
 // complete when the backend's connection was reset.
-func TestResetIsNotAnEnd(t *testing.T) { every(t, testResetIsNotAnEnd) }
+func TestResetIsNotAnEnd(t *testing.T) { onEveryEngine(t, testResetIsNotAnEnd) }
 
 func testResetIsNotAnEnd(t *testing.T, k engine) {
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		_, _ = readHead(r)
+		_, _ = readHeaders(r)
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\nabc")
 		_, _ = r.ReadByte() // until the client has the first part
 		_ = c.(socket).SetLinger(0)
 	}))
 	for _, version := range []string{"1.0", "1.1"} {
 		p := e.dial().send("POST / HTTP/" + version + "\r\nHost: a\r\nContent-Length: 1\r\n\r\n")
-		p.head()
+		p.readHeaders()
 		if version == "1.1" {
-			p.body(len("3\r\n"))
+			p.readBody(len("3\r\n"))
 		}
-		p.body(3)
+		p.readBody(3)
 		p.send("x")
-		rest, err := p.rest()
+		rest, err := p.readToEnd()
 		if version == "1.0" && err == nil {
 			t.Error("1.0: the reset looks like the end of the body")
 		}
@@ -218,32 +218,32 @@ func testResetIsNotAnEnd(t *testing.T, k engine) {
 	}
 }
 
-// TestCutIsNotAnEnd: the same when the proxy stops before the response is complete.
-func TestCutIsNotAnEnd(t *testing.T) { every(t, testCutIsNotAnEnd) }
+// TestCutIsNotAnEnd is TestResetIsNotAnEnd for a proxy that stops before the response is complete.
+func TestCutIsNotAnEnd(t *testing.T) { onEveryEngine(t, testCutIsNotAnEnd) }
 
 func testCutIsNotAnEnd(t *testing.T, k engine) {
 	hang := make(chan struct{})
 	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		_, _ = readHead(r)
+		_, _ = readHeaders(r)
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\nabc")
 		<-hang
 	}))
 	t.Cleanup(func() { close(hang) })
 	p := e.dial().send("GET / HTTP/1.0\r\nHost: a\r\n\r\n")
-	p.head()
-	p.body(3)
+	p.readHeaders()
+	p.readBody(3)
 	e.stop()
-	if _, err := p.rest(); err == nil {
+	if _, err := p.readToEnd(); err == nil {
 		t.Error("the cut looks like the end of the body")
 	}
 }
 
-func TestPipeline(t *testing.T) { every(t, testPipeline) }
+func TestPipeline(t *testing.T) { onEveryEngine(t, testPipeline) }
 
 func testPipeline(t *testing.T, k engine) {
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			head, err := readHead(r)
+			head, err := readHeaders(r)
 			if err != nil {
 				return
 			}
@@ -260,19 +260,19 @@ func testPipeline(t *testing.T, k engine) {
 		"HEAD /3 HTTP/1.1\r\nHost: a\r\n\r\n" + "GET /4 HTTP/1.1\r\nHost: a\r\n\r\nGET /5 HT")
 	var got []string
 	for _, body := range []int{4, 4, 0, 4} {
-		p.head()
-		got = append(got, p.body(body))
+		p.readHeaders()
+		got = append(got, p.readBody(body))
 	}
 	p.send("TP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
-	p.head()
-	got = append(got, p.body(4))
+	p.readHeaders()
+	got = append(got, p.readBody(4))
 	if s := strings.Join(got, " "); s != "/1.. /2xy  /4.. /5.." {
 		t.Errorf("got %q", s)
 	}
-	p.closed()
+	p.expectClosed()
 }
 
-func TestHalfClose(t *testing.T) { every(t, testHalfClose) }
+func TestHalfClose(t *testing.T) { onEveryEngine(t, testHalfClose) }
 
 func testHalfClose(t *testing.T, k engine) {
 	e := k.start(t, nil, backend(t, replies(hello)))
@@ -280,19 +280,19 @@ func testHalfClose(t *testing.T, k engine) {
 	if err := p.CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	if head := p.head(); status(head) != "200" || p.body(5) != "hello" {
+	if head := p.readHeaders(); status(head) != "200" || p.readBody(5) != "hello" {
 		t.Error(head)
 	}
-	p.closed()
+	p.expectClosed()
 }
 
-func TestForwardedRequest(t *testing.T) { every(t, testForwardedRequest) }
+func TestForwardedRequest(t *testing.T) { onEveryEngine(t, testForwardedRequest) }
 
 func testForwardedRequest(t *testing.T, k engine) {
 	seen := make(chan string, 10)
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			head, err := readHead(r)
+			head, err := readHeaders(r)
 			if err != nil {
 				return
 			}
@@ -303,8 +303,8 @@ func testForwardedRequest(t *testing.T, k engine) {
 	p := e.dial()
 	for _, key := range []string{"", "Idempotency-Key: mine\r\n", ""} {
 		p.send("GET /a?b=1;c HTTP/1.1\r\nHost: h\r\nX-Forwarded-For: 6.6.6.6\r\nConnection: x\r\nX: y\r\n" + key + "\r\n")
-		p.head()
-		p.body(5)
+		p.readHeaders()
+		p.readBody(5)
 	}
 	first, second, third := <-seen, <-seen, <-seen
 	prefix := e.forwarded("GET /a?b=1;c HTTP/1.1\r\nHost: h\r\nX-Forwarded-For: 127.0.0.1\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Host: h\r\nIdempotency-Key: ")

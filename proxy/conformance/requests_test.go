@@ -15,8 +15,8 @@ import (
 	"pingd/proxy/http1"
 )
 
-// recorder is a server that records what it receives on each connection, and sends the same answer
-// to every complete request.
+// recorder is a backend that records what it receives on each connection, and sends the same
+// response to every complete request.
 type recorder struct {
 	mu     sync.Mutex
 	conns  []*bytes.Buffer
@@ -38,7 +38,7 @@ func (r *recorder) serve(c net.Conn, in *bufio.Reader, _ int) {
 		r.mu.Unlock()
 		pending = append(pending, buf[:n]...)
 		for {
-			size := wholeRequest(pending)
+			size := firstRequestSize(pending)
 			if size == 0 {
 				break
 			}
@@ -53,8 +53,8 @@ func (r *recorder) serve(c net.Conn, in *bufio.Reader, _ int) {
 	}
 }
 
-// wholeRequest returns the size of the first request in p, 0 if it is incomplete.
-func wholeRequest(p []byte) int {
+// firstRequestSize returns the size of the first request in p, 0 if it is incomplete.
+func firstRequestSize(p []byte) int {
 	var req http1.Request
 	n, err := req.Parse(p)
 	if n == 0 || err != nil {
@@ -91,22 +91,22 @@ func (r *recorder) byConnection() (texts []string) {
 // all returns what arrived on all connections since the last call.
 func (r *recorder) all() string { return strings.Join(r.byConnection(), "") }
 
-// added stands for the fields that the proxy adds to a request for host h.
-const added = "X-Forwarded-For: 127.0.0.1\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Host: h\r\nVia: 1.1 pingd\r\n\r\n"
+// addedHeaders holds the headers that the proxy adds to a request for the host h.
+const addedHeaders = "X-Forwarded-For: 127.0.0.1\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Host: h\r\nVia: 1.1 pingd\r\n\r\n"
 
-// exchanges are requests, what the server gets (empty: the request is not forwarded), and the status
+// exchanges are requests, what the backend gets (empty: the request is not forwarded), and the status
 // that the client gets.
 var exchanges = []struct {
 	name, request, server, status string
 	keeps                         bool // the client's connection is kept
 }{
 	// RFC 9112 section 2.2: leading empty lines.
-	{"leading CRLF", "\r\n\r\nGET / HTTP/1.1\r\nHost: h\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
+	{"leading CRLF", "\r\n\r\nGET / HTTP/1.1\r\nHost: h\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
 	{"leading LF", "\nGET / HTTP/1.1\r\nHost: h\r\n\r\n", "", "400", false},
 	// Section 2.3, RFC 9110 section 2.5: versions.
-	{"1.0", "GET / HTTP/1.0\r\nHost: h\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + strings.Replace(added, "Via: 1.1", "Via: 1.0", 1), "200", false},
-	{"1.0, keep-alive", "GET / HTTP/1.0\r\nHost: h\r\nConnection: Keep-Alive\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + strings.Replace(added, "Via: 1.1", "Via: 1.0", 1), "200", true},
-	{"1.7", "GET / HTTP/1.7\r\nHost: h\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
+	{"1.0", "GET / HTTP/1.0\r\nHost: h\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + strings.Replace(addedHeaders, "Via: 1.1", "Via: 1.0", 1), "200", false},
+	{"1.0, keep-alive", "GET / HTTP/1.0\r\nHost: h\r\nConnection: Keep-Alive\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + strings.Replace(addedHeaders, "Via: 1.1", "Via: 1.0", 1), "200", true},
+	{"1.7", "GET / HTTP/1.7\r\nHost: h\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
 	{"0.9", "GET /\r\n", "", "400", false},
 	{"2.0", "GET / HTTP/2.0\r\nHost: h\r\n\r\n", "", "505", false},
 	{"12.1", "GET / HTTP/12.1\r\nHost: h\r\n\r\n", "", "400", false},
@@ -116,27 +116,27 @@ var exchanges = []struct {
 	{"tab", "GET\t/ HTTP/1.1\r\nHost: h\r\n\r\n", "", "400", false},
 	{"trailing space", "GET / HTTP/1.1 \r\nHost: h\r\n\r\n", "", "400", false},
 	{"vertical tab", "GET\x0b/ HTTP/1.1\r\nHost: h\r\n\r\n", "", "400", false},
-	{"method of other case", "get / HTTP/1.1\r\nHost: h\r\n\r\n", "get / HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
-	{"unknown method", "M-SEARCH / HTTP/1.1\r\nHost: h\r\n\r\n", "M-SEARCH / HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
+	{"method of other case", "get / HTTP/1.1\r\nHost: h\r\n\r\n", "get / HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
+	{"unknown method", "M-SEARCH / HTTP/1.1\r\nHost: h\r\n\r\n", "M-SEARCH / HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
 	{"odd method", "G@T / HTTP/1.1\r\nHost: h\r\n\r\n", "", "400", false},
-	{"long target", "GET /" + strings.Repeat("a", 9000) + " HTTP/1.1\r\nHost: h\r\n\r\n", "GET /" + strings.Repeat("a", 9000) + " HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
+	{"long target", "GET /" + strings.Repeat("a", 9000) + " HTTP/1.1\r\nHost: h\r\n\r\n", "GET /" + strings.Repeat("a", 9000) + " HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
 	{"longer target", "GET /" + strings.Repeat("a", 17<<10) + " HTTP/1.1\r\nHost: h\r\n\r\n", "", "414", false},
 	// Section 3.2: forms of the target.
-	{"path and query", "GET /a/../%2e/;p?x=1;y&z=%zz HTTP/1.1\r\nHost: h\r\n\r\n", "GET /a/../%2e/;p?x=1;y&z=%zz HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
-	{"absolute form", "GET http://h/x?y HTTP/1.1\r\nHost: evil\r\n\r\n", "GET /x?y HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
-	{"absolute form, no path", "GET http://h HTTP/1.1\r\nHost: evil\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
-	{"absolute form of OPTIONS", "OPTIONS http://h HTTP/1.1\r\nHost: h\r\n\r\n", "OPTIONS * HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
-	{"absolute form, 1.0, no Host", "GET http://h/ HTTP/1.0\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + strings.Replace(added, "Via: 1.1", "Via: 1.0", 1), "200", false},
+	{"path and query", "GET /a/../%2e/;p?x=1;y&z=%zz HTTP/1.1\r\nHost: h\r\n\r\n", "GET /a/../%2e/;p?x=1;y&z=%zz HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
+	{"absolute form", "GET http://h/x?y HTTP/1.1\r\nHost: evil\r\n\r\n", "GET /x?y HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
+	{"absolute form, no path", "GET http://h HTTP/1.1\r\nHost: evil\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
+	{"absolute form of OPTIONS", "OPTIONS http://h HTTP/1.1\r\nHost: h\r\n\r\n", "OPTIONS * HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
+	{"absolute form, 1.0, no Host", "GET http://h/ HTTP/1.0\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + strings.Replace(addedHeaders, "Via: 1.1", "Via: 1.0", 1), "200", false},
 	{"absolute form, no Host", "GET http://h/ HTTP/1.1\r\n\r\n", "", "400", false},
 	{"user information", "GET http://u:p@h/ HTTP/1.1\r\nHost: h\r\n\r\n", "", "400", false},
 	{"other scheme", "GET gopher://h/ HTTP/1.1\r\nHost: h\r\n\r\n", "", "400", false},
 	{"authority form", "GET h:80 HTTP/1.1\r\nHost: h\r\n\r\n", "", "400", false},
 	{"CONNECT", "CONNECT h:443 HTTP/1.1\r\nHost: h:443\r\n\r\n", "", "405", false},
-	{"asterisk", "OPTIONS * HTTP/1.1\r\nHost: h\r\n\r\n", "OPTIONS * HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
+	{"asterisk", "OPTIONS * HTTP/1.1\r\nHost: h\r\n\r\n", "OPTIONS * HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
 	{"asterisk of GET", "GET * HTTP/1.1\r\nHost: h\r\n\r\n", "", "400", false},
 	{"fragment", "GET /a#b HTTP/1.1\r\nHost: h\r\n\r\n", "", "400", false},
 	{"relative path", "GET a HTTP/1.1\r\nHost: h\r\n\r\n", "", "400", false},
-	{"what clients leave unescaped", "GET /\xc3\xa4?q=\"<a>\"&f=C:\\t HTTP/1.1\r\nHost: h\r\n\r\n", "GET /\xc3\xa4?q=\"<a>\"&f=C:\\t HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
+	{"what clients leave unescaped", "GET /\xc3\xa4?q=\"<a>\"&f=C:\\t HTTP/1.1\r\nHost: h\r\n\r\n", "GET /\xc3\xa4?q=\"<a>\"&f=C:\\t HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
 	{"control character", "GET /\x01 HTTP/1.1\r\nHost: h\r\n\r\n", "", "400", false},
 	// Section 3.2, RFC 9110 section 7.2: Host.
 	{"no Host", "GET / HTTP/1.1\r\n\r\n", "", "400", false},
@@ -146,8 +146,8 @@ var exchanges = []struct {
 	{"Host with path", "GET / HTTP/1.1\r\nHost: h/\r\n\r\n", "", "400", false},
 	{"Host with user", "GET / HTTP/1.1\r\nHost: u@h\r\n\r\n", "", "400", false},
 	{"Host with bad port", "GET / HTTP/1.1\r\nHost: h:99999\r\n\r\n", "", "400", false},
-	// Section 5: field lines.
-	{"order, case and white space", "GET / HTTP/1.1\r\nb: 1\r\nhOsT:h\r\nA:  2 \t\r\nB:\r\nb: 3\r\n\r\n", "GET / HTTP/1.1\r\nb: 1\r\nhOsT:h\r\nA:  2 \t\r\nB:\r\nb: 3\r\n" + added, "200", true},
+	// Section 5: header lines.
+	{"order, case and white space", "GET / HTTP/1.1\r\nb: 1\r\nhOsT:h\r\nA:  2 \t\r\nB:\r\nb: 3\r\n\r\n", "GET / HTTP/1.1\r\nb: 1\r\nhOsT:h\r\nA:  2 \t\r\nB:\r\nb: 3\r\n" + addedHeaders, "200", true},
 	{"space before colon", "GET / HTTP/1.1\r\nHost: h\r\nA : b\r\n\r\n", "", "400", false},
 	{"obs-fold", "GET / HTTP/1.1\r\nHost: h\r\nA: b\r\n c\r\n\r\n", "", "400", false},
 	{"obs-fold at first", "GET / HTTP/1.1\r\n A: b\r\nHost: h\r\n\r\n", "", "400", false},
@@ -160,11 +160,11 @@ var exchanges = []struct {
 	{"large field", "GET / HTTP/1.1\r\nHost: h\r\nA: " + strings.Repeat("a", 33<<10) + "\r\n\r\n", "", "431", false},
 	{"many fields", "GET / HTTP/1.1\r\nHost: h\r\n" + strings.Repeat("A: b\r\n", 200) + "\r\n", "", "431", false},
 	// Section 6: bodies.
-	{"length", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n" + added + "abc", "200", true},
-	{"length of GET", "GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc", "GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n" + added + "abc", "200", true},
-	{"length with zeros", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 003\r\n\r\nabc", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 003\r\n" + added + "abc", "200", true},
-	{"no body", "POST / HTTP/1.1\r\nHost: h\r\n\r\n", "POST / HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
-	{"chunked", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3;x=\"y\"\r\nabc\r\n0\r\nT: v\r\n\r\n", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n" + added + "3;x=\"y\"\r\nabc\r\n0\r\nT: v\r\n\r\n", "200", true},
+	{"length", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n" + addedHeaders + "abc", "200", true},
+	{"length of GET", "GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc", "GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n" + addedHeaders + "abc", "200", true},
+	{"length with zeros", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 003\r\n\r\nabc", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 003\r\n" + addedHeaders + "abc", "200", true},
+	{"no body", "POST / HTTP/1.1\r\nHost: h\r\n\r\n", "POST / HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
+	{"chunked", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3;x=\"y\"\r\nabc\r\n0\r\nT: v\r\n\r\n", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n" + addedHeaders + "3;x=\"y\"\r\nabc\r\n0\r\nT: v\r\n\r\n", "200", true},
 	{"CL.TE", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 6\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\nG", "", "400", false},
 	{"TE.CL", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\nContent-Length: 3\r\n\r\n8\r\nSMUGGLED\r\n0\r\n\r\n", "", "400", false},
 	{"TE.TE", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: x\r\n\r\n0\r\n\r\n", "", "400", false},
@@ -181,8 +181,8 @@ var exchanges = []struct {
 	{"length with sign", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: +3\r\n\r\nabc", "", "400", false},
 	{"length overflow", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999999999999999\r\n\r\nabc", "", "400", false},
 	{"length not a number", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: abc\r\n\r\nabc", "", "400", false},
-	// Section 7.1: chunks. These requests come in one piece: if an invalid part comes
-	// later, the head has already been forwarded.
+	// Section 7.1: chunks. These requests arrive in one piece. If the invalid part arrived later,
+	// the headers would already have been forwarded.
 	{"chunk size with prefix", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n0x3\r\nabc\r\n0\r\n\r\n", "", "400", false},
 	{"chunk size with space", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3 \r\nabc\r\n0\r\n\r\n", "", "400", false},
 	{"chunk size overflow", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n10000000000000003\r\nabc\r\n0\r\n\r\n", "", "400", false},
@@ -191,28 +191,28 @@ var exchanges = []struct {
 	{"extension with LF", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3;\nabc\r\n0\r\n\r\n", "", "400", false},
 	{"trailer with framing", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nContent-Length: 3\r\n\r\n", "", "400", false},
 	{"trailer with address", "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nX-Forwarded-For: 6.6.6.6\r\n\r\n", "", "400", false},
-	// RFC 9110 section 7.6: hop-by-hop fields and forwarding.
-	{"hop-by-hop", "GET / HTTP/1.1\r\nHost: h\r\nConnection: keep-alive, X-Hop\r\nKeep-Alive: 1\r\nX-Hop: 1\r\nProxy-Connection: x\r\nTE: trailers\r\nA: b\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nA: b\r\n" + added, "200", true},
-	{"nominated, but needed", "GET / HTTP/1.1\r\nHost: h\r\nConnection: Host, X-Forwarded-For, close\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + added, "200", false},
-	{"Upgrade without Connection", "GET / HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
-	{"h2c", "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQAAP__\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
-	{"spoofed addresses", "GET / HTTP/1.1\r\nHost: h\r\nX-Forwarded-For: 6.6.6.6\r\nForwarded: for=6.6.6.6\r\nX-Real-IP: 6.6.6.6\r\nX_Forwarded_For: 6\r\nX-Forwarded-Port: 6\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + added, "200", true},
-	{"Via", "GET / HTTP/1.1\r\nHost: h\r\nVia: 1.0 fred\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nVia: 1.0 fred\r\n" + added, "200", true},
-	{"Max-Forwards", "OPTIONS / HTTP/1.1\r\nHost: h\r\nMax-Forwards: 7\r\n\r\n", "OPTIONS / HTTP/1.1\r\nHost: h\r\nMax-Forwards: 6\r\n" + added, "200", true},
+	// RFC 9110 section 7.6: hop-by-hop headers and forwarding.
+	{"hop-by-hop", "GET / HTTP/1.1\r\nHost: h\r\nConnection: keep-alive, X-Hop\r\nKeep-Alive: 1\r\nX-Hop: 1\r\nProxy-Connection: x\r\nTE: trailers\r\nA: b\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nA: b\r\n" + addedHeaders, "200", true},
+	{"nominated, but needed", "GET / HTTP/1.1\r\nHost: h\r\nConnection: Host, X-Forwarded-For, close\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", false},
+	{"Upgrade without Connection", "GET / HTTP/1.1\r\nHost: h\r\nUpgrade: websocket\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
+	{"h2c", "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQAAP__\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
+	{"spoofed addresses", "GET / HTTP/1.1\r\nHost: h\r\nX-Forwarded-For: 6.6.6.6\r\nForwarded: for=6.6.6.6\r\nX-Real-IP: 6.6.6.6\r\nX_Forwarded_For: 6\r\nX-Forwarded-Port: 6\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\n" + addedHeaders, "200", true},
+	{"Via", "GET / HTTP/1.1\r\nHost: h\r\nVia: 1.0 fred\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nVia: 1.0 fred\r\n" + addedHeaders, "200", true},
+	{"Max-Forwards", "OPTIONS / HTTP/1.1\r\nHost: h\r\nMax-Forwards: 7\r\n\r\n", "OPTIONS / HTTP/1.1\r\nHost: h\r\nMax-Forwards: 6\r\n" + addedHeaders, "200", true},
 	{"Max-Forwards used up", "OPTIONS / HTTP/1.1\r\nHost: h\r\nMax-Forwards: 0\r\n\r\n", "", "200", true},
 	{"Max-Forwards of TRACE used up", "TRACE / HTTP/1.1\r\nHost: h\r\nMax-Forwards: 0\r\n\r\n", "", "501", true},
-	{"Max-Forwards of GET", "GET / HTTP/1.1\r\nHost: h\r\nMax-Forwards: 0\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nMax-Forwards: 0\r\n" + added, "200", true},
+	{"Max-Forwards of GET", "GET / HTTP/1.1\r\nHost: h\r\nMax-Forwards: 0\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nMax-Forwards: 0\r\n" + addedHeaders, "200", true},
 	// RFC 9110 section 10.1.1: Expect goes end to end, but not from 1.0.
-	{"Expect", "POST / HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\nabc", "POST / HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 3\r\n" + added + "abc", "200", true},
-	{"Expect of 1.0", "POST / HTTP/1.0\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\nabc", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n" + strings.Replace(added, "Via: 1.1", "Via: 1.0", 1) + "abc", "200", false},
-	// Other fields are forwarded unchanged.
-	{"end to end", "GET / HTTP/1.1\r\nHost: h\r\nAccept-Encoding: br\r\nUser-Agent:\r\nCookie: a=b; c\r\nCookie: d\r\nAuthorization: x\r\nRange: bytes=0-1\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nAccept-Encoding: br\r\nUser-Agent:\r\nCookie: a=b; c\r\nCookie: d\r\nAuthorization: x\r\nRange: bytes=0-1\r\n" + added, "200", true},
-	{"obs-text", "GET / HTTP/1.1\r\nHost: h\r\nA: \xff\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nA: \xff\r\n" + added, "200", true},
-	// Data behind a refused request is not taken for a request.
+	{"Expect", "POST / HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\nabc", "POST / HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 3\r\n" + addedHeaders + "abc", "200", true},
+	{"Expect of 1.0", "POST / HTTP/1.0\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\nabc", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n" + strings.Replace(addedHeaders, "Via: 1.1", "Via: 1.0", 1) + "abc", "200", false},
+	// Other headers are forwarded unchanged.
+	{"end to end", "GET / HTTP/1.1\r\nHost: h\r\nAccept-Encoding: br\r\nUser-Agent:\r\nCookie: a=b; c\r\nCookie: d\r\nAuthorization: x\r\nRange: bytes=0-1\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nAccept-Encoding: br\r\nUser-Agent:\r\nCookie: a=b; c\r\nCookie: d\r\nAuthorization: x\r\nRange: bytes=0-1\r\n" + addedHeaders, "200", true},
+	{"obs-text", "GET / HTTP/1.1\r\nHost: h\r\nA: \xff\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nA: \xff\r\n" + addedHeaders, "200", true},
+	// Data after a rejected request is not treated as another request.
 	{"refused, and a request behind", "GET / HTTP/9.9\r\nHost: h\r\n\r\nGET /smuggled HTTP/1.1\r\nHost: h\r\n\r\n", "", "505", false},
 }
 
-func TestBothSidesOfARequest(t *testing.T) { both(t, testBothSidesOfARequest) }
+func TestBothSidesOfARequest(t *testing.T) { onBothEngines(t, testBothSidesOfARequest) }
 
 func testBothSidesOfARequest(t *testing.T, k engine) {
 	r := &recorder{answer: hello}
@@ -222,7 +222,7 @@ func testBothSidesOfARequest(t *testing.T, k engine) {
 		checkCase(t, c.name, func() {
 			p := e.dial()
 			p.send(c.request)
-			head := p.head()
+			head := p.readHeaders()
 			if status(head) != c.status {
 				t.Fatalf("got %q, want %s", head, c.status)
 			}
@@ -236,22 +236,22 @@ func testBothSidesOfARequest(t *testing.T, k engine) {
 				t.Errorf("no Date in %q", head)
 			}
 			if c.keeps {
-				p.body(int(contentLength(head)))
+				p.readBody(int(contentLength(head)))
 				_ = p.CloseWrite()
-				p.closed()
+				p.expectClosed()
 				return
 			}
-			if rest, err := p.rest(); err != nil || strings.Contains(rest, "HTTP/1.1 ") {
+			if rest, err := p.readToEnd(); err != nil || strings.Contains(rest, "HTTP/1.1 ") {
 				t.Errorf("after the answer: %q, %v", rest, err)
 			}
 		})
 	}
 }
 
-// TestSplitRequests sends each request of the table in two pieces: the result must not depend on how
-// the network splits a request. If the body turns out invalid later, the server has got a part of
-// the request, and its connection ends.
-func TestSplitRequests(t *testing.T) { both(t, testSplitRequests) }
+// TestSplitRequests sends each request of the table in two pieces, because the result must not
+// depend on how the network splits a request. If the body turns out to be invalid, the backend has
+// already received a part of the request, and its connection is closed.
+func TestSplitRequests(t *testing.T) { onBothEngines(t, testSplitRequests) }
 
 func testSplitRequests(t *testing.T, k engine) {
 	r := &recorder{answer: hello}
@@ -268,11 +268,11 @@ func testSplitRequests(t *testing.T, k engine) {
 		}
 		time.Sleep(time.Millisecond) // the pieces arrive apart: always in fake time, and mostly in real time
 		_, _ = io.WriteString(p, c.request[cut:])
-		if head := p.head(); status(head) != c.status {
+		if head := p.readHeaders(); status(head) != c.status {
 			t.Errorf("%s, cut at %d: got %q, want %s", c.name, cut, head, c.status)
 		}
 		_ = p.Close()
-		// In real time the server may read a part of a refused request only during the next case, on
+		// In real time the backend may read a part of a refused request only during the next case, on
 		// the connection of that request.
 		var received []string
 		if testkit.Simulated(t) {

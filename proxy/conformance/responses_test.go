@@ -14,13 +14,13 @@ import (
 
 const ok = "HTTP/1.1 200 OK\r\nDate: d\r\n"
 
-// answers are a server's responses to one request and what the client gets, byte for byte. "502"
-// stands for the proxy's own answer. The server closes the connection after its response, or
-// resets it (reset).
-var answers = []struct {
+// responseCases lists responses of a backend and what the client receives, byte for byte. "502"
+// stands for the proxy's own response. After its response the backend closes the connection, or
+// resets it if reset is true.
+var responseCases = []struct {
 	name, method, version, server, client string
 	keeps                                 bool // the client's connection is kept
-	reset                                 bool // the server's connection ends with a reset
+	reset                                 bool // the backend's connection ends with a reset
 }{
 	// RFC 9112 section 4: the status line.
 	{"plain", "GET", "1.1", ok + "Content-Length: 2\r\n\r\nhi", ok + "Content-Length: 2\r\n\r\nhi", true, false},
@@ -35,7 +35,7 @@ var answers = []struct {
 	{"four digits", "GET", "1.1", "HTTP/1.1 2000 OK\r\n\r\n", "502", true, false},
 	{"nothing", "POST", "1.1", "", "502", true, false},
 	{"half a head", "GET", "1.1", ok + "A: b\r\n", "502", true, false},
-	// Section 5: field lines.
+	// Section 5: header lines.
 	{"order, case, repeats", "GET", "1.1", ok + "set-cookie: a=b\r\nZ:1\r\nSet-Cookie:  c=d \r\nContent-Length: 0\r\n\r\n", ok + "set-cookie: a=b\r\nZ:1\r\nSet-Cookie:  c=d \r\nContent-Length: 0\r\n\r\n", true, false},
 	{"space before colon", "GET", "1.1", ok + "A \t: b\r\nContent-Length: 0\r\n\r\n", ok + "A: b\r\nContent-Length: 0\r\n\r\n", true, false},
 	{"obs-fold", "GET", "1.1", ok + "A: b\r\n c\r\nContent-Length: 0\r\n\r\n", "502", true, false},
@@ -92,32 +92,32 @@ var answers = []struct {
 	{"103 and nothing", "POST", "1.1", "HTTP/1.1 103 E\r\nLink: x\r\n\r\n", "HTTP/1.1 103 E\r\nLink: x\r\n\r\n502", true, false},
 	{"103 and garbage", "GET", "1.1", "HTTP/1.1 103 E\r\nLink: x\r\n\r\ngarbage", "HTTP/1.1 103 E\r\nLink: x\r\n\r\n502", true, false},
 	{"101 unasked", "GET", "1.1", "HTTP/1.1 101 S\r\nUpgrade: x\r\nConnection: upgrade\r\n\r\nraw", "502", true, false},
-	// RFC 9110 section 7.6: what belongs to one hop.
+	// RFC 9110 section 7.6: hop-by-hop headers.
 	{"hop-by-hop", "GET", "1.1", ok + "Connection: close, X-Hop\r\nX-Hop: 1\r\nKeep-Alive: 1\r\nProxy-Connection: x\r\nUpgrade: h2c\r\nA: b\r\nContent-Length: 0\r\n\r\n", ok + "A: b\r\nContent-Length: 0\r\n\r\n", true, false},
 	{"nominated, but needed", "GET", "1.1", ok + "Connection: Content-Length, Date\r\nContent-Length: 0\r\n\r\n", ok + "Content-Length: 0\r\n\r\n", true, false},
 	{"end to end", "GET", "1.1", ok + "Content-Encoding: br\r\nVia: 1.1 x\r\nServer: y\r\nETag: \"z\"\r\nContent-Length: 0\r\n\r\n", ok + "Content-Encoding: br\r\nVia: 1.1 x\r\nServer: y\r\nETag: \"z\"\r\nContent-Length: 0\r\n\r\n", true, false},
 }
 
-// onlyWhole are answers that are not sent in pieces: surplus bytes would be taken for the start of
-// the next response if they came later, and a body that ends with the connection becomes as many
-// chunks as there are pieces.
-var onlyWhole = map[string]bool{
+// neverSplit lists the cases that are not sent in pieces. Surplus bytes that arrived later would be
+// mistaken for the next response, and a body that ends with the connection would become one chunk
+// for each piece.
+var neverSplit = map[string]bool{
 	"surplus": true, "another response behind": true, "HEAD with a body": true, "204": true, "until close": true,
 }
 
-func TestBothSidesOfAnAnswer(t *testing.T) { both(t, testBothSidesOfAnAnswer) }
+func TestBothSidesOfAResponse(t *testing.T) { onBothEngines(t, testBothSidesOfAResponse) }
 
-func testBothSidesOfAnAnswer(t *testing.T, k engine) {
-	r := &answerer{}
+func testBothSidesOfAResponse(t *testing.T, k engine) {
+	r := &rawResponder{}
 	if testkit.Simulated(t) {
 		r.pause = time.Microsecond
 	}
-	// Two servers that behave the same, so that a retry gets the same response.
+	// Two backends that behave the same, so that a retry gets the same response.
 	e := k.start(t, nil, backend(t, r.serve), backend(t, r.serve))
 	e.allUp(2)
-	for _, c := range answers {
+	for _, c := range responseCases {
 		for _, pieces := range []bool{false, true} {
-			if pieces && (len(c.server) > 300 || onlyWhole[c.name]) {
+			if pieces && (len(c.server) > 300 || neverSplit[c.name]) {
 				continue
 			}
 			name := c.name
@@ -125,7 +125,7 @@ func testBothSidesOfAnAnswer(t *testing.T, k engine) {
 				name += ", byte by byte"
 			}
 			checkCase(t, name, func() {
-				e.closeKept() // a POST is not repeated if it gets a connection that the server has closed
+				e.closeIdleBackendConns() // a POST is not retried if it gets a connection that the backend has closed
 				r.set(c.server, pieces, c.reset)
 				p := e.dial()
 				version, also := c.version, ""
@@ -137,14 +137,14 @@ func testBothSidesOfAnAnswer(t *testing.T, k engine) {
 					return
 				}
 				if !c.keeps {
-					if rest, err := p.rest(); rest != "" || err != nil && !c.reset && version != "1.0" {
+					if rest, err := p.readToEnd(); rest != "" || err != nil && !c.reset && version != "1.0" {
 						t.Errorf("then %q, %v", rest, err)
 					}
 					return
 				}
 				r.set(hello, false, false)
 				p.send("GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
-				if head := p.head(); status(head) != "200" || p.body(5) != "hello" {
+				if head := p.readHeaders(); status(head) != "200" || p.readBody(5) != "hello" {
 					t.Errorf("the next answer is %q", head)
 				}
 			})
@@ -152,23 +152,24 @@ func testBothSidesOfAnAnswer(t *testing.T, k engine) {
 	}
 }
 
-// compare reads what the client should get; "502" stands for an answer of the proxy. If the
-// response comes in pieces, some faults come too late for a 502, and it is truncated.
-func (r *answerer) compare(t *testing.T, p *peer, want string, pieces bool) (truncated bool) {
+// compare checks that the client receives want, in which "502" stands for the proxy's own response.
+// If the response is sent in pieces, some defects appear too late for a 502, and the response is
+// truncated instead.
+func (r *rawResponder) compare(t *testing.T, p *rawClient, want string, pieces bool) (truncated bool) {
 	t.Helper()
 	exact, own := strings.CutSuffix(want, "502")
-	got := p.body(len(exact))
+	got := p.readBody(len(exact))
 	close(r.seen)
 	if got != exact {
-		rest, _ := p.rest()
+		rest, _ := p.readToEnd()
 		t.Fatalf("got %q\nwant %q", got+rest, exact)
 	}
 	if !own {
 		return false
 	}
-	head := p.head()
+	head := p.readHeaders()
 	if pieces && status(head) == "200" && strings.Contains(head, "chunked") {
-		rest, _ := p.rest()
+		rest, _ := p.readToEnd()
 		if strings.HasSuffix(rest, "0\r\n\r\n") {
 			t.Fatalf("a truncated response looks complete: %q", rest)
 		}
@@ -177,15 +178,15 @@ func (r *answerer) compare(t *testing.T, p *peer, want string, pieces bool) (tru
 	if status(head) != "502" {
 		t.Fatalf("got %q, want 502", head)
 	}
-	if !strings.HasPrefix(p.body(int(contentLength(head))), "502 Bad Gateway: ") {
+	if !strings.HasPrefix(p.readBody(int(contentLength(head))), "502 Bad Gateway: ") {
 		t.Error("no reason in the body")
 	}
 	return false
 }
 
-// answerer sends raw bytes as the response to one request on each connection, at once or in pieces,
+// rawResponder sends raw bytes as the response to one request on each connection, at once or in pieces,
 // and closes the connection.
-type answerer struct {
+type rawResponder struct {
 	pause time.Duration // after each piece, so that the proxy reads it alone
 
 	mu     sync.Mutex
@@ -195,14 +196,14 @@ type answerer struct {
 	seen   chan struct{} // closed when the client has got the response
 }
 
-func (r *answerer) set(raw string, pieces, reset bool) {
+func (r *rawResponder) set(raw string, pieces, reset bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.raw, r.pieces, r.reset, r.seen = raw, pieces, reset, make(chan struct{})
 }
 
-func (r *answerer) serve(c net.Conn, in *bufio.Reader, _ int) {
-	if _, err := readHead(in); err != nil {
+func (r *rawResponder) serve(c net.Conn, in *bufio.Reader, _ int) {
+	if _, err := readHeaders(in); err != nil {
 		return
 	}
 	r.mu.Lock()

@@ -12,7 +12,7 @@ import (
 
 // TestRouting: routes, sticky cookies and rate limits work in both engines, and a loop hands no client
 // over for them.
-func TestRouting(t *testing.T) { both(t, testRouting) }
+func TestRouting(t *testing.T) { onBothEngines(t, testRouting) }
 
 func testRouting(t *testing.T, k engine) {
 	named := func(name string) script { return replies(strings.Replace(hello, "hello", name, 1)) }
@@ -39,27 +39,27 @@ func testRouting(t *testing.T, k engine) {
 	e.allUp(2)
 	const cart = "GET /cart/1 HTTP/1.1\r\nHost: shop.example\r\n"
 	first := e.dial().send(cart + "\r\n")
-	head := first.head()
+	head := first.readHeaders()
 	_, cookie, found := strings.Cut(head, "Set-Cookie: SERVER=")
 	cookie, _, _ = strings.Cut(cookie, ";")
-	server := first.body(5)
+	server := first.readBody(5)
 	if status(head) != "200" || !found {
 		t.Fatal(head)
 	}
 	for range often - 1 { // over new connections, and so over both loops
 		p := e.dial().send(cart + "Cookie: a=b; SERVER=" + cookie + "\r\nConnection: close\r\n\r\n")
-		head := p.head()
-		if status(head) != "200" || strings.Contains(head, "Set-Cookie") || p.body(5) != server {
+		head := p.readHeaders()
+		if status(head) != "200" || strings.Contains(head, "Set-Cookie") || p.readBody(5) != server {
 			t.Fatalf("with the cookie of %s: %q", server, head)
 		}
-		p.closed()
+		p.expectClosed()
 	}
-	if head := first.send("GET /other HTTP/1.1\r\nHost: shop.example\r\n\r\n").head(); status(head) != "404" {
+	if head := first.send("GET /other HTTP/1.1\r\nHost: shop.example\r\n\r\n").readHeaders(); status(head) != "404" {
 		t.Error(head)
 	} else {
-		first.body(int(contentLength(head)))
+		first.readBody(int(contentLength(head)))
 	}
-	if head := first.send(cart + "\r\n").head(); status(head) != "429" || !strings.Contains(head, "Retry-After: ") {
+	if head := first.send(cart + "\r\n").readHeaders(); status(head) != "429" || !strings.Contains(head, "Retry-After: ") {
 		t.Errorf("request number %d in an hour: %q", often+1, head)
 	}
 	if n := e.adopted.Load(); n != 0 {

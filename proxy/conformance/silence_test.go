@@ -14,9 +14,9 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// TestSilenceWithinAResponse: what a client may do has no influence on how long a server may be silent,
-// and event streams may be so for ever.
-func TestSilenceWithinAResponse(t *testing.T) { everyWithCases(t, testSilenceWithinAResponse) }
+// TestSilenceWithinAResponse: the client's timeout does not limit how long a backend may pause, and
+// an event stream may pause forever.
+func TestSilenceWithinAResponse(t *testing.T) { onEveryEngineWithCases(t, testSilenceWithinAResponse) }
 
 func testSilenceWithinAResponse(t *testing.T, k engine) {
 	const limit = 100 * time.Millisecond
@@ -32,7 +32,7 @@ func testSilenceWithinAResponse(t *testing.T, k engine) {
 		runCase(t, c.name, func(t *testing.T) {
 			e := k.start(t, func(cfg *exchange.Config) { cfg.Timeouts.Body, cfg.Timeouts.Silence = limit, c.silence },
 				backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
-					_, _ = readHead(r)
+					_, _ = readHeaders(r)
 					_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\n"+c.fields+"Transfer-Encoding: chunked\r\n\r\n3\r\none\r\n")
 					pause := testkit.Patience // the proxy ends it
 					if c.whole {
@@ -47,10 +47,10 @@ func testSilenceWithinAResponse(t *testing.T, k engine) {
 					_, _ = io.Copy(io.Discard, r)
 				}))
 			p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
-			if head := p.head(); status(head) != "200" {
+			if head := p.readHeaders(); status(head) != "200" {
 				t.Fatal(head)
 			}
-			if rest, _ := p.rest(); strings.HasSuffix(rest, "two\r\n0\r\n\r\n") != c.whole {
+			if rest, _ := p.readToEnd(); strings.HasSuffix(rest, "two\r\n0\r\n\r\n") != c.whole {
 				t.Errorf("got %q", rest)
 			}
 		})

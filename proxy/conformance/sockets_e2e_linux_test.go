@@ -54,13 +54,13 @@ func listenWithoutAccepting(t *testing.T) (addr string, full func() bool) {
 // TestConnectTimeoutOfSockets: each engine gives up a connection that the kernel neither completes nor refuses.
 // TestConnectTimeout covers the retry, for which the same timeout would apply.
 func TestConnectTimeoutOfSockets(t *testing.T) {
-	both(t, func(t *testing.T, k engine) {
+	onBothEngines(t, func(t *testing.T, k engine) {
 		addr, full := listenWithoutAccepting(t)
 		e := k.start(t, func(c *exchange.Config) { c.Timeouts.Connect, c.Retry = shortTimeout, exchange.RetryPolicy{} }, addr)
 		e.allUp(1)
 		testkit.Eventually(t, "the health check to fill the backlog", full)
 		began := time.Now()
-		if head := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n").head(); status(head) != "503" {
+		if head := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n").readHeaders(); status(head) != "503" {
 			t.Error(head)
 		}
 		checkElapsed(t, began, shortTimeout)
@@ -75,11 +75,11 @@ func TestConnectTimeoutOfSockets(t *testing.T) {
 
 // TestStaleConnection: no request fails because the backend has closed a kept connection, whatever
 // the method.
-func TestStaleConnection(t *testing.T) { every(t, testStaleConnection) }
+func TestStaleConnection(t *testing.T) { onEveryEngine(t, testStaleConnection) }
 
 func testStaleConnection(t *testing.T, k engine) {
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		head, _ := readHead(r)
+		head, _ := readHeaders(r)
 		_, _ = r.Discard(int(contentLength(head)))
 		_, _ = io.WriteString(c, hello)
 		_ = c.Close() // without Connection: close
@@ -87,10 +87,10 @@ func testStaleConnection(t *testing.T, k engine) {
 	p := e.dial()
 	for range 20 {
 		p.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx")
-		if head := p.head(); status(head) != "200" {
+		if head := p.readHeaders(); status(head) != "200" {
 			t.Fatal(head)
 		}
-		p.body(5)
+		p.readBody(5)
 		<-e.records // the connection has been returned to the pool before
 		testkit.Eventually(t, "the closed connection to be noticed", func() bool {
 			if k != goroutines {
@@ -105,21 +105,22 @@ func testStaleConnection(t *testing.T, k engine) {
 	}
 }
 
-// TestTunnelWithoutAClient: a client that has half-closed its tunnel vanishes, while the server says nothing.
-func TestTunnelWithoutAClient(t *testing.T) { every(t, testTunnelWithoutAClient) }
+// TestTunnelWithoutAClient: a client that has half-closed its tunnel vanishes while the backend is
+// silent.
+func TestTunnelWithoutAClient(t *testing.T) { onEveryEngine(t, testTunnelWithoutAClient) }
 
 func testTunnelWithoutAClient(t *testing.T, k engine) {
 	ended, over := make(chan struct{}), make(chan struct{})
 	defer close(over)
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		_, _ = readHead(r)
+		_, _ = readHeaders(r)
 		_, _ = io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: echo\r\nConnection: upgrade\r\n\r\n")
 		_, _ = io.Copy(io.Discard, r)
 		close(ended)
 		<-over
 	}))
 	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n")
-	if head := p.head(); status(head) != "101" {
+	if head := p.readHeaders(); status(head) != "101" {
 		t.Fatal(head)
 	}
 	_ = p.CloseWrite()
@@ -132,13 +133,13 @@ func testTunnelWithoutAClient(t *testing.T, k engine) {
 	testkit.Eventually(t, "the end of the tunnel", func() bool { return e.gate.Stats().Connections == 0 })
 }
 
-// TestSlowHandshakeWhileStopping: a handshake that was under way when the proxy stopped, or gave its
-// sockets to the next process, ends well over a slow line too.
+// TestSlowHandshakeWhileStopping: a handshake that is in progress during a shutdown or a hot
+// restart completes, even over a slow link.
 func TestSlowHandshakeWhileStopping(t *testing.T) {
 	t.Parallel()
-	e := secure.start(t, patiently, backend(t, replies(hello)))
+	e := secure.start(t, withLongGrace, backend(t, replies(hello)))
 	stopped := make(chan struct{})
-	slow := trusting.Clone()
+	slow := clientTLS.Clone()
 	slow.VerifyConnection = func(tls.ConnectionState) error { // before the client's last message
 		go func() { e.stop(); close(stopped) }()
 		time.Sleep(exchange.Parting + 200*time.Millisecond)
@@ -147,15 +148,15 @@ func TestSlowHandshakeWhileStopping(t *testing.T) {
 	tcp := testkit.Dial(t, e.addr)
 	_ = tcp.SetDeadline(time.Now().Add(testkit.Patience))
 	c := tls.Client(&gatheringConn{Conn: tcp}, slow) // the request arrives with the end of the handshake
-	p := &peer{t: t, socket: tlsSocket{c, tcp.(socket)}, r: bufio.NewReader(c)}
-	if head := p.send("GET / HTTP/1.1\r\nHost: h\r\n\r\n").head(); status(head) != "200" {
+	p := &rawClient{t: t, socket: tlsSocket{c, tcp.(socket)}, r: bufio.NewReader(c)}
+	if head := p.send("GET / HTTP/1.1\r\nHost: h\r\n\r\n").readHeaders(); status(head) != "200" {
 		t.Error(head)
 	}
 	_ = c.Close()
 	<-stopped
 }
 
-// gatheringConn sends what was written to it when it is read next.
+// gatheringConn buffers writes until the next read.
 type gatheringConn struct {
 	net.Conn
 	pending []byte
@@ -176,16 +177,16 @@ func (g *gatheringConn) Read(p []byte) (int, error) {
 	return g.Conn.Read(p)
 }
 
-// TestLeaving: a client closes its connection, and the server learns it at once, not when it sends the
-// next part. The request is not sent again, and the log does not blame the server.
-func TestLeaving(t *testing.T) { everyWithCases(t, testLeaving) }
+// TestLeaving: when a client closes its connection, the backend notices at once, not only when it
+// sends the next part. The request is not retried, and the log does not blame the backend.
+func TestLeaving(t *testing.T) { onEveryEngineWithCases(t, testLeaving) }
 
 func testLeaving(t *testing.T, k engine) {
 	for _, c := range leavingAt {
 		runCase(t, c.name, func(t *testing.T) {
 			asked, told := make(chan struct{}, 9), make(chan error, 9)
 			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
-				_, _ = readHead(r)
+				_, _ = readHeaders(r)
 				_, _ = io.WriteString(conn, c.sent)
 				asked <- struct{}{}
 				_, err := r.ReadByte()
@@ -218,7 +219,7 @@ func testLeaving(t *testing.T, k engine) {
 func TestHandedOver(t *testing.T) {
 	e := loops.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			head, err := readHead(r)
+			head, err := readHeaders(r)
 			if err != nil {
 				return
 			}
@@ -242,11 +243,11 @@ func TestHandedOver(t *testing.T) {
 		{"Upgrade: chat\r\nConnection: Upgrade\r\n", "", 1},
 	} {
 		p := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\n" + c.fields + "\r\n" + c.body)
-		head := p.head()
+		head := p.readHeaders()
 		if status(head) == "100" {
-			head = p.head()
+			head = p.readHeaders()
 		}
-		if status(head) != "200" || p.body(5) != "hello" || e.adopted.Load() != c.want {
+		if status(head) != "200" || p.readBody(5) != "hello" || e.adopted.Load() != c.want {
 			t.Errorf("%d: %q, %d handed over", i, head, e.adopted.Load())
 		}
 	}
@@ -254,7 +255,7 @@ func TestHandedOver(t *testing.T) {
 
 // TestRequestDoesNotAllocate counts the allocations of the whole process for a request. The test's
 // client and backend do not allocate.
-func TestRequestDoesNotAllocate(t *testing.T) { alone(t, testRequestDoesNotAllocate) }
+func TestRequestDoesNotAllocate(t *testing.T) { onBothEnginesSerially(t, testRequestDoesNotAllocate) }
 
 func testRequestDoesNotAllocate(t *testing.T, k engine) {
 	rarely := func(c *upstream.Config) { c.Health.Interval = time.Hour } // a check allocates too

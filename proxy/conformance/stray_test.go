@@ -11,8 +11,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestStrayBodies: a server sends a body where HTTP forbids one. No other request gets any of it.
-func TestStrayBodies(t *testing.T) { everyWithCases(t, testStrayBodies) }
+// TestStrayBodies: a backend sends a body where HTTP forbids one. No other request gets any of it.
+func TestStrayBodies(t *testing.T) { onEveryEngineWithCases(t, testStrayBodies) }
 
 func testStrayBodies(t *testing.T, k engine) {
 	for _, c := range []struct {
@@ -33,7 +33,7 @@ func testStrayBodies(t *testing.T, k engine) {
 			next, sent := make(chan struct{}), make(chan struct{})
 			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				for {
-					head, err := readHead(r)
+					head, err := readHeaders(r)
 					if err != nil {
 						return
 					}
@@ -51,7 +51,7 @@ func testStrayBodies(t *testing.T, k engine) {
 			}))
 			e.allUp(1)
 			p := e.dial().send(c.method + " / HTTP/1.1\r\nHost: a\r\n\r\n")
-			_ = p.head()
+			_ = p.readHeaders()
 			if !c.late {
 				<-sent
 			}
@@ -60,21 +60,23 @@ func testStrayBodies(t *testing.T, k engine) {
 				time.Sleep(20 * time.Millisecond) // the request is on its way
 				close(next)
 			}
-			if head := p.head(); status(head) != "200" || p.body(5) != "hello" {
+			if head := p.readHeaders(); status(head) != "200" || p.readBody(5) != "hello" {
 				t.Errorf("the next request got %q", head)
 			}
 		})
 	}
 }
 
-// TestStrayBodyBehindTheNextRequest: if nothing announced the stray bytes, a request that can be
-// repeated is sent again.
-func TestStrayBodyBehindTheNextRequest(t *testing.T) { both(t, testStrayBodyBehindTheNextRequest) }
+// TestStrayBodyAfterTheNextRequest: if the headers did not announce the stray bytes, the next
+// request is retried, provided that it may be.
+func TestStrayBodyAfterTheNextRequest(t *testing.T) {
+	onBothEngines(t, testStrayBodyAfterTheNextRequest)
+}
 
-func testStrayBodyBehindTheNextRequest(t *testing.T, k engine) {
+func testStrayBodyAfterTheNextRequest(t *testing.T, k engine) {
 	e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, n int) {
 		for i := 0; ; i++ {
-			if _, err := readHead(r); err != nil {
+			if _, err := readHeaders(r); err != nil {
 				return
 			}
 			answer := hello
@@ -90,7 +92,7 @@ func testStrayBodyBehindTheNextRequest(t *testing.T, k engine) {
 	e.allUp(1)
 	p := e.dial()
 	for _, want := range []string{"204", "200"} {
-		if head := p.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").head(); status(head) != want {
+		if head := p.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").readHeaders(); status(head) != want {
 			t.Errorf("%q, want %s", head, want)
 		}
 	}

@@ -6,6 +6,6 @@ import "testing"
 
 // These tests fail if the client pauses for a second, so they run on real sockets only in this tier.
 
-func TestSlowRequestBodyInRealTime(t *testing.T) { both(t, testSlowRequestBody) }
+func TestSlowRequestBodyInRealTime(t *testing.T) { onBothEngines(t, testSlowRequestBody) }
 
-func TestServerStopsReadingInRealTime(t *testing.T) { every(t, testServerStopsReading) }
+func TestServerStopsReadingInRealTime(t *testing.T) { onEveryEngine(t, testServerStopsReading) }

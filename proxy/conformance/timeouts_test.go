@@ -15,9 +15,9 @@ import (
 // shortTimeout is the timeout that a case of TestTimeouts examines.
 const shortTimeout = 200 * time.Millisecond
 
-// requestWithTimeouts starts an engine whose timeouts shorten has changed, and sends request to it. It
-// returns the client, and a time before the engine has accepted the client.
-func requestWithTimeouts(t *testing.T, k engine, shorten func(*exchange.Timeouts), request string) (p *peer, began time.Time) {
+// requestWithTimeouts starts an engine with the timeouts as changed by shorten, and sends request
+// to it. It returns the client, and a time before the engine accepted the client.
+func requestWithTimeouts(t *testing.T, k engine, shorten func(*exchange.Timeouts), request string) (p *rawClient, began time.Time) {
 	t.Helper()
 	hang := make(chan struct{})
 	gate, open := closedGate(100)
@@ -26,7 +26,7 @@ func requestWithTimeouts(t *testing.T, k engine, shorten func(*exchange.Timeouts
 		shorten(&c.Timeouts)
 	}, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			head, err := readHead(r)
+			head, err := readHeaders(r)
 			switch {
 			case err != nil:
 				return
@@ -50,51 +50,51 @@ func requestWithTimeouts(t *testing.T, k engine, shorten func(*exchange.Timeouts
 	return p, began
 }
 
-func TestTimeouts(t *testing.T) { bothWithCases(t, testTimeouts) }
+func TestTimeouts(t *testing.T) { onBothEnginesWithCases(t, testTimeouts) }
 
 func testTimeouts(t *testing.T, k engine) {
 	runCase(t, "head", func(t *testing.T) {
 		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Head = shortTimeout }, "GET / HTTP/1.1\r\nHo")
-		if head := p.head(); status(head) != "408" {
+		if head := p.readHeaders(); status(head) != "408" {
 			t.Error(head)
 		}
 		checkElapsed(t, began, shortTimeout)
-		_, _ = p.rest()
+		_, _ = p.readToEnd()
 	})
 	runCase(t, "silent client", func(t *testing.T) {
 		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Head, c.KeepAlive = shortTimeout, shortTimeout }, "")
-		p.closed()
+		p.expectClosed()
 		checkElapsed(t, began, shortTimeout)
 	})
 	runCase(t, "keep-alive", func(t *testing.T) {
 		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.KeepAlive = shortTimeout }, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-		p.head()
-		p.body(5)
-		p.closed()
+		p.readHeaders()
+		p.readBody(5)
+		p.expectClosed()
 		checkElapsed(t, began, shortTimeout)
 	})
 	runCase(t, "request body", func(t *testing.T) {
 		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Body = shortTimeout }, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nabc")
-		if head := p.head(); status(head) != "408" {
+		if head := p.readHeaders(); status(head) != "408" {
 			t.Error(head)
 		}
 		checkElapsed(t, began, shortTimeout)
-		_, _ = p.rest()
+		_, _ = p.readToEnd()
 	})
 	runCase(t, "response", func(t *testing.T) {
 		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Response = shortTimeout }, "GET /hang HTTP/1.1\r\nHost: a\r\n\r\n")
-		if head := p.head(); status(head) != "504" {
+		if head := p.readHeaders(); status(head) != "504" {
 			t.Error(head)
 		}
 		checkElapsed(t, began, shortTimeout)
 	})
 	runCase(t, "response body", func(t *testing.T) {
 		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Silence = shortTimeout }, "GET /stall HTTP/1.1\r\nHost: a\r\n\r\n")
-		p.head()
-		if rest, _ := p.rest(); rest != "abc" {
+		p.readHeaders()
+		if rest, _ := p.readToEnd(); rest != "abc" {
 			t.Errorf("rest %q", rest)
 		}
-		checkElapsed(t, began, heldFor+shortTimeout)
+		checkElapsed(t, began, holdBackTime+shortTimeout)
 	})
 }
 
@@ -109,7 +109,7 @@ func testSlowRequestBody(t *testing.T, k engine) {
 		time.Sleep(130 * time.Millisecond)
 		p.send("x")
 	}
-	if head := p.head(); status(head) != "200" {
+	if head := p.readHeaders(); status(head) != "200" {
 		t.Error(head)
 	}
 }

@@ -12,8 +12,9 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// TestNothingIsWrittenAfterTheEnd: changes of the servers and notifications of the gate may come after
-// the loops have ended, when other connections or files may have the numbers of their descriptors.
+// TestNothingIsWrittenAfterTheEnd: changes of the backends and notifications of the Gate may arrive
+// after the loops have exited, when their descriptor numbers may belong to other connections or
+// files.
 func TestNothingIsWrittenAfterTheEnd(t *testing.T) {
 	ln := testkit.Listen(t)
 	set := upstream.NewSet(upstream.Config{})

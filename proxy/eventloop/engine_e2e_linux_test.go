@@ -23,8 +23,8 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// lab is a running Engine with servers that echo paths.
-type lab struct {
+// testEngine is a running Engine with backends that echo paths.
+type testEngine struct {
 	t       *testing.T
 	e       *Engine
 	addr    string
@@ -34,7 +34,7 @@ type lab struct {
 	stop    func()
 }
 
-// echo answers each request with its path.
+// echo starts a backend that responds to each request with its path.
 func echo(t *testing.T) string {
 	t.Helper()
 	ln := testkit.Listen(t)
@@ -54,7 +54,7 @@ func echo(t *testing.T) string {
 			mu.Lock()
 			open = append(open, c)
 			mu.Unlock()
-			wg.Go(func() { defer c.Close(); echoing(c) })
+			wg.Go(func() { defer c.Close(); serveEcho(c) })
 		}
 	})
 	t.Cleanup(func() {
@@ -69,7 +69,7 @@ func echo(t *testing.T) string {
 	return ln.Addr().String()
 }
 
-func echoing(c net.Conn) {
+func serveEcho(c net.Conn) {
 	r := bufio.NewReader(c)
 	for {
 		line, err := r.ReadString('\n')
@@ -88,11 +88,11 @@ func echoing(c net.Conn) {
 	}
 }
 
-func newLab(t *testing.T, loops int, change func(*exchange.Config), backends ...string) *lab {
+func newTestEngine(t *testing.T, loops int, change func(*exchange.Config), backends ...string) *testEngine {
 	t.Helper()
 	ln := testkit.Listen(t)
-	l := &lab{t: t, addr: ln.Addr().String(), adopted: make(chan string, 100)}
-	// Each server gets a single health check, so that a lack of descriptors cannot fail a later one.
+	l := &testEngine{t: t, addr: ln.Addr().String(), adopted: make(chan string, 100)}
+	// Each backend gets a single health check, so that a lack of descriptors cannot fail a later one.
 	l.set = upstream.NewSet(upstream.Config{
 		Health: health.Config{Interval: time.Hour, FastInterval: time.Hour, Timeout: testkit.Patience},
 		Queue:  testkit.Patience,
@@ -141,7 +141,7 @@ func newLab(t *testing.T, loops int, change func(*exchange.Config), backends ...
 }
 
 // onLoops calls do on the thread of each loop, one after the other, and waits for it.
-func (l *lab) onLoops(do func(*loop)) {
+func (l *testEngine) onLoops(do func(*loop)) {
 	for _, each := range l.e.loops {
 		done := make(chan struct{})
 		each.post(func(each *loop) { do(each); close(done) })
@@ -149,8 +149,9 @@ func (l *lab) onLoops(do func(*loop)) {
 	}
 }
 
-// adopt stands for the other engine: it returns what was handed over and closes the connection.
-func (l *lab) adopt(c net.Conn, early []byte, _ *exchange.Listener) bool {
+// adopt stands in for package perconn. It echoes the bytes that were handed over and closes the
+// connection.
+func (l *testEngine) adopt(c net.Conn, early []byte, _ *exchange.Listener) bool {
 	_, _ = io.WriteString(c, "adopted")
 	_ = c.Close()
 	l.gate.Leave()
@@ -158,8 +159,8 @@ func (l *lab) adopt(c net.Conn, early []byte, _ *exchange.Listener) bool {
 	return true
 }
 
-// settled waits until no request is under way and no client is connected.
-func (l *lab) settled() {
+// awaitIdle waits until no request is in progress and no client is connected.
+func (l *testEngine) awaitIdle() {
 	l.t.Helper()
 	testkit.Eventually(l.t, "all clients to be gone", func() bool { return l.gate.Stats().Connections == 0 })
 	testkit.Eventually(l.t, "all slots to be free", func() bool {
@@ -172,7 +173,7 @@ func (l *lab) settled() {
 	})
 }
 
-func (l *lab) dial() net.Conn {
+func (l *testEngine) dial() net.Conn {
 	l.t.Helper()
 	c := testkit.Dial(l.t, l.addr)
 	_ = c.SetDeadline(time.Now().Add(testkit.Patience))
@@ -185,14 +186,14 @@ func TestChurn(t *testing.T) { churn(t, echo(t), echo(t)+" maxconn=3", echo(t)+"
 
 func churn(t *testing.T, backends ...string) {
 	t.Helper()
-	l := newLab(t, 3, nil, backends...)
+	l := newTestEngine(t, 3, nil, backends...)
 	var wrong, served atomic.Int64
 	var wg sync.WaitGroup
 	for worker := range 8 {
 		wg.Go(func() {
 			r := rand.New(rand.NewPCG(uint64(worker), 1))
 			for i := range 150 {
-				if err := oneOf(l.addr, r, fmt.Sprintf("/%d-%d", worker, i), &served); err != nil {
+				if err := runRandomClient(l.addr, r, fmt.Sprintf("/%d-%d", worker, i), &served); err != nil {
 					wrong.Add(1)
 					t.Error(err)
 				}
@@ -203,13 +204,13 @@ func churn(t *testing.T, backends ...string) {
 	if wrong.Load() > 0 || served.Load() < 300 {
 		t.Errorf("%d wrong of %d", wrong.Load(), served.Load())
 	}
-	l.settled()
+	l.awaitIdle()
 }
 
-var errAnswer = errors.New("wrong answer")
+var errWrongResponse = errors.New("wrong answer")
 
-// oneOf is one connection that behaves at random.
-func oneOf(addr string, r *rand.Rand, id string, served *atomic.Int64) error {
+// runRandomClient uses one connection in a random way.
+func runRandomClient(addr string, r *rand.Rand, id string, served *atomic.Int64) error {
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		return err
@@ -226,10 +227,10 @@ func oneOf(addr string, r *rand.Rand, id string, served *atomic.Int64) error {
 		switch r.IntN(8) {
 		case 0:
 			_, _ = io.WriteString(c, request[:r.IntN(len(request))])
-			return nil // disconnects within a head
+			return nil // disconnects in the middle of the headers
 		case 1:
 			_, _ = io.WriteString(c, request)
-			return nil // disconnects before the answer
+			return nil // disconnects before the response
 		case 2:
 			_, _ = io.WriteString(c, "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nabc")
 			return nil // disconnects within a body
@@ -248,16 +249,16 @@ func oneOf(addr string, r *rand.Rand, id string, served *atomic.Int64) error {
 			return err
 		}
 		if body = string(b); body != path {
-			return fmt.Errorf("%w: %q to %q", errAnswer, body, path)
+			return fmt.Errorf("%w: %q to %q", errWrongResponse, body, path)
 		}
 		served.Add(1)
 	}
 	return nil
 }
 
-// TestEvenDeal: clients are spread evenly over the loops, whichever loop accepts them.
-func TestEvenDeal(t *testing.T) {
-	l := newLab(t, 4, nil, echo(t))
+// TestClientsAreSpreadEvenly: clients are spread evenly over the loops, whichever loop accepts them.
+func TestClientsAreSpreadEvenly(t *testing.T) {
+	l := newTestEngine(t, 4, nil, echo(t))
 	for i := range int64(40) {
 		l.dial()
 		// Loops that accept at the same time may choose the same loop.
@@ -277,7 +278,7 @@ func TestEvenDeal(t *testing.T) {
 }
 
 func TestHandOver(t *testing.T) {
-	l := newLab(t, 1, nil, echo(t))
+	l := newTestEngine(t, 1, nil, echo(t))
 	c := l.dial()
 	const upgrade = "GET / HTTP/1.1\r\nHost: h\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\nmore"
 	_, _ = io.WriteString(c, upgrade)
@@ -287,11 +288,11 @@ func TestHandOver(t *testing.T) {
 	if b, err := io.ReadAll(c); string(b) != "adopted" || err != nil {
 		t.Errorf("%q, %v", b, err)
 	}
-	l.settled()
+	l.awaitIdle()
 }
 
 func TestManyIdle(t *testing.T) {
-	l := newLab(t, 2, nil, echo(t))
+	l := newTestEngine(t, 2, nil, echo(t))
 	var conns []net.Conn
 	for range 1500 {
 		conns = append(conns, l.dial())
@@ -305,12 +306,12 @@ func TestManyIdle(t *testing.T) {
 	for _, c := range conns {
 		_ = c.Close()
 	}
-	l.settled()
+	l.awaitIdle()
 }
 
 // TestStop: idle clients and kept connections are closed at once.
 func TestStop(t *testing.T) {
-	l := newLab(t, 2, nil, echo(t))
+	l := newTestEngine(t, 2, nil, echo(t))
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\n\r\n")
 	in := bufio.NewReader(c)

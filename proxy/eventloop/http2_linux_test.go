@@ -12,7 +12,8 @@ import (
 	"pingd/proxy/http2"
 )
 
-// upload returns what a client sends to begin a connection and an upload of n bytes, of which more are to come.
+// upload returns the frames with which a client opens a connection and sends the first n bytes of
+// an upload.
 func upload(n int) []byte {
 	var b, block bytes.Buffer
 	b.WriteString(xhttp2.ClientPreface)
@@ -28,8 +29,8 @@ func upload(n int) []byte {
 	return b.Bytes()
 }
 
-// TestWindowIsReturned: once a slow server has taken a part of an upload, the client is told that it may go on, although
-// it says nothing that would make the loop write.
+// TestWindowIsReturned: once a slow backend has accepted a part of an upload, the client gets a
+// WINDOW_UPDATE, even though it sends nothing that would make the loop write.
 func TestWindowIsReturned(t *testing.T) {
 	x := &h2Conn{Session: http2.NewSession(nil, http2.ServerConfig{}, func() {}), c: &client{l: new(loop)}}
 	if err := x.Receive(upload(100 << 10)); err != nil {

@@ -19,9 +19,9 @@ func cpuTime(t *testing.T) time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// TestIdleLoopsSleep: while all clients are silent the loops use no processor time.
+// TestIdleLoopsSleep: while all clients are silent, the loops use no CPU time.
 func TestIdleLoopsSleep(t *testing.T) {
-	l := newLab(t, 2, nil)
+	l := newTestEngine(t, 2, nil)
 	for range 100 {
 		l.dial()
 	}

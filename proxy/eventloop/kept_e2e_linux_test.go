@@ -19,9 +19,9 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// counting is a server that passes its connections to the test, except those of health checks, on which
-// nothing is sent.
-func counting(t *testing.T, serve func(net.Conn)) (addr string, conns chan net.Conn) {
+// observedBackend starts a backend that passes its connections to the test. It skips the
+// connections of health checks, on which nothing is sent.
+func observedBackend(t *testing.T, serve func(net.Conn)) (addr string, conns chan net.Conn) {
 	t.Helper()
 	ln := testkit.Listen(t)
 	conns = make(chan net.Conn, 100)
@@ -65,7 +65,7 @@ func counting(t *testing.T, serve func(net.Conn)) (addr string, conns chan net.C
 	return ln.Addr().String(), conns
 }
 
-// peeked is a connection from which a part has been read into r.
+// peeked is a connection of which a part has already been read into a buffer.
 type peeked struct {
 	net.Conn
 	in *bufio.Reader
@@ -73,8 +73,8 @@ type peeked struct {
 
 func (p peeked) Read(b []byte) (int, error) { return p.in.Read(b) }
 
-// ask sends a GET on a new connection and returns the response.
-func (l *lab) ask(path string) string {
+// get sends a GET on a new connection and returns the response.
+func (l *testEngine) get(path string) string {
 	l.t.Helper()
 	c := l.dial()
 	defer c.Close()
@@ -86,18 +86,18 @@ func (l *lab) ask(path string) string {
 	return string(b)
 }
 
-// TestKeptConnections: successive requests share one connection to the server. It is closed when the server
-// closes it, after the idle time, and when the server is removed.
+// TestKeptConnections: successive requests share one connection to the backend. It is closed when the backend
+// closes it, after the idle time, and when the backend is removed.
 func TestKeptConnections(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		end  func(l *lab, conn net.Conn)
+		end  func(l *testEngine, conn net.Conn)
 	}{
-		{"closed by the server", func(_ *lab, conn net.Conn) { _ = conn.Close() }},
-		{"reset by the server", func(_ *lab, conn net.Conn) { _ = conn.(*net.TCPConn).SetLinger(0); _ = conn.Close() }},
-		{"spoken on unasked", func(_ *lab, conn net.Conn) { _, _ = io.WriteString(conn, "HTTP/1.1 408 Late\r\n\r\n") }},
-		{"server left", func(l *lab, _ net.Conn) { l.set.Update(nil) }},
-		{"time over", func(l *lab, _ net.Conn) {
+		{"closed by the server", func(_ *testEngine, conn net.Conn) { _ = conn.Close() }},
+		{"reset by the server", func(_ *testEngine, conn net.Conn) { _ = conn.(*net.TCPConn).SetLinger(0); _ = conn.Close() }},
+		{"spoken on unasked", func(_ *testEngine, conn net.Conn) { _, _ = io.WriteString(conn, "HTTP/1.1 408 Late\r\n\r\n") }},
+		{"server left", func(l *testEngine, _ net.Conn) { l.set.Update(nil) }},
+		{"time over", func(l *testEngine, _ net.Conn) {
 			l.e.postToAll(func(l *loop) {
 				for _, p := range l.pools {
 					for _, s := range p.idle {
@@ -108,12 +108,12 @@ func TestKeptConnections(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			addr, conns := counting(t, echoing)
-			l := newLab(t, 1, nil, addr)
+			addr, conns := observedBackend(t, serveEcho)
+			l := newTestEngine(t, 1, nil, addr)
 			server := l.set.Servers()[0]
 			for i := range 20 {
 				path := fmt.Sprintf("/%d", i)
-				if got := l.ask(path); !strings.HasSuffix(got, "\r\n\r\n"+path) {
+				if got := l.get(path); !strings.HasSuffix(got, "\r\n\r\n"+path) {
 					t.Fatalf("%q", got)
 				}
 			}
@@ -125,7 +125,7 @@ func TestKeptConnections(t *testing.T) {
 			c.end(l, first)
 			testkit.Eventually(t, "the connection to be let go of", func() bool { return server.View().Idle == 0 })
 			if c.name != "server left" {
-				if got := l.ask("/again"); !strings.HasSuffix(got, "\r\n\r\n/again") {
+				if got := l.get("/again"); !strings.HasSuffix(got, "\r\n\r\n/again") {
 					t.Errorf("%q", got)
 				}
 			}
@@ -137,7 +137,7 @@ func TestKeptConnections(t *testing.T) {
 // TestFewAreKept: the pool keeps only as many idle connections as the set allows.
 func TestFewAreKept(t *testing.T) {
 	release := make(chan struct{})
-	addr, conns := counting(t, func(c net.Conn) {
+	addr, conns := observedBackend(t, func(c net.Conn) {
 		in := bufio.NewReader(c)
 		for {
 			for line := ""; line != "\r\n"; {
@@ -150,7 +150,7 @@ func TestFewAreKept(t *testing.T) {
 			_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 		}
 	})
-	l := newLab(t, 1, nil, addr)
+	l := newTestEngine(t, 1, nil, addr)
 	const many, most = 12, 3
 	var clients []net.Conn
 	for range many {
@@ -178,17 +178,17 @@ func TestFewAreKept(t *testing.T) {
 	}
 }
 
-// TestCut: after the grace time all connections are reset, those with a request under way, so that no
-// response looks complete, and idle ones.
+// TestCut: after the grace period all connections are reset, whether idle or not, so that no
+// response looks complete.
 func TestCut(t *testing.T) {
 	hang := make(chan struct{})
 	asked := make(chan struct{}, 10)
-	addr, _ := counting(t, func(c net.Conn) {
+	addr, _ := observedBackend(t, func(c net.Conn) {
 		_, _ = c.Read(make([]byte, 1000))
 		asked <- struct{}{}
 		<-hang
 	})
-	l := newLab(t, 2, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, addr)
+	l := newTestEngine(t, 2, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, addr)
 	t.Cleanup(func() { close(hang) })
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\n\r\n")
@@ -201,20 +201,21 @@ func TestCut(t *testing.T) {
 			t.Errorf("%s: %q, %v", name, b, err)
 		}
 	}
-	l.settled()
+	l.awaitIdle()
 }
 
-// TestNoticedLate: a response that came in time counts, although the loop only looks when the time is over.
+// TestNoticedLate: a response that arrived in time counts, even if the loop sees it only after the
+// deadline.
 func TestNoticedLate(t *testing.T) {
 	asked, answer := make(chan struct{}), make(chan struct{})
-	addr, _ := counting(t, func(c net.Conn) {
+	addr, _ := observedBackend(t, func(c net.Conn) {
 		_, _ = c.Read(make([]byte, 1000))
 		close(asked)
 		<-answer
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
 		_, _ = io.Copy(io.Discard, c)
 	})
-	l := newLab(t, 1, nil, addr)
+	l := newTestEngine(t, 1, nil, addr)
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 	<-asked
@@ -235,8 +236,8 @@ func TestNoticedLate(t *testing.T) {
 	}
 }
 
-// TestWaitIsVisible: a loop without events for a while waits in a call that Go's scheduler sees, and after an
-// event in raw calls again.
+// TestWaitIsVisible: after some time without events, a loop waits in a system call that notifies
+// the Go scheduler. After the next event it uses raw calls again.
 func TestWaitIsVisible(t *testing.T) {
 	l, err := newLoop(&Engine{cfg: Config{Exchange: exchange.Config{}}})
 	if err != nil {
@@ -257,15 +258,15 @@ func TestWaitIsVisible(t *testing.T) {
 	}
 }
 
-// TestPools: the pool of a removed server is removed too.
+// TestPools: the pool of a removed backend is removed too.
 func TestPools(t *testing.T) {
-	l := newLab(t, 1, nil, echo(t), echo(t))
+	l := newTestEngine(t, 1, nil, echo(t), echo(t))
 	pools := func() (n int) {
 		l.onLoops(func(l *loop) { n = len(l.pools) })
 		return n
 	}
 	testkit.Eventually(t, "a pool for each server", func() bool {
-		l.ask("/x")
+		l.get("/x")
 		return pools() == 2
 	})
 	l.set.Update([]upstream.Backend{*l.set.Servers()[1].Backend()})

@@ -18,20 +18,21 @@ import (
 	"pingd/integration/testkit"
 )
 
-// grouped is a server that asks for pipelined requests and answers each with its path.
-type grouped struct {
+// pipeliningBackend is a backend that asks for pipelined requests and responds to each with its
+// path.
+type pipeliningBackend struct {
 	addr    string
-	hold    atomic.Int64 // it answers nothing before so many requests have come on a connection
-	cut     atomic.Bool  // then it closes the connection instead
-	close   atomic.Bool  // then it answers the first and announces the end of the connection
+	hold    atomic.Int64 // it sends no response until this many requests have arrived on a connection
+	cut     atomic.Bool  // it then closes the connection instead of responding
+	close   atomic.Bool  // it then responds to the first request only, with Connection: close
 	most    atomic.Int64 // the most requests that one read has brought
 	arrived atomic.Int64 // requests other than health checks; counted after most is updated
 }
 
-func newGrouped(t *testing.T) *grouped {
+func newPipeliningBackend(t *testing.T) *pipeliningBackend {
 	t.Helper()
 	ln := testkit.Listen(t)
-	g := &grouped{addr: ln.Addr().String()}
+	g := &pipeliningBackend{addr: ln.Addr().String()}
 	var wg sync.WaitGroup
 	var open sync.Map
 	wg.Go(func() {
@@ -52,7 +53,7 @@ func newGrouped(t *testing.T) *grouped {
 	return g
 }
 
-func (g *grouped) serve(c net.Conn) {
+func (g *pipeliningBackend) serve(c net.Conn) {
 	buf := make([]byte, 64<<10)
 	var text string
 	var paths []string
@@ -104,13 +105,13 @@ func (g *grouped) serve(c net.Conn) {
 	}
 }
 
-// newPipelined returns a lab whose first request has been answered, so that a connection is kept.
-func newPipelined(t *testing.T, loops int) (*lab, *grouped) {
+// newPipelined returns a testEngine that has served one request, so that it has an idle connection.
+func newPipelined(t *testing.T, loops int) (*testEngine, *pipeliningBackend) {
 	t.Helper()
-	g := newGrouped(t)
-	l := newLab(t, loops, nil, g.addr+" check=/check")
+	g := newPipeliningBackend(t)
+	l := newTestEngine(t, loops, nil, g.addr+" check=/check")
 	testkit.Eventually(t, "the server to ask for it", func() bool { return l.set.Servers()[0].Pipelines() })
-	if got := l.ask("/first"); !strings.HasSuffix(got, "/first") {
+	if got := l.get("/first"); !strings.HasSuffix(got, "/first") {
 		t.Fatalf("%q", got)
 	}
 	testkit.Eventually(t, "its connection to be kept", func() bool { return l.set.Servers()[0].View().Idle == 1 })
@@ -118,8 +119,8 @@ func newPipelined(t *testing.T, loops int) (*lab, *grouped) {
 	return l, g
 }
 
-// asked sends a request and returns a function that compares the path in the answer.
-func (l *lab) asked(path string) (c net.Conn, answered func()) {
+// startRequest sends a request, and returns a function that checks the path in the response.
+func (l *testEngine) startRequest(path string) (c net.Conn, answered func()) {
 	l.t.Helper()
 	c = l.dial()
 	_, _ = io.WriteString(c, "GET "+path+" HTTP/1.1\r\nHost: h\r\n\r\n")
@@ -145,10 +146,10 @@ func (l *lab) asked(path string) (c net.Conn, answered func()) {
 // others and to the connection.
 func TestPipelined(t *testing.T) {
 	const clients = 20
-	for name, prepare := range map[string]func(g *grouped){
-		"answered": func(*grouped) {},
-		"cut":      func(g *grouped) { g.cut.Store(true) },
-		"closing":  func(g *grouped) { g.close.Store(true) },
+	for name, prepare := range map[string]func(g *pipeliningBackend){
+		"answered": func(*pipeliningBackend) {},
+		"cut":      func(g *pipeliningBackend) { g.cut.Store(true) },
+		"closing":  func(g *pipeliningBackend) { g.close.Store(true) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, g := newPipelined(t, 1)
@@ -156,7 +157,7 @@ func TestPipelined(t *testing.T) {
 			g.hold.Store(clients)
 			var all []func()
 			for i := range clients {
-				c, answered := l.asked(fmt.Sprintf("/%d", i))
+				c, answered := l.startRequest(fmt.Sprintf("/%d", i))
 				all = append(all, func() { answered(); _ = c.Close() })
 			}
 			for _, answered := range all {
@@ -165,7 +166,7 @@ func TestPipelined(t *testing.T) {
 			if n := g.most.Load(); n != clients {
 				t.Errorf("%d requests on one connection", n)
 			}
-			l.settled()
+			l.awaitIdle()
 		})
 	}
 }
@@ -176,12 +177,12 @@ func TestPipelinedClientLeaves(t *testing.T) {
 	l, g := newPipelined(t, 1)
 	server := l.set.Servers()[0]
 	g.hold.Store(3)
-	gone, _ := l.asked("/gone")
-	_, second := l.asked("/second")
+	gone, _ := l.startRequest("/gone")
+	_, second := l.startRequest("/second")
 	testkit.Eventually(t, "both to arrive", func() bool { return g.most.Load() == 2 })
 	_ = gone.Close()
 	testkit.Eventually(t, "it to be noticed", func() bool { return server.View().Active == 1 })
-	_, third := l.asked("/third")
+	_, third := l.startRequest("/third")
 	testkit.Eventually(t, "the third to arrive", func() bool { return g.arrived.Load() == 3 })
 	if g.most.Load() != 2 {
 		t.Error("the third request is on a connection that ends")
@@ -191,16 +192,16 @@ func TestPipelinedClientLeaves(t *testing.T) {
 	third()
 }
 
-// TestPipelinedChurn is TestChurn with servers that ask for pipelined requests.
+// TestPipelinedChurn is TestChurn with backends that ask for pipelined requests.
 func TestPipelinedChurn(t *testing.T) {
-	churn(t, newGrouped(t).addr+" check=/check", newGrouped(t).addr+" check=/check maxconn=3")
+	churn(t, newPipeliningBackend(t).addr+" check=/check", newPipeliningBackend(t).addr+" check=/check maxconn=3")
 }
 
-// Requests that may not be repeated, or have content, get a connection of their own.
+// Requests that may not be retried, or that have a body, get their own connection.
 func TestNotPipelined(t *testing.T) {
 	l, g := newPipelined(t, 1)
 	g.hold.Store(2)
-	_, _ = l.asked("/waits")
+	_, _ = l.startRequest("/waits")
 	testkit.Eventually(t, "it to arrive", func() bool { return g.arrived.Load() == 1 })
 	for _, request := range []string{
 		"POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n",

@@ -16,19 +16,19 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// said is a log that the test can read.
-type said struct {
+// logBuffer is a log that the test can read.
+type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (s *said) Write(p []byte) (int, error) {
+func (s *logBuffer) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.b.Write(p)
 }
 
-func (s *said) String() string {
+func (s *logBuffer) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.b.String()
@@ -37,12 +37,12 @@ func (s *said) String() string {
 // TestOutOfDescriptors: a connection that cannot be accepted stays in the backlog, and epoll reports it
 // again and again. The loops must not spin, must log the cause, and continue once there are descriptors.
 func TestOutOfDescriptors(t *testing.T) {
-	var log said
+	var log logBuffer
 	gate := exchange.NewGate(100)
 	for range 100 { // the clients stay in the backlog while all slots are taken
 		gate.TryTake()
 	}
-	l := newLab(t, 2, func(c *exchange.Config) {
+	l := newTestEngine(t, 2, func(c *exchange.Config) {
 		c.Gate, c.Logger = gate, slog.New(slog.NewTextHandler(&log, nil))
 	}, echo(t))
 	waiting := []io.ReadWriter{l.dial(), l.dial()}
@@ -83,9 +83,9 @@ func TestOutOfDescriptors(t *testing.T) {
 	}
 }
 
-// TestNoDescriptorForAServer: the client gets a 503, and it does not count as an error of the server.
+// TestNoDescriptorForAServer: the client gets a 503, and it does not count as an error of the backend.
 func TestNoDescriptorForAServer(t *testing.T) {
-	l := newLab(t, 1, nil, echo(t))
+	l := newTestEngine(t, 1, nil, echo(t))
 	l.onLoops(func(l *loop) { l.e.firstReservedFD = 3 })
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")

@@ -9,7 +9,8 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// TestSparesAreShared: a loop may keep what the others do not need, and gives it back.
+// TestSparesAreShared: a loop may use the idle connections that other loops do not need, and gives
+// its reservations back.
 func TestSparesAreShared(t *testing.T) {
 	spares := rawconn.NewSpares(3*reserveBatch + 2)
 	e := &Engine{cfg: Config{Spares: spares}}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// Loops count among Go's processors; see Config.
+	// Each busy loop occupies a P; see Config.
 	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2)
 	goleak.VerifyTestMain(m)
 }

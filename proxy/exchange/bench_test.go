@@ -6,7 +6,7 @@ import (
 
 // BenchmarkGet measures the machine's work for one request, without I/O.
 func BenchmarkGet(b *testing.B) {
-	w := newWorld(b, func(c *Config) { c.NoRequestID = false })
+	w := newFakeEngine(b, func(c *Config) { c.NoRequestID = false })
 	request := []byte("GET /x HTTP/1.1\r\nHost: 127.0.0.1:8080\r\n\r\n")
 	answer := []byte("HTTP/1.1 200 OK\r\nServer: nginx/1.22.1\r\nDate: Sat, 28 Nov 2026 18:52:17 GMT\r\nContent-Type: text/plain\r\nContent-Length: 5\r\nConnection: keep-alive\r\n\r\nxxxxx")
 	buf := make([]byte, 4096)

@@ -8,8 +8,8 @@ import (
 	"pingd/proxy/http1"
 )
 
-// begun returns the body state of a request with these fields.
-func begun(t *testing.T, fields string) *requestBody {
+// newRequestBody returns the body state of a request with these headers.
+func newRequestBody(t *testing.T, fields string) *requestBody {
 	t.Helper()
 	var req http1.Request
 	head := []byte("POST / HTTP/1.1\r\nHost: h\r\n" + fields + "\r\n")
@@ -22,8 +22,8 @@ func begun(t *testing.T, fields string) *requestBody {
 	return b
 }
 
-// TestTake reads a body in pieces of every size, and nothing of the request behind it.
-func TestTake(t *testing.T) {
+// TestConsumeBody reads a body in pieces of every size, and nothing of the request that follows.
+func TestConsumeBody(t *testing.T) {
 	const next = "GET /next"
 	for _, test := range []struct{ fields, body string }{
 		{"", ""},
@@ -33,7 +33,7 @@ func TestTake(t *testing.T) {
 		{"Transfer-Encoding: chunked\r\n", "5\r\nhello\r\n3;x=y\r\nyou\r\n0\r\nTrailer: t\r\n\r\n"},
 	} {
 		for n := 1; n <= len(test.body)+len(next); n++ {
-			b := begun(t, test.fields)
+			b := newRequestBody(t, test.fields)
 			rest, took := []byte(test.body+next), 0
 			for len(rest) > 0 && !b.done {
 				piece := rest[:min(n, len(rest))]
@@ -57,19 +57,19 @@ func TestTake(t *testing.T) {
 	}
 }
 
-func TestTakeRefuses(t *testing.T) {
+func TestConsumeRejectsBadChunks(t *testing.T) {
 	for _, text := range []string{"x\r\n", "-1\r\n", "5\nhello", "5\r\nhelloX\r\n", "FFFFFFFFFFFFFFFFF\r\n", "0\r\nbad trailer\r\n\r\n"} {
-		b := begun(t, "Transfer-Encoding: chunked\r\n")
+		b := newRequestBody(t, "Transfer-Encoding: chunked\r\n")
 		if n, err := b.consume([]byte(text)); err == nil || err.Status != 400 {
 			t.Errorf("%q: took %d, %v", text, n, err)
 		}
 	}
 }
 
-// TestHoldBody keeps up to maxReplayBody bytes of a body, and nothing of a larger one: a part
-// would be taken for the whole.
-func TestHoldBody(t *testing.T) {
-	b := begun(t, "Content-Length: 1000000\r\n")
+// TestSaveBody: up to maxReplayBody bytes of a body are saved. Nothing is saved of a larger body,
+// because a part could be mistaken for the complete body.
+func TestSaveBody(t *testing.T) {
+	b := newRequestBody(t, "Content-Length: 1000000\r\n")
 	b.replayable = true
 	part := bytes.Repeat([]byte("x"), maxReplayBody/2)
 	b.save(part)
@@ -85,7 +85,7 @@ func TestHoldBody(t *testing.T) {
 	if !b.dropped || len(b.saved) != 0 {
 		t.Errorf("and another: over %v, %d held", b.dropped, len(b.saved))
 	}
-	used := begun(t, "Content-Length: 1\r\n")
+	used := newRequestBody(t, "Content-Length: 1\r\n")
 	used.saved, used.dropped, used.replayable = []byte(strings.Repeat("old", 9)), true, true
 	var req http1.Request
 	req.Reset(http1.Limits{})
@@ -98,9 +98,9 @@ func TestHoldBody(t *testing.T) {
 	}
 }
 
-// TestScan passes a chunked body to an HTTP/1.0 client without its framing, in pieces of
-// every size, and to others as it is.
-func TestScan(t *testing.T) {
+// TestScanChunks: an HTTP/1.0 client gets a chunked body without its framing, in pieces of every
+// size, and other clients get it unchanged.
+func TestScanChunks(t *testing.T) {
 	const text, data = "5;ext\r\nhello\r\nA\r\n, you all!\r\n0\r\nT: t\r\n\r\n", "hello, you all!"
 	for _, raw := range []bool{false, true} {
 		want := text
@@ -124,7 +124,7 @@ func TestScan(t *testing.T) {
 				t.Errorf("raw %v, pieces of %d: %q, done %v, clean %v", raw, n, got, r.chunked.Done(), r.noExcess)
 			}
 		}
-		// After surplus data the server's connection must not be kept.
+		// After surplus data the backend's connection must not be kept.
 		r := &responseBody{unframed: raw, kind: http1.ChunkedBody}
 		r.chunked.Reset(true)
 		if got, err := r.scanChunks([]byte("0\r\n\r\nHTTP/1.1 200")); err != nil || r.noExcess || len(got) > len("0\r\n\r\n") {

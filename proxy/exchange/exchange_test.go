@@ -19,8 +19,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestAnswers: net/http can read the proxy's own answers.
-func TestAnswers(t *testing.T) {
+// TestOwnResponses: net/http can read the proxy's own responses.
+func TestOwnResponses(t *testing.T) {
 	for _, c := range []struct {
 		a      OwnResponse
 		body   string
@@ -51,7 +51,7 @@ func TestAnswers(t *testing.T) {
 			t.Errorf("%d %q, %v", resp.StatusCode, body, err)
 		}
 		for name, want := range c.fields {
-			// net/http removes Connection: close from the fields.
+			// net/http removes Connection: close from the headers.
 			if got := resp.Header.Get(name); got != want && (name != "Connection" || !resp.Close) {
 				t.Errorf("%s: %q, want %q", name, got, want)
 			}
@@ -73,7 +73,7 @@ func TestReasons(t *testing.T) {
 	}
 }
 
-func TestClock(t *testing.T) {
+func TestDateCache(t *testing.T) {
 	var k DateCache
 	now := rawconn.Now()
 	for _, at := range []rawconn.Instant{now, now.After(time.Millisecond), now.After(3 * time.Second)} {

@@ -12,10 +12,10 @@ import (
 	"pingd/proxy/http1"
 )
 
-// FuzzMachine plays random events on a connection: program has their order and sizes. The machine must
-// always end, free everything, and answer the requests in order or close. Server connections must
-// carry only complete requests, each after the response to the one before; only the last may be
-// truncated.
+// FuzzMachine plays random events on a connection; program encodes their order and sizes. The
+// machine must always finish, free everything, and either respond to the requests in order or
+// close. A backend connection must carry only complete requests, each after the response to the
+// previous request. Only its last request may be truncated.
 func FuzzMachine(f *testing.F) {
 	const chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n"
 	for _, in := range []string{get, post, get + post + get, "PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n" + get, "GET / HTTP/1.0\r\n\r\n", "GET /o HTTP/1.1\r\nHost: h\r\n\r\n" + "POST /t HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc" + get, get + "GET /h HTTP/1.1\r\nHost: h\r\n\r\n"} {
@@ -42,8 +42,8 @@ func FuzzMachine(f *testing.F) {
 		if len(client) > 4096 || len(server) > 4096 || len(program) > 256 {
 			return
 		}
-		w := newWorld(t, elaborate, "10.0.0.1:1", "10.0.0.2:1 idempotency=key", "10.0.0.3:1 retry=connect")
-		p := player{world: w, in: client, out: server}
+		w := newFakeEngine(t, enableRouting, "10.0.0.1:1", "10.0.0.2:1 idempotency=key", "10.0.0.3:1 retry=connect")
+		p := player{fakeEngine: w, in: client, out: server}
 		if w.env.AllFeatures = len(program)%2 == 1; w.env.AllFeatures {
 			w.env.Config.Compress = gzip
 			w.env.BackendHasMore = func() bool { return len(p.out) > 0 }
@@ -66,27 +66,27 @@ func FuzzMachine(f *testing.F) {
 				t.Fatalf("not cut in stage %d", w.m.stage)
 			}
 		}
-		p.requests(t)
-		p.responses(t)
+		p.checkRequests(t)
+		p.checkResponses(t)
 		if n := gzip.Stats().Busy; n != 0 {
 			t.Fatalf("%d responses are still being compressed", n)
 		}
 	})
 }
 
-// elaborate enables request IDs and routes requests by the first letter of their path.
-func elaborate(c *Config) {
+// enableRouting enables request IDs and routes requests by the first letter of their path.
+func enableRouting(c *Config) {
 	c.NoRequestID = false
-	c.Router = byLetter{c.Router}
+	c.Router = firstLetterRouter{c.Router}
 }
 
-// byLetter is a Router that also answers requests itself and sets a cookie.
-type byLetter struct{ to Router }
+// firstLetterRouter is a Router that also generates its own responses and sets a cookie.
+type firstLetterRouter struct{ to Router }
 
 var tooOften = &http1.Error{Status: 429, Reason: "too often"}
 
 // Route implements Router.
-func (b byLetter) Route(q *Query, p *Plan) {
+func (b firstLetterRouter) Route(q *Query, p *Plan) {
 	letter := byte(0)
 	if path := q.Request.Path(q.Buf); len(path) > 1 {
 		letter = path[1]
@@ -107,25 +107,25 @@ func (b byLetter) Route(q *Query, p *Plan) {
 
 // player turns the steps of a program into events.
 type player struct {
-	*world
+	*fakeEngine
 	in, out []byte // not sent yet
 }
 
 func (p *player) step(b byte) {
-	w, m, n := p.world, p.m, int(b&15)
+	w, m, n := p.fakeEngine, p.m, int(b&15)
 	idle := w.ended == Idle
 	switch b >> 4 {
 	case 0, 8: // the client sends
 		if n = min(n*n+1, len(p.in)); n > 0 && (idle || m.WantClient()) {
 			part := string(p.in[:n])
 			p.in = p.in[n:]
-			w.send(part)
+			w.clientSends(part)
 		}
-	case 1, 9: // the server sends
+	case 1, 9: // the backend sends
 		if n = min(n*n+1, len(p.out)); n > 0 && w.cur != nil && m.WantBackend() {
 			part := string(p.out[:n])
 			p.out = p.out[n:]
-			w.serve(part)
+			w.backendSends(part)
 		}
 	case 2:
 		w.clientRoom = n - 1
@@ -139,7 +139,7 @@ func (p *player) step(b byte) {
 	case 5:
 		if m.toBackend.size() > 0 && w.cur != nil {
 			w.serverRoom = 3 * n
-			w.do(func() { w.writeServer() })
+			w.do(func() { w.writeBackend() })
 		}
 	case 6:
 		if w.cur != nil && m.WantBackend() {
@@ -150,7 +150,7 @@ func (p *player) step(b byte) {
 			w.do(m.BackendFailed)
 		}
 	case 10:
-		w.later(time.Duration(n) * 4 * time.Second)
+		w.advance(time.Duration(n) * 4 * time.Second)
 	case 11:
 		w.refuse, w.broken = n&3, n&4 != 0
 	case 12:
@@ -174,19 +174,19 @@ func (p *player) step(b byte) {
 
 // wait makes requests wait for a slot or a connection, or ends such a wait.
 func (p *player) wait(n int) {
-	w := p.world
+	w := p.fakeEngine
 	w.queue, w.pending, w.none = n&1 != 0, n&2 != 0, n&4 != 0
 	switch {
 	case w.m.stage == stageQueued && n&8 != 0:
 		w.queue = false
-		w.do(w.give)
+		w.do(w.pickUntried)
 	case w.m.stage == stageConnecting && n&8 != 0:
 		w.do(func() { w.connected(w.m.Record.Server) })
 	}
 }
 
-// requests checks what the servers got.
-func (p *player) requests(t *testing.T) {
+// checkRequests checks what the backends got.
+func (p *player) checkRequests(t *testing.T) {
 	for _, c := range p.conns {
 		raw := c.got.Bytes()
 		for use := 1; len(raw) > 0; use++ {
@@ -219,9 +219,9 @@ func (p *player) requests(t *testing.T) {
 	}
 }
 
-// responses checks what the client got: responses to its requests in order, of which only the last may
+// checkResponses checks what the client got: responses to its requests in order, of which only the last may
 // be truncated, if the connection has ended.
-func (p *player) responses(t *testing.T) {
+func (p *player) checkResponses(t *testing.T) {
 	raw := p.client.Bytes()
 	r := bufio.NewReader(bytes.NewReader(raw))
 	for _, rec := range p.records {
@@ -235,13 +235,13 @@ func (p *player) responses(t *testing.T) {
 		for {
 			resp, err := http.ReadResponse(r, &http.Request{Method: method})
 			if err != nil {
-				if p.world.ended == Idle && stdReads(raw) {
+				if p.fakeEngine.ended == Idle && netHTTPAgrees(raw) {
 					t.Fatalf("%v, although the connection goes on: %q", err, raw)
 				}
 				return
 			}
 			_, err = io.Copy(io.Discard, resp.Body)
-			if err != nil && rec.End == "ok" && p.world.ended == Idle && stdReads(raw) {
+			if err != nil && rec.End == "ok" && p.fakeEngine.ended == Idle && netHTTPAgrees(raw) {
 				t.Fatalf("%v, although the exchange was recorded as ok: %q", err, raw)
 			}
 			if resp.StatusCode < 200 {
@@ -255,7 +255,7 @@ func (p *player) responses(t *testing.T) {
 	}
 }
 
-// stdReads reports whether net/http reads raw in the same way; for some responses it differs on purpose.
-func stdReads(raw []byte) bool {
+// netHTTPAgrees reports whether net/http reads raw in the same way; for some responses it differs on purpose.
+func netHTTPAgrees(raw []byte) bool {
 	return !bytes.Contains(raw, []byte(";")) && !bytes.Contains(raw, []byte("1xx"))
 }

@@ -64,7 +64,7 @@ func TestGateGivesUp(t *testing.T) {
 		g.Cancel()
 		close(stop)
 		for range 2 {
-			if <-answered { // either is right
+			if <-answered { // both outcomes are valid
 				g.Cancel()
 			}
 		}
@@ -77,8 +77,9 @@ func TestGateGivesUp(t *testing.T) {
 	})
 }
 
-// TestGateEasesAnOldQueue: those who have waited since before Ease began get room too.
-func TestGateEasesAnOldQueue(t *testing.T) {
+// TestGateEvictsForAnOldQueue: evictions also run for waiters that were queued before RunEvictions
+// was called.
+func TestGateEvictsForAnOldQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := NewGate(1)
 		if !g.TryEnter() || g.TryEnter() {

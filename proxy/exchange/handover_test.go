@@ -7,13 +7,13 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// blind is a Router that never hands requests over.
-type blind struct{ set *upstream.Set }
+// noHandOverRouter is a Router that never hands requests over.
+type noHandOverRouter struct{ set *upstream.Set }
 
-func (b blind) Route(_ *Query, p *Plan) { p.Set = b.set }
+func (b noHandOverRouter) Route(_ *Query, p *Plan) { p.Set = b.set }
 
-// TestHandOverIsComplete: if a special server is picked, the complete request is handed over, even after
-// another server has failed.
+// TestHandOverIsComplete: if a special backend is picked, the complete request is handed over, even after
+// another backend has failed.
 func TestHandOverIsComplete(t *testing.T) {
 	const put = "PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n"
 	for _, c := range []struct {
@@ -28,10 +28,10 @@ func TestHandOverIsComplete(t *testing.T) {
 		{"after a failure, with a body and the next request", []string{"10.0.0.1:1", "10.0.0.2:1 proto=h2"}, []string{put + "3\r\nabc\r\n", "2\r\nde\r\n", "0\r\n\r\n" + get}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(t, func(e *Config) {}, c.backends...)
-			w.env.Config.Router = blind{w.set}
+			w := newFakeEngine(t, func(e *Config) {}, c.backends...)
+			w.env.Config.Router = noHandOverRouter{w.set}
 			for _, p := range c.pieces {
-				w.send(p)
+				w.clientSends(p)
 			}
 			if len(c.backends) > 1 {
 				w.do(w.m.BackendEnded)
@@ -46,8 +46,8 @@ func TestHandOverIsComplete(t *testing.T) {
 	}
 }
 
-// TestKeyPreventsHandOver: a request that a server may have counted under a generated key is not handed
-// over: it would get another key and be counted twice.
+// TestKeyPreventsHandOver: a request that a backend may have processed under a generated key is not
+// handed over, because it would get another key and be processed twice.
 func TestKeyPreventsHandOver(t *testing.T) {
 	for _, c := range []struct {
 		name, fields string
@@ -57,11 +57,11 @@ func TestKeyPreventsHandOver(t *testing.T) {
 		{"the client's own", "Idempotency-Key: k\r\n", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(t, nil, "10.0.0.1:1 idempotency=key", "10.0.0.2:1 idempotency=key proto=h2")
-			w.env.Config.Router = blind{w.set}
-			w.send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n" + c.fields + "\r\n")
-			if !strings.Contains(w.asked(0), "Idempotency-Key: ") {
-				t.Fatalf("asked %q", w.asked(0))
+			w := newFakeEngine(t, nil, "10.0.0.1:1 idempotency=key", "10.0.0.2:1 idempotency=key proto=h2")
+			w.env.Config.Router = noHandOverRouter{w.set}
+			w.clientSends("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n" + c.fields + "\r\n")
+			if !strings.Contains(w.sentToBackend(0), "Idempotency-Key: ") {
+				t.Fatalf("asked %q", w.sentToBackend(0))
 			}
 			w.do(w.m.BackendEnded)
 			if got := w.ended == HandOver; got != c.handedOver {

@@ -10,16 +10,17 @@ import (
 // unfinished is hello without its last byte.
 const unfinished = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nDate: d\r\n\r\nhell"
 
-// TestShortResponseIsHeldBack: its server dies within it, and the client gets that of the next one.
+// TestShortResponseIsHeldBack: if the backend dies in the middle of a short response, the client
+// gets the response of the next backend.
 func TestShortResponseIsHeldBack(t *testing.T) {
 	const early = "HTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\n"
 	head, _, _ := strings.Cut(hello, "hello")
 	for name, pieces := range map[string][]string{
 		"head": {head}, "half a body": {unfinished}, "pieces": {head[:20], head[20:], "he", "ll"}, "behind hints": {early + head, "hell"},
 	} {
-		w := newWorld(t, nil).send(get)
+		w := newFakeEngine(t, nil).clientSends(get)
 		for _, p := range pieces {
-			w.serve(p)
+			w.backendSends(p)
 		}
 		hints := ""
 		if strings.HasPrefix(pieces[0], early) {
@@ -29,8 +30,8 @@ func TestShortResponseIsHeldBack(t *testing.T) {
 			t.Errorf("%s: the client has got %q", name, got)
 		}
 		w.do(w.m.BackendEnded)
-		w.serve(hello)
-		r := w.last()
+		w.backendSends(hello)
+		r := w.lastRecord()
 		if got := w.received(); got != hello || r.End != EndOK || r.Retries != 1 || r.FailedCount != 1 || r.Failed[0].Failure != FailedCut {
 			t.Errorf("%s: %q, %+v", name, got, r)
 		}
@@ -41,38 +42,38 @@ func TestShortResponseIsHeldBack(t *testing.T) {
 	}
 }
 
-// TestHeldBackResponseIsPassedOn: the client gets it once it is whole, after a short time, or if no other
-// server can answer.
+// TestHeldBackResponseIsPassedOn: the client gets a held-back response once it is complete, after a
+// short time, or if no retry is possible.
 func TestHeldBackResponseIsPassedOn(t *testing.T) {
-	w := newWorld(t, nil).send(get).serve(unfinished).later(maxHoldBackTime - time.Millisecond)
+	w := newFakeEngine(t, nil).clientSends(get).backendSends(unfinished).advance(maxHoldBackTime - time.Millisecond)
 	if got := w.received(); got != "" {
 		t.Errorf("early: %q", got)
 	}
-	if got := w.serve("o").received(); got != hello || w.ended != Idle || !w.conns[0].kept {
+	if got := w.backendSends("o").received(); got != hello || w.ended != Idle || !w.conns[0].kept {
 		t.Errorf("whole: %q", got)
 	}
-	w = newWorld(t, nil).send(get).serve(unfinished).later(maxHoldBackTime)
+	w = newFakeEngine(t, nil).clientSends(get).backendSends(unfinished).advance(maxHoldBackTime)
 	if got := w.received(); got != unfinished {
 		t.Errorf("late: %q", got)
 	}
-	if got := w.serve("o").received(); got != "o" || w.ended != Idle || w.last().Done.Sub(w.last().Answered) != maxHoldBackTime {
-		t.Errorf("its rest: %q, %+v", got, w.last())
+	if got := w.backendSends("o").received(); got != "o" || w.ended != Idle || w.lastRecord().Done.Sub(w.lastRecord().Answered) != maxHoldBackTime {
+		t.Errorf("its rest: %q, %+v", got, w.lastRecord())
 	}
 	for name, budget := range map[string]*RetryBudget{"no budget": NewRetryBudget(0, 0), "died again": nil} {
-		w := newWorld(t, func(c *Config) { c.Budget = budget }).send(get).serve(unfinished)
+		w := newFakeEngine(t, func(c *Config) { c.Budget = budget }).clientSends(get).backendSends(unfinished)
 		w.do(w.m.BackendFailed)
 		if budget == nil {
-			w.serve(unfinished)
+			w.backendSends(unfinished)
 			w.do(w.m.BackendFailed)
 		}
-		if got := w.received(); got != unfinished || w.ended != Close || w.last().End != EndTruncated {
-			t.Errorf("%s: %q, %+v", name, got, w.last())
+		if got := w.received(); got != unfinished || w.ended != Close || w.lastRecord().End != EndTruncated {
+			t.Errorf("%s: %q, %+v", name, got, w.lastRecord())
 		}
 	}
 }
 
-// TestResponseIsNotHeldBack: long responses, streams, and those to requests that no other server may get
-// reach the client at once.
+// TestResponseIsNotHeldBack: long responses, streams, and responses to requests that cannot be
+// retried reach the client at once.
 func TestResponseIsNotHeldBack(t *testing.T) {
 	const ok = "HTTP/1.1 200 OK\r\nDate: d\r\n"
 	for _, c := range []struct{ name, request, response string }{
@@ -85,10 +86,10 @@ func TestResponseIsNotHeldBack(t *testing.T) {
 		{"HEAD", "HEAD / HTTP/1.1\r\nHost: h\r\n\r\n", ok + "Content-Length: 9\r\n\r\n"},
 		{"before the whole request", strings.Replace(post[:len(post)-1], "POST", "PUT", 1), ok + "Content-Length: 9\r\n\r\nabc"},
 	} {
-		w := newWorld(t, nil).send(c.request).serve(c.response)
+		w := newFakeEngine(t, nil).clientSends(c.request).backendSends(c.response)
 		if got := w.received(); statusOf(got) != "200" || strings.HasSuffix(c.response, "abc") != strings.Contains(got, "abc") && c.name != "chunked" {
 			t.Errorf("%s: %q", c.name, got)
 		}
-		w.letGo()
+		w.forceClose()
 	}
 }

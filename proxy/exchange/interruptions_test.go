@@ -12,77 +12,81 @@ import (
 // moments are the states in which a request is interrupted.
 var moments = []struct {
 	name  string
-	reach func(w *world)
+	reach func(w *fakeEngine)
 }{
-	{"reading", func(w *world) { w.send(get[:10]) }},
-	{"queued", func(w *world) { w.queue = true; w.send(post) }},
-	{"connecting", func(w *world) { w.pending = true; w.send(post) }},
-	{"pausing", func(w *world) { w.servers = w.servers[:1]; w.refuse = 2; w.send(post) }},
-	{"uploading", func(w *world) { w.send(post[:len(post)-1]) }},
-	{"uploading to a slow server", func(w *world) { w.serverRoom = 20; w.send(post[:len(post)-1]) }},
-	{"waiting", func(w *world) { w.send(get) }},
-	{"waiting with a POST", func(w *world) { w.send(post) }},
-	{"half a response head", func(w *world) { w.send(get).serve(hello[:20]) }},
-	{"after a 103", func(w *world) { w.send(get).serve("HTTP/1.1 103 E\r\n\r\n") }},
-	{"response held back", func(w *world) { w.send(get).serve(unfinished) }},
-	{"response body", func(w *world) { w.send(get).serve(unfinished).later(maxHoldBackTime) }},
-	{"chunked response", func(w *world) {
-		w.send(get).serve("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhel")
+	{"reading", func(w *fakeEngine) { w.clientSends(get[:10]) }},
+	{"queued", func(w *fakeEngine) { w.queue = true; w.clientSends(post) }},
+	{"connecting", func(w *fakeEngine) { w.pending = true; w.clientSends(post) }},
+	{"pausing", func(w *fakeEngine) { w.servers = w.servers[:1]; w.refuse = 2; w.clientSends(post) }},
+	{"uploading", func(w *fakeEngine) { w.clientSends(post[:len(post)-1]) }},
+	{"uploading to a slow server", func(w *fakeEngine) { w.serverRoom = 20; w.clientSends(post[:len(post)-1]) }},
+	{"waiting", func(w *fakeEngine) { w.clientSends(get) }},
+	{"waiting with a POST", func(w *fakeEngine) { w.clientSends(post) }},
+	{"half a response head", func(w *fakeEngine) { w.clientSends(get).backendSends(hello[:20]) }},
+	{"after a 103", func(w *fakeEngine) { w.clientSends(get).backendSends("HTTP/1.1 103 E\r\n\r\n") }},
+	{"response held back", func(w *fakeEngine) { w.clientSends(get).backendSends(unfinished) }},
+	{"response body", func(w *fakeEngine) { w.clientSends(get).backendSends(unfinished).advance(maxHoldBackTime) }},
+	{"chunked response", func(w *fakeEngine) {
+		w.clientSends(get).backendSends("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhel")
 	}},
-	{"response until close", func(w *world) { w.send(get).serve("HTTP/1.1 200 OK\r\n\r\nhel") }},
-	{"response until close to 1.0", func(w *world) {
-		w.send("GET / HTTP/1.0\r\n\r\n").serve("HTTP/1.1 200 OK\r\n\r\nhel")
+	{"response until close", func(w *fakeEngine) { w.clientSends(get).backendSends("HTTP/1.1 200 OK\r\n\r\nhel") }},
+	{"response until close to 1.0", func(w *fakeEngine) {
+		w.clientSends("GET / HTTP/1.0\r\n\r\n").backendSends("HTTP/1.1 200 OK\r\n\r\nhel")
 	}},
-	{"early response body", func(w *world) { w.send(post[:len(post)-1]).serve(unfinished) }},
-	{"response body to a slow client", func(w *world) { w.send(get); w.clientRoom = 20; w.serve(unfinished).later(maxHoldBackTime) }},
-	{"whole response to a slow client", func(w *world) { w.send(get); w.clientRoom = 20; w.serve(hello) }},
-	{"lingering", func(w *world) { w.send("bad\r\n\r\n") }},
+	{"early response body", func(w *fakeEngine) { w.clientSends(post[:len(post)-1]).backendSends(unfinished) }},
+	{"response body to a slow client", func(w *fakeEngine) {
+		w.clientSends(get)
+		w.clientRoom = 20
+		w.backendSends(unfinished).advance(maxHoldBackTime)
+	}},
+	{"whole response to a slow client", func(w *fakeEngine) { w.clientSends(get); w.clientRoom = 20; w.backendSends(hello) }},
+	{"lingering", func(w *fakeEngine) { w.clientSends("bad\r\n\r\n") }},
 }
 
 // interruptions are the events that interrupt it.
 var interruptions = []struct {
 	name   string
-	happen func(w *world)
+	happen func(w *fakeEngine)
 }{
-	{"client ends", func(w *world) { w.do(w.m.ClientEnded) }},
-	{"client gone", func(w *world) { w.do(w.m.ClientFailed) }},
-	{"server ends", func(w *world) {
+	{"client ends", func(w *fakeEngine) { w.do(w.m.ClientEnded) }},
+	{"client gone", func(w *fakeEngine) { w.do(w.m.ClientFailed) }},
+	{"server ends", func(w *fakeEngine) {
 		if w.cur != nil {
 			w.do(w.m.BackendEnded)
 		}
 	}},
-	{"server gone", func(w *world) {
+	{"server gone", func(w *fakeEngine) {
 		if w.cur != nil {
 			w.do(w.m.BackendFailed)
 		}
 	}},
-	{"server gone, then client", func(w *world) {
+	{"server gone, then client", func(w *fakeEngine) {
 		w.pending = true // a second attempt gets no connection
 		if w.cur != nil {
 			w.do(w.m.BackendFailed)
 		}
 		w.do(w.m.ClientFailed)
 	}},
-	{"client gone, then server", func(w *world) {
+	{"client gone, then server", func(w *fakeEngine) {
 		w.do(w.m.ClientFailed)
 		w.do(w.m.BackendFailed) // must have no effect
 	}},
-	{"time is over", func(w *world) { w.later(w.m.Deadline().Sub(w.env.Now)) }},
-	{"cut", func(w *world) { w.do(w.m.Cut) }},
+	{"time is over", func(w *fakeEngine) { w.advance(w.m.Deadline().Sub(w.env.Now)) }},
+	{"cut", func(w *fakeEngine) { w.do(w.m.Cut) }},
 }
 
-// TestInterruptions combines every moment with every interruption. A line has the last status that the
-// client got, what happens to the connection ("goes on": the request still waits), and the record of
-// the last request.
+// TestInterruptions combines every moment with every interruption. Each line of the result has the
+// last status that the client received, what happens to the connection ("goes on" if the request is
+// still waiting), and the record of the last request.
 func TestInterruptions(t *testing.T) {
 	var got strings.Builder
 	for _, moment := range moments {
 		for _, what := range interruptions {
-			w := newWorld(t, nil)
+			w := newFakeEngine(t, nil)
 			moment.reach(w)
 			what.happen(w)
 			fmt.Fprintf(&got, "%-32s %-25s %s\n", moment.name, what.name, w.outcome())
-			w.letGo()
+			w.forceClose()
 		}
 	}
 	if diff := difference(outcomes, got.String()); diff != "" {
@@ -90,20 +94,20 @@ func TestInterruptions(t *testing.T) {
 	}
 }
 
-func (w *world) outcome() string {
+func (w *fakeEngine) outcome() string {
 	end := map[Actions]string{0: "goes on", Idle: "kept", Close: "closed", Abort: "reset"}[w.ended]
 	if w.halfClosed && w.ended == 0 {
 		end = "lingers"
 	}
 	record := "-"
 	if len(w.records) > 0 {
-		record = fmt.Sprintf("%d %s", w.last().Status, w.last().End)
+		record = fmt.Sprintf("%d %s", w.lastRecord().Status, w.lastRecord().End)
 	}
 	return fmt.Sprintf("%-4s %-8s %s", statusOf(w.client.String()), end, record)
 }
 
-// letGo ends a connection in any state, as an engine that stops does.
-func (w *world) letGo() {
+// forceClose ends a connection in any state, as an engine that stops does.
+func (w *fakeEngine) forceClose() {
 	w.clientRoom, w.queue = -1, false
 	if w.ended == 0 {
 		w.do(w.m.Cut)
@@ -134,11 +138,11 @@ func difference(want, got string) string {
 // TestClientGoneWhileWriting: a write to the client fails.
 func TestClientGoneWhileWriting(t *testing.T) {
 	for _, request := range []string{get, post, "bad\r\n\r\n"} {
-		w := newWorld(t, nil)
+		w := newFakeEngine(t, nil)
 		w.clientGone = true
-		w.send(request)
+		w.clientSends(request)
 		if w.cur != nil {
-			w.serve(hello)
+			w.backendSends(hello)
 		}
 		if w.ended != Close || len(w.records) != 1 {
 			t.Errorf("%q: ended %b, %d records", request, w.ended, len(w.records))
@@ -146,21 +150,21 @@ func TestClientGoneWhileWriting(t *testing.T) {
 	}
 }
 
-// TestAnswerAfterFailedWrite: if a server answers and closes before it has read the whole request, the
-// client gets the answer.
-func TestAnswerAfterFailedWrite(t *testing.T) {
+// TestResponseAfterFailedWrite: if a backend responds and closes before it has read the complete
+// request, the client gets the response.
+func TestResponseAfterFailedWrite(t *testing.T) {
 	const refusal = "HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\nDate: d\r\n\r\nbig"
 	for _, c := range []struct {
 		name, answer, status string
 	}{{"answer", refusal, "413"}, {"none", "", "502"}, {"half", refusal[:20], "502"}} {
-		w := newWorld(t, nil)
+		w := newFakeEngine(t, nil)
 		w.broken = true
-		w.send(post[:len(post)-1])
+		w.clientSends(post[:len(post)-1])
 		if w.m.WantClient() {
 			t.Error("reads on for a server that takes nothing")
 		}
 		if c.answer != "" {
-			w.serve(c.answer)
+			w.backendSends(c.answer)
 		}
 		if w.cur != nil {
 			w.do(w.m.BackendFailed)
@@ -178,18 +182,18 @@ func TestAnswerAfterFailedWrite(t *testing.T) {
 func TestLingering(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		until func(w *world)
+		until func(w *fakeEngine)
 	}{
-		{"client ends", func(w *world) { w.send("more"); w.do(w.m.ClientEnded) }},
-		{"client gone", func(w *world) { w.do(w.m.ClientFailed) }},
-		{"too much", func(w *world) {
+		{"client ends", func(w *fakeEngine) { w.clientSends("more"); w.do(w.m.ClientEnded) }},
+		{"client gone", func(w *fakeEngine) { w.do(w.m.ClientFailed) }},
+		{"too much", func(w *fakeEngine) {
 			for range 1<<20/4096 + 1 {
-				w.send(strings.Repeat("x", 4096))
+				w.clientSends(strings.Repeat("x", 4096))
 			}
 		}},
-		{"too long", func(w *world) { w.later(lingerTime) }},
+		{"too long", func(w *fakeEngine) { w.advance(lingerTime) }},
 	} {
-		w := newWorld(t, nil).send("bad\r\n\r\n")
+		w := newFakeEngine(t, nil).clientSends("bad\r\n\r\n")
 		if !w.halfClosed || w.ended != 0 || !w.m.WantClient() {
 			t.Fatalf("%s: does not linger", c.name)
 		}
@@ -197,21 +201,21 @@ func TestLingering(t *testing.T) {
 			t.Errorf("%s: ended %b", c.name, w.ended)
 		}
 	}
-	// No lingering if the client asked for the end and has sent nothing more.
-	w := newWorld(t, nil).send("GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").serve(hello)
+	// There is no lingering if the client asked to close and has sent nothing more.
+	w := newFakeEngine(t, nil).clientSends("GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").backendSends(hello)
 	if w.halfClosed || w.ended != Close {
 		t.Errorf("ended %b", w.ended)
 	}
 }
 
-// TestDawdles: which clients lose their slot while others wait for one, after which time.
-func TestDawdles(t *testing.T) {
+// TestClientTooSlow checks which clients are evicted while the Gate is crowded, and when.
+func TestClientTooSlow(t *testing.T) {
 	want := map[string]time.Duration{
 		"reading": CrowdedIdleTimeout, "lingering": CrowdedIdleTimeout, "uploading": crowdedBodyGrace, "response body to a slow client": crowdedBodyGrace,
 		"whole response to a slow client": crowdedBodyGrace,
 	}
 	for _, moment := range moments {
-		w := newWorld(t, nil)
+		w := newFakeEngine(t, nil)
 		moment.reach(w)
 		for _, d := range []time.Duration{0, CrowdedIdleTimeout, 100 * time.Millisecond, crowdedBodyGrace, time.Second} {
 			w.env.Now = w.env.Now.After(d)
@@ -221,20 +225,20 @@ func TestDawdles(t *testing.T) {
 				t.Errorf("%s: %v after %v", moment.name, got, after)
 			}
 		}
-		w.letGo()
+		w.forceClose()
 	}
-	// A slow line is none of them.
-	w := newWorld(t, nil).send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 100000\r\n\r\n")
+	// A client on a slow link is not evicted.
+	w := newFakeEngine(t, nil).clientSends("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 100000\r\n\r\n")
 	for range 20 {
-		if w.later(time.Second).send(strings.Repeat("x", 1000)); w.m.ClientTooSlow() {
+		if w.advance(time.Second).clientSends(strings.Repeat("x", 1000)); w.m.ClientTooSlow() {
 			t.Fatal("a slow upload counts as none")
 		}
 	}
-	w.letGo()
+	w.forceClose()
 }
 
-// TestTimeLimits checks which time limit applies in which state.
-func TestTimeLimits(t *testing.T) {
+// TestTimeouts checks which timeout applies in which state.
+func TestTimeouts(t *testing.T) {
 	for name, want := range map[string]time.Duration{
 		"reading": 10 * time.Second, "queued": 5 * time.Second, "connecting": 5 * time.Second, "pausing": 125 * time.Millisecond,
 		"uploading": 30 * time.Second, "waiting": 30 * time.Second, "response held back": maxHoldBackTime, "response body": time.Hour, "response body to a slow client": 30 * time.Second,
@@ -244,46 +248,47 @@ func TestTimeLimits(t *testing.T) {
 			if moment.name != name {
 				continue
 			}
-			w := newWorld(t, nil)
+			w := newFakeEngine(t, nil)
 			moment.reach(w)
 			if got := w.m.Deadline().Sub(w.env.Now); got != want {
 				t.Errorf("%s: %v, want %v", name, got, want)
 			}
-			w.letGo()
+			w.forceClose()
 		}
 	}
-	// Progress of a body extends the limit, that of a head does not.
-	w := newWorld(t, nil).send(post[:len(post)-2]).later(20 * time.Second).send("b")
+	// Progress of a body restarts the timeout, but progress of the headers does not.
+	w := newFakeEngine(t, nil).clientSends(post[:len(post)-2]).advance(20 * time.Second).clientSends("b")
 	if got := w.m.Deadline().Sub(w.env.Now); got != 30*time.Second {
 		t.Errorf("after a piece of the body: %v", got)
 	}
-	w = newWorld(t, nil).send(get[:5]).later(9 * time.Second).send(get[5:6])
+	w = newFakeEngine(t, nil).clientSends(get[:5]).advance(9 * time.Second).clientSends(get[5:6])
 	if got := w.m.Deadline().Sub(w.env.Now); got != time.Second {
 		t.Errorf("after a piece of the head: %v", got)
 	}
-	// The server's time starts when it has the whole request, and a 103 does not end it.
-	w = newWorld(t, nil).send(post[:len(post)-1]).later(20 * time.Second).send("c").later(10 * time.Second)
-	w.serve("HTTP/1.1 103 E\r\n\r\n")
+	// The response timeout starts when the backend has the complete request, and a 103 does not end
+	// it.
+	w = newFakeEngine(t, nil).clientSends(post[:len(post)-1]).advance(20 * time.Second).clientSends("c").advance(10 * time.Second)
+	w.backendSends("HTTP/1.1 103 E\r\n\r\n")
 	if got := w.m.Deadline().Sub(w.env.Now); got != 20*time.Second {
 		t.Errorf("after a 103: %v", got)
 	}
 }
 
-// TestTimeLimitsOfARoute: a route's own limits replace the usual ones.
-func TestTimeLimitsOfARoute(t *testing.T) {
+// TestTimeoutsOfARoute: a route's timeouts override the global timeouts.
+func TestTimeoutsOfARoute(t *testing.T) {
 	var set *upstream.Set
 	rules := &Rules{ResponseTimeout: time.Minute, SilenceTimeout: 2 * time.Minute}
-	w := newWorld(t, func(c *Config) {
-		c.Router = routed(func(_ *Query, p *Plan) { p.Set, p.Rules = set, rules })
+	w := newFakeEngine(t, func(c *Config) {
+		c.Router = routerFunc(func(_ *Query, p *Plan) { p.Set, p.Rules = set, rules })
 	})
 	set = w.set
-	w.send(get)
+	w.clientSends(get)
 	if got := w.m.Deadline().Sub(w.env.Now); got != time.Minute {
 		t.Errorf("waiting: %v", got)
 	}
-	w.serve(unfinished).later(maxHoldBackTime)
+	w.backendSends(unfinished).advance(maxHoldBackTime)
 	if got := w.m.Deadline().Sub(w.env.Now); got != 2*time.Minute {
 		t.Errorf("response body: %v", got)
 	}
-	w.letGo()
+	w.forceClose()
 }

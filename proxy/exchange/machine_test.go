@@ -7,13 +7,13 @@ import (
 )
 
 func TestGet(t *testing.T) {
-	w := newWorld(t, nil)
+	w := newFakeEngine(t, nil)
 	for i := range 3 {
-		w.send(get).serve(hello)
+		w.clientSends(get).backendSends(hello)
 		if got := w.received(); got != hello {
 			t.Fatalf("request %d: %q", i, got)
 		}
-		if r := w.last(); r.Status != 200 || r.End != EndOK || r.Out != 5 || string(r.Target) != "/x" || string(r.Host) != "h" || string(r.Method) != "GET" {
+		if r := w.lastRecord(); r.Status != 200 || r.End != EndOK || r.Out != 5 || string(r.Target) != "/x" || string(r.Host) != "h" || string(r.Method) != "GET" {
 			t.Errorf("recorded %+v", r)
 		}
 		if w.ended != Idle {
@@ -21,29 +21,29 @@ func TestGet(t *testing.T) {
 		}
 	}
 	want := "GET /x HTTP/1.1\r\nHost: h\r\nX-Forwarded-For: 192.0.2.1\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Host: h\r\nVia: 1.1 p\r\n\r\n"
-	if got := w.asked(0); got != want {
+	if got := w.sentToBackend(0); got != want {
 		t.Errorf("asked %q", got)
 	}
 }
 
 // TestPieces sends everything byte by byte: the result must not depend on how the network splits the data.
 func TestPieces(t *testing.T) {
-	whole, parts := newWorld(t, nil), newWorld(t, nil)
+	whole, parts := newFakeEngine(t, nil), newFakeEngine(t, nil)
 	const response = "HTTP/1.1 103 E\r\nLink: x\r\n\r\nHTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nDate: d\r\n\r\n3\r\nabc\r\n0\r\nT: v\r\n\r\n"
-	whole.send(post).serve(response)
+	whole.clientSends(post).backendSends(response)
 	for i := range len(post) {
-		parts.send(post[i : i+1])
+		parts.clientSends(post[i : i+1])
 	}
 	for i := range len(response) {
-		parts.serve(response[i : i+1])
+		parts.backendSends(response[i : i+1])
 	}
 	if a, b := whole.received(), parts.received(); a != b || a != response {
 		t.Errorf("whole %q\nparts %q", a, b)
 	}
-	if a, b := whole.asked(0), parts.asked(0); a != b {
+	if a, b := whole.sentToBackend(0), parts.sentToBackend(0); a != b {
 		t.Errorf("whole %q\nparts %q", a, b)
 	}
-	if a, b := whole.last(), parts.last(); a.In != 3 || b.In != 3 || a.Out != b.Out {
+	if a, b := whole.lastRecord(), parts.lastRecord(); a.In != 3 || b.In != 3 || a.Out != b.Out {
 		t.Errorf("recorded %d %d, %d %d", a.In, b.In, a.Out, b.Out)
 	}
 }
@@ -56,15 +56,15 @@ func TestSlowClient(t *testing.T) {
 		"HTTP/1.1 200 OK\r\nContent-Length: 65536\r\nDate: d\r\n\r\n" + body,
 		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nDate: d\r\n\r\n10000\r\n" + body + "\r\n0\r\n\r\n",
 	} {
-		w := newWorld(t, nil)
-		w.send(get)
+		w := newFakeEngine(t, nil)
+		w.clientSends(get)
 		w.clientRoom = 0
 		for rest := response; rest != ""; {
 			if w.m.WantBackend() {
 				n := min(len(rest), 50_000)
 				part := rest[:n]
 				rest = rest[n:]
-				w.serve(part)
+				w.backendSends(part)
 				continue
 			}
 			w.clientRoom = 777
@@ -80,46 +80,46 @@ func TestSlowClient(t *testing.T) {
 	}
 }
 
-// TestSlowServer: the same for a request.
+// TestSlowServer: the backend gets the same bytes, however few it reads at a time.
 func TestSlowServer(t *testing.T) {
 	body := strings.Repeat("0123456789abcdef", 4<<10)
-	w := newWorld(t, nil)
+	w := newFakeEngine(t, nil)
 	w.serverRoom = 10
-	w.send("PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 65536\r\n\r\n" + body[:30_000])
+	w.clientSends("PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 65536\r\n\r\n" + body[:30_000])
 	for rest := body[30_000:]; ; {
 		if w.m.WantClient() && rest != "" {
 			n := min(len(rest), 10_000)
 			part := rest[:n]
 			rest = rest[n:]
-			w.send(part)
+			w.clientSends(part)
 			continue
 		}
 		w.serverRoom = 3_000
-		w.do(func() { w.writeServer() })
+		w.do(func() { w.writeBackend() })
 		if rest == "" && w.m.toBackend.size() == 0 {
 			break
 		}
 	}
-	w.serve(hello)
-	if got := w.asked(0); !strings.HasSuffix(got, "\r\n\r\n"+body) {
+	w.backendSends(hello)
+	if got := w.sentToBackend(0); !strings.HasSuffix(got, "\r\n\r\n"+body) {
 		t.Errorf("%d bytes", len(got))
 	}
-	if w.received() != hello || w.last().In != 65536 {
-		t.Errorf("%+v", w.last())
+	if w.received() != hello || w.lastRecord().In != 65536 {
+		t.Errorf("%+v", w.lastRecord())
 	}
 }
 
 func TestPipelined(t *testing.T) {
-	w := newWorld(t, nil)
-	w.send(get + post + get[:10])
-	w.serve(hello).serve(hello)
+	w := newFakeEngine(t, nil)
+	w.clientSends(get + post + get[:10])
+	w.backendSends(hello).backendSends(hello)
 	if got := w.received(); got != hello+hello {
 		t.Errorf("%q", got)
 	}
 	if w.ended != 0 || len(w.records) != 2 {
 		t.Fatalf("ended %b after %d", w.ended, len(w.records))
 	}
-	w.send(get[10:]).serve(hello)
+	w.clientSends(get[10:]).backendSends(hello)
 	if w.received() != hello || w.ended != Idle {
 		t.Errorf("ended %b", w.ended)
 	}
@@ -127,13 +127,13 @@ func TestPipelined(t *testing.T) {
 
 func TestHandOver(t *testing.T) {
 	const upgrade = "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nearly"
-	w := newWorld(t, nil).send(get + upgrade).serve(hello)
+	w := newFakeEngine(t, nil).clientSends(get + upgrade).backendSends(hello)
 	if w.ended != HandOver || string(w.m.Unread()) != upgrade {
 		t.Errorf("ended %b with %q", w.ended, w.m.Unread())
 	}
-	w = newWorld(t, nil)
+	w = newFakeEngine(t, nil)
 	w.env.Stopping = true
-	if w.send(upgrade); statusOf(w.received()) != "503" {
+	if w.clientSends(upgrade); statusOf(w.received()) != "503" {
 		t.Error("an upgrade begins while the proxy stops")
 	}
 }
@@ -142,7 +142,7 @@ func TestRetries(t *testing.T) {
 	for _, c := range []struct {
 		name, request, options string
 		refuse                 int
-		die                    bool // the first server dies without an answer
+		die                    bool // the first backend dies without a response
 		status                 string
 		tries, retries         int
 	}{
@@ -157,17 +157,17 @@ func TestRetries(t *testing.T) {
 		{"GET refused, then dies", get, "", 1, true, "200", 2, 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(t, nil, "10.0.0.1:1"+c.options, "10.0.0.2:1"+c.options, "10.0.0.3:1"+c.options)
+			w := newFakeEngine(t, nil, "10.0.0.1:1"+c.options, "10.0.0.2:1"+c.options, "10.0.0.3:1"+c.options)
 			w.refuse = c.refuse
-			w.send(c.request)
+			w.clientSends(c.request)
 			if c.die {
 				w.do(w.m.BackendEnded)
 			}
 			if w.cur != nil {
-				w.serve(hello)
+				w.backendSends(hello)
 			}
-			if got := statusOf(w.received()); got != c.status || len(w.conns) != c.tries || w.last().Retries != c.retries {
-				t.Errorf("%s after %d tries, recorded %+v", got, len(w.conns), w.last())
+			if got := statusOf(w.received()); got != c.status || len(w.conns) != c.tries || w.lastRecord().Retries != c.retries {
+				t.Errorf("%s after %d tries, recorded %+v", got, len(w.conns), w.lastRecord())
 			}
 			if len(w.conns) == 2 && w.conns[0].server == w.conns[1].server {
 				t.Error("sent again to the server that failed")
@@ -176,22 +176,22 @@ func TestRetries(t *testing.T) {
 	}
 }
 
-// TestReplayOfABody: a body that is small enough to be held is sent again completely, a larger one is not
-// sent again.
+// TestReplayOfABody: a request whose body is small enough to be saved is retried with the complete
+// body. A request with a larger body is not retried.
 func TestReplayOfABody(t *testing.T) {
 	for _, c := range []struct {
 		size   int
 		status string
 	}{{60_000, "200"}, {70_000, "502"}} {
-		w := newWorld(t, nil)
-		w.send("PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n")
-		w.send("f0000\r\n").send(strings.Repeat("x", c.size))
+		w := newFakeEngine(t, nil)
+		w.clientSends("PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n")
+		w.clientSends("f0000\r\n").clientSends(strings.Repeat("x", c.size))
 		w.do(w.m.BackendFailed)
 		if c.status == "200" {
-			if got := w.asked(1); strings.Count(got, "x") < c.size || got[:3] != "PUT" {
+			if got := w.sentToBackend(1); strings.Count(got, "x") < c.size || got[:3] != "PUT" {
 				t.Errorf("sent again as %.80q", got)
 			}
-			w.send(strings.Repeat("x", 0xf0000-c.size) + "\r\n0\r\n\r\n").serve(hello)
+			w.clientSends(strings.Repeat("x", 0xf0000-c.size) + "\r\n0\r\n\r\n").backendSends(hello)
 		}
 		if got := statusOf(w.received()); got != c.status {
 			t.Errorf("%d bytes: %s", c.size, got)
@@ -199,77 +199,78 @@ func TestReplayOfABody(t *testing.T) {
 	}
 }
 
-// TestKeyedReplay: a request that a server may have counted under a key is repeated with the same key, to
-// a server that recognises keys.
+// TestKeyedReplay: a request that a backend may have processed under a key is retried with the same
+// key, on a backend that deduplicates by key.
 func TestKeyedReplay(t *testing.T) {
-	w := newWorld(t, nil, "10.0.0.1:1 idempotency=key", "10.0.0.2:1", "10.0.0.3:1 idempotency=key")
-	w.send(get)
+	w := newFakeEngine(t, nil, "10.0.0.1:1 idempotency=key", "10.0.0.2:1", "10.0.0.3:1 idempotency=key")
+	w.clientSends(get)
 	w.do(w.m.BackendEnded)
-	w.serve(hello)
+	w.backendSends(hello)
 	key := func(i int) string {
-		_, after, _ := strings.Cut(w.asked(i), "Idempotency-Key: ")
+		_, after, _ := strings.Cut(w.sentToBackend(i), "Idempotency-Key: ")
 		k, _, _ := strings.Cut(after, "\r\n")
 		return k
 	}
 	if key(0) == "" || key(0) != key(1) || !w.conns[1].server.Backend().Keyed {
 		t.Errorf("keys %q and %q", key(0), key(1))
 	}
-	w.send(get).serve(hello)
-	if k := key(1)[strings.LastIndex(key(1), "-"):]; strings.Count(w.asked(1)+w.asked(0), k+"\r\n") > 2 {
+	w.clientSends(get).backendSends(hello)
+	if k := key(1)[strings.LastIndex(key(1), "-"):]; strings.Count(w.sentToBackend(1)+w.sentToBackend(0), k+"\r\n") > 2 {
 		t.Errorf("the next request has the same key %s", k)
 	}
 }
 
-// TestSameServerAfterAPause: a server that has failed a request is left alone for a moment before it gets
-// the request again: a process that is killed accepts connections until all that share its socket are gone.
+// TestSameServerAfterAPause: there is a pause before a retry on the backend that has just failed.
+// The socket of a killed process accepts connections until all processes that share it are gone.
 func TestSameServerAfterAPause(t *testing.T) {
 	const pause = 125 * time.Millisecond
 	for _, c := range []struct {
 		name   string
-		fail   func(*world)
+		fail   func(*fakeEngine)
 		pauses int
 	}{
-		{"refused", func(w *world) { w.refuse = 2; w.send(get) }, 2},
-		{"ended", func(w *world) { w.send(get).do(w.m.BackendEnded) }, 1},
-		{"ended, then reset", func(w *world) {
-			w.send(get).do(w.m.BackendEnded)
-			w.later(pause).do(w.m.BackendFailed)
+		{"refused", func(w *fakeEngine) { w.refuse = 2; w.clientSends(get) }, 2},
+		{"ended", func(w *fakeEngine) { w.clientSends(get).do(w.m.BackendEnded) }, 1},
+		{"ended, then reset", func(w *fakeEngine) {
+			w.clientSends(get).do(w.m.BackendEnded)
+			w.advance(pause).do(w.m.BackendFailed)
 		}, 1},
-		{"ended, then reset twice", func(w *world) {
-			w.send(get).do(w.m.BackendEnded)
-			w.later(pause).do(w.m.BackendFailed)
-			w.later(pause).do(w.m.BackendFailed)
+		{"ended, then reset twice", func(w *fakeEngine) {
+			w.clientSends(get).do(w.m.BackendEnded)
+			w.advance(pause).do(w.m.BackendFailed)
+			w.advance(pause).do(w.m.BackendFailed)
 		}, 1},
-		{"a kept connection ended", func(w *world) {
-			w.send(get).serve(hello).received()
-			w.send(get).do(w.m.BackendEnded)
+		{"a kept connection ended", func(w *fakeEngine) {
+			w.clientSends(get).backendSends(hello).received()
+			w.clientSends(get).do(w.m.BackendEnded)
 		}, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(t, nil, "10.0.0.1:1")
+			w := newFakeEngine(t, nil, "10.0.0.1:1")
 			c.fail(w)
 			for range c.pauses {
 				if w.m.stage != stageRetryPause || w.slot {
 					t.Fatalf("stage %d, a slot held: %v", w.m.stage, w.slot)
 				}
 				tried := len(w.conns)
-				if w.later(pause - time.Millisecond); len(w.conns) != tried {
+				if w.advance(pause - time.Millisecond); len(w.conns) != tried {
 					t.Error("no pause")
 				}
-				w.later(time.Millisecond)
+				w.advance(time.Millisecond)
 			}
 			if w.cur == nil {
 				t.Fatalf("not sent again: %q", w.received())
 			}
-			if w.serve(hello); w.received() != hello {
+			if w.backendSends(hello); w.received() != hello {
 				t.Error("not answered")
 			}
 		})
 	}
 }
 
-// TestServersEndOneAfterTheOther: a request outlives that the next server is killed, too, before it has
-// read the request. One that servers have read is sent only once more: it may be what ends them.
+// TestServersEndOneAfterTheOther: a request survives if the second backend is also killed before it
+// has read the request. A request that backends have read is retried only once, because it may be
+// what crashes them.
 func TestServersEndOneAfterTheOther(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -279,12 +280,12 @@ func TestServersEndOneAfterTheOther(t *testing.T) {
 		{"unread", []func(*Machine){(*Machine).BackendEnded, (*Machine).BackendFailed}, "200"},
 		{"read", []func(*Machine){(*Machine).BackendEnded, (*Machine).BackendEnded}, "502"},
 	} {
-		w := newWorld(t, nil).send(get)
+		w := newFakeEngine(t, nil).clientSends(get)
 		for _, end := range c.ends {
 			w.do(func() { end(w.m) })
 		}
 		if w.cur != nil {
-			w.serve(hello)
+			w.backendSends(hello)
 		}
 		if got := statusOf(w.received()); got != c.status {
 			t.Errorf("%s: %s", c.name, got)
@@ -293,12 +294,12 @@ func TestServersEndOneAfterTheOther(t *testing.T) {
 }
 
 func TestBudget(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.Budget = NewRetryBudget(0, 1) })
+	w := newFakeEngine(t, func(c *Config) { c.Budget = NewRetryBudget(0, 1) })
 	for _, want := range []string{"200", "502"} {
-		w.send(get)
+		w.clientSends(get)
 		w.do(w.m.BackendEnded)
 		if w.cur != nil {
-			w.serve(hello)
+			w.backendSends(hello)
 		}
 		if got := statusOf(w.received()); got != want {
 			t.Errorf("%s, want %s", got, want)
@@ -307,9 +308,9 @@ func TestBudget(t *testing.T) {
 }
 
 func TestStopping(t *testing.T) {
-	w := newWorld(t, nil).send(get)
+	w := newFakeEngine(t, nil).clientSends(get)
 	w.env.Stopping = true
-	w.serve(hello)
+	w.backendSends(hello)
 	if got := w.received(); !strings.Contains(got, "Connection: close\r\n") {
 		t.Errorf("%q", got)
 	}
@@ -319,59 +320,61 @@ func TestStopping(t *testing.T) {
 	}
 }
 
-// TestUpgrade: an engine that makes tunnels gets that action with the 101; others hand the request over.
+// TestUpgrade: an engine that supports tunnels gets the Tunnel action with the 101 response. Other
+// engines hand the request over.
 func TestUpgrade(t *testing.T) {
 	const request = "GET /x HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: chat\r\n\r\n"
 	const switched = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: chat\r\nConnection: Upgrade\r\n\r\n"
-	w := newWorld(t, nil)
-	if w.send(request + "early"); w.ended != HandOver || string(w.m.Unread()) != request+"early" {
+	w := newFakeEngine(t, nil)
+	if w.clientSends(request + "early"); w.ended != HandOver || string(w.m.Unread()) != request+"early" {
 		t.Errorf("ended with %b, unread %q", w.ended, w.m.Unread())
 	}
-	w = newWorld(t, nil)
+	w = newFakeEngine(t, nil)
 	w.env.AllFeatures = true
-	w.send(request + "early").serve(switched + "first")
+	w.clientSends(request + "early").backendSends(switched + "first")
 	if got := w.received(); got != switched+"first" || !w.tunnel || string(w.m.AfterRequest()) != "early" {
 		t.Fatalf("got %q, tunnel %v, behind %q", got, w.tunnel, w.m.AfterRequest())
 	}
 	w.do(func() { w.m.TunnelEnded(7, 8) })
-	if r := w.last(); r.Status != 101 || r.End != EndTunnel || r.In != 7 || r.Out != 8 || w.ended != Close || w.conns[0].kept {
+	if r := w.lastRecord(); r.Status != 101 || r.End != EndTunnel || r.In != 7 || r.Out != 8 || w.ended != Close || w.conns[0].kept {
 		t.Errorf("%+v, ended with %b", r, w.ended)
 	}
-	w = newWorld(t, nil)
+	w = newFakeEngine(t, nil)
 	w.env.AllFeatures, w.env.Stopping = true, true
-	if got := w.send(request).received(); statusOf(got) != "503" {
+	if got := w.clientSends(request).received(); statusOf(got) != "503" {
 		t.Errorf("while the proxy stops: %q", got)
 	}
-	w = newWorld(t, nil)
+	w = newFakeEngine(t, nil)
 	w.env.AllFeatures = true
-	if got := w.send(request).serve(hello).received(); got != hello || w.ended != Idle {
+	if got := w.clientSends(request).backendSends(hello).received(); got != hello || w.ended != Idle {
 		t.Errorf("refused by the server: %q, ended with %b", got, w.ended)
 	}
 }
 
-// TestOutCountsWhatWasSent: the part of a body that the client did not take is not counted.
+// TestOutCountsWhatWasSent: the part of a body that was not written to the client is not counted.
 func TestOutCountsWhatWasSent(t *testing.T) {
 	const head = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\nDate: d\r\n\r\n"
 	for _, c := range []struct {
 		room int
 		out  int64
 	}{{0, 0}, {len(head) - 1, 0}, {len(head), 0}, {len(head) + 2, 2}, {len(head) + 5, 5}} {
-		w := newWorld(t, nil)
-		w.send(get)
+		w := newFakeEngine(t, nil)
+		w.clientSends(get)
 		w.clientRoom = c.room
-		w.serve(head + "12345").later(maxHoldBackTime)
+		w.backendSends(head + "12345").advance(maxHoldBackTime)
 		w.do(w.m.ClientFailed)
-		if r := w.last(); r.Out != c.out || r.End != EndClientGone {
+		if r := w.lastRecord(); r.Out != c.out || r.End != EndClientGone {
 			t.Errorf("%d bytes taken: recorded %d, %s", c.room, r.Out, r.End)
 		}
 	}
 }
 
-// TestUnfinishedResponseCounts: the server has answered, even if the client leaves within the response.
+// TestUnfinishedResponseCounts: a response counts for the backend even if the client leaves before
+// its end.
 func TestUnfinishedResponseCounts(t *testing.T) {
 	for name, leave := range map[string]func(*Machine){"client gone": (*Machine).ClientFailed, "cut": (*Machine).Cut} {
-		w := newWorld(t, nil, "10.0.0.1:80")
-		w.send(get).serve("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n12345").later(maxHoldBackTime)
+		w := newFakeEngine(t, nil, "10.0.0.1:80")
+		w.clientSends(get).backendSends("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n12345").advance(maxHoldBackTime)
 		w.do(func() { leave(w.m) })
 		if n := w.servers[0].Responses[2].Load(); n != 1 {
 			t.Errorf("%s: counted %d times", name, n)

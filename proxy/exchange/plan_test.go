@@ -13,8 +13,9 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// parsed returns a request with these additional fields, and the bytes it was parsed from.
-func parsed(t *testing.T, fields string) (*http1.Request, []byte) {
+// parseRequest returns a request with these additional headers, and the bytes from which it was
+// parsed.
+func parseRequest(t *testing.T, fields string) (*http1.Request, []byte) {
 	t.Helper()
 	raw := []byte("GET / HTTP/1.1\r\nHost: h\r\n" + fields + "\r\n")
 	var r http1.Request
@@ -24,15 +25,15 @@ func parsed(t *testing.T, fields string) (*http1.Request, []byte) {
 	return &r, raw
 }
 
-// routed is a Router made of a function.
-type routed func(q *Query, p *Plan)
+// routerFunc is a Router made of a function.
+type routerFunc func(q *Query, p *Plan)
 
-func (f routed) Route(q *Query, p *Plan) { f(q, p) }
+func (f routerFunc) Route(q *Query, p *Plan) { f(q, p) }
 
 // TestRequestID: only a trusted proxy may set a request's ID, and only one that is valid in logs and
 // headers; all other requests get a new one.
 func TestRequestID(t *testing.T) {
-	nowhere := routed(func(*Query, *Plan) {})
+	nowhere := routerFunc(func(*Query, *Plan) {})
 	ids := NewIDs()
 	for _, c := range []struct {
 		name, fields  string
@@ -51,7 +52,7 @@ func TestRequestID(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := Config{Router: nowhere, NoRequestID: c.none}.WithDefaults()
-			r, raw := parsed(t, c.fields)
+			r, raw := parseRequest(t, c.fields)
 			var p Plan
 			var rec Record
 			p.Make(&cfg, &ids, &Query{Request: r, Buf: raw, Trusted: c.trusted}, &rec)
@@ -77,8 +78,9 @@ func TestRequestID(t *testing.T) {
 	}
 }
 
-// TestVisitor: router, log and server learn the same about who is behind a trusted proxy.
-func TestVisitor(t *testing.T) {
+// TestOriginalClient: the router, the log and the backend all see the same client behind a trusted
+// proxy.
+func TestOriginalClient(t *testing.T) {
 	for _, c := range []struct {
 		name, fields   string
 		trusted        bool
@@ -93,8 +95,8 @@ func TestVisitor(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var seen Query
-			cfg := Config{Router: routed(func(q *Query, _ *Plan) { seen = *q }), Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}.WithDefaults()
-			r, raw := parsed(t, c.fields)
+			cfg := Config{Router: routerFunc(func(q *Query, _ *Plan) { seen = *q }), Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}.WithDefaults()
+			r, raw := parseRequest(t, c.fields)
 			ids := NewIDs()
 			var p Plan
 			rec := Record{Client: []byte("10.0.0.1")}
@@ -128,12 +130,12 @@ func TestIDsDiffer(t *testing.T) {
 // TestMakeForgets: Make clears everything of the previous request.
 func TestMakeForgets(t *testing.T) {
 	set := upstream.NewSet(upstream.Config{})
-	full := routed(func(_ *Query, p *Plan) {
+	full := routerFunc(func(_ *Query, p *Plan) {
 		p.Set, p.Service, p.Cookie, p.HandOver = set, "shop", "C", true
 		p.Want.Key = 7
 		p.Location, p.RetryAfter, p.Text = "/l", 3, "text"
 	})
-	r, raw := parsed(t, "")
+	r, raw := parseRequest(t, "")
 	ids := NewIDs()
 	var p Plan
 	var rec Record
@@ -144,7 +146,7 @@ func TestMakeForgets(t *testing.T) {
 	if p.Set != set || rec.Service != "shop" || f.Proto != "https" {
 		t.Errorf("%+v, proto %q", p, f.Proto)
 	}
-	cfg.Router = routed(func(*Query, *Plan) {})
+	cfg.Router = routerFunc(func(*Query, *Plan) {})
 	p.Make(&cfg, &ids, &Query{Request: r, Buf: raw}, &rec)
 	if p.Set != nil || p.Service != "" || p.Cookie != "" || p.HandOver || p.Want.Key != 0 || p.Location != "" || p.RetryAfter != 0 || p.Text != "" {
 		t.Errorf("left of the request before: %+v", p)
@@ -158,7 +160,7 @@ func TestMakeForgets(t *testing.T) {
 	}
 }
 
-// TestOnlySet: To routes all requests to one set, and hands them over if a server needs more than HTTP/1.1
+// TestOnlySet: To routes all requests to one set, and hands them over if a backend needs more than HTTP/1.1
 // over TCP.
 func TestOnlySet(t *testing.T) {
 	for value, special := range map[string]bool{"10.0.0.1:80": false, "10.0.0.1:80 proto=h2": true, "10.0.0.1:80 send-proxy=v2": true} {
@@ -217,8 +219,8 @@ func TestCookieOfReply(t *testing.T) {
 	}
 }
 
-// TestAnnotatedAnswers: the router's additions go only with its own answer.
-func TestAnnotatedAnswers(t *testing.T) {
+// TestAnnotatedResponses: the router's additions apply only to the router's own response.
+func TestAnnotatedResponses(t *testing.T) {
 	own := &http1.Error{Status: 308, Reason: "elsewhere"}
 	p := Plan{Own: own, Location: "https://h/", RetryAfter: 9, Text: "token", id: []byte("id1")}
 	for _, e := range []*http1.Error{own, ErrNoBackend} {
@@ -232,8 +234,8 @@ func TestAnnotatedAnswers(t *testing.T) {
 	}
 }
 
-// TestFails: the first failed attempts are kept, the others only counted.
-func TestFails(t *testing.T) {
+// TestRecordOfFailedAttempts: the first failed attempts are kept, the others only counted.
+func TestRecordOfFailedAttempts(t *testing.T) {
 	var r Record
 	for i := range 6 {
 		r.Fail(1, rawconn.Instant(i+1))

@@ -7,7 +7,7 @@ import (
 	"pingd/proxy/http1"
 )
 
-func TestAgain(t *testing.T) {
+func TestAllowsRetry(t *testing.T) {
 	p := RetryPolicy{Connects: 2, Replays: 1}
 	for _, c := range []struct {
 		name               string

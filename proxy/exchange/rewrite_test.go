@@ -6,7 +6,7 @@ import (
 	"pingd/proxy/http1"
 )
 
-// FuzzRewrite: what becomes of a valid target is one as well.
+// FuzzRewrite: rewriting a valid target yields a valid target.
 func FuzzRewrite(f *testing.F) {
 	f.Add("^/old/(.*)$:/new/$1", "/old/a?b")
 	f.Add("^/(a)?(.*):/x?y=${2}0&z=$1?", "/b%20c?d")

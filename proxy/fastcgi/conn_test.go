@@ -23,7 +23,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-var ends = Addrs{Client: netip.MustParseAddrPort("192.0.2.7:4711"), Local: netip.MustParseAddrPort("10.0.0.1:80")}
+var testAddrs = Addrs{Client: netip.MustParseAddrPort("192.0.2.7:4711"), Local: netip.MustParseAddrPort("10.0.0.1:80")}
 
 // slowConn is a connection on which a write with a deadline often times out after a random part.
 type slowConn struct {
@@ -45,8 +45,8 @@ func (s *slowConn) Write(p []byte) (int, error) {
 	return n, cmp.Or(err, os.ErrDeadlineExceeded)
 }
 
-// respond starts an application, and returns a function that connects to it.
-func respond(t *testing.T, site *Site, h http.HandlerFunc) (connect func() *Conn) {
+// startApplication starts an application, and returns a function that connects to it.
+func startApplication(t *testing.T, site *Site, h http.HandlerFunc) (connect func() *Conn) {
 	t.Helper()
 	ln := testkit.Listen(t)
 	go func() { _ = fcgi.Serve(ln, h) }()
@@ -54,19 +54,20 @@ func respond(t *testing.T, site *Site, h http.HandlerFunc) (connect func() *Conn
 	return func() *Conn {
 		random := rand.New(rand.NewPCG(seeds.Uint64(), 2))
 		c := testkit.Dial(t, ln.Addr().String())
-		conn := NewConn(&slowConn{Conn: c, random: random}, site, ends, func(text string) { t.Error("on standard error:", text) })
+		conn := NewConn(&slowConn{Conn: c, random: random}, site, testAddrs, func(text string) { t.Error("on standard error:", text) })
 		t.Cleanup(func() { _ = conn.Close() })
 		return conn
 	}
 }
 
-// A request arrives whole at a real responder, however it is cut into writes, and although they meet deadlines.
+// A request arrives complete at a real responder, however it is split into writes, and even if
+// writes time out.
 func TestRequestsInPieces(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		big := make([]byte, 300<<10)
 		random := rand.NewChaCha8([32]byte{1})
 		_, _ = random.Read(big)
-		connect := respond(t, &Site{Root: "/srv", Index: DefaultIndex}, func(w http.ResponseWriter, r *http.Request) {
+		connect := startApplication(t, &Site{Root: "/srv", Index: DefaultIndex}, func(w http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(r.Body)
 			w.Header().Set("X-Length", fmt.Sprint(r.ContentLength))
 			_, _ = fmt.Fprintf(w, "%s %s %s %v ", r.Method, r.URL, fcgi.ProcessEnv(r)["SCRIPT_FILENAME"], err)
@@ -103,7 +104,7 @@ func TestRequestsInPieces(t *testing.T) {
 	})
 }
 
-// send writes p in random pieces, each of which may meet a deadline.
+// send writes p in random pieces, each of which may time out.
 func send(t *testing.T, c *Conn, p []byte, seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 1))
 	for len(p) > 0 {
@@ -121,8 +122,8 @@ func send(t *testing.T, c *Conn, p []byte, seed uint64) {
 	}
 }
 
-// parameters returns those in what a Conn has written.
-func parameters(t *testing.T, sent []byte) map[string]string {
+// parseParams returns the FastCGI parameters in the bytes that a Conn has written.
+func parseParams(t *testing.T, sent []byte) map[string]string {
 	t.Helper()
 	all, err := read(sent, len(sent))
 	if err != nil {
@@ -152,7 +153,7 @@ func parameters(t *testing.T, sent []byte) map[string]string {
 	return found
 }
 
-// What php expects is there, and what a visitor could forge is not.
+// The parameters that PHP expects are present, and a client cannot forge any.
 func TestParameters(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a, b := net.Pipe()
@@ -163,11 +164,11 @@ func TestParameters(t *testing.T) {
 		}()
 		long := strings.Repeat("x", 300)
 		site := &Site{Root: "/srv/www", Base: "/blog", Index: DefaultIndex, Params: "APP_ENV=prod=1\x00SERVER_SOFTWARE=other\x00"}
-		send(t, NewConn(a, site, ends, nil), []byte("POST /blog/a.php/x%2Fy?q=%20 HTTP/1.1\r\nHost: example.org:8443\r\nProxy: http://evil\r\nX_Real_IP: 1.1.1.1\r\n"+
+		send(t, NewConn(a, site, testAddrs, nil), []byte("POST /blog/a.php/x%2Fy?q=%20 HTTP/1.1\r\nHost: example.org:8443\r\nProxy: http://evil\r\nX_Real_IP: 1.1.1.1\r\n"+
 			"X.Real.IP: 1.1.1.1\r\nTwo: 1\r\nTwo: 2\r\nCookie: a=1\r\nCookie: b=2\r\nX-Forwarded-Proto: https\r\nX-Forwarded-For: 1.2.3.4\r\nLong: "+long+
 			"\r\nContent-Type: text/plain\r\nContent-Length: 2\r\n\r\nhi"), 1)
 		_ = a.Close()
-		got := parameters(t, <-sent)
+		got := parseParams(t, <-sent)
 		for name, want := range map[string]string{
 			"GATEWAY_INTERFACE": "CGI/1.1", "SERVER_SOFTWARE": "other", "SERVER_PROTOCOL": "HTTP/1.1", "REDIRECT_STATUS": "200", "APP_ENV": "prod=1",
 			"REQUEST_METHOD": "POST", "REQUEST_SCHEME": "https", "REQUEST_URI": "/blog/a.php/x%2Fy?q=%20", "QUERY_STRING": "q=%20", "HTTPS": "on",
@@ -188,8 +189,9 @@ func TestParameters(t *testing.T) {
 	})
 }
 
-// raw returns a Conn whose application answers a request by text, and then closes the connection if ends is set.
-func raw(t *testing.T, method string, text []byte, ends bool) (c *Conn, said *[]string) {
+// cannedConn returns a Conn whose application responds with text, and then closes the connection if
+// ends is true.
+func cannedConn(t *testing.T, method string, text []byte, ends bool) (c *Conn, said *[]string) {
 	t.Helper()
 	a, b := net.Pipe()
 	t.Cleanup(func() { _, _ = a.Close(), b.Close() })
@@ -232,7 +234,7 @@ func TestResponses(t *testing.T) {
 			{"no end of the head", append(out("A: b\r\n"), end...), "", nil},
 			{"HTTP", []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), "not HTTP\r\n\r\n", nil},
 		} {
-			conn, _ := raw(t, "GET", c.sent, true)
+			conn, _ := cannedConn(t, "GET", c.sent, true)
 			if got, err := io.ReadAll(conn); string(got) != c.want || !errors.Is(err, c.err) {
 				t.Errorf("%s: %q, %v", c.name, got, err)
 			}
@@ -240,20 +242,20 @@ func TestResponses(t *testing.T) {
 	})
 }
 
-// The length of a response is told only if it is known to be that of its body.
+// A response gets a Content-Length only if the length of its body is known.
 func TestLengthOfResponse(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		end := appendRecord(nil, endRequest, make([]byte, 8))
-		conn, _ := raw(t, "HEAD", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\n")), end...), false)
+		conn, _ := cannedConn(t, "HEAD", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\n")), end...), false)
 		if got, err := io.ReadAll(conn); err != nil || string(got) != "HTTP/1.1 200 OK\r\nA: b\r\n\r\n" {
 			t.Errorf("HEAD: %q, %v", got, err)
 		}
 		long := strings.Repeat("x", 2*len(responseBuffer{}.raw)) // more than is read at a time
-		conn, _ = raw(t, "GET", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\n"+long)), end...), false)
+		conn, _ = cannedConn(t, "GET", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\n"+long)), end...), false)
 		if got, err := io.ReadAll(conn); err != nil || string(got) != "HTTP/1.1 200 OK\r\nA: b\r\n\r\n"+long {
 			t.Errorf("long: %.50q, %d bytes, %v", got, len(got), err)
 		}
-		conn, _ = raw(t, "GET", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\nhi")), end...), false)
+		conn, _ = cannedConn(t, "GET", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\nhi")), end...), false)
 		if n, err := conn.Read(nil); n != 0 || err != nil || !conn.Ready() {
 			t.Errorf("a wait without a buffer: %d, %v, ready %v", n, err, conn.Ready())
 		}
@@ -268,24 +270,24 @@ func TestStandardError(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		text := slices.Concat(appendRecord(nil, stderr, []byte("one\ntw")), appendRecord(nil, stderr, []byte("o\n\n")), appendRecord(nil, stderr, bytes.Repeat([]byte("x"), 5000)),
 			appendRecord(nil, endRequest, make([]byte, 8)))
-		conn, said := raw(t, "GET", text, false)
+		conn, said := cannedConn(t, "GET", text, false)
 		if _, err := io.ReadAll(conn); err != nil {
 			t.Fatal(err)
 		}
 		if got := *said; len(got) != 4 || got[0] != "one" || got[1] != "tw" || got[2] != "o" || len(got[3]) != maxLogLine {
 			t.Errorf("%.100q", got)
 		}
-		conn, said = raw(t, "GET", append(appendRecord(nil, stderr, []byte("Primary script unknown")), appendRecord(nil, endRequest, make([]byte, 8))...), false)
+		conn, said = cannedConn(t, "GET", append(appendRecord(nil, stderr, []byte("Primary script unknown")), appendRecord(nil, endRequest, make([]byte, 8))...), false)
 		if _, err := io.ReadAll(conn); err != nil || len(*said) != 1 || !strings.Contains((*said)[0], "fastcgi-root=") {
 			t.Errorf("%v, %q", err, *said)
 		}
 	})
 }
 
-// Requests that the application need not see get their answer from the connection.
-func TestOwnAnswers(t *testing.T) {
+// The Conn itself responds to requests that the application need not see.
+func TestOwnResponses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		connect := respond(t, &Site{Root: "/srv", Index: DefaultIndex}, func(w http.ResponseWriter, r *http.Request) {
+		connect := startApplication(t, &Site{Root: "/srv", Index: DefaultIndex}, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(w, r.Body)
 		})
 		conn := connect()

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// event is what a record is: a part of its content, or its end.
+// event is one parsed record.
 type event struct {
 	kind recordType
 	text string
 }
 
-// read takes input apart in pieces of one size, and joins the parts of each record.
+// read parses input in pieces of the given size, and joins the parts of each record.
 func read(input []byte, piece int) (all []event, err error) {
 	var r recordParser
 	var part []byte
@@ -56,7 +56,7 @@ func TestRecords(t *testing.T) {
 	}
 }
 
-// However the bytes come, they mean the same.
+// The result does not depend on how the input is split.
 func FuzzRecords(f *testing.F) {
 	f.Add(appendRecord(appendRecord(nil, stdout, []byte("Status: 200\n\nx")), endRequest, make([]byte, 8)), 3)
 	f.Add([]byte("HTTP/1.1 400 Bad Request\r\n"), 1)

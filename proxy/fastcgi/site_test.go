@@ -94,7 +94,7 @@ func TestFrontController(t *testing.T) {
 	}
 }
 
-// Whatever a path holds, what runs for it lies below the root.
+// Whatever the path, the script lies below the root.
 func FuzzFind(f *testing.F) {
 	for _, path := range []string{"/a/../../b.php", "/%2e%2e%2fa.php/x", "//a.php//", "/a%00.php", "/.%2e/.php", "*", ""} {
 		f.Add(path)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// All bodies together have a limit, and give back what they took.
-func TestSpoolLimit(t *testing.T) { // not parallel: the limit is that of the process
+// All spools share one limit, and release their part of it when they are closed.
+func TestSpoolLimit(t *testing.T) { // not parallel, because the limit applies to the entire process
 	before := spooledTotal.Load()
 	var s, other spool
 	part := bytes.Repeat([]byte("x"), maxSpoolMemory)

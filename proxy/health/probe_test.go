@@ -9,10 +9,10 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; a command-line flag overrides this
 }
 
-// parse returns the Check of options as in a server's description.
+// parse returns the Check for options as they appear in a backend's description.
 func parse(t testing.TB, options string) Check {
 	t.Helper()
 	var c Check
@@ -29,8 +29,8 @@ func parse(t testing.TB, options string) Check {
 	return c
 }
 
-// ask passes answer to a Probe in pieces of size bytes and then ends it.
-func ask(c *Check, answer string, size int) Result {
+// runProbe passes a response to a Probe in pieces of size bytes, and then ends the probe.
+func runProbe(c *Check, answer string, size int) Result {
 	p, _ := c.Begin("10.0.0.1:80")
 	for len(answer) > 0 {
 		n := min(size, len(answer))
@@ -42,7 +42,7 @@ func ask(c *Check, answer string, size int) Result {
 	return p.End()
 }
 
-var answers = []struct{ check, answer, want string }{
+var responseCases = []struct{ check, answer, want string }{
 	{"check=/", "HTTP/1.1 200 OK\r\n\r\n", "L7OK 200"},
 	{"check=/", "HTTP/1.1 399 X\r\n\r\n", "L7OK 399"},
 	{"check=/", "HTTP/1.0 302\r\n\r\n", "L7OK 302"},
@@ -83,7 +83,7 @@ var answers = []struct{ check, answer, want string }{
 	{"check=tcp check-send=x check-expect=ready", "not yet", "L7RSP no response"},
 }
 
-// What real servers answer.
+// Responses of real servers.
 const (
 	mariaGreeting = "d\x00\x00\x00\n5.5.5-10.11.19-MariaDB-0+deb12u1\x00\x9f\x07\x00\x00ZE*BK3[S\x00\xfe\xf7\x08\x02\x00\xff\x81\x15\x00\x00\x00\x00\x00\x00\x1d\x00\x00\x00lG[sT)nn]iv7\x00mysql_native_password\x00"
 	mysql9Switch  = "I\x00\x00\x00\n9.6.0\x00@\a\x00\x00:}#\x19(P7g\x00\xff\xff\xe0\x02\x00\xff\xdf\x15\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\"vT[/\r\x12\x0e\x12&Yn\x00caching_sha2_password\x00" +
@@ -91,8 +91,8 @@ const (
 	deniedText = "Access denied for user 'pingd'@'localhost' (using password: NO)"
 )
 
-// recorded are answers of MariaDB 10.11, MySQL 9.6, PostgreSQL 15, OpenLDAP 2.5 and OpenSMTPD 6.8, and of Active Directory, whose
-// lengths take five bytes.
+// recorded holds responses of MariaDB 10.11, MySQL 9.6, PostgreSQL 15, OpenLDAP 2.5 and OpenSMTPD
+// 6.8, and of Active Directory, whose lengths take five bytes.
 var recorded = []struct{ check, answer, want string }{
 	{"check=mysql check-user=ha", mariaGreeting + "\a\x00\x00\x02\x00\x00\x00\x02\x00\x00\x00", "L7OK"},
 	{"check=mysql", mariaGreeting + "H\x00\x00\x02\xff\x15\x04#28000" + deniedText, "L7OK"},
@@ -116,20 +116,21 @@ var recorded = []struct{ check, answer, want string }{
 	{"check=smtp", "HTTP/1.1 400 Bad Request\r\n", unexpectedResponse},
 }
 
-func init() { answers = append(answers, recorded...) }
+func init() { responseCases = append(responseCases, recorded...) }
 
-func TestAnswers(t *testing.T) {
-	for _, a := range answers {
+func TestResponses(t *testing.T) {
+	for _, a := range responseCases {
 		c := parse(t, a.check)
 		for _, size := range []int{1, 7, 1 << 20} {
-			if got := ask(&c, a.answer, size); got.Text != a.want && !(size > maxBody && len(a.answer) > maxBody) || got.Passed != strings.HasPrefix(got.Text, "L7OK") {
+			if got := runProbe(&c, a.answer, size); got.Text != a.want && !(size > maxBody && len(a.answer) > maxBody) || got.Passed != strings.HasPrefix(got.Text, "L7OK") {
 				t.Errorf("%s, in pieces of %d: %q gives %+v, want %s", a.check, size, a.answer[:min(80, len(a.answer))], got, a.want)
 			}
 		}
 	}
 }
 
-// The session with MySQL ends in order: a server blocks the hosts of those that only look at its greeting.
+// The check ends its MySQL session properly, because MySQL blocks hosts that only read its
+// greeting.
 func TestSessionOfMySQL(t *testing.T) {
 	c := parse(t, "check=mysql check-user=ha")
 	p, _ := c.Begin("h:3306")
@@ -170,7 +171,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-func TestOptionsThatAreWrong(t *testing.T) {
+func TestInvalidOptions(t *testing.T) {
 	for _, word := range []string{
 		"=ping", "=", "=/a b", "=/a#b", "=/\x7f", "host=", "host=a b", "host=a/b", "host=ä",
 		"status=", "status=99", "status=600", "status=300-200", "status=2xx", "status=200,", "body=", "body=%zz",
@@ -214,27 +215,28 @@ func TestStatuses(t *testing.T) {
 	})
 }
 
-// FuzzProbe: a check ends with one line of text, however the answer is split.
+// FuzzProbe: a check ends with one line of text, however the response is split.
 func FuzzProbe(f *testing.F) {
-	for i, a := range answers {
+	for i, a := range responseCases {
 		f.Add(byte(i), a.answer, 5)
 	}
 	f.Fuzz(func(t *testing.T, which byte, answer string, size int) {
 		if len(answer) > maxBody/2 {
 			return // beyond the limit the result depends on the pieces
 		}
-		c := parse(t, answers[int(which)%len(answers)].check)
-		whole := ask(&c, answer, max(len(answer), 1))
+		c := parse(t, responseCases[int(which)%len(responseCases)].check)
+		whole := runProbe(&c, answer, max(len(answer), 1))
 		if strings.ContainsAny(whole.Text, "\r\n\x1b") || whole.Text == "" {
 			t.Fatalf("result %q", whole.Text)
 		}
-		if parts := ask(&c, answer, max(size, 1)); parts != whole {
+		if parts := runProbe(&c, answer, max(size, 1)); parts != whole {
 			t.Fatalf("whole %+v, in pieces of %d %+v", whole, size, parts)
 		}
 	})
 }
 
-// A server asks for pipelined requests in its answer to the check, and nowhere else.
+// A backend asks for pipelined requests with a header in its response to the check, and in no other
+// way.
 func TestPipelining(t *testing.T) {
 	for head, want := range map[string]bool{
 		"Pingd-Pipelining: yes\r\n":      true,

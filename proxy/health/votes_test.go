@@ -37,7 +37,7 @@ func TestVotes(t *testing.T) {
 	}
 }
 
-// TestOneVoteIsNoMajority: a single proxy cannot take a server out of service, and proxies
+// TestOneVoteIsNoMajority: a single proxy cannot take a backend out of service, and proxies
 // with the same votes agree.
 func TestOneVoteIsNoMajority(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

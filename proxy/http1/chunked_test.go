@@ -55,8 +55,8 @@ var chunkedCases = []struct {
 	{"trailer without end", "0\r\nA: " + strings.Repeat("a", 20000), -1},
 }
 
-// TestTrailersOfRequests: fields that the proxy replaces in the header section of a request must not come as
-// trailers. In responses some of them are harmless.
+// TestTrailersOfRequests: headers that the proxy replaces in a request must not arrive as trailers.
+// In a response some of them are harmless.
 func TestTrailersOfRequests(t *testing.T) {
 	for _, name := range []string{
 		"x-forwarded-FOR", "X-Forwarded-Proto", "X-Forwarded-Host", "X_Forwarded_For", "X-Forwarded-Client-Cert",

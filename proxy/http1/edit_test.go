@@ -42,7 +42,7 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// FuzzEdit: whatever a rule says, a head stays one head with the same framing.
+// FuzzEdit: whatever the edit, the result is a single header section with the same framing.
 func FuzzEdit(f *testing.F) {
 	f.Add("X-Env:prod%20{client}")
 	f.Add("-Host")

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestForwardedFor has the spellings of gateways: Azure's sends a port, others brackets or quotes.
+// TestForwardedFor covers the spellings that gateways use. Azure's adds a port, and others add
+// brackets or quotes.
 func TestForwardedFor(t *testing.T) {
 	for _, c := range []struct{ fields, want string }{
 		{"X-Forwarded-For: 192.0.2.1", "192.0.2.1"},

@@ -10,8 +10,9 @@ import (
 	"testing"
 )
 
-// FuzzRequest checks that the parser does not crash, that the result does not depend on the pieces, that a
-// forwarded head parses to the same message, and that net/http, if it accepts the head, reads the same.
+// FuzzRequest checks that the parser does not crash, that the result does not depend on how the
+// input is split, that a forwarded request parses to the same message, and that net/http agrees if
+// it accepts the request.
 func FuzzRequest(f *testing.F) {
 	for _, c := range requestCases {
 		if len(c.raw) < 4096 {
@@ -35,7 +36,7 @@ func FuzzRequest(f *testing.F) {
 			return
 		}
 		forwardAgain(t, &whole, raw)
-		likeNetHTTP(t, &whole, raw, n)
+		compareWithNetHTTP(t, &whole, raw, n)
 	})
 }
 
@@ -59,7 +60,7 @@ func forwardAgain(t *testing.T, r *Request, raw []byte) {
 	}
 }
 
-func likeNetHTTP(t *testing.T, r *Request, raw []byte, n int) {
+func compareWithNetHTTP(t *testing.T, r *Request, raw []byte, n int) {
 	std, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(raw)))
 	if err != nil {
 		return
@@ -77,14 +78,14 @@ func likeNetHTTP(t *testing.T, r *Request, raw []byte, n int) {
 		kind == NoBody && (std.ContentLength != 0 || len(std.TransferEncoding) != 0):
 		t.Fatalf("body %v %d, net/http reads %v %d", kind, length, std.TransferEncoding, std.ContentLength)
 	}
-	likeItsFields(t, &r.headerSection, raw, std.Header)
+	compareHeaders(t, &r.headerSection, raw, std.Header)
 	if kind == ChunkedBody {
-		likeItsChunks(t, false, raw[n:], std.Body)
+		compareChunks(t, false, raw[n:], std.Body)
 	}
 }
 
-// likeItsChunks compares the data of a chunked body with that of net/http.
-func likeItsChunks(t *testing.T, response bool, raw []byte, std io.Reader) {
+// compareChunks checks that net/http reads the same data from a chunked body.
+func compareChunks(t *testing.T, response bool, raw []byte, std io.Reader) {
 	var c Chunked
 	c.Reset(response)
 	var data []byte
@@ -105,8 +106,8 @@ func likeItsChunks(t *testing.T, response bool, raw []byte, std io.Reader) {
 	}
 }
 
-// likeItsFields compares the fields, except those that net/http removes.
-func likeItsFields(t *testing.T, h *headerSection, raw []byte, std http.Header) {
+// compareHeaders compares the headers, except for headers that net/http removes.
+func compareHeaders(t *testing.T, h *headerSection, raw []byte, std http.Header) {
 	ours := http.Header{}
 	for i := range h.fields[:h.count] {
 		f := &h.fields[i]
@@ -114,7 +115,7 @@ func likeItsFields(t *testing.T, h *headerSection, raw []byte, std http.Header) 
 		case nameHost, nameTransferEncoding, nameContentLength, nameTrailer, nameConnection:
 			continue
 		}
-		if f.normalized || f.id == nameRedundant { // net/http keeps white space, and may remove a framing field
+		if f.normalized || f.id == nameRedundant { // net/http keeps whitespace, and may remove a framing header
 			continue
 		}
 		ours.Add(string(raw[f.start:f.nameEnd]), string(f.value.of(raw)))
@@ -126,9 +127,9 @@ func likeItsFields(t *testing.T, h *headerSection, raw []byte, std http.Header) 
 	}
 }
 
-// responseLikeNetHTTP compares a response that both accept: client and proxy must find the same end of the
+// compareResponseWithNetHTTP compares a response that both accept: client and proxy must find the same end of the
 // body.
-func responseLikeNetHTTP(t *testing.T, r *Response, raw []byte, n int) {
+func compareResponseWithNetHTTP(t *testing.T, r *Response, raw []byte, n int) {
 	std, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(raw)), &http.Request{Method: "GET"})
 	if err != nil {
 		return
@@ -148,13 +149,13 @@ func responseLikeNetHTTP(t *testing.T, r *Response, raw []byte, n int) {
 		kind == UntilClose && (std.ContentLength != -1 || chunked):
 		t.Fatalf("body %v %d, net/http reads %v %d", kind, length, std.TransferEncoding, std.ContentLength)
 	}
-	likeItsFields(t, &r.headerSection, raw, std.Header)
+	compareHeaders(t, &r.headerSection, raw, std.Header)
 	if kind == ChunkedBody {
-		likeItsChunks(t, true, raw[n:], std.Body)
+		compareChunks(t, true, raw[n:], std.Body)
 	}
 }
 
-// FuzzResponse checks the same for responses.
+// FuzzResponse is FuzzRequest for responses.
 func FuzzResponse(f *testing.F) {
 	f.Add([]byte("HTTP/1.1 200 OK\r\nContent-Length: 3\r\nConnection: x\r\nX: y\r\n\r\n"))
 	f.Add([]byte("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3;x=y\r\nabc\r\n0\r\nT: u\r\n\r\n"))
@@ -172,7 +173,7 @@ func FuzzResponse(f *testing.F) {
 		if kind == UntilClose && r.length >= 0 {
 			t.Fatal("length ignored")
 		}
-		responseLikeNetHTTP(t, &r, raw, n)
+		compareResponseWithNetHTTP(t, &r, raw, n)
 		out := r.Append(nil, raw, &Reply{Method: GET, Minor: 1, Chunk: kind == UntilClose})
 		var again Response
 		again.Reset(Limits{Head: 60000})
@@ -187,8 +188,8 @@ func FuzzResponse(f *testing.F) {
 	})
 }
 
-// FuzzChunked checks that the result does not depend on the pieces, and that data and framing make up the
-// whole body.
+// FuzzChunked checks that the result does not depend on how the input is split, and that data and
+// framing add up to the complete body.
 func FuzzChunked(f *testing.F) {
 	for _, c := range chunkedCases {
 		f.Add([]byte(c.raw), uint8(3))

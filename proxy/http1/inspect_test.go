@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestWhatMayStandWhere(t *testing.T) {
+func TestCharacterClasses(t *testing.T) {
 	for _, c := range []struct {
 		s                    string
 		token, value, target bool

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// requestCases are raw heads and the status of their error, 0 for valid ones.
+// requestCases lists raw header sections with the status of their error, or 0 if they are valid.
 var requestCases = []struct {
 	name, raw string
 	status    int

@@ -57,7 +57,7 @@ func handle(t testing.TB, h func(w io.Writer, r *http.Request) error) func(net.C
 	}
 }
 
-// echo answers with the request line and the length of the body.
+// echo responds with the request line and the length of the body.
 func echo(w io.Writer, r *http.Request) error {
 	n, err := io.Copy(io.Discard, r.Body)
 	if err != nil {
@@ -99,7 +99,7 @@ func do(t testing.TB, c *http.Client, method, url string, body io.Reader) (*http
 	return resp, string(text)
 }
 
-func has(t testing.TB, got, want string) {
+func wantContains(t testing.TB, got, want string) {
 	t.Helper()
 	if !strings.Contains(got, want) {
 		t.Errorf("%q is not in %q", want, got)

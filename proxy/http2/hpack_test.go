@@ -11,11 +11,11 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; a command-line flag overrides this
 }
 
-// TestEncoder: another implementation reads the same fields from header blocks, whatever the sizes of table and
-// fields.
+// TestEncoder: another implementation decodes the same headers, whatever the sizes of the table and
+// the headers.
 func TestEncoder(t *testing.T) {
 	names := []string{"x-a", "x-b", "grpc-status", "x-a-name-that-is-longer-than-its-value"}
 	for name := range staticFields {
@@ -57,7 +57,7 @@ func TestEncoder(t *testing.T) {
 	})
 }
 
-// TestEncoderRepeats: fields that come again take one byte each, and no memory.
+// TestEncoderRepeats: a repeated header takes one byte and no allocation.
 func TestEncoderRepeats(t *testing.T) {
 	e := encoder{limit: 4096}
 	add := func() {

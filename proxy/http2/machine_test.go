@@ -53,14 +53,14 @@ func (w *recorder) Data(s *streamState, p []byte, end bool) {
 func (w *recorder) Reset(s *streamState, code errorCode) { w.note("reset %d %v", s.ID, code) }
 func (w *recorder) Window(*streamState)                  {}
 func (w *recorder) GoAway(last uint32, code errorCode)   { w.note("goaway %d %v", last, code) }
-func (w *recorder) said() string                         { return strings.Join(w.log, "\n") }
+func (w *recorder) events() string                       { return strings.Join(w.log, "\n") }
 func newRecorder() *recorder {
 	return &recorder{bodies: map[uint32]*bytes.Buffer{}, ended: map[uint32]bool{}}
 }
 
 func server() (*recorder, *machine) { w := newRecorder(); w.m = newServerMachine(w, 10); return w, w.m }
 
-func greeted() (*recorder, *machine) {
+func serverAfterPreface() (*recorder, *machine) {
 	w, m := server()
 	must(m.Receive(clientHello()))
 	m.Swap(nil)
@@ -205,7 +205,7 @@ func TestFaults(t *testing.T) {
 		{"8.1.1 odd length", frame(frameHeaders, flagEndHeaders, 1, get+block("content-length=+5")), "reset 1 PROTOCOL_ERROR"},
 	} {
 		for _, size := range []int{1 << 20, 1} { // in one piece and byte by byte
-			_, m := greeted()
+			_, m := serverAfterPreface()
 			var err error
 			for rest := c.send; len(rest) > 0 && err == nil; {
 				n := min(size, len(rest))
@@ -240,7 +240,7 @@ func TestGreeting(t *testing.T) {
 // TestLimits checks the bounds of memory and concurrency for a client.
 func TestLimits(t *testing.T) {
 	t.Run("streams", func(t *testing.T) {
-		w, m := greeted()
+		w, m := serverAfterPreface()
 		for id := uint32(1); id < 23; id += 2 {
 			must(m.Receive(frame(frameHeaders, ends, id, get)))
 		}
@@ -249,7 +249,7 @@ func TestLimits(t *testing.T) {
 		}
 	})
 	t.Run("header block", func(t *testing.T) {
-		_, m := greeted()
+		_, m := serverAfterPreface()
 		must(m.Receive(frame(frameHeaders, flagEndStream, 1, get)))
 		var err error
 		for i := 0; err == nil && i < 100; i++ {
@@ -261,7 +261,7 @@ func TestLimits(t *testing.T) {
 		}
 	})
 	t.Run("field list", func(t *testing.T) {
-		w, m := greeted()
+		w, m := serverAfterPreface()
 		// References to a table entry: few bytes, many fields.
 		var b bytes.Buffer
 		e := hpack.NewEncoder(&b)
@@ -269,16 +269,16 @@ func TestLimits(t *testing.T) {
 			must(e.WriteField(headerField{Name: "x", Value: strings.Repeat("y", 100)}))
 		}
 		must(m.Receive(frame(frameHeaders, ends, 1, get+b.String())))
-		if w.said() != "headers 1 end=true too long" {
-			t.Errorf("%.100s", w.said())
+		if w.events() != "headers 1 end=true too long" {
+			t.Errorf("%.100s", w.events())
 		}
 		must(m.Receive(frame(frameHeaders, ends, 3, get))) // the next request is not affected
 		if len(w.log) != 2 || !strings.HasPrefix(w.log[1], "headers 3 end=true :method=GET") {
-			t.Errorf("%.200s", w.said())
+			t.Errorf("%.200s", w.events())
 		}
 	})
 	t.Run("unread output", func(t *testing.T) {
-		_, m := greeted()
+		_, m := serverAfterPreface()
 		var err error
 		for i := 0; err == nil && i < 1<<17; i++ {
 			err = m.Receive(frame(framePing, 0, 0, "12345678"))
@@ -288,7 +288,7 @@ func TestLimits(t *testing.T) {
 		}
 	})
 	t.Run("body that is not consumed", func(t *testing.T) {
-		w, m := greeted()
+		w, m := serverAfterPreface()
 		w.hold = true
 		must(m.Receive(frame(frameHeaders, flagEndHeaders, 1, block(":method=POST :scheme=http :path=/ :authority=a"))))
 		part := frame(frameData, 0, 1, strings.Repeat("x", maxFrame))
@@ -336,7 +336,7 @@ func TestFloods(t *testing.T) {
 		{"empty frames flood, CVE-2019-9518", upload(1), func(uint32) []byte { return frame(frameData, 0, 1, "") }, overheadAllowance + overheadCredit},
 		{"unknown frames", nil, func(uint32) []byte { return frame(99, 0, 0, "") }, overheadAllowance},
 	} {
-		_, m := greeted()
+		_, m := serverAfterPreface()
 		must(m.Receive(c.before))
 		var err error
 		n := 0
@@ -355,7 +355,7 @@ func TestFloods(t *testing.T) {
 // TestDataDribble: a client that opens its window byte by byte makes the server send a
 // frame for each (CVE-2019-9511).
 func TestDataDribble(t *testing.T) {
-	w, m := greeted()
+	w, m := serverAfterPreface()
 	must(m.Receive(append(settingsFrame(setWindow, 0), frame(frameHeaders, ends, 1, get)...)))
 	s := m.All()[0]
 	m.Field(":status", "200", false)
@@ -368,14 +368,14 @@ func TestDataDribble(t *testing.T) {
 		m.Swap(nil)
 	}
 	if err == nil || sent > overheadAllowance+2*overheadCredit {
-		t.Errorf("%v after %d frames of one byte\n%s", err, sent, w.said())
+		t.Errorf("%v after %d frames of one byte\n%s", err, sent, w.events())
 	}
 }
 
 // TestHonestOverhead: a client may acknowledge each frame of a long response, for the stream
 // and the connection, and send a PING with it, as gRPC does.
 func TestHonestOverhead(t *testing.T) {
-	_, m := greeted()
+	_, m := serverAfterPreface()
 	must(m.Receive(frame(frameHeaders, ends, 1, get)))
 	s := m.All()[0]
 	m.Field(":status", "200", false)
@@ -400,7 +400,7 @@ func TestHonestOverhead(t *testing.T) {
 // TestHonestCancels: a browser that leaves one page with 100 slow pictures after the other, or a
 // client that waits for events with a request each second, keeps its connection.
 func TestHonestCancels(t *testing.T) {
-	_, m := greeted()
+	_, m := serverAfterPreface()
 	id := uint32(1)
 	for range 60 { // minutes
 		for range resetAllowance {
@@ -415,7 +415,7 @@ func TestHonestCancels(t *testing.T) {
 // TestGoAway: requests sent before GOAWAY are served, later ones are not, and the client
 // can tell which.
 func TestGoAway(t *testing.T) {
-	w, m := greeted()
+	w, m := serverAfterPreface()
 	must(m.Receive(frame(frameHeaders, ends, 1, get)))
 	m.GoAway(false)
 	must(m.Receive(frame(frameHeaders, ends, 3, get)))
@@ -425,11 +425,11 @@ func TestGoAway(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if len(w.log) != 2 || !m.GoneAway() || m.CanOpenEventually() {
-		t.Error(w.said())
+		t.Error(w.events())
 	}
 	must(m.Receive(frame(frameGoAway, 0, 0, u32(0)+u32(0)))) // the client sends GOAWAY, too
 	if w.log[2] != "goaway 0 NO_ERROR" {
-		t.Error(w.said())
+		t.Error(w.events())
 	}
 }
 
@@ -530,8 +530,8 @@ func TestResponses(t *testing.T) {
 	} {
 		w, m, _ := client()
 		_ = m.Receive(c.send)
-		if got := outcome(t, m.Output()); got != c.want || w.said() != c.log {
-			t.Errorf("%s: got %q and\n%s\nwant %q", c.name, got, w.said(), c.want)
+		if got := outcome(t, m.Output()); got != c.want || w.events() != c.log {
+			t.Errorf("%s: got %q and\n%s\nwant %q", c.name, got, w.events(), c.want)
 		}
 	}
 	_, m, s := client()
@@ -554,7 +554,7 @@ func FuzzServer(f *testing.F) {
 	f.Add(append(frame(frameHeaders, flagEndStream, 1, get[:3]), frame(frameContinuation, flagEndHeaders, 1, get[3:])...))
 	f.Add(settingsFrame(setWindow, 5, setTableSize, 0, setFrame, 20000))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		w, m := greeted()
+		w, m := serverAfterPreface()
 		w.hold = true
 		_ = m.Receive(b)
 		for _, s := range m.All() {

@@ -44,8 +44,8 @@ func pool(t testing.TB, addr string, cfg PoolConfig) *Pool {
 	return p
 }
 
-// ask sends a request as HTTP/1.1 text over p and returns the response.
-func ask(ctx context.Context, p *Pool, method, text string) (*http.Response, string, error) {
+// roundTrip sends a request as HTTP/1.1 text over p and returns the response.
+func roundTrip(ctx context.Context, p *Pool, method, text string) (*http.Response, string, error) {
 	c, err := p.Dial(ctx)
 	if err != nil {
 		return nil, "", err
@@ -77,23 +77,23 @@ func TestPoolAsksGoServer(t *testing.T) {
 			w.Header().Set("X-Sum", "7")
 		})
 		p := pool(t, addr, PoolConfig{})
-		resp, body, err := ask(testkit.Context(t), p, "GET", "GET /a?b HTTP/1.1\r\nHost: h\r\nConnection: keep-alive\r\n\r\n")
+		resp, body, err := roundTrip(testkit.Context(t), p, "GET", "GET /a?b HTTP/1.1\r\nHost: h\r\nConnection: keep-alive\r\n\r\n")
 		if err != nil || resp.StatusCode != 200 || resp.Trailer.Get("X-Sum") != "7" {
 			t.Fatalf("%+v %v", resp, err)
 		}
-		has(t, body, "HTTP/2.0 GET h /a?b 0 map[] trailers")
-		_, body, err = ask(testkit.Context(t), p, "POST", "POST / HTTP/1.1\r\nHost: h\r\nTrailer: t\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\nt: 1\r\n\r\n")
+		wantContains(t, body, "HTTP/2.0 GET h /a?b 0 map[] trailers")
+		_, body, err = roundTrip(testkit.Context(t), p, "POST", "POST / HTTP/1.1\r\nHost: h\r\nTrailer: t\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\nt: 1\r\n\r\n")
 		if err != nil {
 			t.Fatal(err)
 		}
-		has(t, body, "HTTP/2.0 POST h / 3 map[T:[1]]")
+		wantContains(t, body, "HTTP/2.0 POST h / 3 map[T:[1]]")
 		big := strings.Repeat("z", 3<<20)
-		_, body, err = ask(testkit.Context(t), p, "PUT", fmt.Sprintf("PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(big), big))
+		_, body, err = roundTrip(testkit.Context(t), p, "PUT", fmt.Sprintf("PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(big), big))
 		if err != nil {
 			t.Fatal(err)
 		}
-		has(t, body, fmt.Sprintf(" %d ", len(big)))
-		resp, body, err = ask(testkit.Context(t), p, "HEAD", "HEAD / HTTP/1.1\r\nHost: h\r\n\r\n")
+		wantContains(t, body, fmt.Sprintf(" %d ", len(big)))
+		resp, body, err = roundTrip(testkit.Context(t), p, "HEAD", "HEAD / HTTP/1.1\r\nHost: h\r\n\r\n")
 		if err != nil || body != "" || resp.StatusCode != 200 {
 			t.Fatalf("%+v %q %v", resp, body, err)
 		}
@@ -112,11 +112,11 @@ func TestPoolSharesConnections(t *testing.T) {
 		var wg sync.WaitGroup
 		for i := range 300 {
 			wg.Go(func() {
-				_, body, err := ask(testkit.Context(t), p, "POST", fmt.Sprintf("POST /%d HTTP/1.1\r\nHost: h\r\nContent-Length: 4\r\n\r\nbody", i))
+				_, body, err := roundTrip(testkit.Context(t), p, "POST", fmt.Sprintf("POST /%d HTTP/1.1\r\nHost: h\r\nContent-Length: 4\r\n\r\nbody", i))
 				if err != nil {
 					t.Error(err)
 				}
-				has(t, body, fmt.Sprintf("POST h /%d 4", i))
+				wantContains(t, body, fmt.Sprintf("POST h /%d 4", i))
 			})
 		}
 		wg.Wait()
@@ -130,7 +130,7 @@ func TestPoolServerGone(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, srv := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
 		p := pool(t, addr, PoolConfig{})
-		if resp, _, err := ask(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil || resp.StatusCode != 204 {
+		if resp, _, err := roundTrip(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil || resp.StatusCode != 204 {
 			t.Fatal(resp, err)
 		}
 		srv.Close()
@@ -138,7 +138,7 @@ func TestPoolServerGone(t *testing.T) {
 		if n := p.Conns(); n != 0 {
 			t.Errorf("%d connections to a closed server are kept", n)
 		}
-		if _, _, err := ask(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
+		if _, _, err := roundTrip(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
 			t.Error("got a response without a server")
 		}
 		p.Close()
@@ -156,7 +156,7 @@ func TestPoolCutResponse(t *testing.T) {
 			_, _ = io.WriteString(w, "hello")
 			panic(http.ErrAbortHandler)
 		})
-		if _, body, err := ask(testkit.Context(t), pool(t, addr, PoolConfig{}), "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
+		if _, body, err := roundTrip(testkit.Context(t), pool(t, addr, PoolConfig{}), "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
 			t.Errorf("an incomplete response is accepted: %q", body)
 		}
 	})
@@ -166,7 +166,7 @@ func TestPoolClosesIdleConnections(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
 		p := pool(t, addr, PoolConfig{Idle: 20 * time.Millisecond})
-		if _, _, err := ask(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
+		if _, _, err := roundTrip(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
 		if n := p.Conns(); n != 1 {
@@ -236,19 +236,19 @@ func TestPoolDropsSilentConnections(t *testing.T) {
 		time.Sleep(time.Until(rawconn.Instant(0).Time()))
 		short, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		if _, _, err := ask(short, p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
+		if _, _, err := roundTrip(short, p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
 			t.Fatal("got a response without a server")
 		}
 		later, cancel := context.WithTimeout(t.Context(), 8*time.Second)
 		defer cancel()
-		if resp, _, err := ask(later, p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil || resp.StatusCode != 204 {
+		if resp, _, err := roundTrip(later, p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil || resp.StatusCode != 204 {
 			t.Errorf("the next request: %v, %v", resp, err)
 		}
 	})
 }
 
-// TestPoolBoundsInterimResponses: heads have no flow control, so interim responses that are
-// not read must be bounded.
+// TestPoolBoundsInterimResponses: headers are not subject to flow control, so unread interim
+// responses need a limit of their own.
 func TestPoolBoundsInterimResponses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ln := testkit.Listen(t)

@@ -30,20 +30,20 @@ func TestServeGoClient(t *testing.T) {
 		if resp.ProtoMajor != 2 || resp.StatusCode != 200 || resp.Header.Get("X-From") != "echo" || resp.Header.Get("Connection") != "" {
 			t.Errorf("%+v", resp)
 		}
-		has(t, body, "GET "+addr+" /a?b=c;d 0 ")
+		wantContains(t, body, "GET "+addr+" /a?b=c;d 0 ")
 		resp, body = do(t, c, "HEAD", "http://"+addr+"/", nil)
 		if body != "" || resp.ContentLength <= 0 {
 			t.Errorf("HEAD: %q, %d", body, resp.ContentLength)
 		}
 		_, body = do(t, c, "POST", "http://"+addr+"/", strings.NewReader("hello"))
-		has(t, body, " 5 ")
+		wantContains(t, body, " 5 ")
 		_, body = do(t, c, "POST", "http://"+addr+"/", io.MultiReader(strings.NewReader(strings.Repeat("x", 3<<20))))
-		has(t, body, fmt.Sprintf(" %d ", 3<<20))
+		wantContains(t, body, fmt.Sprintf(" %d ", 3<<20))
 		var wg sync.WaitGroup
 		for i := range 200 {
 			wg.Go(func() {
 				_, body := do(t, c, "GET", fmt.Sprintf("http://%s/%d", addr, i), nil)
-				has(t, body, fmt.Sprintf(" /%d ", i))
+				wantContains(t, body, fmt.Sprintf(" /%d ", i))
 			})
 		}
 		wg.Wait()
@@ -85,7 +85,7 @@ func TestTruncationIsVisible(t *testing.T) {
 			})})
 			resp, err := transport(t).Get("http://" + addr + "/")
 			if err != nil {
-				continue // an error before the head is visible, too
+				continue // an error before the headers is visible too
 			}
 			got, err := io.ReadAll(resp.Body)
 			_ = resp.Body.Close()
@@ -133,7 +133,7 @@ func TestEarlyResponse(t *testing.T) {
 	})
 }
 
-// TestGracefulStop: requests under way are finished.
+// TestGracefulStop: requests in progress are finished.
 func TestGracefulStop(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		begun, finish := make(chan struct{}), make(chan struct{})
@@ -152,7 +152,7 @@ func TestGracefulStop(t *testing.T) {
 		go func() { stop(); close(stopped) }()
 		synctest.Wait() // the server is stopping
 		close(finish)
-		has(t, <-got, " /x ")
+		wantContains(t, <-got, " /x ")
 		<-stopped
 	})
 }
@@ -187,7 +187,7 @@ func TestCancelReachesTheHandler(t *testing.T) {
 	})
 }
 
-// TestSlowPreface: the time for the first request includes the preface, however slowly it
+// TestSlowPreface: the timeout for the first request includes the preface, however slowly it
 // arrives (CVE-2026-56853).
 func TestSlowPreface(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -245,8 +245,9 @@ func TestFirstRequestWhileStopping(t *testing.T) {
 	})
 }
 
-// TestInvalidTrailersCount: a client can make the server reset a stream whose request is
-// being served by trailers that only the translation to HTTP/1.1 refuses (CVE-2025-8671).
+// TestInvalidTrailersCount: with trailers that only the conversion to HTTP/1.1 rejects, a client
+// can make the server reset a stream that is being served. Such resets count toward the limit
+// (CVE-2025-8671).
 func TestInvalidTrailersCount(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := listen(t, ServerConfig{Handle: func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }})
@@ -286,8 +287,8 @@ func TestInvalidTrailersCount(t *testing.T) {
 	})
 }
 
-// TestHeaderBomb: a few bytes that stand for large heads are not kept as text while the
-// client does not read its responses (CVE-2026-49975).
+// TestHeaderBomb: large headers that a few bytes of HPACK expand to are not kept in memory while
+// the client does not read its responses (CVE-2026-49975).
 func TestHeaderBomb(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		held := make(chan int)
@@ -318,8 +319,8 @@ func TestHeaderBomb(t *testing.T) {
 	})
 }
 
-// TestSlowReaderGetsEverything: a client that reads slowly, but reads, gets a whole response: a
-// write continues with the rest after its deadline.
+// TestSlowReaderGetsEverything: a client that reads slowly but steadily gets the complete response,
+// because a write continues after its deadline.
 func TestSlowReaderGetsEverything(t *testing.T) {
 	body := strings.Repeat("0123456789", 4000)
 	for name, text := range map[string]string{
@@ -374,8 +375,8 @@ func TestSlowReaderGetsEverything(t *testing.T) {
 	}
 }
 
-// TestManyResponsesOverASlowLine: a response that waits for others on its connection is not taken for
-// one whose client has stalled.
+// TestManyResponsesOverASlowLine: a response that waits for other responses on its connection is
+// not mistaken for a response to a stalled client.
 func TestManyResponsesOverASlowLine(t *testing.T) {
 	const streams, size = 50, 32 << 10
 	text := fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", size, strings.Repeat("x", size))
@@ -421,8 +422,8 @@ func TestManyResponsesOverASlowLine(t *testing.T) {
 	})
 }
 
-// TestWindowOpensDuringWrite: a response is sent at once although SETTINGS opened its window while its head was
-// being written.
+// TestWindowOpensDuringWrite: a response is sent at once even if SETTINGS opened its window while
+// its headers were being written.
 func TestWindowOpensDuringWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()
@@ -453,7 +454,7 @@ func TestWindowOpensDuringWrite(t *testing.T) {
 		readUntil(http2.FrameSettings, http2.FlagSettingsAck)
 		synctest.Wait() // the server reads again
 		close(begin)
-		synctest.Wait() // the server writes the head, which nobody reads yet
+		synctest.Wait() // the server writes the headers, which the client does not read yet
 		if _, err := client.Write(settingsFrame(setWindow, 100)); err != nil {
 			t.Fatal(err)
 		}

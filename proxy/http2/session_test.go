@@ -43,8 +43,8 @@ func body(t *testing.T, frames []byte) string {
 	}
 }
 
-// TestSessionWindows: what the client's windows do not allow yet is sent when they open, in each of the ways in
-// which they can.
+// TestSessionWindows: output that flow control has blocked is sent when the windows open, in each
+// of the ways in which they can.
 func TestSessionWindows(t *testing.T) {
 	s, _ := newSession(t, append(append([]byte(clientPreface), settingsFrame(setWindow, 0)...), frame(frameHeaders, ends, 1, get)...))
 	st := s.NextReady()
@@ -90,7 +90,8 @@ func TestSessionWindows(t *testing.T) {
 	}
 }
 
-// TestSessionGathers: output that is not written yet is limited, and the stream goes on after it.
+// TestSessionGathers: unwritten output is limited, and the stream continues once it has been
+// written.
 func TestSessionGathers(t *testing.T) {
 	s, _ := newSession(t, append(append([]byte(clientPreface), settingsFrame(setWindow, maxWindow)...), append(frame(frameWindowUpdate, 0, 0, u32(1<<30)), frame(frameHeaders, ends, 1, get)...)...))
 	st := s.NextReady()
@@ -176,7 +177,8 @@ func TestSessionDetach(t *testing.T) {
 	}
 }
 
-// BenchmarkSession is a small request, whose fields the client has sent before, and its response.
+// BenchmarkSession measures a small request, whose headers the client has sent before, and its
+// response.
 func BenchmarkSession(b *testing.B) {
 	var text bytes.Buffer
 	e := hpack.NewEncoder(&text)

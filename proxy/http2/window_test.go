@@ -22,7 +22,8 @@ func (u *uploader) begin(id uint32) {
 	u.stream[id] = streamWindow
 }
 
-// round is a round trip: the server gets all that may be sent, then the client what the server says.
+// round simulates a round trip: the server receives all that the windows allow, and then the client
+// processes the server's output.
 func (u *uploader) round(id uint32) int {
 	sent := 0
 	for n := min(maxFrame, u.stream[id], u.conn); n > 0; n = min(maxFrame, u.stream[id], u.conn) {
@@ -40,10 +41,10 @@ func (u *uploader) round(id uint32) int {
 	return sent
 }
 
-// TestWindowsGrow: an upload that is consumed as it comes may send more in a round trip than one that waits, and all uploads
-// together no more than the limit.
+// TestWindowsGrow: an upload that is consumed promptly may send more in a round trip than a stalled
+// upload, and all uploads together stay within the limit.
 func TestWindowsGrow(t *testing.T) {
-	w, m := greeted()
+	w, m := serverAfterPreface()
 	u := &uploader{m: m, conn: connWindow, stream: map[uint32]int{}}
 	id := uint32(1)
 	for range 4 {

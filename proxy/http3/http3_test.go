@@ -28,13 +28,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// h3Frame returns a frame.
-func h3Frame(kind uint64, payload string) string {
+// frame returns a frame.
+func frame(kind uint64, payload string) string {
 	return string(appendFrameHeader(nil, kind, len(payload))) + payload
 }
 
-// h3Head returns a HEADERS frame.
-func h3Head(pairs ...string) string {
+// headersFrame returns a HEADERS frame.
+func headersFrame(pairs ...string) string {
 	var h headersBuilder
 	for i := 0; i < len(pairs); i += 2 {
 		h.add(pairs[i], pairs[i+1])
@@ -42,18 +42,18 @@ func h3Head(pairs ...string) string {
 	return string(h.appendTo(nil))
 }
 
-// h3Get and h3Post are the beginning of requests.
-func h3Get(more ...string) string {
-	return h3Head(append([]string{":method", "GET", ":scheme", "https", ":authority", "h", ":path", "/"}, more...)...)
+// getHeaders and postHeaders return the HEADERS frame of a request.
+func getHeaders(more ...string) string {
+	return headersFrame(append([]string{":method", "GET", ":scheme", "https", ":authority", "h", ":path", "/"}, more...)...)
 }
 
-func h3Post(more ...string) string {
-	return h3Head(append([]string{":method", "POST", ":scheme", "https", ":authority", "h", ":path", "/"}, more...)...)
+func postHeaders(more ...string) string {
+	return headersFrame(append([]string{":method", "POST", ":scheme", "https", ":authority", "h", ":path", "/"}, more...)...)
 }
 
-// dialH3 connects over a simulated network to a server whose handler answers with the text of the request. A request with x-wait gets no
-// answer, and its body is not read.
-func dialH3(t *testing.T) *quic.Conn {
+// dial connects over a simulated network to a server whose handler responds with the text of the
+// request. A request with the header x-wait gets no response, and its body is not read.
+func dial(t *testing.T) *quic.Conn {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -113,11 +113,11 @@ func dialH3(t *testing.T) *quic.Conn {
 	return conn
 }
 
-// TestHTTP3Limits: a client whose data nobody reads can send no more than over HTTP/2, and one connection
-// takes any number of requests, one after the other.
+// TestHTTP3Limits: a client can send no more unread data than over HTTP/2, and one connection
+// serves any number of requests in sequence.
 func TestHTTP3Limits(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		conn := dialH3(t)
+		conn := dial(t)
 		for i := range 250 {
 			st, err := conn.OpenStreamSync(t.Context())
 			if err != nil {
@@ -125,12 +125,12 @@ func TestHTTP3Limits(t *testing.T) {
 			}
 			_ = st.SetDeadline(time.Now().Add(testkit.Patience))
 			if i%2 == 0 { // canceled
-				_, _ = io.WriteString(st, h3Post()+h3Frame(frameData, "x"))
+				_, _ = io.WriteString(st, postHeaders()+frame(frameData, "x"))
 				st.CancelWrite(streamErrorCode(codeNoError))
 				st.CancelRead(streamErrorCode(codeNoError))
 				continue
 			}
-			_, _ = io.WriteString(st, h3Get())
+			_, _ = io.WriteString(st, getHeaders())
 			_ = st.Close()
 			if text, err := io.ReadAll(st); err != nil || len(text) == 0 {
 				t.Fatalf("request %d: %q, %v", i+1, text, err)
@@ -140,49 +140,49 @@ func TestHTTP3Limits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = io.WriteString(st, h3Post("x-wait", "yes"))
+		_, _ = io.WriteString(st, postHeaders("x-wait", "yes"))
 		_ = st.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
-		body := h3Frame(frameData, strings.Repeat("x", 8*streamWindow))
+		body := frame(frameData, strings.Repeat("x", 8*streamWindow))
 		if n, err := io.WriteString(st, body); err == nil || n > 2*streamWindow {
 			t.Errorf("sent %d bytes that nobody read, %v", n, err)
 		}
 	})
 }
 
-// TestHTTP3Faults: what a client must not send ends its stream or its connection with the code that RFC
-// 9114 names.
+// TestHTTP3Faults: each protocol violation ends the stream or the connection with the code that RFC
+// 9114 prescribes.
 func TestHTTP3Faults(t *testing.T) {
-	settings := string([]byte{streamTypeControl}) + h3Frame(frameSettings, "")
+	settings := string([]byte{streamTypeControl}) + frame(frameSettings, "")
 	for name, c := range map[string]struct {
 		other  string // on a unidirectional stream
 		text   string
 		stream uint64 // the code that ends the stream
 		conn   uint64 // the code that ends the connection
 	}{
-		"data first":                   {text: h3Frame(frameData, "x"), conn: codeFrameUnexpected},
-		"settings on a request":        {text: h3Frame(frameSettings, ""), conn: codeFrameUnexpected},
-		"a frame of HTTP/2":            {text: h3Get() + h3Frame(8, ""), conn: codeFrameUnexpected},
-		"headers behind trailers":      {text: h3Post() + h3Head("a", "b") + h3Head("a", "b"), conn: codeFrameUnexpected},
-		"cut frame":                    {text: h3Post() + string(appendFrameHeader(nil, frameData, 5)) + "x", conn: codeFrameError},
-		"dynamic table":                {text: h3Frame(frameHeaders, "\x01\x00\x80"), conn: codeDecompressionFailed},
-		"no path":                      {text: h3Head(":method", "GET", ":scheme", "https"), stream: codeMessageError},
-		"a line break in a value":      {text: h3Get("a", "b\r\nc: d"), stream: codeMessageError},
-		"capitals in a name":           {text: h3Get("A", "b"), stream: codeMessageError},
-		"transfer-encoding":            {text: h3Post("transfer-encoding", "chunked"), stream: codeMessageError},
-		"two lengths":                  {text: h3Post("content-length", "1", "content-length", "2") + h3Frame(frameData, "x"), stream: codeMessageError},
-		"more than the length":         {text: h3Post("content-length", "1") + h3Frame(frameData, "xGET / HTTP/1.1\r\n"), stream: codeMessageError},
-		"less than the length":         {text: h3Post("content-length", "9") + h3Frame(frameData, "x"), stream: codeMessageError},
-		"pseudo-header field in a end": {text: h3Post() + h3Head(":path", "/"), stream: codeMessageError},
+		"data first":                   {text: frame(frameData, "x"), conn: codeFrameUnexpected},
+		"settings on a request":        {text: frame(frameSettings, ""), conn: codeFrameUnexpected},
+		"a frame of HTTP/2":            {text: getHeaders() + frame(8, ""), conn: codeFrameUnexpected},
+		"headers behind trailers":      {text: postHeaders() + headersFrame("a", "b") + headersFrame("a", "b"), conn: codeFrameUnexpected},
+		"cut frame":                    {text: postHeaders() + string(appendFrameHeader(nil, frameData, 5)) + "x", conn: codeFrameError},
+		"dynamic table":                {text: frame(frameHeaders, "\x01\x00\x80"), conn: codeDecompressionFailed},
+		"no path":                      {text: headersFrame(":method", "GET", ":scheme", "https"), stream: codeMessageError},
+		"a line break in a value":      {text: getHeaders("a", "b\r\nc: d"), stream: codeMessageError},
+		"capitals in a name":           {text: getHeaders("A", "b"), stream: codeMessageError},
+		"transfer-encoding":            {text: postHeaders("transfer-encoding", "chunked"), stream: codeMessageError},
+		"two lengths":                  {text: postHeaders("content-length", "1", "content-length", "2") + frame(frameData, "x"), stream: codeMessageError},
+		"more than the length":         {text: postHeaders("content-length", "1") + frame(frameData, "xGET / HTTP/1.1\r\n"), stream: codeMessageError},
+		"less than the length":         {text: postHeaders("content-length", "9") + frame(frameData, "x"), stream: codeMessageError},
+		"pseudo-header field in a end": {text: postHeaders() + headersFrame(":path", "/"), stream: codeMessageError},
 		"too large a head":             {text: string(appendFrameHeader(nil, frameHeaders, 1<<20)), stream: codeExcessiveLoad},
-		"no head":                      {text: h3Frame(0x21, "grease"), stream: codeRequestIncomplete},
-		"control without settings":     {other: string([]byte{streamTypeControl}) + h3Frame(frameGoAway, "\x00"), conn: codeMissingSettings},
-		"settings again":               {other: settings + h3Frame(frameSettings, ""), conn: codeFrameUnexpected},
+		"no head":                      {text: frame(0x21, "grease"), stream: codeRequestIncomplete},
+		"control without settings":     {other: string([]byte{streamTypeControl}) + frame(frameGoAway, "\x00"), conn: codeMissingSettings},
+		"settings again":               {other: settings + frame(frameSettings, ""), conn: codeFrameUnexpected},
 		"control stream ends":          {other: settings, conn: codeClosedCriticalStream},
 		"push by a client":             {other: string([]byte{streamTypePush}), conn: codeStreamCreation},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
-				conn := dialH3(t)
+				conn := dial(t)
 				var err error
 				if c.other != "" {
 					s, err := conn.OpenUniStream()
@@ -221,32 +221,32 @@ func TestHTTP3Faults(t *testing.T) {
 
 // TestHTTP3Text: unknown frames are ignored everywhere, and frames may be of any size.
 func TestHTTP3Text(t *testing.T) {
-	grease := h3Frame(0x21, "grease")
+	grease := frame(0x21, "grease")
 	for text, want := range map[string]string{
-		grease + h3Get("cookie", "a=1", "cookie", "b=2") + grease:                                   "GET / HTTP/1.1\r\nhost: h\r\ncookie: a=1; b=2\r\n\r\n",
-		h3Post("content-length", "3") + h3Frame(frameData, "a") + grease + h3Frame(frameData, "bc"): "POST / HTTP/1.1\r\nhost: h\r\ncontent-length: 3\r\n\r\nabc",
-		h3Post() + h3Frame(frameData, "") + h3Frame(frameData, "ab") + h3Head("sum", "7") + grease:  "POST / HTTP/1.1\r\nhost: h\r\ntransfer-encoding: chunked\r\n\r\n2\r\nab\r\n0\r\nsum: 7\r\n\r\n",
-		h3Post("content-length", "0"): "POST / HTTP/1.1\r\nhost: h\r\ncontent-length: 0\r\n\r\n",
+		grease + getHeaders("cookie", "a=1", "cookie", "b=2") + grease:                                    "GET / HTTP/1.1\r\nhost: h\r\ncookie: a=1; b=2\r\n\r\n",
+		postHeaders("content-length", "3") + frame(frameData, "a") + grease + frame(frameData, "bc"):      "POST / HTTP/1.1\r\nhost: h\r\ncontent-length: 3\r\n\r\nabc",
+		postHeaders() + frame(frameData, "") + frame(frameData, "ab") + headersFrame("sum", "7") + grease: "POST / HTTP/1.1\r\nhost: h\r\ntransfer-encoding: chunked\r\n\r\n2\r\nab\r\n0\r\nsum: 7\r\n\r\n",
+		postHeaders("content-length", "0"):                                                                "POST / HTTP/1.1\r\nhost: h\r\ncontent-length: 0\r\n\r\n",
 	} {
 		for _, piece := range []int{1, 7, 1 << 20} {
 			if strings.Contains(want, "chunked") && piece == 1 {
 				continue // a chunk for each piece
 			}
-			if got, err := readH3(text, piece); err != nil || got != want {
+			if got, err := readRequest(text, piece); err != nil || got != want {
 				t.Errorf("pieces of %d: %v\ngot  %q\nwant %q", piece, err, got, want)
 			}
 		}
 	}
 }
 
-// pieces is a stream whose client has sent text.
-type pieces struct {
+// fakeQUICStream is a stream from which text can be read in pieces of the given size.
+type fakeQUICStream struct {
 	quicStream
 	text []byte
 	size int
 }
 
-func (p *pieces) Read(b []byte) (int, error) {
+func (p *fakeQUICStream) Read(b []byte) (int, error) {
 	if len(p.text) == 0 {
 		return 0, io.EOF
 	}
@@ -255,16 +255,16 @@ func (p *pieces) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-func (p *pieces) Write(b []byte) (int, error)      { return len(b), nil }
-func (p *pieces) Close() error                     { return nil }
-func (p *pieces) CancelRead(quic.StreamErrorCode)  {}
-func (p *pieces) CancelWrite(quic.StreamErrorCode) {}
-func (p *pieces) SetReadDeadline(time.Time) error  { return nil }
-func (p *pieces) SetWriteDeadline(time.Time) error { return nil }
+func (p *fakeQUICStream) Write(b []byte) (int, error)      { return len(b), nil }
+func (p *fakeQUICStream) Close() error                     { return nil }
+func (p *fakeQUICStream) CancelRead(quic.StreamErrorCode)  {}
+func (p *fakeQUICStream) CancelWrite(quic.StreamErrorCode) {}
+func (p *fakeQUICStream) SetReadDeadline(time.Time) error  { return nil }
+func (p *fakeQUICStream) SetWriteDeadline(time.Time) error { return nil }
 
-// readH3 returns the text of a request that comes in pieces of a size.
-func readH3(text string, size int) (string, error) {
-	st := &stream{c: &clientConn{}, qs: &pieces{text: []byte(text), size: size}}
+// readRequest converts a request that arrives in pieces of the given size to HTTP/1.1 text.
+func readRequest(text string, size int) (string, error) {
+	st := &stream{c: &clientConn{}, qs: &fakeQUICStream{text: []byte(text), size: size}}
 	if err := st.readRequestHeaders(); err != nil {
 		return "", err
 	}
@@ -272,15 +272,15 @@ func readH3(text string, size int) (string, error) {
 	return string(got), err
 }
 
-// FuzzHTTP3: no bytes of a client break the server, and how they are divided does not matter.
+// FuzzHTTP3: no input crashes the server, and the result does not depend on how the input is split.
 func FuzzHTTP3(f *testing.F) {
-	f.Add([]byte(h3Get()), uint8(1))
-	f.Add([]byte(h3Post()+h3Frame(frameData, "abc")+h3Head("a", "b")), uint8(3))
-	f.Add([]byte(h3Post("content-length", "3")+h3Frame(frameData, "abc")), uint8(9))
+	f.Add([]byte(getHeaders()), uint8(1))
+	f.Add([]byte(postHeaders()+frame(frameData, "abc")+headersFrame("a", "b")), uint8(3))
+	f.Add([]byte(postHeaders("content-length", "3")+frame(frameData, "abc")), uint8(9))
 	f.Add(append(quicvarint.Append(nil, 1<<60), 0xff), uint8(2))
 	f.Fuzz(func(t *testing.T, text []byte, size uint8) {
-		whole, err := readH3(string(text), 1<<20)
-		parts, err2 := readH3(string(text), int(size)+1)
+		whole, err := readRequest(string(text), 1<<20)
+		parts, err2 := readRequest(string(text), int(size)+1)
 		if (err == nil) != (err2 == nil) || err == nil && !bytes.Equal([]byte(whole), []byte(parts)) && !bytes.Contains([]byte(whole), []byte("chunked")) {
 			t.Errorf("%q, %v\n%q, %v", whole, err, parts, err2)
 		}

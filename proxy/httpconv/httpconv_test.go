@@ -276,7 +276,7 @@ func TestLower(t *testing.T) {
 	}
 }
 
-// FuzzRequest: the text is at most one request, with the same meaning as the fields.
+// FuzzRequest: the text is at most one request, with the same meaning as the header list.
 func FuzzRequest(f *testing.F) {
 	f.Add("GET", "http", "a", "/", "x", "y", "cookie", "a=b", true)
 	f.Add("POST", "https", "", "/a?b", "host", "h", "content-length", "3", false)

@@ -25,16 +25,17 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// routes is a Router whose answers the proxy sends itself.
-type routes func(q *exchange.Query) *http1.Error
+// ownResponseRouter is a Router that responds to every request with an own response.
+type ownResponseRouter func(q *exchange.Query) *http1.Error
 
-func (r routes) Route(q *exchange.Query, p *exchange.Plan) { p.Own = r(q) }
+func (r ownResponseRouter) Route(q *exchange.Query, p *exchange.Plan) { p.Own = r(q) }
 
 var teapot = &http1.Error{Status: 418, Reason: "short and stout"}
 
-// answers returns a configuration that answers every request with teapot, except /panic.
-func answers() exchange.Config {
-	return exchange.Config{Router: routes(func(q *exchange.Query) *http1.Error {
+// teapotConfig returns a configuration that responds to every request with teapot, except for
+// /panic.
+func teapotConfig() exchange.Config {
+	return exchange.Config{Router: ownResponseRouter(func(q *exchange.Query) *http1.Error {
 		if string(q.Request.Target(q.Buf)) == "/panic" {
 			panic("a fault of the proxy")
 		}
@@ -75,11 +76,11 @@ func (l *listener) dial() net.Conn {
 	return ours
 }
 
-// ask sends a request and returns the status of the answer, 0 if none came.
-func ask(c net.Conn, target string) int { return askAfter(c, "", target) }
+// requestStatus sends a request and returns the status of the response, or 0 if none arrived.
+func requestStatus(c net.Conn, target string) int { return requestStatusAfter(c, "", target) }
 
-// askAfter is ask with other data before the request, in one write.
-func askAfter(c net.Conn, before, target string) int {
+// requestStatusAfter is ask with other data before the request, in one write.
+func requestStatusAfter(c net.Conn, before, target string) int {
 	if _, err := io.WriteString(c, before+"GET "+target+" HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
 		return 0
 	}
@@ -100,12 +101,12 @@ func serve(cfg exchange.Config, ln net.Listener) (f *Engine, stop func() error) 
 	return f, func() error { cancel(); return <-done }
 }
 
-// TestAcceptGoesOn: after an error of Accept, except that of a closed listener, the engine tries again, with
+// TestAcceptContinuesAfterErrors: after an error of Accept, except that of a closed listener, the engine tries again, with
 // growing pauses up to a second.
-func TestAcceptGoesOn(t *testing.T) {
+func TestAcceptContinuesAfterErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		cfg, ln := answers(), newListener()
+		cfg, ln := teapotConfig(), newListener()
 		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		_, stop := serve(cfg, ln)
 		for range 12 {
@@ -113,7 +114,7 @@ func TestAcceptGoesOn(t *testing.T) {
 		}
 		began := time.Now()
 		c := ln.dial()
-		if status := ask(c, "/"); status != 418 {
+		if status := requestStatus(c, "/"); status != 418 {
 			t.Errorf("status %d", status)
 		}
 		// 5 ms, twice as long each time, and then a second each.
@@ -138,7 +139,7 @@ func TestAcceptGoesOn(t *testing.T) {
 
 func TestServeEndsWithTheListener(t *testing.T) {
 	ln := newListener()
-	f := New(answers())
+	f := New(teapotConfig())
 	_ = ln.Close()
 	if err := f.Serve(t.Context(), ln); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("%v, want the error that ended accepting", err)
@@ -146,7 +147,7 @@ func TestServeEndsWithTheListener(t *testing.T) {
 	// Without a listener only the context ends it.
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := New(answers()).Serve(ctx, nil); err != nil {
+	if err := New(teapotConfig()).Serve(ctx, nil); err != nil {
 		t.Error(err)
 	}
 }
@@ -155,21 +156,21 @@ func TestServeEndsWithTheListener(t *testing.T) {
 func TestPanicEndsOneConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		cfg, ln := answers(), newListener()
+		cfg, ln := teapotConfig(), newListener()
 		cfg.Logger, cfg.Gate = slog.New(slog.NewTextHandler(&log, nil)), exchange.NewGate(3)
 		_, stop := serve(cfg, ln)
 		stopping := ln.dial()
-		if status := ask(stopping, "/"); status != 418 {
+		if status := requestStatus(stopping, "/"); status != 418 {
 			t.Errorf("status %d", status)
 		}
 		for range 5 { // more than the gate allows, unless their slots are freed
 			c := ln.dial()
-			if status := ask(c, "/panic"); status != 0 {
+			if status := requestStatus(c, "/panic"); status != 0 {
 				t.Errorf("the panic was answered with %d", status)
 			}
 			_ = c.Close()
 		}
-		if status := ask(stopping, "/"); status != 418 {
+		if status := requestStatus(stopping, "/"); status != 418 {
 			t.Errorf("afterwards status %d", status)
 		}
 		if n := strings.Count(log.String(), "a fault of the proxy"); n != 5 || !strings.Contains(log.String(), "engine_test.go") {
@@ -189,7 +190,7 @@ func TestPanicEndsOneConnection(t *testing.T) {
 // TestAdoptAfterTheEnd: once the engine has stopped, Adopt closes the connection and frees its slot.
 func TestAdoptAfterTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := answers()
+		cfg := teapotConfig()
 		cfg.Gate = exchange.NewGate(2)
 		f, stop := serve(cfg, nil)
 		adopt := func() (net.Conn, bool) {
@@ -232,7 +233,7 @@ func TestAdoptAfterTheEnd(t *testing.T) {
 // TestHold: after Hold, Adopt accepts connections while the engine stops, and Serve waits for release.
 func TestHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := answers()
+		cfg := teapotConfig()
 		f := New(cfg)
 		release := f.Hold()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -246,7 +247,7 @@ func TestHold(t *testing.T) {
 		if !f.Adopt(theirs, nil, nil) {
 			t.Error("not taken while it is held")
 		}
-		if status := ask(ours, "/"); status != 418 {
+		if status := requestStatus(ours, "/"); status != 418 {
 			t.Errorf("status %d", status)
 		}
 		_ = ours.Close()
@@ -263,16 +264,17 @@ func TestHold(t *testing.T) {
 	})
 }
 
-// TestStopping: when the engine stops, requests under way are finished with Connection: close, idle clients may
-// send one more request within the parting time, and an incomplete request is cut after the grace time.
+// TestStopping: when the engine stops, requests in progress finish with Connection: close, idle
+// clients may send one more request for a short time, and an incomplete request is aborted after
+// the grace period.
 func TestStopping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg, ln := answers(), newListener()
+		cfg, ln := teapotConfig(), newListener()
 		cfg.Timeouts.Grace, cfg.Timeouts.Head = 3*time.Second, time.Hour
 		_, stop := serve(cfg, ln)
 		idle, late, half := ln.dial(), ln.dial(), ln.dial()
 		for _, c := range []net.Conn{idle, late} {
-			if status := ask(c, "/"); status != 418 {
+			if status := requestStatus(c, "/"); status != 418 {
 				t.Errorf("status %d", status)
 			}
 		}
@@ -317,11 +319,11 @@ func TestStopping(t *testing.T) {
 	})
 }
 
-// TestSlowHead: a client that stalls within a head gets a 408, and a silent one is disconnected without an
-// answer.
-func TestSlowHead(t *testing.T) {
+// TestSlowHeaders: a client that stalls in the middle of its headers gets 408, and a silent client
+// is disconnected without a response.
+func TestSlowHeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg, ln := answers(), newListener()
+		cfg, ln := teapotConfig(), newListener()
 		cfg.Timeouts.Head = 2 * time.Second
 		_, stop := serve(cfg, ln)
 		began := time.Now()
@@ -368,18 +370,18 @@ func TestAddress(t *testing.T) {
 	}
 }
 
-// located is a connection with this remote address.
-type located struct {
+// connWithAddr is a connection with this remote address.
+type connWithAddr struct {
 	net.Conn
 	from net.Addr
 }
 
-func (l located) RemoteAddr() net.Addr { return l.from }
+func (l connWithAddr) RemoteAddr() net.Addr { return l.from }
 
 // dialFrom is dial from this address.
 func (l *listener) dialFrom(ip string) net.Conn {
 	ours, theirs := net.Pipe()
-	l.next <- located{theirs, &net.TCPAddr{IP: net.ParseIP(ip), Port: 4711}}
+	l.next <- connWithAddr{theirs, &net.TCPAddr{IP: net.ParseIP(ip), Port: 4711}}
 	return ours
 }
 
@@ -388,10 +390,10 @@ func (l *listener) dialFrom(ip string) net.Conn {
 func TestAnnouncedClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen []string
-		cfg, ln := answers(), newListener()
+		cfg, ln := teapotConfig(), newListener()
 		cfg.Announced = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
 		cfg.Trusted = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
-		cfg.Router = routes(func(q *exchange.Query) *http1.Error {
+		cfg.Router = ownResponseRouter(func(q *exchange.Query) *http1.Error {
 			who := string(q.Client)
 			if q.Trusted {
 				who += " trusted"
@@ -416,7 +418,7 @@ func TestAnnouncedClients(t *testing.T) {
 		} {
 			seen = nil
 			c := ln.dialFrom(test.from)
-			got := askAfter(c, test.header, "/")
+			got := requestStatusAfter(c, test.header, "/")
 			if who := strings.Join(seen, ","); got != test.status || who != test.who {
 				t.Errorf("from %s, %q: status %d by %q, want %d by %q", test.from, test.header, got, who, test.status, test.who)
 			}
@@ -431,7 +433,7 @@ func TestAnnouncedClients(t *testing.T) {
 // TestHandshakeFails: clients that send no TLS, or nothing, are disconnected in time and counted.
 func TestHandshakeFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg, ln := answers(), newListener()
+		cfg, ln := teapotConfig(), newListener()
 		cfg.Timeouts.Head = 2 * time.Second
 		f, stop := serve(cfg, nil)
 		ctx, cancel := context.WithCancel(t.Context())

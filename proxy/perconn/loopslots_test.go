@@ -6,9 +6,9 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// TestBusyLaneStays: while others wait for a slot, a connection of HTTP/2 ends only if it has no request, whichever
-// of its requests has the connection's own slot.
-func TestBusyLaneStays(t *testing.T) {
+// TestBusyConnectionIsNotEvicted: while the Gate is crowded, an HTTP/2 connection is evicted only
+// if it has no request, regardless of which request uses the connection's own slot.
+func TestBusyConnectionIsNotEvicted(t *testing.T) {
 	l, leave := New(exchange.Config{Gate: exchange.NewGate(4), HTTP2: exchange.NewGate(4)}).openSlots()
 	rounds := func() {
 		for range exchange.IdleEvictionRounds + 1 {

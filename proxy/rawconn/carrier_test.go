@@ -26,8 +26,8 @@ func carrierOf(c *Conn) *Carrier {
 	return &Carrier{Conn: c.Conn, conn: c}
 }
 
-// secured returns both ends of a TLS connection, the first one over a Carrier.
-func secured(t *testing.T) (*Conn, *tls.Conn) {
+// tlsPair returns both ends of a TLS connection, the first one over a Carrier.
+func tlsPair(t *testing.T) (*Conn, *tls.Conn) {
 	t.Helper()
 	c, peer := pair(t)
 	by := carrierOf(c)
@@ -57,7 +57,7 @@ func secured(t *testing.T) (*Conn, *tls.Conn) {
 // has timed out.
 func TestOverCarrier(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		c, client := secured(t)
+		c, client := tlsPair(t)
 		buf := make([]byte, 100)
 		if _, err := c.Read(buf, soon(30*time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("nothing to read: %v", err)
@@ -104,7 +104,7 @@ func TestOverCarrier(t *testing.T) {
 // TestCarrierStalls: a write fails if the client reads nothing.
 func TestCarrierStalls(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		c, _ := secured(t)
+		c, _ := tlsPair(t)
 		began := time.Now()
 		err := c.Write(make([]byte, 64<<20), 50*time.Millisecond)
 		if !timedOut(t, err, time.Since(began), 50*time.Millisecond) {

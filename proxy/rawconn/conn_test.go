@@ -130,25 +130,25 @@ type lease struct{ taken, returned int }
 func (l *lease) Take() []byte { l.taken++; return make([]byte, 8) }
 func (l *lease) Return()      { l.returned++ }
 
-// lingering is a connection that records how it is closed.
-type lingering struct {
+// closeRecorder is a connection that records how it is closed.
+type closeRecorder struct {
 	net.Conn
 	calls []string
 }
 
-func (l *lingering) SetLinger(seconds int) error {
+func (l *closeRecorder) SetLinger(seconds int) error {
 	l.calls = append(l.calls, fmt.Sprint("linger ", seconds))
 	return nil
 }
 
-func (l *lingering) Close() error {
+func (l *closeRecorder) Close() error {
 	l.calls = append(l.calls, "close")
 	return nil
 }
 
 // TestAbortBelowTLS: Abort resets the connection below TLS, so that the peer gets no close_notify.
 func TestAbortBelowTLS(t *testing.T) {
-	below := &lingering{}
+	below := &closeRecorder{}
 	New(tls.Server(below, &tls.Config{})).Abort()
 	if !slices.Equal(below.calls, []string{"linger 0", "close"}) {
 		t.Errorf("calls %q", below.calls)

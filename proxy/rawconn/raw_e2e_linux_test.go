@@ -13,7 +13,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// readLate calls read, whose limit has passed, until something has come.
+// readLate calls read, whose deadline has passed, until data has arrived.
 func readLate(t *testing.T, read func() (int, error)) (n int) {
 	t.Helper()
 	var err error
@@ -27,7 +27,8 @@ func readLate(t *testing.T, read func() (int, error)) (n int) {
 	return n
 }
 
-// TestFrozenPastTheLimit: what the peer did in time counts, although the process looks only after the limit.
+// TestFrozenPastTheLimit: what the peer did in time counts, even if this process sees it only after
+// the deadline.
 func TestFrozenPastTheLimit(t *testing.T) {
 	c, peer := pair(t)
 	buf := make([]byte, 8)
@@ -89,8 +90,8 @@ func TestAbortIsAReset(t *testing.T) {
 	}
 }
 
-// TestInterruptWrite: a write tells at once how much the socket took, and can be continued, also after it was
-// interrupted.
+// TestInterruptWrite: WriteSome reports at once how much the socket has accepted, and can be
+// continued even after an interruption.
 func TestInterruptWrite(t *testing.T) {
 	c, peer := pair(t)
 	sent := make([]byte, 64<<20)
@@ -141,7 +142,7 @@ func TestInterruptWrite(t *testing.T) {
 
 // TestCarrierFrozenPastTheLimit is TestFrozenPastTheLimit over TLS.
 func TestCarrierFrozenPastTheLimit(t *testing.T) {
-	c, client := secured(t)
+	c, client := tlsPair(t)
 	if _, err := client.Write([]byte("ab")); err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// once is a connection like one with TLS: after a write has timed out all others fail.
-type once struct {
+// tlsLikeConn behaves like a TLS connection: after one write has timed out, all further writes
+// fail.
+type tlsLikeConn struct {
 	net.Conn
 	deadline time.Time
 	written  []time.Time // the deadlines of the writes
@@ -18,9 +19,9 @@ type once struct {
 	late     bool        // the next write times out after its first byte
 }
 
-func (o *once) SetWriteDeadline(t time.Time) error { o.deadline = t; return nil }
+func (o *tlsLikeConn) SetWriteDeadline(t time.Time) error { o.deadline = t; return nil }
 
-func (o *once) Write(p []byte) (int, error) {
+func (o *tlsLikeConn) Write(p []byte) (int, error) {
 	o.written, o.most = append(o.written, o.deadline), max(o.most, len(p))
 	if o.late {
 		n := 1
@@ -37,7 +38,7 @@ func (o *once) Write(p []byte) (int, error) {
 // disconnected.
 func TestDeadlineOfEachWrite(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		o := &once{}
+		o := &tlsLikeConn{}
 		c := New(o)
 		const stall = time.Hour
 		for _, size := range []int{1, 1, 100 << 10} {
@@ -57,10 +58,10 @@ func TestDeadlineOfEachWrite(t *testing.T) {
 	})
 }
 
-// TestNoWriteAfterTheLast: a write that cannot succeed is not repeated until the limit.
+// TestNoWriteAfterTheLast: a write that cannot succeed is not retried until the deadline.
 func TestNoWriteAfterTheLast(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		o := &once{late: true}
+		o := &tlsLikeConn{late: true}
 		if err := New(o).Write(make([]byte, 100), time.Hour); err == nil || len(o.written) != 1 {
 			t.Errorf("%v after %d writes", err, len(o.written))
 		}

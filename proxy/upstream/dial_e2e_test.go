@@ -11,7 +11,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestConnectedInTime: a connection that exists when the time is over is not taken for a failed one.
+// TestConnectedInTime: a connection that has been established by the deadline is not treated as
+// failed.
 func TestConnectedInTime(t *testing.T) {
 	ln := testkit.Listen(t)
 	for range 300 {

@@ -8,7 +8,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// A request with FastCGI does not resolve the server's name again, unless the address has changed.
+// A request with FastCGI does not resolve the backend's name again, unless the address has changed.
 func TestFastCGIResolvesOnce(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		n := &network{dials: map[string][]time.Time{}, down: map[string]bool{}}

@@ -93,8 +93,8 @@ func TestPickersShareSlots(t *testing.T) {
 	})
 }
 
-// TestQueueLetsOthersPass: a request that only certain servers accept does not block those
-// behind it.
+// TestQueueLetsOthersPass: a request that only certain backends accept does not block later
+// requests.
 func TestQueueLetsOthersPass(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := upServers(t, "10.0.0.1:1 maxconn=1 idempotency=key", "10.0.0.2:1 maxconn=1")

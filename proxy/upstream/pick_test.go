@@ -15,7 +15,7 @@ func hashing(load func(*Server) int64) balance.Balancer[*Server] {
 	return balance.NewHash((*Server).ID)
 }
 
-// picks returns how often each server is picked for w in n requests, each of which ends at
+// picks returns how often each backend is picked for w in n requests, each of which ends at
 // once.
 func picks(t *testing.T, s *Set, w Want, n int) map[string]int {
 	t.Helper()
@@ -32,7 +32,7 @@ func picks(t *testing.T, s *Set, w Want, n int) map[string]int {
 }
 
 func TestHashSticksToAServer(t *testing.T) {
-	bubble(t, Config{Balance: hashing}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{Balance: hashing}, func(t *testing.T, s *Set, n *network) {
 		s.Update(list("a:1", "b:1", "c:1"))
 		synctest.Wait()
 		var first string
@@ -66,7 +66,7 @@ func TestHashSticksToAServer(t *testing.T) {
 }
 
 func TestPreferredServer(t *testing.T) {
-	bubble(t, Config{StickyKeys: []string{"k", "old"}, Queue: time.Second}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{StickyKeys: []string{"k", "old"}, Queue: time.Second}, func(t *testing.T, s *Set, n *network) {
 		s.Update(list("a:1", "b:1 maxconn=1", "c:1 weight=0"))
 		synctest.Wait()
 		b, c := s.Servers()[1], s.Servers()[2]
@@ -110,8 +110,8 @@ func TestPreferredServer(t *testing.T) {
 }
 
 func TestOverride(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, _ *network) {
-		s.Override(map[string]Override{"b:1": {Drain: true}}) // before the server exists
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
+		s.Override(map[string]Override{"b:1": {Drain: true}}) // before the backend exists
 		s.Update(list("a:1", "b:1"))
 		synctest.Wait()
 		if got := picks(t, s, Want{}, 4); got["a:1"] != 4 {
@@ -124,7 +124,7 @@ func TestOverride(t *testing.T) {
 		if got := picks(t, s, Want{}, 4); got["b:1"] != 3 {
 			t.Error(got)
 		}
-		s.Update(list("a:1", "b:1 weight=7")) // the server's own weight is ignored
+		s.Update(list("a:1", "b:1 weight=7")) // the backend's own weight is ignored
 		if got := picks(t, s, Want{}, 4); got["b:1"] != 3 {
 			t.Error(got)
 		}
@@ -141,7 +141,7 @@ func TestOverride(t *testing.T) {
 }
 
 func TestSlowStart(t *testing.T) {
-	bubble(t, Config{SlowStart: 10 * time.Second}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{SlowStart: 10 * time.Second}, func(t *testing.T, s *Set, n *network) {
 		n.set("b:1", true)
 		s.Update(list("a:1", "b:1 check-down-interval=10ms check-fast-interval=10ms"))
 		synctest.Wait()
@@ -163,11 +163,10 @@ func TestSlowStart(t *testing.T) {
 	})
 }
 
-// TestVotes: with two other proxies it takes a majority to set a server to down, and the
-// majority decides.
+// TestVotes: with two other proxies, the majority decides whether a backend is down.
 func TestVotes(t *testing.T) {
 	changes := 0
-	bubble(t, Config{Changed: func() { changes++ }}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{Changed: func() { changes++ }}, func(t *testing.T, s *Set, n *network) {
 		votes := func(down int) {
 			s.Votes(func(server string) health.Votes {
 				if server != "b:1" {
@@ -211,7 +210,7 @@ func TestVotes(t *testing.T) {
 }
 
 func TestRestore(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, _ *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
 		s.Restore(map[string]bool{"a:1": true})
 		s.Update(list("a:1", "b:1"))
 		synctest.Wait()
@@ -227,7 +226,7 @@ func TestRestore(t *testing.T) {
 }
 
 func TestTimingOfOneServer(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
 		s.Update(list("a:1 check-interval=100ms check-fall=1", "b:1"))
 		<-time.After(10 * time.Second)
 		if a, b := n.count("a:1"), n.count("b:1"); a < 85 || a > 115 || b > 7 {
@@ -244,7 +243,7 @@ func TestTimingOfOneServer(t *testing.T) {
 // TestConcurrentQueue is for the race detector: waiting requests and those that free a slot
 // use the queue concurrently.
 func TestConcurrentQueue(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, _ *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
 		s.Update(list("a:1 maxconn=1"))
 		synctest.Wait()
 		var wg sync.WaitGroup
@@ -265,11 +264,11 @@ func TestConcurrentQueue(t *testing.T) {
 	})
 }
 
-// TestBackupServers get requests only while no other server can.
+// TestBackupServers: a backup gets requests only while no other backend can.
 func TestBackupServers(t *testing.T) {
 	for name, balancer := range map[string]func(func(*Server) int64) balance.Balancer[*Server]{"turns": nil, "hash": hashing} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{Balance: balancer}, func(t *testing.T, s *Set, n *network) {
+			withFakeTimeSet(t, Config{Balance: balancer}, func(t *testing.T, s *Set, n *network) {
 				s.Update(list("a:1", "b:1 backup", "c:1 backup", "d:1 maxconn=1"))
 				synctest.Wait()
 				if got := picks(t, s, Want{}, 20); got["b:1"]+got["c:1"] > 0 {
@@ -302,9 +301,9 @@ func TestBackupServers(t *testing.T) {
 	}
 }
 
-// TestCheckPort: checks go to their own port, requests to the server's.
+// TestCheckPort: checks go to their own port, requests to the backend's.
 func TestCheckPort(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
 		s.Update(list("https://a:1 check-port=8008"))
 		synctest.Wait()
 		if m := s.Servers()[0]; m.State() != health.Up || n.count("a:8008") != 1 || n.count("a:1") != 0 {

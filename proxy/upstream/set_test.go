@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// network is a set of servers without sockets, for tests in fake time.
+// network is a set of backends without sockets, for tests in fake time.
 type network struct {
 	mu    sync.Mutex
 	dials map[string][]time.Time
@@ -56,8 +56,8 @@ func (n *network) count(addr string) int {
 	return len(n.dials[addr])
 }
 
-// bubble runs f in fake time with a running Set.
-func bubble(t *testing.T, cfg Config, f func(t *testing.T, s *Set, n *network)) {
+// withFakeTimeSet runs f in fake time with a running Set.
+func withFakeTimeSet(t *testing.T, cfg Config, f func(t *testing.T, s *Set, n *network)) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{dials: map[string][]time.Time{}, down: map[string]bool{}}
 		cfg.Dial = n.dial
@@ -85,7 +85,7 @@ func list(values ...string) (l []Backend) {
 }
 
 func TestFirstCheckAtOnceThenEveryInterval(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
 		s.Update(list("a:1"))
 		synctest.Wait()
 		if m := s.Servers()[0]; m.State() != health.Up || m.View().Check != "L4OK" || n.count("a:1") != 1 {
@@ -99,13 +99,13 @@ func TestFirstCheckAtOnceThenEveryInterval(t *testing.T) {
 }
 
 func TestFallAndRise(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
 		s.Update(list("a:1", "b:1"))
 		synctest.Wait()
 		a := s.Servers()[0]
 		n.set("a:1", true)
-		// One settled interval and four fast ones, each 10 % either way: the
-		// fifth failure comes between 3.6 s and 4.4 s.
+		// One normal interval and four fast intervals, each with 10 % of jitter, put the fifth
+		// failure between 3.6 s and 4.4 s.
 		<-time.After(3500 * time.Millisecond)
 		if a.State() != health.Up {
 			t.Error("down too early")
@@ -129,10 +129,10 @@ func TestFallAndRise(t *testing.T) {
 	})
 }
 
-// TestRequestsWaitAtStartup: a machine on which everything starts may take seconds to list the servers and to
-// answer the first check.
+// TestRequestsWaitAtStartup: on a machine that is just booting, listing the backends and their
+// first checks may take seconds.
 func TestRequestsWaitAtStartup(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
 		n.serve = func(_ string, c net.Conn) {
 			defer c.Close()
 			_, _ = c.Read(make([]byte, 1000))
@@ -147,8 +147,8 @@ func TestRequestsWaitAtStartup(t *testing.T) {
 	})
 }
 
-func TestAllDownAnswersAtOnce(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, n *network) {
+func TestAllDownFailsAtOnce(t *testing.T) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
 		n.set("a:1", true)
 		s.Update(list("a:1"))
 		began := time.Now()
@@ -162,7 +162,7 @@ func TestAllDownAnswersAtOnce(t *testing.T) {
 }
 
 func TestRefusingIsTriedWhenNothingElseIsThere(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
 		s.Update(list("a:1", "b:1"))
 		synctest.Wait()
 		refuse := func(addr string, m *Server) {
@@ -196,7 +196,7 @@ func TestRefusingIsTriedWhenNothingElseIsThere(t *testing.T) {
 }
 
 func TestTriedIsAvoidedButNotForbidden(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, _ *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
 		s.Update(list("a:1", "b:1 idempotency=key"))
 		synctest.Wait()
 		a, b := s.Servers()[0], s.Servers()[1]
@@ -220,7 +220,7 @@ func TestTriedIsAvoidedButNotForbidden(t *testing.T) {
 }
 
 func TestQueueIsFIFO(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, _ *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
 		s.Update(list("a:1 maxconn=1"))
 		synctest.Wait()
 		m, err := s.Acquire(t.Context(), &Want{})
@@ -254,8 +254,8 @@ func TestQueueIsFIFO(t *testing.T) {
 	})
 }
 
-func TestUpdateKeepsAndLetsGo(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, n *network) {
+func TestUpdateKeepsAndRemoves(t *testing.T) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
 		s.Update(list("a:1", "b:1"))
 		synctest.Wait()
 		a, b := s.Servers()[0], s.Servers()[1]
@@ -408,7 +408,7 @@ func TestPickDoesNotAllocate(t *testing.T) {
 
 // TestEmptyBeforeTheFirstList: a Set is not reported as empty before its list is known.
 func TestEmptyBeforeTheFirstList(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, s *Set, _ *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
 		if s.Empty() || s.Settled() {
 			t.Error("empty, or settled, before any list was read")
 		}

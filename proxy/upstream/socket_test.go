@@ -11,7 +11,7 @@ import (
 
 func TestParseSockets(t *testing.T) {
 	t.Parallel()
-	for value, want := range map[string]string{ // of the error
+	for value, want := range map[string]string{ // a part of the expected error
 		"unix:/run/app.sock weight=2":                                "",
 		"unix:/run/php.sock proto=fastcgi fastcgi-root=/srv":         "",
 		"/run/app.sock weight=2":                                     "hint: unix:/run/app.sock weight=2",
@@ -35,7 +35,7 @@ func TestParseSockets(t *testing.T) {
 	}
 }
 
-// An address in which a placeholder was not filled in is told as such: the name would only be looked up in vain.
+// An address with an unfilled placeholder is reported as such, instead of failing in a DNS lookup.
 func TestPlaceholders(t *testing.T) {
 	t.Parallel()
 	for _, addr := range []string{"{$HOST}:80", "${HOST}:80", "$HOST:80", "{$HOST}", "a:{$PORT}", "<host>:80", "%HOST%:80", "https://{{ host }}:80"} {
@@ -48,7 +48,7 @@ func TestPlaceholders(t *testing.T) {
 	}
 }
 
-// Who may not use a socket learns which group may.
+// The error for a socket without permission names the group that has access.
 func TestSocketWithoutPermission(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "app.sock")

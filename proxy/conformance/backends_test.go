@@ -29,16 +29,16 @@ func (e *env) allUp(n int) {
 	})
 }
 
-// dying resets each connection after its first request, without an answer.
+// dying is a script that resets each connection after its first request, without a response.
 func dying(seen *atomic.Int64) script {
 	return func(c net.Conn, r *bufio.Reader, _ int) {
-		_, _ = readHead(r)
+		_, _ = readHeaders(r)
 		seen.Add(1)
 		_ = c.(socket).SetLinger(0)
 	}
 }
 
-func TestReplay(t *testing.T) { everyWithCases(t, testReplay) }
+func TestReplay(t *testing.T) { onEveryEngineWithCases(t, testReplay) }
 
 func testReplay(t *testing.T, k engine) {
 	for _, c := range []struct {
@@ -59,7 +59,7 @@ func testReplay(t *testing.T, k engine) {
 			bad := backend(t, dying(&seen))
 			e := k.start(t, nil, bad+" weight=256"+c.options, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 				for {
-					head, err := readHead(r)
+					head, err := readHeaders(r)
 					if err != nil {
 						return
 					}
@@ -69,22 +69,22 @@ func testReplay(t *testing.T, k engine) {
 			}))
 			e.allUp(2)
 			p := e.dial().send(fmt.Sprintf("%s / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", c.method, len(c.body), c.body))
-			if head := p.head(); status(head) != c.status || seen.Load() != c.attempts {
+			if head := p.readHeaders(); status(head) != c.status || seen.Load() != c.attempts {
 				t.Errorf("%q after %d attempts", head, seen.Load())
 			}
 		})
 	}
 }
 
-// TestKeyedPostIsRepeated: a server that recognises a repeated Idempotency-Key gets a POST again,
-// whether its body comes with the head, later or in pieces.
-func TestKeyedPostIsRepeated(t *testing.T) { every(t, testKeyedPostIsRepeated) }
+// TestKeyedPostIsRetried: a POST is retried on a backend that deduplicates by Idempotency-Key,
+// whether its body arrives with the headers, later or in pieces.
+func TestKeyedPostIsRetried(t *testing.T) { onEveryEngine(t, testKeyedPostIsRetried) }
 
-func testKeyedPostIsRepeated(t *testing.T, k engine) {
+func testKeyedPostIsRetried(t *testing.T, k engine) {
 	for _, body := range [][]string{{"12345"}, {"", "12345"}, {"1", "23", "45"}} {
 		first := make(chan struct{})
 		e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, n int) {
-			if _, err := readHead(r); err != nil {
+			if _, err := readHeaders(r); err != nil {
 				return
 			}
 			if n == 0 {
@@ -92,7 +92,7 @@ func testKeyedPostIsRepeated(t *testing.T, k engine) {
 			}
 			var got [5]byte
 			if _, err := io.ReadFull(r, got[:]); err != nil || n == 0 {
-				return // the first connection ends without an answer
+				return // the first connection ends without a response
 			}
 			if string(got[:]) != "12345" {
 				t.Errorf("repeated with the body %q", got)
@@ -102,18 +102,18 @@ func testKeyedPostIsRepeated(t *testing.T, k engine) {
 		e.allUp(1)
 		p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n" + body[0])
 		for _, piece := range body[1:] {
-			<-first // the head has reached the server
+			<-first // the headers have reached the backend
 			p.send(piece)
 		}
-		if head := p.head(); status(head) != "200" || p.body(5) != "hello" {
+		if head := p.readHeaders(); status(head) != "200" || p.readBody(5) != "hello" {
 			t.Errorf("body in pieces %q: %q", body, head)
 		}
 	}
 }
 
-// TestReplayKeepsTheKey: a request that a server may have counted under a key is repeated with the
-// same key, and only to a server that recognises keys.
-func TestReplayKeepsTheKey(t *testing.T) { both(t, testReplayKeepsTheKey) }
+// TestReplayKeepsTheKey: a request that a backend may have processed under a key is retried with
+// the same key, and only on a backend that deduplicates by key.
+func TestReplayKeepsTheKey(t *testing.T) { onBothEngines(t, testReplayKeepsTheKey) }
 
 func testReplayKeepsTheKey(t *testing.T, k engine) {
 	keys := make(chan string, 10)
@@ -123,11 +123,11 @@ func testReplayKeepsTheKey(t *testing.T, k engine) {
 		keys <- key
 	}
 	bad := backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		head, _ := readHead(r)
+		head, _ := readHeaders(r)
 		take(head)
 	})
 	good := backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		head, _ := readHead(r)
+		head, _ := readHeaders(r)
 		take(head)
 		_, _ = io.WriteString(c, hello)
 	})
@@ -135,7 +135,7 @@ func testReplayKeepsTheKey(t *testing.T, k engine) {
 	e := k.start(t, nil, bad+" weight=256 idempotency=key", plain+" weight=100", good+" weight=1 idempotency=key")
 	e.allUp(3)
 	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-	if head := p.head(); status(head) != "200" {
+	if head := p.readHeaders(); status(head) != "200" {
 		t.Fatal(head)
 	}
 	if a, b := <-keys, <-keys; a == "" || a != b {
@@ -143,7 +143,7 @@ func testReplayKeepsTheKey(t *testing.T, k engine) {
 	}
 }
 
-func TestNoBackend(t *testing.T) { both(t, testNoBackend) }
+func TestNoBackend(t *testing.T) { onBothEngines(t, testNoBackend) }
 
 func testNoBackend(t *testing.T, k engine) {
 	for _, values := range [][]string{nil, {testkit.Addr(t)}} {
@@ -155,24 +155,24 @@ func testNoBackend(t *testing.T, k engine) {
 		for range 2 {
 			began := time.Now()
 			p.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-			head := p.head()
+			head := p.readHeaders()
 			if status(head) != "503" || !strings.Contains(head, "Retry-After: 1\r\n") {
 				t.Fatal(head)
 			}
 			checkElapsed(t, began, 0)
-			p.body(int(contentLength(head)))
+			p.readBody(int(contentLength(head)))
 		}
 	}
 }
 
-func TestQueue(t *testing.T) { both(t, testQueue) }
+func TestQueue(t *testing.T) { onBothEngines(t, testQueue) }
 
 func testQueue(t *testing.T, k engine) {
 	release := make(chan struct{})
 	var now, most atomic.Int64
 	server := backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			if _, err := readHead(r); err != nil {
+			if _, err := readHeaders(r); err != nil {
 				return
 			}
 			most.Store(max(most.Load(), now.Add(1)))
@@ -190,9 +190,9 @@ func testQueue(t *testing.T, k engine) {
 	b := e.dial().send(get)
 	testkit.Eventually(t, "a queue", func() bool { return e.set.Waiting() == 1 })
 	release <- struct{}{}
-	a.head()
+	a.readHeaders()
 	release <- struct{}{}
-	if head := b.head(); status(head) != "200" || most.Load() != 1 {
+	if head := b.readHeaders(); status(head) != "200" || most.Load() != 1 {
 		t.Errorf("%q, %d at once", head, most.Load())
 	}
 
@@ -201,21 +201,21 @@ func testQueue(t *testing.T, k engine) {
 	a = short.dial().send(get)
 	testkit.Eventually(t, "a request that takes long", func() bool { return now.Load() == 1 })
 	began := time.Now()
-	if head := short.dial().send(get).head(); status(head) != "503" {
+	if head := short.dial().send(get).readHeaders(); status(head) != "503" {
 		t.Errorf("after the queue time: %q", head)
 	}
 	checkElapsed(t, began, 100*time.Millisecond)
 	release <- struct{}{}
-	if head := a.head(); status(head) != "200" {
+	if head := a.readHeaders(); status(head) != "200" {
 		t.Error(head)
 	}
 }
 
-func TestTunnel(t *testing.T) { every(t, testTunnel) }
+func TestTunnel(t *testing.T) { onEveryEngine(t, testTunnel) }
 
 func testTunnel(t *testing.T, k engine) {
 	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		head, _ := readHead(r)
+		head, _ := readHeaders(r)
 		if !strings.Contains(head, "Upgrade: echo\r\n") || !strings.Contains(head, "Connection: Upgrade\r\n") {
 			t.Errorf("upgrade not forwarded: %q", head)
 		}
@@ -224,32 +224,32 @@ func testTunnel(t *testing.T, k engine) {
 		_, _ = io.WriteString(c, "last")
 	}))
 	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\nearly")
-	if head := p.head(); status(head) != "101" || !strings.Contains(head, "Upgrade: echo\r\n") || !strings.Contains(head, "Connection: Upgrade\r\n") {
+	if head := p.readHeaders(); status(head) != "101" || !strings.Contains(head, "Upgrade: echo\r\n") || !strings.Contains(head, "Connection: Upgrade\r\n") {
 		t.Fatal(head)
 	}
-	if got := p.body(10); got != "firstearly" {
+	if got := p.readBody(10); got != "firstearly" {
 		t.Errorf("got %q", got)
 	}
 	p.send("ping")
-	if got := p.body(4); got != "ping" {
+	if got := p.readBody(4); got != "ping" {
 		t.Errorf("got %q", got)
 	}
-	e.update() // removing the server does not close an open tunnel
+	e.update() // removing the backend does not close an open tunnel
 	p.send("pong")
-	if got := p.body(4); got != "pong" {
+	if got := p.readBody(4); got != "pong" {
 		t.Errorf("got %q", got)
 	}
 	_ = p.CloseWrite()
-	if rest, err := p.rest(); rest != "last" || err != nil {
+	if rest, err := p.readToEnd(); rest != "last" || err != nil {
 		t.Errorf("after half-close: %q, %v", rest, err)
 	}
 }
 
-// TestTunnelBehindABody: as docker exec does, a request with a body asks for another protocol, which
-// begins behind the body. Some servers switch before they have read it.
-func TestTunnelBehindABody(t *testing.T) { everyWithCases(t, testTunnelBehindABody) }
+// TestTunnelAfterABody: a request with a body asks for another protocol, as docker exec does. The
+// protocol begins after the body, but some backends switch before they have read it.
+func TestTunnelAfterABody(t *testing.T) { onEveryEngineWithCases(t, testTunnelAfterABody) }
 
-func testTunnelBehindABody(t *testing.T, k engine) {
+func testTunnelAfterABody(t *testing.T, k engine) {
 	const head = "POST /exec HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n"
 	const length, chunked = "Content-Length: 4\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\n"
 	for _, c := range []struct {
@@ -263,18 +263,18 @@ func testTunnelBehindABody(t *testing.T, k engine) {
 	} {
 		runCase(t, c.name, func(t *testing.T) {
 			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
-				if got, _ := readHead(r); !strings.Contains(got, "Upgrade: tcp\r\n") {
+				if got, _ := readHeaders(r); !strings.Contains(got, "Upgrade: tcp\r\n") {
 					t.Errorf("upgrade not forwarded: %q", got)
 				}
 				_, _ = io.WriteString(conn, "HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n")
 				_, _ = io.Copy(conn, r)
 			}))
 			p := e.dial().send(head + c.first)
-			if got := p.head(); status(got) != "101" {
+			if got := p.readHeaders(); status(got) != "101" {
 				t.Fatal(got)
 			}
 			p.send(c.later + "-end")
-			if got := p.body(len(c.want) + 4); got != c.want+"-end" {
+			if got := p.readBody(len(c.want) + 4); got != c.want+"-end" {
 				t.Errorf("passed on: %q", got)
 			}
 		})
@@ -282,7 +282,7 @@ func testTunnelBehindABody(t *testing.T, k engine) {
 	runCase(t, "declined", func(t *testing.T) {
 		e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 			for {
-				got, err := readHead(r)
+				got, err := readHeaders(r)
 				if err != nil {
 					return
 				}
@@ -292,21 +292,21 @@ func testTunnelBehindABody(t *testing.T, k engine) {
 		}))
 		p := e.dial()
 		for range 2 {
-			if got := p.send(head + length + "body").head(); status(got) != "200" || p.body(5) != "hello" {
+			if got := p.send(head + length + "body").readHeaders(); status(got) != "200" || p.readBody(5) != "hello" {
 				t.Error(got)
 			}
 		}
 	})
 }
 
-func TestDrain(t *testing.T) { both(t, testDrain) }
+func TestDrain(t *testing.T) { onBothEngines(t, testDrain) }
 
 func testDrain(t *testing.T, k engine) {
 	release := make(chan struct{})
 	started := make(chan struct{})
-	e := k.start(t, patiently, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, withLongGrace, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
-			head, err := readHead(r)
+			head, err := readHeaders(r)
 			if err != nil {
 				return
 			}
@@ -318,33 +318,33 @@ func testDrain(t *testing.T, k engine) {
 		}
 	}))
 	idle := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-	idle.head()
-	idle.body(5)
+	idle.readHeaders()
+	idle.readBody(5)
 	busy := e.dial().send("GET /slow HTTP/1.1\r\nHost: a\r\n\r\n")
 	<-started
 	stopped := make(chan struct{})
 	go func() { e.stop(); close(stopped) }()
-	idle.closed()
+	idle.expectClosed()
 	if _, err := e.connect(); err == nil {
 		t.Error("still accepting")
 	}
 	close(release)
-	if head := busy.head(); status(head) != "200" || !strings.Contains(head, "Connection: close") || busy.body(5) != "hello" {
+	if head := busy.readHeaders(); status(head) != "200" || !strings.Contains(head, "Connection: close") || busy.readBody(5) != "hello" {
 		t.Error(head)
 	}
-	busy.closed()
+	busy.expectClosed()
 	<-stopped
 }
 
-// patiently lets requests finish while the proxy stops.
-func patiently(c *exchange.Config) { c.Timeouts.Grace = testkit.Patience }
+// withLongGrace lets requests finish while the proxy stops.
+func withLongGrace(c *exchange.Config) { c.Timeouts.Grace = testkit.Patience }
 
-func TestGraceEnds(t *testing.T) { every(t, testGraceEnds) }
+func TestGraceEnds(t *testing.T) { onEveryEngine(t, testGraceEnds) }
 
 func testGraceEnds(t *testing.T, k engine) {
 	hang := make(chan struct{})
 	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, backend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
-		_, _ = readHead(r)
+		_, _ = readHeaders(r)
 		<-hang
 	}))
 	t.Cleanup(func() { close(hang) })
@@ -355,21 +355,21 @@ func testGraceEnds(t *testing.T, k engine) {
 	checkElapsed(t, began, exchange.Parting+50*time.Millisecond)
 }
 
-// TestDeathWithinAShortResponse: a server writes the head and dies, and the client gets the response of
-// another one.
-func TestDeathWithinAShortResponse(t *testing.T) { every(t, testDeathWithinAShortResponse) }
+// TestDeathWithinAShortResponse: if a backend writes the headers and dies, the client gets the
+// response of another backend.
+func TestDeathWithinAShortResponse(t *testing.T) { onEveryEngine(t, testDeathWithinAShortResponse) }
 
 func testDeathWithinAShortResponse(t *testing.T, k engine) {
 	head, _, _ := strings.Cut(hello, "hello")
-	e := k.start(t, nil, backend(t, once(head))+" weight=256", backend(t, replies(hello)))
+	e := k.start(t, nil, backend(t, respondOnce(head))+" weight=256", backend(t, replies(hello)))
 	e.allUp(2)
 	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
-	p.head()
-	text, _ := p.rest()
+	p.readHeaders()
+	text, _ := p.readToEnd()
 	r := <-e.records
-	// The proxy holds a response back for a limited time. In real time the server may need longer than that to
+	// The proxy holds a response back for a limited time. In real time the backend may need longer than that to
 	// close its connection, and the response must then be recorded as truncated.
-	if !testkit.Simulated(t) && r.Retries == 0 && r.Done.Sub(r.Answered) >= heldFor {
+	if !testkit.Simulated(t) && r.Retries == 0 && r.Done.Sub(r.Answered) >= holdBackTime {
 		if text != "" || r.End != exchange.EndTruncated {
 			t.Errorf("after a late death: body %q, recorded as %q", text, r.End)
 		}

@@ -10,9 +10,9 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// world is an engine without sockets for one machine. It carries out the machine's actions, and checks
-// that they are possible.
-type world struct {
+// fakeEngine is an engine without sockets for one machine. It performs the machine's actions, and
+// checks that they are possible.
+type fakeEngine struct {
 	t       testing.TB
 	m       *Machine
 	env     *Env
@@ -20,27 +20,27 @@ type world struct {
 	servers []*upstream.Server
 
 	client     bytes.Buffer // what the client got
-	conns      []*conn      // all connections to servers
-	cur        *conn        // that of the request
+	conns      []*conn      // all connections to backends
+	cur        *conn        // the connection of the current request
 	slot       bool
-	picked     int // servers handed out
+	picked     int // backends handed out
 	records    []Record
 	ended      Actions // Idle, HandOver, Close or Abort
 	halfClosed bool
 	tunnel     bool
 
 	// How actions turn out.
-	clientRoom int  // bytes the client takes, -1: any number
-	serverRoom int  // bytes a server takes, -1: any number
+	clientRoom int  // bytes that the client accepts; -1 for no limit
+	serverRoom int  // bytes that a backend accepts; -1 for no limit
 	queue      bool // there is no slot
-	none       bool // there is no server
+	none       bool // there is no backend
 	pending    bool // connections are neither made nor refused yet
 	refuse     int  // connections to be refused
-	broken     bool // writes to a server fail
+	broken     bool // writes to a backend fail
 	clientGone bool // writes to the client fail
 }
 
-// conn is a connection to a server.
+// conn is a connection to a backend.
 type conn struct {
 	server *upstream.Server
 	got    bytes.Buffer
@@ -49,8 +49,8 @@ type conn struct {
 	closed bool
 }
 
-func newWorld(t testing.TB, change func(*Config), backends ...string) *world {
-	w := &world{t: t, clientRoom: -1, serverRoom: -1}
+func newFakeEngine(t testing.TB, change func(*Config), backends ...string) *fakeEngine {
+	w := &fakeEngine{t: t, clientRoom: -1, serverRoom: -1}
 	w.set = upstream.NewSet(upstream.Config{})
 	if len(backends) == 0 {
 		backends = []string{"10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"}
@@ -77,20 +77,20 @@ func newWorld(t testing.TB, change func(*Config), backends ...string) *world {
 }
 
 // do runs event and carries out the actions that follow.
-func (w *world) do(event func()) {
+func (w *fakeEngine) do(event func()) {
 	event()
 	for o := w.m.TakeActions(); o != 0; o = w.m.TakeActions() {
-		w.carryOut(o)
+		w.perform(o)
 	}
 	w.check()
 }
 
-func (w *world) carryOut(o Actions) {
+func (w *fakeEngine) perform(o Actions) {
 	if w.ended&^Idle != 0 {
 		w.t.Fatalf("actions %b after the end", o)
 	}
 	if o&SendBackend != 0 {
-		w.writeServer()
+		w.writeBackend()
 	}
 	if o&SendClient != 0 && !w.writeClient() {
 		o &= KeepBackend | DropBackend
@@ -125,15 +125,15 @@ func (w *world) carryOut(o Actions) {
 	}
 }
 
-func (w *world) take() {
+func (w *fakeEngine) take() {
 	r := w.m.Record
 	r.Method, r.Target, r.Host = bytes.Clone(r.Method), bytes.Clone(r.Target), bytes.Clone(r.Host)
 	w.records = append(w.records, r)
 	w.m.Finished()
 }
 
-// check checks what must be true whenever the machine waits.
-func (w *world) check() {
+// check checks the invariants that must hold whenever the machine waits.
+func (w *fakeEngine) check() {
 	m := w.m
 	if w.ended != 0 || w.tunnel {
 		return
@@ -155,7 +155,7 @@ func (w *world) check() {
 	}
 }
 
-func (w *world) writeServer() {
+func (w *fakeEngine) writeBackend() {
 	if w.cur == nil {
 		w.t.Fatal("nothing to write to")
 	}
@@ -174,7 +174,7 @@ func (w *world) writeServer() {
 	w.m.BackendSent(n)
 }
 
-func (w *world) writeClient() bool {
+func (w *fakeEngine) writeClient() bool {
 	if w.clientGone {
 		w.m.ClientFailed()
 		return false
@@ -194,7 +194,7 @@ func (w *world) writeClient() bool {
 	return true
 }
 
-func (w *world) detach(keep bool) {
+func (w *fakeEngine) detach(keep bool) {
 	if c := w.cur; c != nil {
 		c.kept, c.closed = keep, !keep
 		w.cur = nil
@@ -204,7 +204,7 @@ func (w *world) detach(keep bool) {
 	w.slot = false
 }
 
-func (w *world) pick() {
+func (w *fakeEngine) pick() {
 	switch {
 	case w.slot:
 		w.t.Fatal("two slots")
@@ -213,12 +213,12 @@ func (w *world) pick() {
 	case w.queue:
 		w.m.Queued(5 * time.Second)
 	default:
-		w.give()
+		w.pickUntried()
 	}
 }
 
-// give picks a server that has not failed, if there is one.
-func (w *world) give() {
+// pickUntried picks a backend that has not failed, if there is one.
+func (w *fakeEngine) pickUntried() {
 	w.slot = true
 	for range w.servers {
 		s := w.servers[w.picked%len(w.servers)]
@@ -231,7 +231,7 @@ func (w *world) give() {
 	w.m.Picked(w.servers[0])
 }
 
-func (w *world) connect() {
+func (w *fakeEngine) connect() {
 	s := w.m.Record.Server
 	switch {
 	case w.pending:
@@ -243,7 +243,7 @@ func (w *world) connect() {
 	}
 }
 
-func (w *world) connected(s *upstream.Server) {
+func (w *fakeEngine) connected(s *upstream.Server) {
 	if !w.m.NeedsNewConn() {
 		for _, c := range w.conns {
 			if c.kept && !c.closed && c.server == s {
@@ -259,9 +259,9 @@ func (w *world) connected(s *upstream.Server) {
 	w.m.Connected(false)
 }
 
-// What tests do.
+// The following methods are the steps of tests.
 
-func (w *world) send(s string) *world {
+func (w *fakeEngine) clientSends(s string) *fakeEngine {
 	if w.ended == Idle {
 		w.ended = 0
 		w.m.Begin(w.env, []byte("192.0.2.1"), false)
@@ -270,12 +270,12 @@ func (w *world) send(s string) *world {
 	return w
 }
 
-func (w *world) serve(s string) *world {
+func (w *fakeEngine) backendSends(s string) *fakeEngine {
 	w.do(func() { w.m.BackendData([]byte(s)) })
 	return w
 }
 
-func (w *world) later(d time.Duration) *world {
+func (w *fakeEngine) advance(d time.Duration) *fakeEngine {
 	w.env.Now = w.env.Now.After(d)
 	if at := w.m.Deadline(); at != 0 && w.ended == 0 && at <= w.env.Now {
 		w.do(w.m.Expired)
@@ -283,17 +283,17 @@ func (w *world) later(d time.Duration) *world {
 	return w
 }
 
-// asked returns what was sent on connection i.
-func (w *world) asked(i int) string { return w.conns[i].got.String() }
+// sentToBackend returns what was sent on connection i.
+func (w *fakeEngine) sentToBackend(i int) string { return w.conns[i].got.String() }
 
 // received returns what the client has got since the last call.
-func (w *world) received() string {
+func (w *fakeEngine) received() string {
 	s := w.client.String()
 	w.client.Reset()
 	return s
 }
 
-func (w *world) last() Record {
+func (w *fakeEngine) lastRecord() Record {
 	if len(w.records) == 0 {
 		w.t.Helper()
 		w.t.Fatal("nothing recorded")

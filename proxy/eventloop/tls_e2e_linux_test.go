@@ -24,8 +24,8 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// greeted returns both ends of a TLS connection after the handshake.
-func greeted(t *testing.T) (server *tls.Conn, by *rawconn.Carrier, client *tls.Conn, tcp *net.TCPConn) {
+// tlsPair returns both ends of a TLS connection after the handshake.
+func tlsPair(t *testing.T) (server *tls.Conn, by *rawconn.Carrier, client *tls.Conn, tcp *net.TCPConn) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -59,9 +59,9 @@ func greeted(t *testing.T) (server *tls.Conn, by *rawconn.Carrier, client *tls.C
 }
 
 // dialTLS is dial with TLS.
-func (l *lab) dialTLS() (*tls.Conn, *net.TCPConn) {
+func (l *testEngine) dialTLS() (*tls.Conn, *net.TCPConn) {
 	l.t.Helper()
-	server, by, client, tcp := greeted(l.t)
+	server, by, client, tcp := tlsPair(l.t)
 	if !l.gate.TryEnter() {
 		l.t.Fatal("no room")
 	}
@@ -72,8 +72,9 @@ func (l *lab) dialTLS() (*tls.Conn, *net.TCPConn) {
 	return client, tcp
 }
 
-// sends answers one request of each connection with size bytes, whose values depend on their position.
-func sends(t *testing.T, size int) string {
+// patternBackend starts a backend that responds to one request on each connection with size bytes,
+// whose values depend on their position.
+func patternBackend(t *testing.T, size int) string {
 	t.Helper()
 	ln := testkit.Listen(t)
 	var wg sync.WaitGroup
@@ -108,7 +109,7 @@ func pattern(size int) []byte {
 // socket takes only parts of the encrypted data.
 func TestSecureSlowReader(t *testing.T) {
 	const size = 6 << 20
-	l := newLab(t, 1, nil, sends(t, size))
+	l := newTestEngine(t, 1, nil, patternBackend(t, size))
 	c, tcp := l.dialTLS()
 	_ = tcp.SetReadBuffer(64 << 10)
 	if _, err := io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"); err != nil {
@@ -121,12 +122,13 @@ func TestSecureSlowReader(t *testing.T) {
 		t.Errorf("%d of %d bytes, %v", len(body), size, err)
 	}
 	_ = c.Close()
-	l.settled()
+	l.awaitIdle()
 }
 
-// TestSecureGarbage: invalid TLS records end only their own connection, between requests and within a head.
+// TestSecureGarbage: invalid TLS records end only their own connection, both between requests and
+// in the middle of the headers.
 func TestSecureGarbage(t *testing.T) {
-	l := newLab(t, 1, nil, echo(t))
+	l := newTestEngine(t, 1, nil, echo(t))
 	other, _ := l.dialTLS()
 	for _, before := range []string{"", "GET /x HT", "POST /x HTTP/1.1\r\nHost: h\r\nConte"} {
 		c, tcp := l.dialTLS()
@@ -144,12 +146,12 @@ func TestSecureGarbage(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 	_ = other.Close()
-	l.settled()
+	l.awaitIdle()
 }
 
 // TestSecureEnds: a TLS record in pieces, several requests in one record, and close_notify from both sides.
 func TestSecureEnds(t *testing.T) {
-	l := newLab(t, 2, nil, echo(t))
+	l := newTestEngine(t, 2, nil, echo(t))
 	c, _ := l.dialTLS()
 	var three string
 	for _, path := range []string{"/a", "/b", "/c"} {
@@ -162,10 +164,10 @@ func TestSecureEnds(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 	_ = c.Close()
-	l.settled()
+	l.awaitIdle()
 
 	idle, _ := l.dialTLS()
-	late, by, _, _ := greeted(t)
+	late, by, _, _ := tlsPair(t)
 	l.stop()
 	if b, err := io.ReadAll(idle); len(b) != 0 || err != nil {
 		t.Errorf("%q, %v at the end", b, err)
@@ -178,7 +180,7 @@ func TestSecureEnds(t *testing.T) {
 
 // TestSecureHandOver: the other engine gets the TLS connection and the part of the request that was read.
 func TestSecureHandOver(t *testing.T) {
-	l := newLab(t, 1, nil, echo(t))
+	l := newTestEngine(t, 1, nil, echo(t))
 	c, _ := l.dialTLS()
 	request := "GET /ws HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nand more"
 	_, _ = io.WriteString(c, request)
