@@ -262,14 +262,15 @@ func (b *Balancer) report(reports map[string]backendReport, failure error) {
 		}
 	}
 	b.mu.Unlock()
-	for name, now := range reports {
+	for name, current := range reports {
 		before, known := previous[name]
 		switch {
-		case known && before.problem == now.problem, now.problem == notProbed:
-		case now.problem == "":
+		case known && before.problem == current.problem: // unchanged
+		case current.problem == notProbed:
+		case current.problem == "":
 			b.cfg.Logger.Info("backend accepts direct return", "backend", name)
 		default:
-			b.cfg.Logger.Warn("direct return to a backend does not work", "backend", name, "why", now.problem)
+			b.cfg.Logger.Warn("direct return to a backend does not work", "backend", name, "why", current.problem)
 		}
 	}
 }
@@ -290,7 +291,7 @@ func (b *Balancer) Serves() error {
 	return nil
 }
 
-// Status returns the state of the backend with a name.
+// Status returns the state of the named backend.
 func (b *Balancer) Status(name string) BackendStatus {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the command line sets the flag
 }
 
 func testID(n int) backendID { return idOf(netip.AddrFrom4([4]byte{10, 0, 0, byte(n)})) }
@@ -49,7 +49,7 @@ func TestBucketsAreConsistent(t *testing.T) {
 		grows := weight > weights[changed]
 		weights[changed] = weight
 		for i, id := range assignBuckets(weights) {
-			if id != before[i] && (grows && id != changed || !grows && before[i] != changed) {
+			if id != before[i] && ((grows && id != changed) || (!grows && before[i] != changed)) {
 				t.Fatalf("bucket %d moved from %x to %x when %x changed", i, before[i], id, changed)
 			}
 		}
@@ -59,7 +59,8 @@ func TestBucketsAreConsistent(t *testing.T) {
 	}
 }
 
-// The backends below are those that Linux chose. They must never change, or else an upgrade breaks connections.
+// The expected backends were recorded from a real Linux kernel. They must never change, or else an
+// upgrade breaks connections.
 func TestBucketsMatchTheKernel(t *testing.T) {
 	t.Parallel()
 	first := testID(1)
@@ -101,7 +102,9 @@ func TestPublishedFlowsCompleteTheBuckets(t *testing.T) {
 				if buckets != nil {
 					hashed = buckets[bucketOf(client, byClient)]
 				}
-				if got, isShared := shared[client]; isShared && got != want || isShared == (hashed == want) {
+				// A flow must be shared, with the right backend, exactly if its bucket leads elsewhere.
+				got, isShared := shared[client]
+				if (isShared && got != want) || isShared == (hashed == want) {
 					t.Fatalf("%s belongs to %x; its bucket says %x, the store %x", client, want, hashed, got)
 				}
 			}

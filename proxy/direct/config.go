@@ -24,7 +24,8 @@ const RenewInterval = time.Second
 type Config struct {
 	// Addr is the virtual address and the port that clients connect to.
 	Addr netip.AddrPort
-	// Device is the interface of the virtual address (empty: the interface in its network).
+	// Device is the interface of the virtual address. If it is empty, the interface in the
+	// address's network is used.
 	Device string
 	// Virtual lists all virtual addresses. They are never the source address of a probe.
 	Virtual []netip.Addr
@@ -36,7 +37,7 @@ type Config struct {
 	Backends func() (list []Backend, checked bool)
 	// Loopback adds the virtual address to this machine if it is a backend. The Balancer closes it.
 	Loopback *Loopback
-	// Store shares displaced flows with the other proxies (nil: they are not shared).
+	// Store, if not nil, shares displaced flows with the other proxies.
 	Store  Store
 	Logger *slog.Logger
 }
@@ -61,7 +62,7 @@ type Backend struct {
 
 // BackendStatus is what a Balancer knows about a backend.
 type BackendStatus struct {
-	// Problem is the reason why direct return to the backend does not work (empty: it works).
+	// Problem is the reason why direct return to the backend does not work, or empty if it works.
 	Problem string
 	// Probed is false until the first result for the backend is known.
 	Probed bool

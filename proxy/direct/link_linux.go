@@ -38,7 +38,9 @@ func findLink(cfg *Config) (*link, error) {
 	virtual := cfg.Addr.Addr()
 	isVirtual := func(ip netip.Addr) bool { return ip == virtual || slices.Contains(cfg.Virtual, ip) }
 	addrs = slices.DeleteFunc(addrs, func(a interfaceAddr) bool { return a.index == loopbackIndex })
-	l, longest, holds := &link{}, -1, false
+	l := &link{}
+	longest := -1 // prefix length of the best network so far
+	holds := false
 	for _, a := range addrs {
 		l.machineAddrs = append(l.machineAddrs, a.prefix.Addr())
 		switch {

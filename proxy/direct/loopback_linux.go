@@ -35,7 +35,7 @@ var (
 	arpAnnounce = arpSetting{name: "arp_announce", number: 18, value: 2, enough: 2}
 )
 
-// interfaceSetting is a setting of the interface with an index.
+// interfaceSetting identifies one setting of one interface.
 type interfaceSetting struct {
 	index int
 	arpSetting
@@ -104,9 +104,10 @@ func (l *Loopback) renew(ip netip.Addr) error {
 	return nil
 }
 
-// restrictARP applies the ARP settings to all Ethernet interfaces, because any of them may be connected
-// to the network of the virtual address. If the address is inherited from an earlier pingd, so is the
-// duty to restore the settings, which arpIgnore's unusual value identifies.
+// restrictARP applies the ARP settings to all Ethernet interfaces, because any of them may be
+// connected to the network of the virtual address. If an earlier pingd process added the address
+// (inherited), this process must also restore the settings that the earlier process changed. It
+// recognizes them by the unusual value of arpIgnore.
 func (l *Loopback) restrictARP(inherited bool) error {
 	devices, err := net.Interfaces()
 	if err != nil {

@@ -30,8 +30,9 @@ const (
 // keyPrefix begins the keys with the displaced flows of this address and port.
 func (b *Balancer) keyPrefix() string { return "/pingd/direct/" + b.cfg.Addr.String() + "/" }
 
-// publication is the key in which this proxy publishes its displaced flows while it holds the address.
-// The key outlives the tenure, because the next holder does not learn of a flow until its next packet.
+// publication is the key in which this proxy publishes its displaced flows while it holds the
+// address. The key stays after the address has moved, because the next holder does not learn of a
+// flow until the flow's next packet.
 type publication struct {
 	key     string
 	flows   flows
@@ -96,7 +97,8 @@ func (b *Balancer) countFlows(forget bool) (open flows, err error) {
 	return open, err
 }
 
-// publish writes the displaced flows to the store if the store lacks one of them.
+// publish writes the displaced flows to the store if the store lacks one of them, or if the key is
+// due to be renewed or deleted.
 func (b *Balancer) publish(ctx context.Context, p *publication, open flows, buckets []backendID) error {
 	displaced, omitted := open.displaced(buckets, b.cfg.ByClient)
 	due := len(p.flows) > 0 && (len(displaced) == 0 || time.Since(p.written) >= republishInterval)

@@ -228,8 +228,9 @@ func (t *table) attach(l *link) error {
 
 // commit runs the queued messages as one transaction.
 func (t *table) commit() error {
-	// The kernel has replied by the time the transaction is sent. But after some errors it sends fewer
-	// or more replies than the library expects.
+	// The kernel has replied by the time the transaction is sent. But after some errors it sends
+	// fewer or more replies than the library expects. The deadline handles the first case, and
+	// discardReplies the second.
 	_ = t.socket.SetReadDeadline(time.Now().Add(10 * time.Second))
 	err := t.writer.Flush()
 	if err == nil {
@@ -322,7 +323,8 @@ func (t *table) setRoutes(r routes) (reassigned bool, err error) {
 		}
 		err = errors.Join(err, t.replaceElements(t.sets.buckets, elements))
 	}
-	if err = errors.Join(err, t.commit()); err != nil {
+	err = errors.Join(err, t.commit())
+	if err != nil {
 		return false, err
 	}
 	t.routes, t.buckets = r, buckets

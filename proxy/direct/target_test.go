@@ -9,6 +9,7 @@ import (
 func TestProbeStates(t *testing.T) {
 	t.Parallel()
 	macA, macB := macAddr{2, 0xa}, macAddr{2, 0xb}
+	// Each character of a case's rounds stands for the result of one round of probes.
 	results := map[rune]roundResult{
 		'+': {accepted: true}, 'r': {refused: true}, '.': {},
 		'a': {macs: []macAddr{macA}}, 'b': {macs: []macAddr{macB}}, '2': {macs: []macAddr{macB, macA}},

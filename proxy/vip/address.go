@@ -25,7 +25,8 @@ func ParseAddress(text string) (a Address, err error) {
 		}
 		a.Prefix = netip.PrefixFrom(ip, ip.BitLen())
 	}
-	if ip := a.Addr(); ip.IsLoopback() || ip.IsMulticast() || ip.IsUnspecified() || ip.Is4In6() || (a.IsSingleIP() && ip.IsLinkLocalUnicast()) {
+	ip := a.Addr()
+	if ip.IsLoopback() || ip.IsMulticast() || ip.IsUnspecified() || ip.Is4In6() || (a.IsSingleIP() && ip.IsLinkLocalUnicast()) {
 		return a, fmt.Errorf("%s cannot move between machines", ip)
 	}
 	for _, w := range words[1:] {

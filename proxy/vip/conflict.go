@@ -12,7 +12,8 @@ const (
 	probeTime = 20 * time.Millisecond
 	// rivalProbeInterval is the time between probes while a rival uses the address.
 	rivalProbeInterval = time.Second
-	// defendInterval is the time between probes while this machine uses it (RFC 5227, section 2.4).
+	// defendInterval is the time between probes while this machine uses the address (RFC 5227,
+	// section 2.4).
 	defendInterval = 10 * time.Second
 )
 
@@ -20,7 +21,7 @@ const (
 type Claim struct {
 	From string // hardware address, or empty if there was no claim
 	// Verified is true if that machine has shown that it uses the address. A switch or a router
-	// that answers on behalf of others does not.
+	// that replies on behalf of other machines is never verified.
 	Verified bool
 }
 
@@ -36,7 +37,8 @@ type conflict struct {
 	unverifiedLogged bool
 }
 
-// findRival returns the hardware address of a rival to which this machine must leave the address.
+// findRival returns the hardware address of a rival to which this machine must leave the address,
+// or "" if there is no rival.
 func (t *tenure) findRival(ctx context.Context) string {
 	switch {
 	case t.cfg.Notify != nil: // in a cloud, the network replies to ARP for the address wherever it is

@@ -56,7 +56,8 @@ func (h *Host) AbortDeadConnections(a Address) (aborted int, err error) {
 
 // connectedTCPAddress returns the local address of a TCP connection, and the zero value for any other descriptor.
 func connectedTCPAddress(fd int) netip.AddrPort {
-	if protocol, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PROTOCOL); err != nil || (protocol != unix.IPPROTO_TCP && protocol != unix.IPPROTO_MPTCP) {
+	protocol, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PROTOCOL)
+	if err != nil || (protocol != unix.IPPROTO_TCP && protocol != unix.IPPROTO_MPTCP) {
 		return netip.AddrPort{}
 	}
 	if _, err := unix.Getpeername(fd); err != nil { // a listener

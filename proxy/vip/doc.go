@@ -8,9 +8,10 @@
 // clocks are compared: a machine may take a lease when it has seen the same value for as long as
 // that value says. Decision 12 in docs/decisions has the complete argument.
 //
-// A machine that holds at least two addresses fewer than another asks for one by writing a wish
-// key, and the holder hands the address over. A rival is a machine outside the cluster that uses
-// the address; pingd leaves the address to it.
+// A machine that holds at least two addresses fewer than another machine asks for an address by
+// writing its name to that address's wish key, and the holder hands the address over. A rival is a
+// machine outside the cluster that uses the address; pingd leaves the address to it. An address
+// "answers" while the machine replies to packets for it, and is "silent" otherwise.
 //
 // Keeper implements the protocol, and is tested in fake time: keeper.go competes for leases,
 // tenure.go renews one, conflict.go looks for rivals, and notify.go runs --vip-notify. Host is the

@@ -58,8 +58,8 @@ const (
 	// longFencedTime replaces fencedTime while another program has configured the address, which
 	// the kernel then never removes. Cloud agents need about a minute to notice a move.
 	longFencedTime = 5 * time.Minute
-	// tick is the longest resolution of the kernel's timeouts.
-	tick = 10 * time.Millisecond
+	// kernelTick is the coarsest resolution of the kernel's timeouts.
+	kernelTick = 10 * time.Millisecond
 
 	// netlinkTimeout ends the wait for replies that never come, as when the kernel is out of memory.
 	netlinkTimeout = 30 * time.Second
@@ -75,10 +75,10 @@ var grantTimes = []time.Duration{heldTime, 650 * time.Millisecond, 450 * time.Mi
 type command uint16
 
 const (
-	commandArm     command = 230 + iota // fill "fenced" for fencedTime
-	commandArmLong                      // the same for longFencedTime
-	commandGrant                        // present a ticket
-	commandAsk                          // draw a ticket for replyTimes[0]; the next numbers are for the other times
+	commandArm        command = 230 + iota // fill "fenced" for fencedTime
+	commandArmLong                         // the same for longFencedTime
+	commandGrant                           // present a ticket
+	commandDrawTicket                      // draw a ticket for replyTimes[0]; the next numbers are for the other times
 )
 
 // errNoEffect means that a table exists but did not react to a control packet.
@@ -110,7 +110,7 @@ func openFence(ip netip.Addr, directPorts []uint16) (_ *fence, err error) {
 	if err := f.withConn(func(c *nftables.Conn) error { _, err := c.ListTables(); return err }); err != nil {
 		return nil, err
 	}
-	if err := f.ask(replyTimes[0]); err != nil {
+	if err := f.drawTicket(replyTimes[0]); err != nil {
 		return nil, err
 	}
 	return f, f.transact(f.replaceDirectPorts)
@@ -135,19 +135,19 @@ func markedSocket(domain int, mark uint32) (int, error) {
 	return s, nil
 }
 
-// ask draws a ticket for a lease that ends within+heldTime from now. When ask returns, the kernel
-// has the ticket.
-func (f *fence) ask(within time.Duration) error {
+// drawTicket draws a ticket for a lease that ends within+heldTime from now. When drawTicket
+// returns, the kernel has the ticket.
+func (f *fence) drawTicket(within time.Duration) error {
 	i := slices.Index(replyTimes, within)
 	if i < 0 {
 		return fmt.Errorf("the fence has no rule for a reply within %s", within)
 	}
 	return f.withRepair(func() error {
 		f.ticket = netip.AddrFrom4([4]byte{127, byte(1 + rand.IntN(254)), byte(rand.Uint32()), byte(rand.Uint32())})
-		if err := f.send(commandAsk + command(i)); err != nil {
+		if err := f.send(commandDrawTicket + command(i)); err != nil {
 			return err
 		}
-		return f.await(lastTicketSet(), f.ticket.AsSlice())
+		return f.awaitElement(lastTicketSet(), f.ticket.AsSlice())
 	})
 }
 
@@ -158,7 +158,7 @@ func (f *fence) grant() error {
 	}
 	// A ticket that is still valid was valid when the packet arrived.
 	if found, _ := f.contains(f.tables[0], lastTicketSet(), f.ticket.AsSlice()); !found {
-		return ErrLate // if the table is missing, the next ask creates it
+		return ErrLate // if the table is missing, the next drawTicket creates it
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (f *fence) arm(long bool) error {
 		if err := f.send(c); err != nil {
 			return err
 		}
-		return f.await(fencedSet, flagKey)
+		return f.awaitElement(fencedSet, flagKey)
 	})
 }
 
@@ -226,9 +226,9 @@ func (f *fence) send(c command) error {
 	return nil
 }
 
-// await waits until a set of each table contains the key. A busy kernel may process the ARP packet
-// after the system call has returned.
-func (f *fence) await(set string, key []byte) error {
+// awaitElement waits until the named set of each table contains the key. A busy kernel may process
+// the ARP packet after the system call has returned.
+func (f *fence) awaitElement(set string, key []byte) error {
 	const longestPause = 32 * time.Millisecond
 	for _, table := range f.tables {
 		for wait := time.Millisecond; ; wait *= 2 {
@@ -248,7 +248,7 @@ func (f *fence) await(set string, key []byte) error {
 	return nil
 }
 
-// contains reads a set, which is not a transaction.
+// contains reports whether a set contains key. Reading a set is not a transaction.
 func (f *fence) contains(table *nftables.Table, set string, key []byte) (found bool, err error) {
 	err = f.withConn(func(c *nftables.Conn) error {
 		elements, err := c.GetSetElements(&nftables.Set{Table: table, Name: set})
@@ -268,8 +268,8 @@ func (f *fence) transact(fill func(*nftables.Conn) error) error {
 	})
 }
 
-// withConn keeps one connection open, because closing one waits for the transactions of other
-// programs, which take seconds with a large ruleset.
+// withConn calls use with the netlink connection. The connection is kept open, because closing it
+// waits for the transactions of other programs, which take seconds with a large ruleset.
 func (f *fence) withConn(use func(*nftables.Conn) error) (err error) {
 	if f.conn == nil {
 		f.conn, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {

@@ -13,7 +13,7 @@ import (
 	"pingd/proxy/direct"
 )
 
-// Names of the sets of a fence, besides those of ticketSet.
+// Names of the sets of a fence. The names of the ticket sets come from ticketSet.
 const (
 	fencedSet = "fenced"
 	heldSet   = "held"
@@ -169,7 +169,7 @@ func (b *tableBuilder) addControlChain(precondition, commandField, ticket statem
 		for _, left := range grantTimes {
 			addTicket = append(addTicket, changeSet(unix.NFT_DYNSET_OP_ADD, ticketSet(left), ticket, within+heldTime-left)...)
 		}
-		b.addRule(chain, is(commandAsk+command(i)), addTicket, drop())
+		b.addRule(chain, is(commandDrawTicket+command(i)), addTicket, drop())
 	}
 	b.addRule(chain, drop())
 	return chain

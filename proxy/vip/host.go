@@ -13,8 +13,8 @@ type HostConfig struct {
 	Advertised netip.Addr
 	// Cloud is true if an API moves the addresses, so that a cloud agent may configure them too.
 	Cloud bool
-	// DirectPorts returns the direct-return TCP ports of an address. This machine serves them as
-	// a backend whether or not it holds the address. nil: there are none.
+	// DirectPorts, if not nil, returns the direct-return TCP ports of an address. This machine
+	// serves them as a backend whether or not it holds the address.
 	DirectPorts func(netip.Addr) []uint16
 	Log         *slog.Logger
 }

@@ -65,7 +65,8 @@ func newTestNetwork(t *testing.T) *testNetwork {
 	return n
 }
 
-// forBothFamilies runs a test on a machine whose eth0 has the address own.
+// forBothFamilies runs a test once with IPv4 and once with IPv6, on a machine whose eth0 has the
+// address own.
 func forBothFamilies(t *testing.T, test func(n *testNetwork, own, virtual string)) {
 	t.Parallel()
 	for name, addresses := range map[string][2]string{"IPv4": {"10.0.0.1/24", "10.0.0.100/24"}, "IPv6": {"fd00::1/64", "fd00::100/64"}} {
@@ -140,8 +141,9 @@ func (n *testNetwork) open(address string, cfg HostConfig) (err error) {
 func (n *testNetwork) renew() (fresh bool) {
 	n.t.Helper()
 	testkit.Await(n.t, func(context.Context) (err error) { // a busy machine may be late
-		if err = n.host.Ask(n.address, swapTimeout); err == nil {
-			fresh, err = n.host.Set(n.address)
+		err = n.host.BeginRenewal(n.address, swapTimeout)
+		if err == nil {
+			fresh, err = n.host.Activate(n.address)
 		}
 		return err
 	})
@@ -194,8 +196,8 @@ func (n *testNetwork) wantReachable(what string) {
 	})
 }
 
-// wantSilent checks that the machine answers neither ARP or neighbour discovery, nor packets that
-// are sent to its hardware address anyway. Each step is preceded by refresh.
+// wantSilent checks that the machine answers neither ARP and neighbour discovery nor packets that
+// are sent directly to its hardware address. Each step is preceded by a call of refresh.
 func (n *testNetwork) wantSilent(what string, refresh func()) {
 	n.t.Helper()
 	ip := n.address.Addr().String()
@@ -247,18 +249,18 @@ func TestKernelKeepsDeadline(t *testing.T) {
 	forBothFamilies(t, func(n *testNetwork, _, virtual string) {
 		n.must(n.open(virtual, HostConfig{}))
 		n.wantReachable("renewed")
-		n.must(n.host.Ask(n.address, replyTimes[0]))
-		time.Sleep(replyTimes[0] + n.host.Lasts())
-		if _, err := n.host.Set(n.address); !errors.Is(err, ErrLate) {
+		n.must(n.host.BeginRenewal(n.address, replyTimes[0]))
+		time.Sleep(replyTimes[0] + n.host.MaxActiveTime())
+		if _, err := n.host.Activate(n.address); !errors.Is(err, ErrLate) {
 			n.t.Errorf("a renewal after the end of its lease: %v", err)
 		}
 		n.wantSilent("after the deadline", func() {})
 
 		// A late reply gets no more than the rest of the lease.
-		n.must(n.host.Ask(n.address, replyTimes[0]))
-		leaseEnd := time.Now().Add(replyTimes[0] + n.host.Lasts())
+		n.must(n.host.BeginRenewal(n.address, replyTimes[0]))
+		leaseEnd := time.Now().Add(replyTimes[0] + n.host.MaxActiveTime())
 		time.Sleep(300 * time.Millisecond)
-		if _, err := n.host.Set(n.address); !errors.Is(err, ErrLate) {
+		if _, err := n.host.Activate(n.address); !errors.Is(err, ErrLate) {
 			n.must(err)
 		}
 		time.Sleep(time.Until(leaseEnd))
@@ -271,7 +273,7 @@ func TestKernelKeepsDeadline(t *testing.T) {
 
 		n.run("nft flush ruleset")
 		n.wantReachable("after nft flush ruleset")
-		time.Sleep(n.host.Lasts())
+		time.Sleep(n.host.MaxActiveTime())
 		n.wantSilent("after nft flush ruleset and the deadline", func() {})
 		n.stop()
 	})
@@ -299,13 +301,15 @@ func TestRenewalIsNoTransaction(t *testing.T) {
 		for range events { // lets the library's goroutine end
 		}
 
-		// Administrators save the whole ruleset, and load it at the next boot.
+		// Administrators save the complete ruleset, and load it at the next boot.
 		n.run(`saved=$(nft list ruleset); printf 'flush ruleset\n%s\n' "$saved" | nft -f -`)
 		n.wantReachable("with a restored ruleset")
 		n.stop()
 	})
 }
 
+// However the interface is restarted, the virtual address must not displace the machine's own
+// address as the source of its connections.
 func TestOwnAddressSurvivesInterfaceRestarts(t *testing.T) {
 	forBothFamilies(t, func(n *testNetwork, own, virtual string) {
 		n.must(n.open(virtual+" dev=eth0", HostConfig{}))
@@ -317,7 +321,7 @@ func TestOwnAddressSurvivesInterfaceRestarts(t *testing.T) {
 			{"flush", func() { n.run("ip address flush dev eth0 scope global") }},
 			{"down and up", func() {
 				n.run("ip link set eth0 down; ip address flush dev eth0")
-				if err := n.host.Ask(n.address, swapTimeout); err == nil || !strings.Contains(err.Error(), "eth0 is down") {
+				if err := n.host.BeginRenewal(n.address, swapTimeout); err == nil || !strings.Contains(err.Error(), "eth0 is down") {
 					n.t.Errorf("while the link is down: %v", err)
 				}
 				n.run("ip link set eth0 up")
@@ -403,6 +407,8 @@ func TestAddressInAnotherNetwork(t *testing.T) {
 	}
 }
 
+// A cloud agent may configure the virtual address permanently. pingd leaves it configured, and
+// keeps it silent while this machine is not the holder.
 func TestAddressOfCloudAgent(t *testing.T) {
 	forBothFamilies(t, func(n *testNetwork, own, virtual string) {
 		ip := withoutPrefix(virtual)
@@ -513,9 +519,9 @@ func TestWithoutFence(t *testing.T) {
 		t.Errorf("the log says %q", &log)
 	}
 	n.wantReachable("without a fence")
-	n.must(n.host.Ask(n.address, replyTimes[0]))
+	n.must(n.host.BeginRenewal(n.address, replyTimes[0]))
 	time.Sleep(replyTimes[0] + unfencedSlack)
-	if _, err := n.host.Set(n.address); !errors.Is(err, ErrLate) {
+	if _, err := n.host.Activate(n.address); !errors.Is(err, ErrLate) {
 		t.Errorf("a late renewal: %v", err)
 	}
 	n.must(errors.Join(n.host.Remove(n.address), n.host.Close()))

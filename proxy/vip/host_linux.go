@@ -27,21 +27,21 @@ type hostAddress struct {
 	fence      *fence // nil if the Host is unfenced
 	neighbours neighbours
 
-	device     *netlink.LinkAttrs // as of the latest Ask; nil before the first
-	configs    *addressConfigs    // as of the latest Ask
-	askExpires time.Time          // without a fence: when the latest Ask expires
-	armed      time.Time          // when the fence was last armed; zero: never
+	device          *netlink.LinkAttrs // as of the latest BeginRenewal; nil before the first
+	configs         *addressConfigs    // as of the latest BeginRenewal
+	renewalDeadline time.Time          // without a fence: the latest time for Activate
+	armed           time.Time          // when the fence was last armed; zero: never
 
-	moved         bool // the interface or its hardware address has changed since the latest Set
+	moved         bool // the interface or its hardware address has changed since the latest Activate
 	mayHaveRoute  bool // this process or an earlier one may have added the network route
 	oldTablesGone bool
 	foreignLogged bool
 }
 
 const (
-	// lifetime is how long the kernel keeps an address that is not refreshed, in whole seconds.
-	lifetime = 3
-	// unfencedLifetime replaces lifetime without a fence.
+	// addressLifetime is how long the kernel keeps an address that is not refreshed, in seconds.
+	addressLifetime = 3
+	// unfencedLifetime replaces addressLifetime without a fence.
 	unfencedLifetime = 1
 	// unfencedSlack is how late the store's reply may be without a fence.
 	unfencedSlack = 150 * time.Millisecond
@@ -67,14 +67,16 @@ func NewHost(cfg HostConfig) (*Host, error) {
 		}
 		h.addresses[a] = &hostAddress{Address: a, neighbours: newNeighbours(a), mayHaveRoute: true}
 	}
-	for _, p := range h.addresses {
-		if err := p.neighbours.open(); err != nil {
+	for _, addr := range h.addresses {
+		if err := addr.neighbours.open(); err != nil {
 			return nil, errors.Join(explainPermission(err), h.Close())
 		}
 	}
-	if err := h.openFences(); errors.Is(err, unix.EPERM) {
+	err := h.openFences()
+	if errors.Is(err, unix.EPERM) {
 		return nil, errors.Join(explainPermission(err), h.Close())
-	} else if err != nil {
+	}
+	if err != nil {
 		h.unfenced = true
 		cfg.Log.Warn("virtual addresses move after 2.6 s instead of one: the kernel has no nftables, or lacks its inet or arp family", "err", err)
 	}
@@ -83,20 +85,20 @@ func NewHost(cfg HostConfig) (*Host, error) {
 
 // openFences opens the fences of all addresses, or none.
 func (h *Host) openFences() (err error) {
-	for _, p := range h.addresses {
+	for _, addr := range h.addresses {
 		var directPorts []uint16
 		if h.cfg.DirectPorts != nil {
-			directPorts = h.cfg.DirectPorts(p.Addr())
+			directPorts = h.cfg.DirectPorts(addr.Addr())
 		}
-		if p.fence, err = openFence(p.Addr(), directPorts); err != nil {
+		if addr.fence, err = openFence(addr.Addr(), directPorts); err != nil {
 			break
 		}
 	}
-	for _, p := range h.addresses {
-		if err != nil && p.fence != nil {
-			_ = p.fence.remove() // it is not armed, so it has no effect
-			p.fence.close()
-			p.fence = nil
+	for _, addr := range h.addresses {
+		if err != nil && addr.fence != nil {
+			_ = addr.fence.remove() // it is not armed, so it has no effect
+			addr.fence.close()
+			addr.fence = nil
 		}
 	}
 	return err
@@ -154,31 +156,31 @@ func (h *Host) checkAddress(a Address) error {
 	return err
 }
 
-// Lasts implements Network.
-func (h *Host) Lasts() time.Duration {
+// MaxActiveTime implements Network.
+func (h *Host) MaxActiveTime() time.Duration {
 	if h.unfenced {
 		return unfencedTime
 	}
-	return heldTime + tick
+	return heldTime + kernelTick
 }
 
 // Standby implements Network.
 func (h *Host) Standby(a Address) error {
-	p := h.addresses[a]
-	configs, err := h.inspect(p)
+	addr := h.addresses[a]
+	configs, err := h.inspectAddresses(addr)
 	if err != nil {
 		return err
 	}
-	// An address of pingd's belongs to another process on this machine, as during a hot restart.
-	// That process looks after the fence and the route.
+	// If pingd has configured the address, it belongs to another process on this machine, as during
+	// a hot restart. That process looks after the fence and the route.
 	if len(configs.ours) == 0 {
 		configured := len(configs.foreign) > 0 || configs.onLoopback
-		if p.fence != nil && (configured || time.Since(p.armed) >= rearmTime) {
-			if err := p.arm(configs); err != nil {
+		if addr.fence != nil && (configured || time.Since(addr.armed) >= rearmTime) {
+			if err := addr.arm(configs); err != nil {
 				return err
 			}
 		}
-		if err := p.removeRoute(); err != nil {
+		if err := addr.removeRoute(); err != nil {
 			return err
 		}
 	}
@@ -186,45 +188,46 @@ func (h *Host) Standby(a Address) error {
 	return err
 }
 
-// inspect reads the machine's addresses, and deals with copies of the virtual address that other
-// programs have configured.
-func (h *Host) inspect(p *hostAddress) (*addressConfigs, error) {
-	configs, err := readAddressConfigs(p.Address)
+// inspectAddresses reads the machine's addresses. If another program has configured the virtual
+// address, it logs that once and keeps the address from becoming the source of outgoing
+// connections.
+func (h *Host) inspectAddresses(addr *hostAddress) (*addressConfigs, error) {
+	configs, err := readAddressConfigs(addr.Address)
 	if err != nil {
 		return nil, err
 	}
-	if len(configs.foreign) > 0 && !p.foreignLogged {
+	if len(configs.foreign) > 0 && !addr.foreignLogged {
 		device := interfaceName(configs.foreign[0].LinkIndex)
 		if h.unfenced {
-			h.cfg.Log.Error("another program has configured a virtual address, and without nftables pingd cannot silence it while another machine holds it", "address", p.Address, "interface", device)
+			h.cfg.Log.Error("another program has configured a virtual address, and without nftables pingd cannot silence it while another machine holds it", "address", addr.Address, "interface", device)
 		} else {
-			h.cfg.Log.Info("another program has configured a virtual address; pingd leaves it there, and silences it while another machine holds it", "address", p.Address, "interface", device)
+			h.cfg.Log.Info("another program has configured a virtual address; pingd leaves it there, and silences it while another machine holds it", "address", addr.Address, "interface", device)
 		}
 	}
-	if err := configs.deprecateForeign(); err != nil && !p.foreignLogged {
-		h.cfg.Log.Warn("this machine may use a virtual address as the source of its connections", "address", p.Address, "err", err)
+	if err := configs.deprecateForeign(); err != nil && !addr.foreignLogged {
+		h.cfg.Log.Warn("this machine may use a virtual address as the source of its connections", "address", addr.Address, "err", err)
 	}
-	p.foreignLogged = len(configs.foreign) > 0
+	addr.foreignLogged = len(configs.foreign) > 0
 	return configs, nil
 }
 
-func (p *hostAddress) arm(configs *addressConfigs) error {
-	if err := p.fence.arm(len(configs.foreign) > 0); err != nil {
+func (addr *hostAddress) arm(configs *addressConfigs) error {
+	if err := addr.fence.arm(len(configs.foreign) > 0); err != nil {
 		return err
 	}
-	p.armed = time.Now()
+	addr.armed = time.Now()
 	return nil
 }
 
-// Ask implements Network.
-func (h *Host) Ask(a Address, within time.Duration) error {
-	p := h.addresses[a]
-	configs, err := h.inspect(p)
+// BeginRenewal implements Network.
+func (h *Host) BeginRenewal(a Address, within time.Duration) error {
+	addr := h.addresses[a]
+	configs, err := h.inspectAddresses(addr)
 	if err != nil {
 		return err
 	}
-	if p.fence != nil {
-		if err := p.arm(configs); err != nil {
+	if addr.fence != nil {
+		if err := addr.arm(configs); err != nil {
 			return err
 		}
 	}
@@ -232,71 +235,72 @@ func (h *Host) Ask(a Address, within time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if p.device == nil || device.Index != p.device.Index || !slices.Equal(device.HardwareAddr, p.device.HardwareAddr) {
-		p.moved = true
-		p.neighbours.useDevice(device)
+	if addr.device == nil || device.Index != addr.device.Index || !slices.Equal(device.HardwareAddr, addr.device.HardwareAddr) {
+		addr.moved = true
+		addr.neighbours.useDevice(device)
 	}
-	p.device, p.configs = device, configs
-	if p.fence == nil {
-		p.askExpires = time.Now().Add(within + unfencedSlack)
+	addr.device, addr.configs = device, configs
+	if addr.fence == nil {
+		addr.renewalDeadline = time.Now().Add(within + unfencedSlack)
 		return nil
 	}
-	return p.fence.ask(within)
+	return addr.fence.drawTicket(within)
 }
 
-// Set implements Network.
-func (h *Host) Set(a Address) (fresh bool, err error) {
-	p := h.addresses[a]
+// Activate implements Network.
+func (h *Host) Activate(a Address) (fresh bool, err error) {
+	addr := h.addresses[a]
 	// The store's reply may have taken a while, and another program may have added the address.
 	configs, err := readAddressConfigs(a)
 	if err != nil {
 		return false, err
 	}
-	seconds := lifetime
-	if p.fence == nil {
+	seconds := addressLifetime
+	if addr.fence == nil {
 		seconds = unfencedLifetime
-		if time.Now().After(p.askExpires) {
+		if time.Now().After(addr.renewalDeadline) {
 			return false, ErrLate
 		}
-	} else if err := p.grant(); err != nil {
+	} else if err := addr.grant(); err != nil {
 		return false, err
 	}
-	added, err := configs.add(p.device, seconds)
-	if err == nil && p.fence == nil && time.Now().After(p.askExpires) {
+	added, err := configs.add(addr.device, seconds)
+	if err == nil && addr.fence == nil && time.Now().After(addr.renewalDeadline) {
 		err = ErrLate // this process was frozen after the check above
 	}
 	if err == nil {
-		err = p.updateRoute(configs)
+		err = addr.updateRoute(configs)
 	}
 	if err != nil {
 		return false, errors.Join(err, h.Remove(a))
 	}
-	fresh = added || p.moved
-	p.moved = false
+	fresh = added || addr.moved
+	addr.moved = false
 	return fresh, nil
 }
 
-func (p *hostAddress) grant() error {
-	if err := p.fence.grant(); err != nil || p.oldTablesGone {
+func (addr *hostAddress) grant() error {
+	if err := addr.fence.grant(); err != nil || addr.oldTablesGone {
 		return err
 	}
-	// Not earlier, because a process of 0.2 needs its tables until it hands the address over.
-	p.oldTablesGone = p.fence.removeOldTables() == nil
+	// The old tables cannot be removed earlier, because a process of 0.2 needs them until it hands
+	// the address over.
+	addr.oldTablesGone = addr.fence.removeOldTables() == nil
 	return nil
 }
 
 // Remove implements Network.
 func (h *Host) Remove(a Address) error {
-	p := h.addresses[a]
+	addr := h.addresses[a]
 	var fenceErr error
-	if p.fence != nil {
-		fenceErr = p.fence.revoke()
+	if addr.fence != nil {
+		fenceErr = addr.fence.revoke()
 	}
 	configs, err := readAddressConfigs(a)
 	if err == nil {
 		err = configs.removeOurs()
 	}
-	return errors.Join(fenceErr, err, p.removeRoute())
+	return errors.Join(fenceErr, err, addr.removeRoute())
 }
 
 // Announce implements Network.
@@ -307,35 +311,36 @@ func (h *Host) Probe(a Address) error { return h.addresses[a].neighbours.probe()
 
 // Claim implements Network.
 func (h *Host) Claim(a Address) Claim {
-	p := h.addresses[a]
-	return p.neighbours.readClaim(p.configs.pingSource(p.device.Index))
+	addr := h.addresses[a]
+	return addr.neighbours.readClaim(addr.configs.pingSource(addr.device.Index))
 }
 
 // Close removes the fences, except those that an address on this machine still needs.
 func (h *Host) Close() error {
 	var errs []error
-	for _, p := range h.addresses {
-		p.neighbours.close()
-		if p.fence != nil {
-			errs = append(errs, h.retireFence(p))
-			p.fence.close()
-			p.fence = nil
+	for _, addr := range h.addresses {
+		addr.neighbours.close()
+		if addr.fence != nil {
+			errs = append(errs, h.retireFence(addr))
+			addr.fence.close()
+			addr.fence = nil
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (h *Host) retireFence(p *hostAddress) error {
-	configs, err := readAddressConfigs(p.Address)
+// retireFence removes the fence of addr when this process stops, unless the fence is still needed.
+func (h *Host) retireFence(addr *hostAddress) error {
+	configs, err := readAddressConfigs(addr.Address)
 	switch {
 	case err != nil:
 		return err
 	case len(configs.ours) > 0 && len(configs.foreign) == 0:
 		return nil // another process on this machine holds the address
-	case len(configs.foreign) > 0 && !p.armed.IsZero():
+	case len(configs.foreign) > 0 && !addr.armed.IsZero():
 		h.cfg.Log.Info("a virtual address that another program has configured stays silent after pingd has stopped",
-			"address", p.Address, "for", longFencedTime, "table", p.fence.tables[0].Name)
-		return p.arm(configs)
+			"address", addr.Address, "for", longFencedTime, "table", addr.fence.tables[0].Name)
+		return addr.arm(configs)
 	}
-	return p.fence.remove()
+	return addr.fence.remove()
 }

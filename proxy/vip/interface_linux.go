@@ -38,7 +38,7 @@ func readAddressConfigs(a Address) (*addressConfigs, error) {
 	c := &addressConfigs{Address: a, all: all}
 	for _, config := range all {
 		// pingd's addresses, also those of 0.2, are deprecated from the start and expire soon.
-		byPingd := config.PreferedLft == 0 && uint32(config.ValidLft) <= lifetime
+		byPingd := config.PreferedLft == 0 && uint32(config.ValidLft) <= addressLifetime
 		switch {
 		case prefixOf(config).Addr() != a.Addr():
 			if !byPingd {
@@ -137,8 +137,9 @@ func (c *addressConfigs) firstGlobal(index int) (netlink.Addr, bool) {
 	return netlink.Addr{}, false
 }
 
-// isMainAddress reports whether the machine's connections through an interface depend on one of
-// the foreign addresses: it is the only address there, or the primary address of an IPv4 network.
+// isMainAddress reports whether the machine's connections through an interface depend on config, a
+// foreign address. That is the case if it is the only address there, or the primary address of an
+// IPv4 network.
 func (c *addressConfigs) isMainAddress(config netlink.Addr) bool {
 	_, hasOther := c.firstGlobal(config.LinkIndex)
 	primary := c.Addr().Is4() && !prefixOf(config).IsSingleIP() && config.Flags&unix.IFA_F_SECONDARY == 0
@@ -159,7 +160,9 @@ func (c *addressConfigs) hasNetwork(index int) bool {
 func (c *addressConfigs) pingSource(index int) netip.Addr {
 	var source netip.Addr
 	if c.Addr().Is4() && c.Bits() < 31 {
-		source = c.Masked().Addr() // nobody has it, but a neighbour reveals itself by asking for it
+		// the network's base address: nobody has it, but a neighbour reveals itself by sending ARP
+		// for it
+		source = c.Masked().Addr()
 	}
 	for _, config := range c.machine {
 		own := prefixOf(config)
@@ -176,16 +179,16 @@ func (c *addressConfigs) pingSource(index int) netip.Addr {
 	return source
 }
 
-// wanted returns the form in which pingd configures the virtual address.
+// wantedConfig returns the form in which pingd configures the virtual address.
 //
 // The address does not get the prefix length of its network. Linux makes the first IPv4 address of
-// a network the primary address: only that one gets a route, and deleting it deletes the others.
-// After a restart of the interface, the virtual address could be the first.
+// a network the primary address: only that address gets a route, and deleting it deletes the
+// others. After a restart of the interface, the virtual address could be the first.
 //
 // The machine's own connections must not use the address as their source. For IPv6, it is enough
 // that the address is deprecated. For IPv4, the kernel falls back on the first global address of an
 // interface, so the virtual address must come later or have host scope.
-func (c *addressConfigs) wanted(device *netlink.LinkAttrs, seconds int) netlink.Addr {
+func (c *addressConfigs) wantedConfig(device *netlink.LinkAttrs, seconds int) netlink.Addr {
 	config := netlink.Addr{
 		IPNet: ipNet(c.Addr(), c.Addr().BitLen()), LinkIndex: device.Index, ValidLft: seconds,
 		Flags: unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE, // the lease prevents duplicates
@@ -222,7 +225,7 @@ func (c *addressConfigs) add(device *netlink.LinkAttrs, seconds int) (added bool
 	if slices.ContainsFunc(c.foreign, func(config netlink.Addr) bool { return config.LinkIndex == device.Index }) {
 		return false, c.removeOurs() // replacing the other program's address would make it expire
 	}
-	want := c.wanted(device, seconds)
+	want := c.wantedConfig(device, seconds)
 	present := len(c.ours) == 1 && c.matches(c.ours[0], want)
 	if !present {
 		if err := c.removeOurs(); err != nil {
@@ -230,7 +233,7 @@ func (c *addressConfigs) add(device *netlink.LinkAttrs, seconds int) (added bool
 		}
 	}
 	// Each change wakes all programs that watch addresses, so once a second is enough.
-	if present && seconds == lifetime && c.ours[0].ValidLft == lifetime {
+	if present && seconds == addressLifetime && c.ours[0].ValidLft == addressLifetime {
 		return false, nil
 	}
 	if err := netlink.AddrReplace(nil, &want); err != nil {

@@ -40,7 +40,7 @@ type Store interface {
 	Watch(ctx context.Context, prefix string, fn func(values map[string]string)) error
 }
 
-// ErrLate is the result of a Set that came too late after its Ask.
+// ErrLate is the result of an Activate that came too late after its BeginRenewal.
 var ErrLate = errors.New("the store's reply came too late")
 
 // Network changes the addresses of this machine.
@@ -48,15 +48,15 @@ type Network interface {
 	// Standby is called regularly while this machine does not hold the address. It keeps the address
 	// silent, and returns an error if the machine could not use the address now.
 	Standby(a Address) error
-	// Ask is called before each request to the store. It starts a lease that ends after
-	// within+Lasts(). within is one of replyTimes.
-	Ask(a Address, within time.Duration) error
-	// Set lets the address answer, at most for Lasts() and never after the end of the lease. It
-	// returns ErrLate if too little of the lease is left. fresh is true if the address is new on its
-	// interface, so that the neighbours need an announcement.
-	Set(a Address) (fresh bool, err error)
-	// Lasts returns how long the address may keep answering after a call to Set.
-	Lasts() time.Duration
+	// BeginRenewal is called before each request to the store. It starts a lease that ends after
+	// within+MaxActiveTime(). within is the time allowed for the store's reply, one of replyTimes.
+	BeginRenewal(a Address, within time.Duration) error
+	// Activate lets the address answer, at most for MaxActiveTime() and never after the end of the
+	// lease. It returns ErrLate if too little of the lease is left. fresh is true if the address is
+	// new on its interface, so that the neighbours need an announcement.
+	Activate(a Address) (fresh bool, err error)
+	// MaxActiveTime returns how long the address may keep answering after a call to Activate.
+	MaxActiveTime() time.Duration
 	// Remove silences the address.
 	Remove(a Address) error
 	// Announce tells the neighbours where the address is.
@@ -76,11 +76,11 @@ type Config struct {
 	// Serves returns nil while this machine can serve clients.
 	Serves func() error
 	// Notify tells a cloud that this machine has taken or released an address. It is called again
-	// until it succeeds or the state changes. The first line of its error is published in the lease.
-	// nil: the address moves by ARP or neighbour discovery alone.
+	// until it succeeds or the state changes. The first line of its error is published in the
+	// lease. If Notify is nil, the address moves by ARP or neighbour discovery alone.
 	Notify func(ctx context.Context, a Address, held bool) error
-	// Abandoned is called when this machine takes an address from another one that has stopped
-	// renewing its lease. It must not block. nil: nothing is called.
+	// Abandoned, if not nil, is called when this machine takes an address from a machine that has
+	// stopped renewing its lease. It must not block.
 	Abandoned func(holder string)
 	Log       *slog.Logger
 }
@@ -108,24 +108,25 @@ func New(cfg Config) *Keeper {
 	return k
 }
 
-// Run competes until ctx ends, and then gives up what it holds.
+// Run competes for the addresses until ctx is done, and then releases the addresses that it holds.
 func (k *Keeper) Run(ctx context.Context) error {
-	defer k.startNotifiers(ctx)()
+	stopNotifiers := k.startNotifiers(ctx)
+	defer stopNotifiers()
 	var all sync.WaitGroup
 	all.Go(func() {
 		for ctx.Err() == nil {
 			_ = k.cfg.Store.Watch(ctx, KeyPrefix, func(values map[string]string) {
-				for a, s := range k.leases {
+				for a, lease := range k.leases {
 					key := KeyPrefix + a.Addr().String()
-					s.set(values[key], values[key+wishSuffix])
+					lease.set(values[key], values[key+wishSuffix])
 				}
 			})
 			backoff.Sleep(ctx, renewInterval) // the store is unavailable
 		}
 	})
 	all.Go(func() { k.balance(ctx) })
-	for a, s := range k.leases {
-		all.Go(func() { k.competeFor(ctx, a, s) })
+	for a, lease := range k.leases {
+		all.Go(func() { k.competeFor(ctx, a, lease) })
 	}
 	all.Wait()
 	return nil
@@ -168,10 +169,10 @@ type Statuses struct {
 func (k *Keeper) Status() any {
 	list := []Status{}
 	for _, a := range k.cfg.Addresses {
-		s := k.leases[a]
-		value, _ := s.get()
+		observed := k.leases[a]
+		value, _ := observed.get()
 		l := ParseLease(value)
-		_, wait := s.timeUntilFree("")
+		_, wait := observed.timeUntilFree("")
 		k.mu.Lock()
 		here := k.held[a]
 		k.mu.Unlock()
@@ -199,19 +200,20 @@ func firstLine(err error) string {
 // competeFor competes for one address until ctx is done. It waits for the lease to become free,
 // holds it as long as possible, and starts again.
 func (k *Keeper) competeFor(ctx context.Context, a Address, lease *observedLease) {
-	var holdTrouble, standbyTrouble lastingError
+	var holdFailure, standbyFailure lastingError
 	var missedRenewal time.Time // the last overdue renewal for which the lease was reread
 	var standbyChecked time.Time
 	var standbyErr error
 	for ctx.Err() == nil {
 		if time.Since(standbyChecked) >= renewInterval {
 			standbyChecked = time.Now()
-			standbyErr = k.standby(a)
-			if standbyTrouble.shouldReport(standbyErr) {
+			standbyErr = k.enterStandby(a)
+			if standbyFailure.shouldReport(standbyErr) {
 				k.cfg.Log.Warn("this machine cannot take a virtual address", "address", a, "err", standbyErr)
 			}
 		}
 		old, wait := lease.timeUntilFree(k.cfg.Name)
+		// If the holder's renewal is overdue, reread the lease once.
 		if due := lease.nextRenewalDue(); wait > 0 && !due.Equal(missedRenewal) {
 			wait = min(wait, time.Until(due))
 			if wait <= 0 {
@@ -220,13 +222,13 @@ func (k *Keeper) competeFor(ctx context.Context, a Address, lease *observedLease
 				continue
 			}
 		}
-		if wait <= 0 {
+		if wait <= 0 { // the lease is free
 			delay := time.Duration(k.countHeld()[k.cfg.Name]) * delayPerHeldAddress
 			if standbyErr != nil || k.cfg.Serves() != nil {
 				wait = retryInterval
 			} else if delay == 0 || lease.staysUnchanged(ctx, delay, old) {
 				err := k.hold(ctx, a, lease, old)
-				if holdTrouble.shouldReport(err) {
+				if holdFailure.shouldReport(err) {
 					k.cfg.Log.Warn("could not take a virtual address, retrying", "address", a, "err", err)
 				}
 				if err != nil {
@@ -244,9 +246,9 @@ func (k *Keeper) competeFor(ctx context.Context, a Address, lease *observedLease
 	}
 }
 
-// standby keeps an address silent while this machine does not hold it, and records whether the
+// enterStandby keeps an address silent while this machine does not hold it, and records whether the
 // machine could take it.
-func (k *Keeper) standby(a Address) error {
+func (k *Keeper) enterStandby(a Address) error {
 	err := k.cfg.Network.Standby(a)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -257,14 +259,14 @@ func (k *Keeper) standby(a Address) error {
 // rereadLease reads a lease whose renewal is overdue. The holder may be fine while the store node
 // that serves this machine's watch has failed. A direct request finds another node sooner than the
 // watch does.
-func (k *Keeper) rereadLease(ctx context.Context, a Address, s *observedLease) {
+func (k *Keeper) rereadLease(ctx context.Context, a Address, lease *observedLease) {
 	ctx, cancel := context.WithTimeout(ctx, swapTimeout)
 	defer cancel()
-	old, _ := s.get()
+	old, _ := lease.get()
 	// Store has no Get. A swap with a value that no lease has changes nothing and returns the
 	// lease.
-	if now, err := k.cfg.Store.Swap(ctx, KeyPrefix+a.Addr().String(), "?", "?"); err == nil {
-		s.advance(old, now)
+	if current, err := k.cfg.Store.Swap(ctx, KeyPrefix+a.Addr().String(), "?", "?"); err == nil {
+		lease.advance(old, current)
 	}
 }
 
@@ -293,8 +295,8 @@ func (t *lastingError) shouldReport(err error) bool {
 // staysUnchanged waits, and then reports whether the lease still has the given value.
 func (s *observedLease) staysUnchanged(ctx context.Context, wait time.Duration, value string) bool {
 	backoff.Sleep(ctx, wait)
-	now, _ := s.get()
-	return now == value && ctx.Err() == nil
+	current, _ := s.get()
+	return current == value && ctx.Err() == nil
 }
 
 // countHeld returns the number of addresses that each machine holds.
@@ -353,7 +355,7 @@ func (k *Keeper) shouldRequest(a Address, l Lease, counts map[string]int) bool {
 	switch {
 	case unusable || l.Holder == "" || l.Holder == k.cfg.Name:
 		return false
-	case l.stuck():
+	case l.notifyIsStuck():
 		return true
 	case n != nil && n.failedWithin(notifyPenaltyTime):
 		return false
@@ -362,16 +364,16 @@ func (k *Keeper) shouldRequest(a Address, l Lease, counts map[string]int) bool {
 }
 
 // setHeld records whether this machine has the address, and triggers Notify.
-func (k *Keeper) setHeld(a Address, here bool) {
+func (k *Keeper) setHeld(a Address, held bool) {
 	k.mu.Lock()
-	if here {
+	if held {
 		k.held[a] = true
 	} else {
 		delete(k.held, a)
 	}
 	k.mu.Unlock()
 	if n := k.notifiers[a]; n != nil {
-		n.set(here)
+		n.set(held)
 	}
 }
 

@@ -25,10 +25,11 @@ type simulation struct {
 	t   *testing.T
 	rng *rand.Rand
 
-	mu        sync.Mutex
-	values    map[string]string
-	watchers  map[chan map[string]string]bool
-	has       map[Address]map[string]time.Time // until when the address answers, by machine
+	mu          sync.Mutex
+	values      map[string]string
+	watchers    map[chan map[string]string]bool
+	activeUntil map[Address]map[string]time.Time // until when the address answers, by machine
+	// the machines that took an address, in order
 	moves     []string
 	abandoned []string // the machines that were reported to Config.Abandoned
 	foreign   Claim    // of a device without pingd that answers for the address
@@ -41,7 +42,7 @@ type machine struct {
 	name        string
 	partitioned bool          // cannot reach the store
 	frozen      bool          // the process is stopped
-	slow        time.Duration // maximum delay of a request to the store, each way
+	maxJitter   time.Duration // maximum random delay of a request to the store, each way
 	servesErr   error         // why the machine cannot serve
 	kernelErr   error         // the error that the kernel returns
 
@@ -49,11 +50,11 @@ type machine struct {
 	latency  time.Duration // of each request to the store, each way
 
 	leaseEnd      map[Address]time.Time
-	asked         bool // the neighbours have been probed
+	probed        bool // the neighbours have been probed
 	announcements int
 }
 
-var errCut = errors.New("no store answers")
+var errPartitioned = errors.New("the store is unreachable")
 
 // waitWhileFrozen waits as long as the process is frozen.
 func (m *machine) waitWhileFrozen() {
@@ -70,14 +71,14 @@ func (m *machine) waitWhileFrozen() {
 
 func (m *machine) simulateNetwork(ctx context.Context) error {
 	m.mu.Lock()
-	slow := m.latency + time.Duration(m.rng.Int64N(int64(m.slow+time.Millisecond)))
+	delay := m.latency + time.Duration(m.rng.Int64N(int64(m.maxJitter+time.Millisecond)))
 	m.mu.Unlock()
-	backoff.Sleep(ctx, slow)
+	backoff.Sleep(ctx, delay)
 	m.waitWhileFrozen()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.partitioned || ctx.Err() != nil {
-		return errCut
+		return errPartitioned
 	}
 	return nil
 }
@@ -121,11 +122,11 @@ func (m *machine) Watch(ctx context.Context, _ string, fn func(map[string]string
 	}
 }
 
-func (m *machine) Ask(a Address, within time.Duration) error {
+func (m *machine) BeginRenewal(a Address, within time.Duration) error {
 	m.waitWhileFrozen()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.leaseEnd[a] = time.Now().Add(within + lasts)
+	m.leaseEnd[a] = time.Now().Add(within + maxActiveTime)
 	return m.linkDown
 }
 
@@ -135,16 +136,17 @@ func (m *machine) Standby(Address) error {
 	return m.linkDown
 }
 
-const lasts = 800 * time.Millisecond
+const maxActiveTime = 800 * time.Millisecond
 
-func (m *machine) Lasts() time.Duration { return lasts }
+func (m *machine) MaxActiveTime() time.Duration { return maxActiveTime }
 
-// Set follows the rule of the kernel: the address answers no longer than the lease, however long the
-// process was frozen before the call. It grants the most that the kernel may grant.
-func (m *machine) Set(a Address) (fresh bool, err error) {
+// Activate follows the rule of the kernel: the address answers no longer than the lease, however
+// long the process was frozen before the call. It grants the most that the kernel may grant, and
+// fails the test if another machine has the address.
+func (m *machine) Activate(a Address) (fresh bool, err error) {
 	m.mu.Lock()
 	pause := time.Duration(0)
-	if m.slow > 0 && m.rng.IntN(10) == 0 {
+	if m.maxJitter > 0 && m.rng.IntN(10) == 0 {
 		pause = time.Duration(m.rng.Int64N(int64(2 * time.Second)))
 	}
 	m.mu.Unlock()
@@ -156,29 +158,29 @@ func (m *machine) Set(a Address) (fresh bool, err error) {
 		return false, m.kernelErr
 	}
 	now := time.Now()
-	left := min(m.leaseEnd[a].Sub(now), lasts)
+	left := min(m.leaseEnd[a].Sub(now), maxActiveTime)
 	if left < 250*time.Millisecond {
 		return false, ErrLate
 	}
-	if m.has[a] == nil {
-		m.has[a] = map[string]time.Time{}
+	if m.activeUntil[a] == nil {
+		m.activeUntil[a] = map[string]time.Time{}
 	}
-	for other, until := range m.has[a] {
+	for other, until := range m.activeUntil[a] {
 		if other != m.name && until.After(now) {
 			m.t.Errorf("%s and %s have the address", other, m.name)
 		}
 	}
-	if until := m.has[a][m.name]; !until.After(now) {
+	if until := m.activeUntil[a][m.name]; !until.After(now) {
 		m.moves = append(m.moves, m.name)
 	}
-	m.has[a][m.name] = now.Add(left)
+	m.activeUntil[a][m.name] = now.Add(left)
 	return false, nil
 }
 
 func (m *machine) Remove(a Address) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.has[a], m.name)
+	delete(m.activeUntil[a], m.name)
 	return nil
 }
 
@@ -192,17 +194,17 @@ func (m *machine) Announce(Address) error {
 func (m *machine) Probe(Address) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.asked = true
+	m.probed = true
 	return nil
 }
 
 func (m *machine) Claim(Address) Claim {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.asked {
+	if !m.probed {
 		return Claim{}
 	}
-	m.asked = false
+	m.probed = false
 	return m.foreign
 }
 
@@ -213,8 +215,8 @@ func (m *machine) Serves() error {
 	return m.servesErr
 }
 
-func (l *simulation) machine(name string) *machine {
-	return &machine{simulation: l, name: name, leaseEnd: map[Address]time.Time{}}
+func (sim *simulation) machine(name string) *machine {
+	return &machine{simulation: sim, name: name, leaseEnd: map[Address]time.Time{}}
 }
 
 // keeper returns the machine's Keeper for n addresses.
@@ -224,27 +226,27 @@ func (m *machine) keeper(n int, log *slog.Logger) *Keeper {
 		list = append(list, Address{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(100 + i)}), 24)})
 	}
 	abandoned := func(holder string) {
-		m.simulation.change(func() { m.simulation.abandoned = append(m.simulation.abandoned, holder) })
+		m.simulation.withLock(func() { m.simulation.abandoned = append(m.simulation.abandoned, holder) })
 	}
 	return New(Config{Name: m.name, Addresses: list, Store: m, Network: m, Serves: m.Serves, Abandoned: abandoned, Log: log})
 }
 
-func (l *simulation) start(ctx context.Context, name string) *machine {
-	m := l.machine(name)
+func (sim *simulation) start(ctx context.Context, name string) *machine {
+	m := sim.machine(name)
 	go func() { _ = m.keeper(1, slog.New(slog.DiscardHandler)).Run(ctx) }()
 	return m
 }
 
 func newSimulation(t *testing.T, seed uint64) *simulation {
-	return &simulation{t: t, rng: rand.New(rand.NewPCG(seed, 1)), values: map[string]string{}, watchers: map[chan map[string]string]bool{}, has: map[Address]map[string]time.Time{}}
+	return &simulation{t: t, rng: rand.New(rand.NewPCG(seed, 1)), values: map[string]string{}, watchers: map[chan map[string]string]bool{}, activeUntil: map[Address]map[string]time.Time{}}
 }
 
 // counts returns how many addresses each machine has now.
-func (l *simulation) counts() map[string]int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (sim *simulation) counts() map[string]int {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
 	n := map[string]int{}
-	for _, all := range l.has {
+	for _, all := range sim.activeUntil {
 		for name, until := range all {
 			if until.After(time.Now()) {
 				n[name]++
@@ -255,47 +257,48 @@ func (l *simulation) counts() map[string]int {
 }
 
 // holder returns the name of the machine that has the address now, or "".
-func (l *simulation) holder() string {
-	for name := range l.counts() {
+func (sim *simulation) holder() string {
+	for name := range sim.counts() {
 		return name
 	}
 	return ""
 }
 
-// change calls f with the lock held.
-func (l *simulation) change(f func()) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// withLock calls f with the lock held.
+func (sim *simulation) withLock(f func()) {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
 	f()
 }
 
 // timeUntil returns how long it takes until ok is true.
-func (l *simulation) timeUntil(ok func() bool) time.Duration {
+func (sim *simulation) timeUntil(ok func() bool) time.Duration {
 	began := time.Now()
-	testkit.Eventually(l.t, "the address to move", ok)
+	testkit.Eventually(sim.t, "the address to move", ok)
 	return time.Since(began)
 }
 
 func TestAddressMoves(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		ctx, end := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
+		// lets the keepers finish
 		defer time.Sleep(time.Minute)
-		defer end()
-		l := newSimulation(t, 1)
+		defer cancel()
+		sim := newSimulation(t, 1)
 		all := map[string]*machine{}
 		for _, name := range []string{"h1", "h2", "h3"} {
-			all[name] = l.start(ctx, name)
+			all[name] = sim.start(ctx, name)
 		}
-		l.timeUntil(func() bool { return l.holder() != "" })
+		sim.timeUntil(func() bool { return sim.holder() != "" })
 		time.Sleep(time.Minute)
-		if len(l.moves) != 1 {
-			t.Errorf("it moved without a reason: %v", l.moves)
+		if len(sim.moves) != 1 {
+			t.Errorf("it moved without a reason: %v", sim.moves)
 		}
 		set := func(m *machine, change func()) { m.mu.Lock(); change(); m.mu.Unlock() }
-		moves := func(what string, most time.Duration, change func(*machine)) {
-			before := all[l.holder()]
+		expectMove := func(what string, limit time.Duration, change func(*machine)) {
+			before := all[sim.holder()]
 			set(before, func() { change(before) })
-			if took := l.timeUntil(func() bool { h := l.holder(); return h != "" && h != before.name }); took > most {
+			if took := sim.timeUntil(func() bool { h := sim.holder(); return h != "" && h != before.name }); took > limit {
 				t.Errorf("%s: on another machine after %s", what, took)
 			}
 			time.Sleep(3 * time.Second)
@@ -305,19 +308,19 @@ func TestAddressMoves(t *testing.T) {
 					silent = []string{before.name}
 				}
 			})
-			l.change(func() {
-				if !slices.Equal(l.abandoned, silent) {
-					t.Errorf("%s: %q abandoned the address, want %q", what, l.abandoned, silent)
+			sim.withLock(func() {
+				if !slices.Equal(sim.abandoned, silent) {
+					t.Errorf("%s: %q abandoned the address, want %q", what, sim.abandoned, silent)
 				}
-				l.abandoned = nil
+				sim.abandoned = nil
 			})
 			set(before, func() { before.partitioned, before.frozen, before.servesErr, before.linkDown = false, false, nil, nil })
 			time.Sleep(10 * time.Second)
 		}
-		moves("its servers are down", 300*time.Millisecond, func(m *machine) { m.servesErr = errors.New("no server is up") })
-		moves("cut off from the store", 900*time.Millisecond, func(m *machine) { m.partitioned = true })
-		moves("its link is down", 900*time.Millisecond, func(m *machine) { m.linkDown = errors.New("no carrier") })
-		moves("frozen", 900*time.Millisecond, func(m *machine) { m.frozen = true })
+		expectMove("its backends are down", 300*time.Millisecond, func(m *machine) { m.servesErr = errors.New("no backend is up") })
+		expectMove("cut off from the store", 900*time.Millisecond, func(m *machine) { m.partitioned = true })
+		expectMove("its link is down", 900*time.Millisecond, func(m *machine) { m.linkDown = errors.New("no carrier") })
+		expectMove("frozen", 900*time.Millisecond, func(m *machine) { m.frozen = true })
 	})
 }
 
@@ -326,18 +329,18 @@ func TestAddressMoves(t *testing.T) {
 func TestNeverTwoHolders(t *testing.T) {
 	for seed := range uint64(testkit.Cases(3, 200)) {
 		testkit.Simulate(t, func(t *testing.T) {
-			ctx, end := context.WithCancel(t.Context())
+			ctx, cancel := context.WithCancel(t.Context())
 			defer time.Sleep(time.Minute)
-			defer end()
-			l := newSimulation(t, seed)
+			defer cancel()
+			sim := newSimulation(t, seed)
 			var all []*machine
 			for i := range 3 {
-				all = append(all, l.start(ctx, fmt.Sprintf("h%d", i)))
+				all = append(all, sim.start(ctx, fmt.Sprintf("h%d", i)))
 			}
 			faults := rand.New(rand.NewPCG(seed, 2))
 			for range 300 {
 				time.Sleep(time.Duration(faults.Int64N(int64(800 * time.Millisecond))))
-				l.mu.Lock()
+				sim.mu.Lock()
 				m := all[faults.IntN(len(all))]
 				switch faults.IntN(6) {
 				case 0:
@@ -345,22 +348,26 @@ func TestNeverTwoHolders(t *testing.T) {
 				case 1:
 					m.frozen = !m.frozen
 				case 2:
-					m.slow = time.Duration(faults.Int64N(int64(time.Second)))
+					m.maxJitter = time.Duration(faults.Int64N(int64(time.Second)))
 				case 3:
-					m.servesErr = map[bool]error{true: nil, false: errCut}[m.servesErr != nil]
+					if m.servesErr == nil {
+						m.servesErr = errPartitioned
+					} else {
+						m.servesErr = nil
+					}
 				default:
-					m.partitioned, m.frozen, m.slow, m.servesErr = false, false, 0, nil
+					m.partitioned, m.frozen, m.maxJitter, m.servesErr = false, false, 0, nil
 				}
-				l.mu.Unlock()
+				sim.mu.Unlock()
 			}
-			l.mu.Lock()
+			sim.mu.Lock()
 			for _, m := range all {
-				m.partitioned, m.frozen, m.slow, m.servesErr = false, false, 0, nil
+				m.partitioned, m.frozen, m.maxJitter, m.servesErr = false, false, 0, nil
 			}
-			l.mu.Unlock()
-			l.timeUntil(func() bool { return l.holder() != "" })
-			if len(l.moves) < 5 {
-				t.Errorf("seed %d: it moved %d times only", seed, len(l.moves))
+			sim.mu.Unlock()
+			sim.timeUntil(func() bool { return sim.holder() != "" })
+			if len(sim.moves) < 5 {
+				t.Errorf("seed %d: it moved %d times only", seed, len(sim.moves))
 			}
 		})
 	}
@@ -387,9 +394,9 @@ func (l *syncLog) String() string {
 // The reason why an address cannot be taken is logged once, and only if the problem lasts.
 func TestReasonIsLogged(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		ctx, end := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
-		defer end()
+		defer cancel()
 		var log syncLog
 		m := newSimulation(t, 1).machine("h1")
 		m.kernelErr = errors.New("the interface has gone")
@@ -410,74 +417,74 @@ func TestReasonIsLogged(t *testing.T) {
 // Addresses spread over the machines, also over one that starts later.
 func TestAddressesSpread(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		ctx, end := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
-		defer end()
-		l := newSimulation(t, 1)
+		defer cancel()
+		sim := newSimulation(t, 1)
 		for i, want := range []string{"map[h0:6]", "map[h0:3 h1:3]", "map[h0:2 h1:2 h2:2]"} {
-			go func() { _ = l.machine(fmt.Sprint("h", i)).keeper(6, slog.New(slog.DiscardHandler)).Run(ctx) }()
+			go func() { _ = sim.machine(fmt.Sprint("h", i)).keeper(6, slog.New(slog.DiscardHandler)).Run(ctx) }()
 			time.Sleep(time.Minute)
-			if got := fmt.Sprint(l.counts()); got != want {
+			if got := fmt.Sprint(sim.counts()); got != want {
 				t.Errorf("after the start of h%d: %s, want %s", i, got, want)
 			}
 		}
-		if len(l.moves) != 11 {
-			t.Errorf("moves: %v", l.moves)
+		if len(sim.moves) != 11 {
+			t.Errorf("moves: %v", sim.moves)
 		}
 	})
 }
 
 // An address that a rival uses is left to the rival, which is logged once, and is taken when it
 // becomes free.
-func TestForeignMachineKeepsAddress(t *testing.T) {
+func TestRivalKeepsAddress(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		ctx, end := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
-		defer end()
+		defer cancel()
 		var log syncLog
-		l := newSimulation(t, 1)
-		foreign := func(mac string) { l.mu.Lock(); l.foreign = Claim{From: mac, Verified: mac != ""}; l.mu.Unlock() }
+		sim := newSimulation(t, 1)
+		setRival := func(mac string) { sim.mu.Lock(); sim.foreign = Claim{From: mac, Verified: mac != ""}; sim.mu.Unlock() }
 		const mac = "02:00:00:00:00:01"
-		foreign(mac)
-		k := l.machine("h1").keeper(1, slog.New(slog.NewTextHandler(&log, nil)))
+		setRival(mac)
+		k := sim.machine("h1").keeper(1, slog.New(slog.NewTextHandler(&log, nil)))
 		go func() { _ = k.Run(ctx) }()
 		time.Sleep(time.Minute)
-		check := func(what, holder string, told int) {
+		check := func(what, holder string, wantLogged int) {
 			t.Helper()
-			if h := l.holder(); h != holder {
+			if h := sim.holder(); h != holder {
 				t.Errorf("%s: %q has it", what, h)
 			}
-			if n := strings.Count(log.String(), mac); n != told {
+			if n := strings.Count(log.String(), mac); n != wantLogged {
 				t.Errorf("%s: logged %d times\n%s", what, n, &log)
 			}
 		}
-		check("it was there first", "", 1)
-		foreign("")
+		check("the rival was there first", "", 1)
+		setRival("")
 		time.Sleep(2 * time.Second)
-		check("it has gone", "h1", 1)
-		foreign(mac)
+		check("the rival has gone", "h1", 1)
+		setRival(mac)
 		time.Sleep(time.Minute)
-		check("it came later", "", 2)
+		check("the rival came later", "", 2)
 	})
 }
 
 // A switch with ARP suppression answers for the last holder. That neither delays nor ends a tenure.
 func TestUnverifiedClaimIsNoRival(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		ctx, end := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
-		defer end()
-		l := newSimulation(t, 1)
-		l.foreign = Claim{From: "02:00:00:00:00:01"}
-		m := l.start(ctx, "h1")
-		if took := l.timeUntil(func() bool { return l.holder() == "h1" }); took > 100*time.Millisecond {
+		defer cancel()
+		sim := newSimulation(t, 1)
+		sim.foreign = Claim{From: "02:00:00:00:00:01"}
+		m := sim.start(ctx, "h1")
+		if took := sim.timeUntil(func() bool { return sim.holder() == "h1" }); took > 100*time.Millisecond {
 			t.Errorf("the address was taken after %s", took)
 		}
 		time.Sleep(2 * time.Minute)
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if len(l.moves) != 1 {
-			t.Errorf("moves: %v", l.moves)
+		sim.mu.Lock()
+		defer sim.mu.Unlock()
+		if len(sim.moves) != 1 {
+			t.Errorf("moves: %v", sim.moves)
 		}
 		if want := int(2 * time.Minute / defendInterval); m.announcements < want {
 			t.Errorf("%d announcements, want one after each of the %d claims", m.announcements, want)
@@ -492,22 +499,22 @@ func TestSlowStore(t *testing.T) {
 		400 * time.Millisecond: 2200 * time.Millisecond,
 	} {
 		testkit.Simulate(t, func(t *testing.T) {
-			ctx, end := context.WithCancel(t.Context())
+			ctx, cancel := context.WithCancel(t.Context())
 			defer time.Sleep(time.Minute)
-			defer end()
-			l := newSimulation(t, 1)
-			h1 := l.start(ctx, "h1")
-			l.timeUntil(func() bool { return l.holder() == "h1" })
-			h2 := l.start(ctx, "h2")
-			l.change(func() { h1.latency, h2.latency = roundTrip/2, roundTrip/2 })
+			defer cancel()
+			sim := newSimulation(t, 1)
+			h1 := sim.start(ctx, "h1")
+			sim.timeUntil(func() bool { return sim.holder() == "h1" })
+			h2 := sim.start(ctx, "h2")
+			sim.withLock(func() { h1.latency, h2.latency = roundTrip/2, roundTrip/2 })
 			time.Sleep(time.Minute)
-			l.change(func() {
-				if len(l.moves) != 1 {
-					t.Errorf("round trip %s: moves: %v", roundTrip, l.moves)
+			sim.withLock(func() {
+				if len(sim.moves) != 1 {
+					t.Errorf("round trip %s: moves: %v", roundTrip, sim.moves)
 				}
 				h1.partitioned = true
 			})
-			if took := l.timeUntil(func() bool { return l.holder() == "h2" }); took > failover {
+			if took := sim.timeUntil(func() bool { return sim.holder() == "h2" }); took > failover {
 				t.Errorf("round trip %s: failover after %s", roundTrip, took)
 			}
 		})

@@ -16,7 +16,8 @@ const KeyPrefix = "/pingd/vip/"
 const wishSuffix = "/wish"
 
 // Lease is the value of a lease in the store. The holder changes it with every renewal. A machine
-// that has seen the same value for WaitMS may replace it, so no two clocks are ever compared.
+// that has seen the same value for WaitMS milliseconds may replace it, so no two clocks are ever
+// compared.
 type Lease struct {
 	Holder string    `json:"holder,omitempty"` // empty if the address is free
 	Run    string    `json:"run,omitempty"`    // random; distinguishes this tenure from earlier ones of the same holder
@@ -37,9 +38,10 @@ type Lease struct {
 	Notified string `json:"notified,omitempty"`
 }
 
-// stuck reports whether the holder fails to move the address to itself in the cloud. If the cloud
-// still sends packets to the holder, handing the address over could only make things worse.
-func (l *Lease) stuck() bool {
+// notifyIsStuck reports whether the holder fails to move the address to itself in the cloud. It is
+// false if the cloud still sends packets to the holder, because handing the address over could then
+// only make things worse.
+func (l *Lease) notifyIsStuck() bool {
 	return l.Pending && l.NotifyError != "" && l.Notified != l.Holder
 }
 

@@ -22,8 +22,8 @@ const (
 	// obsoleteGrace is how long a call may continue after the state that it reports has ended. A
 	// late call for "held" would take the address away from the next holder.
 	obsoleteGrace = time.Second
-	// notifyHandOver is how long the holder tries before it lets another machine try.
-	notifyHandOver = 30 * time.Second
+	// notifyGiveUpTime is how long the holder retries before it lets another machine try.
+	notifyGiveUpTime = 30 * time.Second
 	// lastNotifyTime is how long a stopping process waits for its last calls.
 	lastNotifyTime = 5 * time.Second
 )
@@ -63,7 +63,7 @@ type notifyState struct {
 	held  bool
 	done  bool
 	since time.Time
-	err   error // why it is not done, if that is a fault
+	err   error // why it is not done, or nil if it merely has not finished yet
 }
 
 // set begins a new state.
@@ -101,8 +101,8 @@ func (n *notifier) failedWithin(d time.Duration) bool {
 	return time.Since(n.heldFailed) < d
 }
 
-// run reports states until stopping is closed, and then makes one attempt for the last state. The
-// end of ctx cancels a call.
+// run reports states until stopping is closed, and then makes one attempt for the last state.
+// Cancelling ctx cancels a call in progress.
 func (n *notifier) run(ctx context.Context, stopping <-chan struct{}) {
 	var previous *notification
 	for stopped := false; !stopped; {

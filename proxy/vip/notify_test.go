@@ -26,15 +26,15 @@ type cloudMachine struct {
 	running  bool
 }
 
-func (l *simulation) startInCloud(name string, apiErr error) *cloudMachine {
-	m := &cloudMachine{machine: l.machine(name), apiErr: apiErr}
+func (sim *simulation) startInCloud(name string, apiErr error) *cloudMachine {
+	m := &cloudMachine{machine: sim.machine(name), apiErr: apiErr}
 	began := time.Now()
 	cfg := m.machine.keeper(1, slog.New(slog.DiscardHandler)).cfg
 	cfg.Notify = func(ctx context.Context, _ Address, held bool) (err error) {
 		var hangs bool
-		l.change(func() {
+		sim.withLock(func() {
 			if m.running {
-				l.t.Errorf("%s: two calls at once", name)
+				sim.t.Errorf("%s: two calls at once", name)
 			}
 			m.running, hangs, err = true, m.apiHangs, m.apiErr
 			m.calls = append(m.calls, fmt.Sprint(StateName(held), " ", time.Since(began).Round(500*time.Millisecond)))
@@ -43,10 +43,10 @@ func (l *simulation) startInCloud(name string, apiErr error) *cloudMachine {
 			<-ctx.Done()
 			err = context.Cause(ctx)
 		}
-		l.change(func() {
+		sim.withLock(func() {
 			m.running = false
 			if held && err == nil {
-				l.cloud = name
+				sim.cloud = name
 			}
 		})
 		return err
@@ -74,13 +74,13 @@ var errAPI = errors.New("exit status 1\noutput: token=secret")
 
 func TestNotifyIsRetriedUntilItSucceeds(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		l := newSimulation(t, 1)
-		m := l.startInCloud("h1", errAPI)
+		sim := newSimulation(t, 1)
+		m := sim.startInCloud("h1", errAPI)
 		time.Sleep(40 * time.Second)
 		if lease := m.status().Lease; !lease.Pending || lease.NotifyError != "--vip-notify failed on h1: exit status 1" {
 			t.Errorf("while it fails: %+v", lease)
 		}
-		l.change(func() { m.apiErr = nil })
+		sim.withLock(func() { m.apiErr = nil })
 		time.Sleep(time.Minute)
 		if lease := m.status().Lease; lease.Pending || lease.NotifyError != "" {
 			t.Errorf("after it succeeded: %+v", lease)
@@ -92,9 +92,9 @@ func TestNotifyIsRetriedUntilItSucceeds(t *testing.T) {
 
 func TestHangingNotify(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		l := newSimulation(t, 1)
-		m := l.startInCloud("h1", nil)
-		l.change(func() { m.apiHangs = true })
+		sim := newSimulation(t, 1)
+		m := sim.startInCloud("h1", nil)
+		sim.withLock(func() { m.apiHangs = true })
 		time.Sleep(time.Second)
 		if lease := m.status().Lease; !lease.Pending || lease.NotifyError != "" {
 			t.Errorf("after a second: %+v", lease)
@@ -105,7 +105,7 @@ func TestHangingNotify(t *testing.T) {
 		}
 		time.Sleep(50 * time.Second)
 		// The second call is cancelled, so that it cannot take the address from the next holder.
-		l.change(func() { m.servesErr = errors.New("no backend is up") })
+		sim.withLock(func() { m.servesErr = errors.New("no backend is up") })
 		time.Sleep(2 * time.Second)
 		began := time.Now()
 		m.stop()
@@ -118,16 +118,16 @@ func TestHangingNotify(t *testing.T) {
 
 func TestFailedReleaseIsRetriedUntilTheAddressReturns(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		l := newSimulation(t, 1)
-		m := l.startInCloud("h1", nil)
+		sim := newSimulation(t, 1)
+		m := sim.startInCloud("h1", nil)
 		defer m.stop()
 		time.Sleep(10 * time.Second)
-		l.change(func() { m.servesErr, m.apiErr = errors.New("no backend is up"), errAPI })
+		sim.withLock(func() { m.servesErr, m.apiErr = errors.New("no backend is up"), errAPI })
 		time.Sleep(3 * time.Second)
 		if got := m.status().ReleaseError; got != "--vip-notify failed on h1: exit status 1" {
 			t.Errorf("ReleaseError is %q", got)
 		}
-		l.change(func() { m.servesErr, m.apiErr = nil, nil })
+		sim.withLock(func() { m.servesErr, m.apiErr = nil, nil })
 		time.Sleep(time.Minute)
 		if status := m.status(); status.ReleaseError != "" || status.Lease.Pending {
 			t.Errorf("%+v", status)
@@ -138,30 +138,31 @@ func TestFailedReleaseIsRetriedUntilTheAddressReturns(t *testing.T) {
 
 func TestLastingNotifyFailureHandsTheAddressOver(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		l := newSimulation(t, 1)
-		h1 := l.startInCloud("h1", errAPI)
+		sim := newSimulation(t, 1)
+		h1 := sim.startInCloud("h1", errAPI)
 		defer h1.stop()
-		l.timeUntil(func() bool { return l.holder() == "h1" })
-		h2 := l.startInCloud("h2", nil)
+		sim.timeUntil(func() bool { return sim.holder() == "h1" })
+		h2 := sim.startInCloud("h2", nil)
 		defer h2.stop()
-		if took := l.timeUntil(func() bool { return l.holder() == "h2" }); took < notifyHandOver-time.Second || took > notifyHandOver+time.Second {
+		took := sim.timeUntil(func() bool { return sim.holder() == "h2" })
+		if took < notifyGiveUpTime-time.Second || took > notifyGiveUpTime+time.Second {
 			t.Errorf("handed over after %s", took)
 		}
 		time.Sleep(time.Second)
-		l.change(func() {
-			if l.cloud != "h2" {
-				t.Errorf("the cloud sends packets to %q", l.cloud)
+		sim.withLock(func() {
+			if sim.cloud != "h2" {
+				t.Errorf("the cloud sends packets to %q", sim.cloud)
 			}
 		})
 
 		// Now the API fails for everyone. Once the address is back where the cloud sends packets, it stays.
-		l.change(func() { h2.apiErr, h2.servesErr = errAPI, errors.New("no backend is up") })
-		l.timeUntil(func() bool { return l.holder() == "h1" })
-		l.change(func() { h2.servesErr = nil })
+		sim.withLock(func() { h2.apiErr, h2.servesErr = errAPI, errors.New("no backend is up") })
+		sim.timeUntil(func() bool { return sim.holder() == "h1" })
+		sim.withLock(func() { h2.servesErr = nil })
 		time.Sleep(3 * time.Minute)
-		l.change(func() {
-			if want := []string{"h1", "h2", "h1", "h2"}; !slices.Equal(l.moves, want) {
-				t.Errorf("moves: %v, want %v", l.moves, want)
+		sim.withLock(func() {
+			if want := []string{"h1", "h2", "h1", "h2"}; !slices.Equal(sim.moves, want) {
+				t.Errorf("moves: %v, want %v", sim.moves, want)
 			}
 		})
 		if lease := h1.status().Lease; !lease.Pending || lease.NotifyError == "" {

@@ -22,48 +22,48 @@ const rulePriority = 32765
 // network through a router. The route is therefore in a table of its own, which a policy rule
 // selects only for packets from the virtual address. Both are added again at every renewal, because
 // a restart of the interface deletes the route, and network managers delete unknown rules.
-func (p *hostAddress) updateRoute(configs *addressConfigs) error {
-	if p.IsSingleIP() || p.device.Index == loopbackIndex || configs.hasNetwork(p.device.Index) {
-		return p.removeRoute()
+func (addr *hostAddress) updateRoute(configs *addressConfigs) error {
+	if addr.IsSingleIP() || addr.device.Index == loopbackIndex || configs.hasNetwork(addr.device.Index) {
+		return addr.removeRoute()
 	}
-	p.mayHaveRoute = true
-	route := p.networkRoute()
-	if p.moved {
+	addr.mayHaveRoute = true
+	route := addr.networkRoute()
+	if addr.moved {
 		_ = netlink.RouteDel(route) // there may be a route through the previous interface
 	}
-	route.LinkIndex = p.device.Index
+	route.LinkIndex = addr.device.Index
 	if err := netlink.RouteAdd(route); err != nil && !errors.Is(err, unix.EEXIST) {
-		return fmt.Errorf("add a route to %s through %s: %w", p.Masked(), p.device.Name, err)
+		return fmt.Errorf("add a route to %s through %s: %w", addr.Masked(), addr.device.Name, err)
 	}
-	if err := netlink.RuleAdd(p.policyRule()); err != nil && !errors.Is(err, unix.EEXIST) {
-		return fmt.Errorf("add a routing rule for %s: %w\nhint: use a kernel with policy routing, or give %s an address of its own in %s", p.Addr(), err, p.device.Name, p.Masked())
+	if err := netlink.RuleAdd(addr.policyRule()); err != nil && !errors.Is(err, unix.EEXIST) {
+		return fmt.Errorf("add a routing rule for %s: %w\nhint: use a kernel with policy routing, or give %s an address of its own in %s", addr.Addr(), err, addr.device.Name, addr.Masked())
 	}
 	return nil
 }
 
 // removeRoute removes what updateRoute has added, in this process or in a killed one.
-func (p *hostAddress) removeRoute() error {
-	if !p.mayHaveRoute {
+func (addr *hostAddress) removeRoute() error {
+	if !addr.mayHaveRoute {
 		return nil
 	}
-	for _, err := range []error{netlink.RuleDel(p.policyRule()), netlink.RouteDel(p.networkRoute())} {
+	for _, err := range []error{netlink.RuleDel(addr.policyRule()), netlink.RouteDel(addr.networkRoute())} {
 		if err != nil && !isAny(err, unix.ENOENT, unix.ESRCH, unix.EOPNOTSUPP, unix.EAFNOSUPPORT) {
-			return fmt.Errorf("remove the route of %s: %w", p.Addr(), err)
+			return fmt.Errorf("remove the route of %s: %w", addr.Addr(), err)
 		}
 	}
-	p.mayHaveRoute = false
+	addr.mayHaveRoute = false
 	return nil
 }
 
-func (p *hostAddress) networkRoute() *netlink.Route {
-	return &netlink.Route{Table: routeTable(p.Addr()), Dst: ipNet(p.Masked().Addr(), p.Bits()), Scope: netlink.SCOPE_LINK}
+func (addr *hostAddress) networkRoute() *netlink.Route {
+	return &netlink.Route{Table: routeTable(addr.Addr()), Dst: ipNet(addr.Masked().Addr(), addr.Bits()), Scope: netlink.SCOPE_LINK}
 }
 
-func (p *hostAddress) policyRule() *netlink.Rule {
+func (addr *hostAddress) policyRule() *netlink.Rule {
 	rule := netlink.NewRule()
 	rule.Priority = rulePriority
-	rule.Src = ipNet(p.Addr(), p.Addr().BitLen())
-	rule.Table = routeTable(p.Addr())
+	rule.Src = ipNet(addr.Addr(), addr.Addr().BitLen())
+	rule.Table = routeTable(addr.Addr())
 	return rule
 }
 

@@ -48,12 +48,12 @@ type tenure struct {
 	key      string
 	observed *observedLease
 
-	lease     Lease
-	stored    string        // the value that this machine believes to be in the store
-	writing   string        // the value that is being written, or empty
-	asked     time.Time     // the first attempt to write it, which may already have succeeded
-	replyTime time.Duration // the allowance for the store's reply
-	expires   time.Time     // when the lease of the latest request ends
+	lease      Lease
+	stored     string        // the value that this machine believes to be in the store
+	writing    string        // the value that is being written, or empty
+	writeBegan time.Time     // time of the first attempt to write it, which may already have succeeded
+	replyTime  time.Duration // the allowance for the store's reply
+	expires    time.Time     // when the lease of the latest request ends
 
 	activeUntil   time.Time // the address answers until then at most; zero if it is not configured here
 	announced     int       // number of announcements so far
@@ -66,10 +66,10 @@ type tenure struct {
 // hold takes the lease, whose current value is old. It keeps the address until the lease is lost,
 // this machine cannot serve, another machine should have it, or ctx is done. It returns an error if
 // it could not take, renew or use the lease.
-func (k *Keeper) hold(ctx context.Context, a Address, s *observedLease, old string) error {
+func (k *Keeper) hold(ctx context.Context, a Address, observed *observedLease, old string) error {
 	before := ParseLease(old)
-	t := &tenure{Keeper: k, address: a, key: KeyPrefix + a.Addr().String(), observed: s, stored: old, replyTime: replyTimes[0]}
-	t.recentlyHeld = s.recentlyInUse()
+	t := &tenure{Keeper: k, address: a, key: KeyPrefix + a.Addr().String(), observed: observed, stored: old, replyTime: replyTimes[0]}
+	t.recentlyHeld = observed.recentlyInUse()
 	t.lease = Lease{Holder: k.cfg.Name, Run: fmt.Sprintf("%x", rand.Uint64()), Since: time.Now().Round(time.Millisecond), Why: before.Why}
 	if k.cfg.Notify != nil {
 		t.lease.NotifyError, t.lease.Notified = before.NotifyError, before.Notified
@@ -85,10 +85,10 @@ func (k *Keeper) hold(ctx context.Context, a Address, s *observedLease, old stri
 		began := time.Now()
 		ours, err := t.renew(ctx)
 		if err == nil && !ours {
-			if t.lease.N == 1 {
+			if t.lease.N == 1 { // this machine never got the lease
 				return errTaken
 			}
-			t.end(ctx, errTaken)
+			t.release(ctx, errTaken)
 			return nil
 		}
 		if err == nil && abandoned {
@@ -100,26 +100,26 @@ func (k *Keeper) hold(ctx context.Context, a Address, s *observedLease, old stri
 			if errors.Is(err, ErrLate) {
 				began, err = time.Time{}, nil // renew again at once
 			} else if err != nil {
-				t.end(ctx, err)
+				t.release(ctx, err)
 				return err
 			}
 		}
 		if err != nil && time.Now().After(t.activeUntil) {
-			t.end(ctx, fmt.Errorf("the lease could not be renewed in time: %w", err))
+			t.release(ctx, fmt.Errorf("the lease could not be renewed in time: %w", err))
 			return err
 		}
 		backoff.Sleep(ctx, renewInterval-time.Since(began))
 		if ctx.Err() != nil {
-			t.end(ctx, errors.New("pingd stops"))
+			t.release(ctx, errors.New("pingd stops"))
 			return nil
 		}
 		if err := k.cfg.Serves(); err != nil {
-			t.end(ctx, err)
+			t.release(ctx, err)
 			return nil
 		}
 		if to, why := t.successor(); to != "" {
 			t.lease.For = to
-			t.end(ctx, why)
+			t.release(ctx, why)
 			return nil
 		}
 	}
@@ -131,9 +131,10 @@ func (t *tenure) successor() (name string, why error) {
 	if wish == "" || wish == t.cfg.Name {
 		return "", nil
 	}
-	if t.lease.stuck() {
-		if state := t.notifiers[t.address].state(); state.held && !state.done && time.Since(state.since) >= notifyHandOver {
-			return wish, fmt.Errorf("its --vip-notify did not succeed for %.0f s", notifyHandOver.Seconds())
+	if t.lease.notifyIsStuck() {
+		state := t.notifiers[t.address].state()
+		if state.held && !state.done && time.Since(state.since) >= notifyGiveUpTime {
+			return wish, fmt.Errorf("its --vip-notify did not succeed for %.0f s", notifyGiveUpTime.Seconds())
 		}
 	}
 	if n := t.countHeld(); n[t.cfg.Name] >= n[wish]+2 {
@@ -164,25 +165,25 @@ func (t *tenure) renew(ctx context.Context) (ours bool, err error) {
 	if t.writing == "" {
 		t.lease.N++
 		t.recordNotify()
-		t.lease.WaitMS = (t.replyTime + t.cfg.Network.Lasts() + leaseMargin).Milliseconds()
-		if err := t.cfg.Network.Ask(t.address, t.replyTime); err != nil {
+		t.lease.WaitMS = (t.replyTime + t.cfg.Network.MaxActiveTime() + leaseMargin).Milliseconds()
+		if err := t.cfg.Network.BeginRenewal(t.address, t.replyTime); err != nil {
 			return false, err
 		}
-		t.writing, t.asked = t.lease.String(), time.Now()
-		t.expires = t.asked.Add(t.lease.Wait())
+		t.writing, t.writeBegan = t.lease.String(), time.Now()
+		t.expires = t.writeBegan.Add(t.lease.Wait())
 	}
 	ctx, cancel := context.WithTimeout(ctx, swapTimeout)
 	defer cancel()
-	now, err := t.cfg.Store.Swap(ctx, t.key, t.stored, t.writing)
+	current, err := t.cfg.Store.Swap(ctx, t.key, t.stored, t.writing)
 	if err != nil {
 		return false, err
 	}
-	if now != t.writing {
-		t.observed.advance(t.stored, now)
+	if current != t.writing {
+		t.observed.advance(t.stored, current)
 		return false, nil
 	}
 	t.stored, t.writing = t.writing, ""
-	t.replyTime = chooseReplyTime(time.Since(t.asked))
+	t.replyTime = chooseReplyTime(time.Since(t.writeBegan))
 	return true, nil
 }
 
@@ -200,7 +201,7 @@ func (t *tenure) activate(ctx context.Context) error {
 		t.cfg.Log.Info("no other machine uses the virtual address any more", "address", t.address)
 		t.lease.Rival = ""
 	}
-	fresh, err := t.cfg.Network.Set(t.address)
+	fresh, err := t.cfg.Network.Activate(t.address)
 	if err != nil {
 		return err
 	}
@@ -251,8 +252,8 @@ func (t *tenure) withdraw() {
 	t.setHeld(t.address, false)
 }
 
-// end removes the address and releases the lease, so that another machine can take it at once.
-func (t *tenure) end(ctx context.Context, why error) {
+// release removes the address and frees the lease, so that another machine can take it at once.
+func (t *tenure) release(ctx context.Context, why error) {
 	if !t.activeUntil.IsZero() {
 		t.cfg.Log.Info("this machine gives up a virtual address", "address", t.address, "why", why)
 	}
