@@ -68,8 +68,7 @@ type loop struct {
 	lastSweep        rawconn.Instant
 	emptyWaits       int // consecutive raw waits that returned no event
 
-	// client connections, including those still in the mailbox
-	clients atomic.Int64
+	clients atomic.Int64 // client connections, including those still in the mailbox
 	mail    mailbox
 }
 

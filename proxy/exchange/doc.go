@@ -32,13 +32,15 @@
 //	                NoBackend, or Expired in the queue        flushing
 //	retryPause      Expired                                   picking
 //	connecting      Connected                                 forwarding
-//	connecting,     the attempt fails, and is retried         picking
-//	forwarding      the attempt fails, and is not retried     flushing
-//	forwarding      the response is complete or truncated     flushing
+//	                the attempt fails, and is retried         picking
+//	                the attempt fails, and is not retried     flushing
+//	forwarding      the attempt fails                         as for connecting
+//	                the response is complete or truncated     flushing
 //	                a 101 response                            tunneling
 //	sendingFile     FileSent for the last byte                flushing
-//	flushing,       Finished, and the connection is kept      idle, or readingHeaders if the
-//	tunneling                                                 next request has already arrived
+//	tunneling       TunnelEnded, then Finished                done
+//	flushing        Finished, and the connection is kept      idle, or readingHeaders if the
+//	                                                          next request has already arrived
 //	                Finished, and the client may still send   lingering
 //	                Finished otherwise                        done
 //	lingering       ClientEnded, Expired, or too much data    done

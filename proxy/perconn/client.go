@@ -55,7 +55,8 @@ func newClient(e *Engine, conn net.Conn, early []byte, on *exchange.Listener) *c
 
 // setAddr sets the address that the client connects from.
 func (c *client) setAddr(a net.Addr) {
-	if c.from = addrPort(a); c.from.IsValid() {
+	c.from = addrPort(a)
+	if c.from.IsValid() {
 		c.ip = c.from.Addr().AppendTo(nil)
 		c.trusted = c.e.cfg.Trusts(c.from.Addr())
 	}
