@@ -39,8 +39,8 @@ type outcome struct {
 }
 
 // batcher groups waiting visits into calls to the Incrementer. It makes one call at a time, so the
-// slower the store is, the more visits share the next call. Two concurrent calls were measured
-// against three stores: the batches were half as large, and throughput was 20 % lower with 50
+// slower the store is, the more visits share the next call. Concurrent calls do not help. Measured
+// against a three-node store, two of them halved the batches, and throughput was 20 % lower with 50
 // clients and the same with 200.
 //
 // A separate goroutine delivers the results, so that the next call does not wait for the responses

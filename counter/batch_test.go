@@ -15,25 +15,25 @@ func noObserver(int, time.Duration, error) {}
 // channelVisitor is a visitor that receives its outcome through a channel.
 type channelVisitor struct {
 	*visit
-	outcome chan outcome // holds one
+	outcome chan outcome // has a buffer of one
 }
 
 func (w *channelVisitor) done(_ *visit, o outcome, _ time.Time) { w.outcome <- o }
 
 func (w *channelVisitor) flush() {}
 
-func visitOf(token string, patience time.Duration) *channelVisitor {
+func newTestVisit(token string, timeout time.Duration) *channelVisitor {
 	w := &channelVisitor{outcome: make(chan outcome, 1)}
-	w.visit = &visit{token: token, deadline: time.Now().Add(patience), visitor: w}
+	w.visit = &visit{token: token, deadline: time.Now().Add(timeout), visitor: w}
 	return w
 }
 
 // All visits that wait during a call go into the next one.
 func TestWaitingVisitsShareACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var inFlight, most atomic.Int32
+		var inFlight, maxInFlight atomic.Int32
 		store := &memoryStore{before: func(context.Context, []string) error {
-			most.Store(max(most.Load(), inFlight.Add(1)))
+			maxInFlight.Store(max(maxInFlight.Load(), inFlight.Add(1)))
 			time.Sleep(10 * time.Millisecond) // fake time: how long a commit takes
 			inFlight.Add(-1)
 			return nil
@@ -42,18 +42,18 @@ func TestWaitingVisitsShareACall(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		go b.run(ctx)
 		var visits []*channelVisitor
-		join := func(n int) {
+		addVisits := func(n int) {
 			for range n {
-				v := visitOf(fmt.Sprint(len(visits)), time.Second)
+				v := newTestVisit(fmt.Sprint(len(visits)), time.Second)
 				visits = append(visits, v)
 				if _, err := b.add(v.visit); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		join(1)
+		addVisits(1)
 		synctest.Wait() // its call is in flight
-		join(100)
+		addVisits(100)
 		start := time.Now()
 		for i, v := range visits {
 			if o := <-v.outcome; o.err != nil || o.number != int64(i+1) {
@@ -63,8 +63,8 @@ func TestWaitingVisitsShareACall(t *testing.T) {
 		if took := time.Since(start); took != 20*time.Millisecond {
 			t.Errorf("101 visits took %v, want two calls of 10 ms", took)
 		}
-		if n := store.batches(); n != 2 || most.Load() != 1 {
-			t.Errorf("%d calls, %d at the same time", n, most.Load())
+		if n := store.batches(); n != 2 || maxInFlight.Load() != 1 {
+			t.Errorf("%d calls, %d at the same time", n, maxInFlight.Load())
 		}
 		cancel()
 		<-b.finished
@@ -77,12 +77,12 @@ func TestBatchesAreBounded(t *testing.T) {
 		b := newBatcher(store, "hits", 10, 4, noObserver)
 		var visits []*channelVisitor
 		for i := range 10 {
-			visits = append(visits, visitOf(fmt.Sprint(i), time.Second))
+			visits = append(visits, newTestVisit(fmt.Sprint(i), time.Second))
 			if _, err := b.add(visits[i].visit); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if _, err := b.add(visitOf("x", time.Second).visit); !errors.Is(err, errFull) {
+		if _, err := b.add(newTestVisit("x", time.Second).visit); !errors.Is(err, errFull) {
 			t.Errorf("eleventh visit: %v", err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -99,21 +99,21 @@ func TestBatchesAreBounded(t *testing.T) {
 				t.Errorf("call %d carried %d visits, want %d", i, got, want)
 			}
 		}
-		if _, err := b.add(visitOf("late", time.Second).visit); !errors.Is(err, errStopped) {
-			t.Errorf("visit after the end: %v", err)
+		if _, err := b.add(newTestVisit("late", time.Second).visit); !errors.Is(err, errStopped) {
+			t.Errorf("visit after the batcher has stopped: %v", err)
 		}
 	})
 }
 
 // A call may take until the latest deadline of its visits.
-func TestCallEndsWithItsLastVisitor(t *testing.T) {
+func TestCallLastsUntilLatestDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &memoryStore{before: func(ctx context.Context, _ []string) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}}
 		b := newBatcher(store, "hits", 10, 10, noObserver)
-		short, long := visitOf("a", time.Second), visitOf("b", 3*time.Second)
+		short, long := newTestVisit("a", time.Second), newTestVisit("b", 3*time.Second)
 		for _, v := range []*channelVisitor{short, long} {
 			if _, err := b.add(v.visit); err != nil {
 				t.Fatal(err)
@@ -139,16 +139,16 @@ func TestWithdraw(t *testing.T) {
 		b := newBatcher(store, "hits", 10, 10, noObserver)
 		ctx, cancel := context.WithCancel(t.Context())
 		go b.run(ctx)
-		sent, waiting, stays := visitOf("a", time.Second), visitOf("b", time.Second), visitOf("c", time.Second)
+		sent, waiting, stays := newTestVisit("a", time.Second), newTestVisit("b", time.Second), newTestVisit("c", time.Second)
 		_, _ = b.add(sent.visit)
 		synctest.Wait()
 		_, _ = b.add(waiting.visit)
 		_, _ = b.add(stays.visit)
 		if b.withdraw(sent.visit) {
-			t.Error("a visit on its way was withdrawn")
+			t.Error("a visit in flight was withdrawn")
 		}
 		if !b.withdraw(waiting.visit) || b.withdraw(waiting.visit) {
-			t.Error("a waiting visit can be withdrawn once")
+			t.Error("withdrawing a waiting visit must succeed exactly once")
 		}
 		close(release)
 		if o := <-stays.outcome; o.number != 2 {
@@ -157,7 +157,7 @@ func TestWithdraw(t *testing.T) {
 		cancel()
 		<-b.finished
 		if b.size() != 0 {
-			t.Errorf("%d visits wait after the end", b.size())
+			t.Errorf("%d visits wait after the batcher has stopped", b.size())
 		}
 	})
 }
@@ -168,13 +168,13 @@ func TestStopFailsWaitingVisits(t *testing.T) {
 		b := newBatcher(store, "hits", 10, 1, noObserver)
 		ctx, cancel := context.WithCancel(t.Context())
 		go b.run(ctx)
-		sent, waiting := visitOf("a", time.Hour), visitOf("b", time.Hour)
+		sent, waiting := newTestVisit("a", time.Hour), newTestVisit("b", time.Hour)
 		_, _ = b.add(sent.visit)
 		_, _ = b.add(waiting.visit)
 		synctest.Wait()
 		cancel()
 		if o := <-sent.outcome; !errors.Is(o.err, context.Canceled) || definitelyNotCounted(o.err) {
-			t.Errorf("visit on its way: %+v", o)
+			t.Errorf("visit in flight: %+v", o)
 		}
 		if o := <-waiting.outcome; !errors.Is(o.err, errStopped) || !definitelyNotCounted(o.err) {
 			t.Errorf("waiting visit: %+v", o)
@@ -192,7 +192,7 @@ func BenchmarkBatch(b *testing.B) {
 	b.SetParallelism(32)
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
-			v := visitOf("t", time.Hour)
+			v := newTestVisit("t", time.Hour)
 			if _, err := batch.add(v.visit); err != nil {
 				b.Error(err)
 				return

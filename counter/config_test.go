@@ -50,7 +50,7 @@ func TestConfigIsChecked(t *testing.T) {
 func TestMetrics(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		reg := prometheus.NewRegistry()
-		c := start(t, Config{Metrics: reg})
+		c := startCounter(t, Config{Metrics: reg})
 		c.do("GET", "/")
 		c.do("GET", "/", "Idempotency-Key", "a")
 		want := `

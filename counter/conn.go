@@ -68,8 +68,8 @@ type conn struct {
 	closed    bool
 
 	// Times on the clock of Counter.now.
-	idleSince time.Duration
-	headStart time.Duration // when the incomplete request began, or never
+	idleSince    time.Duration
+	requestStart time.Duration // when the incomplete request began, or never
 
 	// The current or latest write.
 	out            *[]byte // the responses; nil between writes
@@ -84,7 +84,7 @@ var outBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 func newConn(c *Counter, nc net.Conn) *conn {
 	cn := &conn{counter: c, nc: nc, nothingReceived: true, idleSince: c.now(), in: make([]byte, 0, initialBufferSize)}
-	cn.headStart = cn.idleSince // the header timeout also limits the wait for the first request
+	cn.requestStart = cn.idleSince // the header timeout also limits the wait for the first request
 	cn.progress.L = &cn.mu
 	cn.rawWriteFn = cn.rawWrite
 	if s, ok := nc.(syscall.Conn); ok {
@@ -146,7 +146,7 @@ func (c *conn) readRequest() (request, int, error) {
 			if size > 0 {
 				return summarizeRequest(p, rest), size, nil
 			}
-			c.markHeadStart()
+			c.markRequestStart()
 		}
 		c.submitVisits()
 		c.prepareBuffer()
@@ -158,11 +158,11 @@ func (c *conn) readRequest() (request, int, error) {
 	}
 }
 
-// markHeadStart starts the header timeout when the first bytes of a request have arrived.
-func (c *conn) markHeadStart() {
+// markRequestStart starts the header timeout when the first bytes of a request have arrived.
+func (c *conn) markRequestStart() {
 	c.mu.Lock()
-	if c.headStart == never || c.nothingReceived {
-		c.headStart = c.counter.now()
+	if c.requestStart == never || c.nothingReceived {
+		c.requestStart = c.counter.now()
 	}
 	c.nothingReceived = false
 	c.mu.Unlock()
@@ -173,7 +173,7 @@ func (c *conn) prepareBuffer() {
 	rest, size := c.in[c.consumed:], cap(c.in)
 	switch {
 	case len(rest) == size:
-		size = min(2*size, maxHead)
+		size = min(2*size, maxHeaderBytes)
 	case c.pipelined && size < pipelinedBufferSize:
 		size = pipelinedBufferSize
 	case size > maxKeptBufferSize && !c.pipelined && len(rest) <= initialBufferSize && c.consumed > 0:
@@ -225,7 +225,7 @@ func (c *conn) beginRequest(r request) *visit {
 	c.pipelined = c.pipelined || len(c.pending) > 0
 	c.pending = append(c.pending, v)
 	c.nothingReceived = false
-	c.headStart = never
+	c.requestStart = never
 	c.finalRequestRead = r.close
 	return v
 }
@@ -394,11 +394,11 @@ func (c *conn) handleReadError(err error) {
 	if v == nil {
 		return
 	}
-	a := textResponse{status: bad.Status, text: bad.Reason + "\n"}
-	if a.status == http.StatusMethodNotAllowed {
-		a.header = headerAllow
+	resp := textResponse{status: bad.Status, text: bad.Reason + "\n"}
+	if resp.status == http.StatusMethodNotAllowed {
+		resp.header = headerAllow
 	}
-	c.respond(v, a)
+	c.respond(v, resp)
 	c.linger()
 }
 

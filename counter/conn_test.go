@@ -20,16 +20,16 @@ import (
 	"pingd/integration/testkit"
 )
 
-// exchangeRaw sends bytes over a new connection. It returns the responses when the given number has
+// exchangeRaw sends bytes over a new connection. It returns the responses when count of them have
 // arrived or the counter closes the connection.
-func exchangeRaw(t *testing.T, addr, send string, answers int) (got []string, closed bool) {
+func exchangeRaw(t *testing.T, addr, send string, count int) (got []string, closed bool) {
 	t.Helper()
 	conn := testkit.Dial(t, addr)
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
 	go io.WriteString(conn, send)
 	in := bufio.NewReader(conn)
-	for range answers {
+	for range count {
 		status, _, err := readResponse(in, strings.HasPrefix(send, "HEAD"))
 		if err != nil {
 			t.Errorf("%.60q: after %q: %v", send, got, err)
@@ -37,7 +37,7 @@ func exchangeRaw(t *testing.T, addr, send string, answers int) (got []string, cl
 		}
 		got = append(got, status)
 	}
-	if answers > 0 && !strings.Contains(got[answers-1], " close") {
+	if count > 0 && !strings.Contains(got[count-1], " close") {
 		return got, false
 	}
 	_, err := in.ReadByte()
@@ -63,9 +63,9 @@ func readResponse(in *bufio.Reader, head bool) (string, *http.Response, error) {
 	return text, resp, err
 }
 
-// TestConversations sends raw bytes. A request that could hide a second one must end the
+// TestRawRequests sends raw bytes. A request that could smuggle a second request must end the
 // connection.
-func TestConversations(t *testing.T) {
+func TestRawRequests(t *testing.T) {
 	const get = "GET / HTTP/1.1\r\nHost: x\r\n"
 	bad := func(reason string) string { return "400 " + reason + " close" }
 	for _, tc := range []struct {
@@ -73,29 +73,29 @@ func TestConversations(t *testing.T) {
 		want       []string
 	}{
 		{"two in turn", get + "\r\n" + get + "\r\n", []string{"200 1", "200 2"}},
-		{"an empty line before", "\r\n" + get + "\r\n", []string{"200 1"}},
-		{"many at once, the last closes", strings.Repeat(get+"\r\n", 20) + get + "Connection: close\r\n\r\n", append(numbers(20), "200 21 close")},
+		{"leading empty line", "\r\n" + get + "\r\n", []string{"200 1"}},
+		{"many at once, the last closes", strings.Repeat(get+"\r\n", 20) + get + "Connection: close\r\n\r\n", append(numberedResponses(20), "200 21 close")},
 		{"nothing after close", get + "Connection: close\r\n\r\n" + get + "\r\n", []string{"200 1 close"}},
 		{"health, visit, not found", "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n" + get + "\r\nGET /a HTTP/1.1\r\nHost: x\r\n\r\n", []string{"200 ok", "200 1", "404 not found"}},
 		{"absolute form", "GET http://x/ HTTP/1.1\r\nHost: x\r\n\r\n", []string{"200 1"}},
 		{"HTTP/1.0", "GET / HTTP/1.0\r\n\r\n", []string{"200 1 close"}},
-		{"HTTP/1.0, kept", "GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\nGET / HTTP/1.0\r\n\r\n", []string{"200 1", "200 2 close"}},
+		{"HTTP/1.0 with keep-alive", "GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\nGET / HTTP/1.0\r\n\r\n", []string{"200 1", "200 2 close"}},
 		{"HEAD", "HEAD / HTTP/1.1\r\nHost: x\r\n\r\nHEAD /a HTTP/1.1\r\nHost: x\r\n\r\nHEAD / HTTP/1.0\r\n\r\n", []string{"200", "404", "200 close"}},
-		{"head of 16 KiB", get + "A: " + strings.Repeat("a", maxHead-len(get)-7) + "\r\n\r\n", []string{"200 1"}},
-		{"and a byte more", get + "A: " + strings.Repeat("a", maxHead-len(get)-6) + "\r\n\r\n" + get + "\r\n", []string{"431 the headers are larger than the limit close"}},
-		{"endless field", get + "A: " + strings.Repeat("a", 200<<10), []string{"431 the headers are larger than the limit close"}},
+		{"headers of exactly 16 KiB", get + "A: " + strings.Repeat("a", maxHeaderBytes-len(get)-7) + "\r\n\r\n", []string{"200 1"}},
+		{"headers of one byte more", get + "A: " + strings.Repeat("a", maxHeaderBytes-len(get)-6) + "\r\n\r\n" + get + "\r\n", []string{"431 the headers are larger than the limit close"}},
+		{"endless header", get + "A: " + strings.Repeat("a", 200<<10), []string{"431 the headers are larger than the limit close"}},
 
-		{"GET with content that is a request", get + "Content-Length: 50\r\n\r\n" + get + "\r\n", []string{bad(errBody.Reason)}},
+		{"GET with a body that is a request", get + "Content-Length: 50\r\n\r\n" + get + "\r\n", []string{bad(errBody.Reason)}},
 		{"GET, chunked", get + "Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n" + get + "\r\n", []string{bad(errBody.Reason)}},
-		{"HEAD with content", "HEAD / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nG" + get + "\r\n", []string{"400 close"}},
+		{"HEAD with a body", "HEAD / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nG" + get + "\r\n", []string{"400 close"}},
 		{"both framings", get + "Content-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n" + get + "\r\n", []string{bad("both Content-Length and Transfer-Encoding")}},
 		{"two lengths", get + "Content-Length: 0\r\nContent-Length: 38\r\n\r\n" + get + "\r\n", []string{bad("more than one Content-Length")}},
 		{"encoding with a space before the colon", get + "Transfer-Encoding : chunked\r\n\r\n0\r\n\r\n" + get + "\r\n", []string{bad("invalid character in a header name")}},
 		{"folded encoding", get + "Transfer-Encoding:\r\n chunked\r\n\r\n0\r\n\r\n", []string{bad("Transfer-Encoding is not chunked")}},
-		{"POST with content", "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc" + get + "\r\n", []string{"405 method not allowed close"}},
+		{"POST with a body", "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc" + get + "\r\n", []string{"405 method not allowed close"}},
 		{"POST elsewhere, chunked", "POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n", []string{"404 not found close"}},
 		{"POST of a megabyte", "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1048576\r\n\r\n" + strings.Repeat("x", 100<<10), []string{"405 method not allowed close"}},
-		{"POST without content", "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n" + get + "\r\n", []string{"405 method not allowed", "200 1"}},
+		{"POST without a body", "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n" + get + "\r\n", []string{"405 method not allowed", "200 1"}},
 		{"bare line feeds", "GET / HTTP/1.1\nHost: x\n\n", []string{bad("a line does not end in CRLF")}},
 		{"a bare line feed after a good request", get + "\r\n" + get + "\n", []string{"200 1", bad("a line does not end in CRLF")}},
 		{"no host", "GET / HTTP/1.1\r\n\r\n", []string{bad("Host is missing")}},
@@ -107,7 +107,7 @@ func TestConversations(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			// A real socket sends a reset if it is closed with unread bytes.
 			testkit.InBothTiers(t, func(t *testing.T) {
-				c := start(t, Config{Grace: time.Millisecond, VisitTimeout: testkit.Patience})
+				c := startCounter(t, Config{Grace: time.Millisecond, VisitTimeout: testkit.Patience})
 				got, closed := exchangeRaw(t, c.Addr().String(), tc.send, len(tc.want))
 				if strings.Join(got, "|") != strings.Join(tc.want, "|") {
 					t.Errorf("responses %q, want %q", got, tc.want)
@@ -115,10 +115,11 @@ func TestConversations(t *testing.T) {
 				if want := strings.HasSuffix(tc.want[len(tc.want)-1], " close"); closed != want {
 					t.Errorf("connection closed %v, want %v", closed, want)
 				}
-				counted := 0
-				for _, a := range tc.want {
-					if n := 0; strings.HasPrefix(a, "200 ") {
-						if k, _ := fmt.Sscan(a[4:], &n); k == 1 {
+				counted := 0 // the last number in the expected responses
+				for _, response := range tc.want {
+					if body, ok := strings.CutPrefix(response, "200 "); ok {
+						var n int
+						if scanned, _ := fmt.Sscan(body, &n); scanned == 1 {
 							counted = n
 						}
 					}
@@ -131,7 +132,8 @@ func TestConversations(t *testing.T) {
 	}
 }
 
-func numbers(n int) (list []string) {
+// numberedResponses returns the responses to the first n visits, in the form of readResponse.
+func numberedResponses(n int) (list []string) {
 	for i := range n {
 		list = append(list, fmt.Sprintf("200 %d", i+1))
 	}
@@ -141,7 +143,7 @@ func numbers(n int) (list []string) {
 // Every response has these headers.
 func TestResponseHeaders(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c := start(t, Config{})
+		c := startCounter(t, Config{})
 		for _, path := range []string{"/", "/healthz", "/nowhere"} {
 			resp, body := c.do("GET", path)
 			when, err := http.ParseTime(resp.Header.Get("Date"))
@@ -153,7 +155,7 @@ func TestResponseHeaders(t *testing.T) {
 			}
 		}
 		if resp, _ := c.do("HEAD", "/healthz"); resp.ContentLength != 3 {
-			t.Errorf("HEAD /healthz: Content-Length %d, want that of GET", resp.ContentLength)
+			t.Errorf("HEAD /healthz: Content-Length %d, want the same as for GET", resp.ContentLength)
 		}
 	})
 }
@@ -164,7 +166,7 @@ type pipeListener struct {
 	ready  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
-	fail   []error // returned first
+	fail   []error // errors that Accept returns first
 }
 
 func newPipeListener(fail ...error) *pipeListener {
@@ -193,12 +195,13 @@ func (p *pipeListener) Close() error {
 func (p *pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 func (p *pipeListener) dial() net.Conn {
-	here, there := net.Pipe()
-	p.ready <- there
-	return here
+	client, server := net.Pipe()
+	p.ready <- server
+	return client
 }
 
-// runInFakeTime runs a counter in fake time.
+// runInFakeTime runs a counter in fake time and calls f. The first calls of Accept return the
+// errors in fail.
 func runInFakeTime(t *testing.T, cfg Config, f func(t *testing.T, p *pipeListener, c *Counter, stop func()), fail ...error) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPipeListener(fail...)
@@ -228,8 +231,8 @@ func (p *pipeListener) serve(t *testing.T, cfg Config) (c *Counter, stop func(),
 	return c, stop, done
 }
 
-// ask sends one request on conn.
-func ask(conn net.Conn, path string) (string, *http.Response, error) {
+// sendGet sends one GET request on conn and reads the response.
+func sendGet(conn net.Conn, path string) (string, *http.Response, error) {
 	go fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: x\r\n\r\n", path)
 	return readResponse(bufio.NewReader(conn), false)
 }
@@ -239,25 +242,26 @@ func timeUntilClosed(t *testing.T, conn net.Conn) time.Duration {
 	t.Helper()
 	begin := time.Now()
 	if n, err := conn.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {
-		t.Errorf("read %d bytes, %v, want the end", n, err)
+		t.Errorf("read %d bytes, %v, want EOF", n, err)
 	}
 	return time.Since(begin)
 }
 
-func near(got, want time.Duration) bool { return got >= want && got <= want+2*sweepMax }
+// withinSweepDelay reports whether got equals want, allowing for the delay of the periodic sweep.
+func withinSweepDelay(got, want time.Duration) bool { return got >= want && got <= want+2*sweepMax }
 
 func TestSlowClientsAreDisconnected(t *testing.T) {
 	const get = "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 	for _, tc := range []struct {
 		name   string
 		visits bool          // the client begins with a visit
-		idle   time.Duration // then it is silent for so long
-		pieces []string      // then it sends these, with a second between two
+		idle   time.Duration // then it is silent for this long
+		pieces []string      // then it sends these, one second apart
 		want   time.Duration // from the last piece to the end of the connection
 	}{
 		{name: "silent from the start", want: readHeaderTimeout},
-		{name: "half a head", pieces: []string{get[:20]}, want: readHeaderTimeout},
-		{name: "half a head after a visit", visits: true, idle: time.Minute, pieces: []string{get[:20]}, want: readHeaderTimeout},
+		{name: "incomplete request", pieces: []string{get[:20]}, want: readHeaderTimeout},
+		{name: "incomplete request after a visit", visits: true, idle: time.Minute, pieces: []string{get[:20]}, want: readHeaderTimeout},
 		{name: "a byte each second", pieces: strings.Split(get[:4], ""), want: readHeaderTimeout - 3*time.Second},
 		{name: "only empty lines", pieces: slices.Repeat([]string{"\r\n"}, 4), want: readHeaderTimeout - 3*time.Second},
 		{name: "idle after a visit", visits: true, want: idleTimeout},
@@ -267,7 +271,7 @@ func TestSlowClientsAreDisconnected(t *testing.T) {
 				conn := p.dial()
 				defer conn.Close()
 				if tc.visits {
-					if a, _, err := ask(conn, "/"); err != nil || !strings.HasPrefix(a, "200 ") {
+					if a, _, err := sendGet(conn, "/"); err != nil || !strings.HasPrefix(a, "200 ") {
 						t.Errorf("response %q, %v", a, err)
 					}
 				}
@@ -278,7 +282,7 @@ func TestSlowClientsAreDisconnected(t *testing.T) {
 					}
 					_, _ = io.WriteString(conn, piece)
 				}
-				if got := timeUntilClosed(t, conn); !near(got, tc.want) {
+				if got := timeUntilClosed(t, conn); !withinSweepDelay(got, tc.want) {
 					t.Errorf("closed after %v, want %v", got, tc.want)
 				}
 			})
@@ -287,22 +291,22 @@ func TestSlowClientsAreDisconnected(t *testing.T) {
 }
 
 // A client that does not read its response does not delay others, and is disconnected.
-func TestVisitorThatDoesNotRead(t *testing.T) {
+func TestClientThatDoesNotRead(t *testing.T) {
 	runInFakeTime(t, Config{VisitTimeout: time.Second}, func(t *testing.T, p *pipeListener, c *Counter, _ func()) {
-		deaf := p.dial()
-		defer deaf.Close()
-		_, _ = io.WriteString(deaf, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+		notReading := p.dial()
+		defer notReading.Close()
+		_, _ = io.WriteString(notReading, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 		synctest.Wait()
 		other := p.dial()
 		defer other.Close()
 		begin := time.Now()
 		go io.WriteString(other, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 		if a, _, err := readResponse(bufio.NewReader(other), false); a != "200 2" || time.Since(begin) != 0 {
-			t.Errorf("the other visitor got %q, %v, after %v", a, err, time.Since(begin))
+			t.Errorf("the other client got %q, %v, after %v", a, err, time.Since(begin))
 		}
 		time.Sleep(c.writeTimeout() + time.Second)
 		synctest.Wait()
-		if n := len(c.conns.list(nil)); n != 1 {
+		if n := len(c.conns.snapshot(nil)); n != 1 {
 			t.Errorf("%d connections are open, want the other one", n)
 		}
 	})
@@ -310,32 +314,32 @@ func TestVisitorThatDoesNotRead(t *testing.T) {
 
 // Without file descriptors the counter waits and tries again.
 func TestAcceptErrorsAreRetried(t *testing.T) {
-	none := &net.OpError{Op: "accept", Err: syscall.EMFILE}
+	errNoFiles := &net.OpError{Op: "accept", Err: syscall.EMFILE}
 	runInFakeTime(t, Config{}, func(t *testing.T, p *pipeListener, _ *Counter, _ func()) {
 		begin := time.Now()
 		conn := p.dial()
 		defer conn.Close()
 		if got := time.Since(begin); got != (5+10+20)*time.Millisecond {
-			t.Errorf("taken after %v, want three growing pauses", got)
+			t.Errorf("accepted after %v, want three growing pauses", got)
 		}
 		go io.WriteString(conn, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 		if a, _, err := readResponse(bufio.NewReader(conn), false); a != "200 1" {
 			t.Errorf("response %q, %v", a, err)
 		}
-	}, none, none, none)
+	}, errNoFiles, errNoFiles, errNoFiles)
 }
 
 // A client that disconnects before its visit is sent is not counted.
-func TestVisitorThatLeavesInTime(t *testing.T) {
+func TestDisconnectWithdrawsWaitingVisit(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store, begun, release := newHeldStore()
-		c := start(t, Config{Store: store})
+		c := startCounter(t, Config{Store: store})
 		first := make(chan string, 1)
 		go func() {
 			_, body, err := c.try("GET", "/")
 			first <- body + errText(err)
 		}()
-		testkit.Eventually(t, "the first is on its way", func() bool { return begun.Load() == 1 })
+		testkit.Eventually(t, "the first visit is in flight", func() bool { return begun.Load() == 1 })
 		gone := testkit.Dial(t, c.Addr().String())
 		_, _ = io.WriteString(gone, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 		testkit.Eventually(t, "the second waits", func() bool { return c.batcher.size() == 1 })
@@ -352,7 +356,7 @@ func TestVisitorThatLeavesInTime(t *testing.T) {
 }
 
 // A connection stays usable after a visit timed out, and the late outcome is discarded.
-func TestConnectionOutlivesAVisitThatWasLate(t *testing.T) {
+func TestConnectionSurvivesVisitTimeout(t *testing.T) {
 	var calls atomic.Int32
 	store := &memoryStore{}
 	runInFakeTime(t, Config{VisitTimeout: time.Second, Store: store}, func(t *testing.T, p *pipeListener, _ *Counter, _ func()) {
@@ -366,7 +370,7 @@ func TestConnectionOutlivesAVisitThatWasLate(t *testing.T) {
 		defer conn.Close()
 		expect := func(want string) {
 			t.Helper()
-			if a, _, err := ask(conn, "/"); a != want {
+			if a, _, err := sendGet(conn, "/"); a != want {
 				t.Errorf("response %q, %v, want %q", a, err, want)
 			}
 		}
@@ -390,7 +394,7 @@ func TestLargeReadBufferIsReleased(t *testing.T) {
 				t.Errorf("response %q, %v", a, err)
 			}
 			synctest.Wait()
-			if got := cap(c.conns.list(nil)[0].in); got > maxKeptBufferSize {
+			if got := cap(c.conns.snapshot(nil)[0].in); got > maxKeptBufferSize {
 				t.Errorf("after a request of %d bytes, a buffer of %d is kept", fill, got)
 			}
 		}
@@ -454,16 +458,16 @@ func BenchmarkVisit(b *testing.B) {
 // out other clients.
 func TestSilentConnectionsMakeRoom(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, Config{MaxConns: 5})
+		r := startCounter(t, Config{MaxConns: 5})
 		for range 50 {
 			testkit.Dial(t, r.Addr().String())
 			time.Sleep(time.Millisecond) // the oldest connection makes room
 		}
 		if got, _ := exchangeRaw(t, r.Addr().String(), "GET / HTTP/1.1\r\nHost: h\r\n\r\n", 1); len(got) != 1 || got[0] != "200 1" {
-			t.Errorf("a visitor in the crowd got %q", got)
+			t.Errorf("a new client got %q", got)
 		}
 		synctest.Wait()
-		if n := len(r.conns.list(nil)); n > 5 {
+		if n := len(r.conns.snapshot(nil)); n > 5 {
 			t.Errorf("%d connections", n)
 		}
 	})

@@ -43,13 +43,13 @@ func (s *connSet) remove(c *conn) {
 }
 
 // snapshot appends all connections to list and returns the result.
-func (s *connSet) list(snapshot []*conn) []*conn {
+func (s *connSet) snapshot(list []*conn) []*conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.all {
-		snapshot = append(snapshot, c)
+		list = append(list, c)
 	}
-	return snapshot
+	return list
 }
 
 // accept serves connections until the listener closes. It returns nil after shutdown.
@@ -74,11 +74,11 @@ func (c *Counter) accept() error {
 }
 
 // closeIdlest closes the connection that has been idle longest. If all other connections are busy,
-// that is the one just accepted.
+// it closes the connection that was just accepted.
 func (c *Counter) closeIdlest() {
 	var idlest *conn
 	since := c.now() + 1
-	for _, cn := range c.conns.list(nil) {
+	for _, cn := range c.conns.snapshot(nil) {
 		cn.mu.Lock()
 		if !cn.busy() && !cn.closed && cn.idleSince < since {
 			idlest, since = cn, cn.idleSince
@@ -105,7 +105,7 @@ func (c *Counter) sweep(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		list = c.conns.list(list[:0])
+		list = c.conns.snapshot(list[:0])
 		for _, cn := range list {
 			cn.enforceTimeouts(c.now())
 		}
@@ -123,7 +123,7 @@ func (c *Counter) shutdown(ctx context.Context) error {
 	graceEnd := c.now() + c.cfg.Grace
 	delays := backoff.Exponential{Min: time.Millisecond, Max: 50 * time.Millisecond}
 	for {
-		list := c.conns.list(nil)
+		list := c.conns.snapshot(nil)
 		if len(list) == 0 {
 			return nil
 		}
@@ -138,7 +138,7 @@ func (c *Counter) shutdown(ctx context.Context) error {
 }
 
 func (c *Counter) closeAll() {
-	for _, cn := range c.conns.list(nil) {
+	for _, cn := range c.conns.snapshot(nil) {
 		cn.mu.Lock()
 		cn.closeLocked()
 		cn.mu.Unlock()

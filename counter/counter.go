@@ -26,7 +26,7 @@ type Counter struct {
 
 	registered atomic.Bool
 	draining   atomic.Bool   // the shutdown has begun
-	lastVisit  atomic.Int64  // time of the last visit, on the clock of now
+	lastVisit  atomic.Int64  // time of the last visit, on the clock of Counter.now
 	closing    chan struct{} // closed just before shutdown closes the listener
 	acceptDone chan struct{} // closed when accept has returned
 	started    time.Time
@@ -75,24 +75,24 @@ func (c *Counter) Close() error { return c.listener.Close() }
 func (c *Counter) Run(ctx context.Context) error {
 	// Serving and counting must outlive ctx. They end when stop has drained the connections.
 	detached := context.WithoutCancel(ctx)
-	group, failed := errgroup.WithContext(detached)
-	counting, stopCounting := context.WithCancel(detached)
+	group, groupCtx := errgroup.WithContext(detached)
+	countCtx, stopCounting := context.WithCancel(detached)
 	defer stopCounting()
-	registering, deregister := context.WithCancel(failed)
+	registerCtx, deregister := context.WithCancel(groupCtx)
 	defer deregister()
 	deregistered := make(chan struct{})
 
-	go c.batcher.run(counting)
-	c.serving.Go(func() { c.sweep(counting) })
+	go c.batcher.run(countCtx)
+	c.serving.Go(func() { c.sweep(countCtx) })
 	group.Go(func() error { return c.accept() })
 	group.Go(func() error {
 		defer close(deregistered)
-		return c.register(registering)
+		return c.register(registerCtx)
 	})
 	group.Go(func() error {
 		select {
 		case <-ctx.Done():
-		case <-failed.Done(): // accepting or registering has failed
+		case <-groupCtx.Done(): // accepting or registering has failed
 		}
 		c.stop(detached, deregister, deregistered)
 		return nil

@@ -80,8 +80,8 @@ type testCounter struct {
 	done   chan error
 }
 
-// start runs a counter until the test ends.
-func start(t *testing.T, cfg Config) *testCounter {
+// startCounter runs a counter until the test ends.
+func startCounter(t *testing.T, cfg Config) *testCounter {
 	t.Helper()
 	cfg.Listener = testkit.Listen(t)
 	if cfg.Store == nil {
@@ -115,7 +115,7 @@ func (r *testCounter) wait() error {
 		r.done <- err
 		return err
 	case <-time.After(testkit.Patience):
-		r.t.Fatal("Run did not end")
+		r.t.Fatal("Run did not return")
 		return nil
 	}
 }
@@ -130,6 +130,8 @@ func (r *testCounter) do(method, path string, header ...string) (*http.Response,
 	return resp, body
 }
 
+// try is like do, but returns an error instead of failing the test. header holds pairs of name and
+// value.
 func (r *testCounter) try(method, path string, header ...string) (*http.Response, string, error) {
 	req, err := http.NewRequestWithContext(r.t.Context(), method, r.url+path, nil)
 	if err != nil {
@@ -149,7 +151,7 @@ func (r *testCounter) try(method, path string, header ...string) (*http.Response
 
 func TestWhichRequestsAreCounted(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c := start(t, Config{})
+		c := startCounter(t, Config{})
 		for _, tc := range []struct {
 			method, path string
 			status       int
@@ -191,7 +193,7 @@ func TestWhichRequestsAreCounted(t *testing.T) {
 func TestIdempotencyKey(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := &memoryStore{}
-		c := start(t, Config{Store: store})
+		c := startCounter(t, Config{Store: store})
 		long := strings.Repeat("k", 255)
 		for _, tc := range []struct {
 			name   string
@@ -201,7 +203,7 @@ func TestIdempotencyKey(t *testing.T) {
 		}{
 			{"first", []string{"Idempotency-Key", "abc"}, 200, "1\n"},
 			{"again", []string{"Idempotency-Key", "abc"}, 200, "1\n"},
-			{"other spelling of the field", []string{"idempotency-key", "abc"}, 200, "1\n"},
+			{"other spelling of the header name", []string{"idempotency-key", "abc"}, 200, "1\n"},
 			{"other key", []string{"Idempotency-Key", `"abc"`}, 200, "2\n"},
 			{"longest", []string{"Idempotency-Key", long}, 200, "3\n"},
 			{"none", nil, 200, "4\n"},
@@ -222,17 +224,17 @@ func TestIdempotencyKey(t *testing.T) {
 }
 
 // An Idempotency-Key cannot equal a generated token.
-func TestKeyCannotBeAnOwnToken(t *testing.T) {
-	tok := newTokenSource("hits")
-	own, _ := tok.next(0, nil)
-	for _, key := range []string{own, strings.ReplaceAll(own, " ", "")} {
-		if got, err := tok.next(1, []byte(key)); err == nil && got == own {
+func TestKeyCannotEqualGeneratedToken(t *testing.T) {
+	tokens := newTokenSource("hits")
+	generated, _ := tokens.next(0, nil)
+	for _, key := range []string{generated, strings.ReplaceAll(generated, " ", "")} {
+		if got, err := tokens.next(1, []byte(key)); err == nil && got == generated {
 			t.Errorf("key %q became the token %q", key, got)
 		}
 	}
 	again, _ := newTokenSource("hits").next(0, nil)
-	if own == again {
-		t.Errorf("two processes share the token %q", own)
+	if generated == again {
+		t.Errorf("two processes share the token %q", generated)
 	}
 	a, _ := newTokenSource("a").next(1, []byte("x"))
 	b, _ := newTokenSource("b").next(1, []byte("x"))
@@ -245,9 +247,9 @@ func FuzzToken(f *testing.F) {
 	for _, seed := range []string{"", "a", "a b", "\x7f", strings.Repeat("x", 256), "v AAAA 1", "é"} {
 		f.Add(seed)
 	}
-	tok := newTokenSource("hits")
+	tokens := newTokenSource("hits")
 	f.Fuzz(func(t *testing.T, key string) {
-		got, err := tok.next(1, []byte(key))
+		got, err := tokens.next(1, []byte(key))
 		if valid := len(key) <= 255 && isVisibleASCII(key); valid != (err == nil) {
 			t.Fatalf("key %q: err %v", key, err)
 		}
@@ -260,7 +262,7 @@ func FuzzToken(f *testing.F) {
 func TestEveryVisitorGetsANumberOfItsOwn(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := &memoryStore{before: func(context.Context, []string) error { return nil }}
-		c := start(t, Config{Store: store, MaxBatch: 7})
+		c := startCounter(t, Config{Store: store, MaxBatch: 7})
 		const visitors, each = 20, 25
 		seen := make([]bool, visitors*each+1)
 		var mu sync.Mutex
@@ -301,14 +303,14 @@ func TestStoreFailures(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var fail error
 		store := &memoryStore{before: func(context.Context, []string) error { return fail }}
-		c := start(t, Config{Store: store})
+		c := startCounter(t, Config{Store: store})
 		for _, tc := range []struct {
 			name string
 			err  error
 			body string
 		}{
-			{"surely not", definiteError{}, textNotCounted},
-			{"perhaps", errors.New("connection lost"), textUncertain},
+			{"definitely not counted", definiteError{}, textNotCounted},
+			{"outcome unknown", errors.New("connection lost"), textUncertain},
 		} {
 			fail = tc.err
 			resp, body := c.do("GET", "/")
@@ -333,7 +335,7 @@ func (shortStore) Incr(context.Context, string, []string) ([]int64, error) { ret
 
 func TestStoreReturnsTooFewNumbers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c := start(t, Config{Store: shortStore{}})
+		c := startCounter(t, Config{Store: shortStore{}})
 		if resp, body := c.do("GET", "/"); resp.StatusCode != 503 || body != textUncertain {
 			t.Errorf("%d %q", resp.StatusCode, body)
 		}

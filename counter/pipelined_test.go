@@ -23,29 +23,29 @@ func TestPipelinedVisitsShareACall(t *testing.T) {
 		defer conn.Close()
 		_, _ = io.WriteString(conn, strings.Repeat(getVisit, 5)+"GET /a HTTP/1.1\r\nHost: x\r\n\r\n"+strings.Repeat(getVisit, 5))
 		all := make([]byte, 64<<10)
-		n, err := conn.Read(all) // a pipe passes on what one write has sent
+		n, err := conn.Read(all) // one read from a pipe returns the data of one write
 		if err != nil {
 			t.Fatal(err)
 		}
 		in := bufio.NewReader(strings.NewReader(string(all[:n])))
-		for _, want := range append(append(numbers(5), "404 not found"), numbers(10)[5:]...) {
+		for _, want := range append(append(numberedResponses(5), "404 not found"), numberedResponses(10)[5:]...) {
 			if got, _, err := readResponse(in, false); got != want {
 				t.Errorf("response %q, %v, want %q", got, err, want)
 			}
 		}
 		if store.batches() != 1 {
-			t.Errorf("%d calls of the store", store.batches())
+			t.Errorf("%d calls to the store", store.batches())
 		}
 	})
 }
 
 // A client that sends more than the counter reads ahead still gets every number once.
-func TestMoreThanIsReadAhead(t *testing.T) {
+func TestMoreRequestsThanMaxPending(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		const visits = 5 * maxPending
-		c := start(t, Config{MaxWaiting: 2 * maxPending})
+		c := startCounter(t, Config{MaxWaiting: 2 * maxPending})
 		got, closed := exchangeRaw(t, c.Addr().String(), strings.Repeat(getVisit, visits), visits)
-		if want := numbers(visits); strings.Join(got, "|") != strings.Join(want, "|") || closed {
+		if want := numberedResponses(visits); strings.Join(got, "|") != strings.Join(want, "|") || closed {
 			t.Errorf("responses %q, closed %v", got, closed)
 		}
 	})
@@ -96,7 +96,7 @@ func TestStopWithPipelinedVisits(t *testing.T) {
 		_, _ = io.WriteString(conn, getVisit)
 		expect("200 3")
 		if timeUntilClosed(t, conn) > time.Second {
-			t.Error("not closed once nothing came any more")
+			t.Error("the connection stays open after it has become idle")
 		}
 	})
 }
@@ -105,7 +105,7 @@ func TestStopWithPipelinedVisits(t *testing.T) {
 // disconnects leaves no state behind.
 func TestPipelinedAndHalfClosed(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c := start(t, Config{})
+		c := startCounter(t, Config{})
 		conn := testkit.Dial(t, c.Addr().String())
 		defer conn.Close()
 		_, _ = io.WriteString(conn, strings.Repeat(getVisit, 10))
@@ -115,7 +115,7 @@ func TestPipelinedAndHalfClosed(t *testing.T) {
 		if n := strings.Count(string(all), " 200 OK"); n < 9 {
 			t.Errorf("%d responses", n)
 		}
-		testkit.Eventually(t, "its connection is removed", func() bool { return len(c.conns.list(nil)) == 0 })
+		testkit.Eventually(t, "its connection is removed", func() bool { return len(c.conns.snapshot(nil)) == 0 })
 	})
 }
 

@@ -7,8 +7,8 @@ import (
 	"pingd/proxy/http1"
 )
 
-// maxHead limits the request line and headers, in bytes. A visit needs few headers.
-const maxHead = 16 << 10
+// maxHeaderBytes limits the request line and headers. A visit needs few headers.
+const maxHeaderBytes = 16 << 10
 
 // request holds the parts of a request that the counter uses.
 type request struct {
@@ -30,7 +30,7 @@ var parsers = sync.Pool{New: func() any { return new(http1.Request) }}
 // newParser returns a parser for one request. The caller puts it back into parsers.
 func newParser() *http1.Request {
 	p := parsers.Get().(*http1.Request)
-	p.Reset(http1.Limits{Head: maxHead})
+	p.Reset(http1.Limits{Head: maxHeaderBytes})
 	return p
 }
 

@@ -18,7 +18,7 @@ func parse(text string) (request, *http1.Error) {
 	case err != nil:
 		return request{}, err
 	case size != len(text):
-		return request{}, &http1.Error{Reason: "not one whole head"}
+		return request{}, &http1.Error{Reason: "not exactly one request"}
 	}
 	return summarizeRequest(p, []byte(text)), nil
 }
@@ -53,13 +53,13 @@ func TestValidRequests(t *testing.T) {
 		got, err := parse(tc.head)
 		same := bytes.Equal(got.key, tc.want.key)
 		got.key, tc.want.key = nil, nil
-		if err != nil || !same || !equal(got, tc.want) {
+		if err != nil || !same || !equalRequests(got, tc.want) {
 			t.Errorf("%q: %+v, %v, want %+v", tc.head, got, err, tc.want)
 		}
 	}
 }
 
-func equal(a, b request) bool {
+func equalRequests(a, b request) bool {
 	return a.method == b.method && a.path == b.path && a.close == b.close && a.sayKeepAlive == b.sayKeepAlive &&
 		a.hasBody == b.hasBody && a.keyCount == b.keyCount
 }
@@ -126,7 +126,7 @@ func TestRequestInParts(t *testing.T) {
 	p := newParser()
 	for n := range len(text) {
 		size, err := p.Parse(text[:n])
-		if err != nil || size != 0 && size != want || (n >= want) != (size == want) {
+		if err != nil || (size != 0 && size != want) || (n >= want) != (size == want) {
 			t.Fatalf("%d bytes: size %d, %v", n, size, err)
 		}
 		if size != 0 {
@@ -150,7 +150,7 @@ func FuzzHead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		p := newParser()
 		size, perr := p.Parse(data)
-		if size < 0 || size > len(data) || perr != nil && perr.Status < 400 {
+		if size < 0 || size > len(data) || (perr != nil && perr.Status < 400) {
 			t.Fatalf("size %d of %d, %v", size, len(data), perr)
 		}
 		if perr != nil || size == 0 {
@@ -179,8 +179,8 @@ func FuzzHead(f *testing.F) {
 	})
 }
 
-// isStricterThanCounter reports whether net/http refuses a part that the counter does not use: the query
-// or the authority of a target.
+// isStricterThanCounter reports whether net/http refuses a part that the counter does not use: the
+// query or the host of a request target.
 func isStricterThanCounter(err error) bool {
 	return strings.Contains(err.Error(), "parse ") || strings.Contains(err.Error(), "malformed Host header")
 }

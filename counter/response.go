@@ -53,8 +53,8 @@ const (
 	sayClose                       // "close"
 )
 
-func (f connHeader) line() string {
-	switch f {
+func (h connHeader) line() string {
+	switch h {
 	case sayKeepAlive:
 		return "Connection: keep-alive\r\n"
 	case sayClose:
@@ -66,42 +66,42 @@ func (f connHeader) line() string {
 const commonHeaders = "\r\nContent-Type: text/plain; charset=utf-8\r\nCache-Control: no-store\r\n"
 
 // appendTextResponse appends a complete response.
-func appendTextResponse(dst []byte, a textResponse, date string, f connHeader) []byte {
+func appendTextResponse(dst []byte, resp textResponse, date string, connection connHeader) []byte {
 	dst = append(dst, "HTTP/1.1 "...)
-	dst = strconv.AppendInt(dst, int64(a.status), 10)
+	dst = strconv.AppendInt(dst, int64(resp.status), 10)
 	dst = append(dst, ' ')
-	dst = append(dst, http.StatusText(a.status)...)
+	dst = append(dst, http.StatusText(resp.status)...)
 	dst = append(dst, "\r\nDate: "...)
 	dst = append(dst, date...)
 	dst = append(dst, commonHeaders...)
-	dst = append(dst, a.header...)
-	dst = append(dst, f.line()...)
-	dst = appendLength(dst, len(a.text))
-	if a.omitBody {
+	dst = append(dst, resp.header...)
+	dst = append(dst, connection.line()...)
+	dst = appendLength(dst, len(resp.text))
+	if resp.omitBody {
 		return dst
 	}
-	return append(dst, a.text...)
+	return append(dst, resp.text...)
 }
 
 // appendNumber appends the response to a counted visit.
-func appendNumber(dst []byte, number int64, date string, f connHeader) []byte {
+func appendNumber(dst []byte, number int64, date string, connection connHeader) []byte {
 	var buf [24]byte
 	body := append(strconv.AppendInt(buf[:0], number, 10), '\n')
 	dst = append(dst, "HTTP/1.1 200 OK\r\nDate: "...)
 	dst = append(dst, date...)
 	dst = append(dst, commonHeaders...)
-	dst = append(dst, f.line()...)
+	dst = append(dst, connection.line()...)
 	dst = appendLength(dst, len(body))
 	return append(dst, body...)
 }
 
 // appendHeadOnly appends the response to HEAD /. It has no Content-Length, because there is
 // no number.
-func appendHeadOnly(dst []byte, date string, f connHeader) []byte {
+func appendHeadOnly(dst []byte, date string, connection connHeader) []byte {
 	dst = append(dst, "HTTP/1.1 200 OK\r\nDate: "...)
 	dst = append(dst, date...)
 	dst = append(dst, commonHeaders...)
-	dst = append(dst, f.line()...)
+	dst = append(dst, connection.line()...)
 	return append(dst, "\r\n"...)
 }
 

@@ -41,7 +41,8 @@ func TestResponsesFillTheSocket(t *testing.T) {
 	conn := testkit.Dial(t, ln.Addr().String())
 	_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
 	running.Go(func() { _, _ = io.WriteString(conn, strings.Repeat(getVisit, visits)) })
-	// The count stands still once the socket is full. If the client reads earlier, the test only checks less.
+	// The count stops growing once the socket is full. If the client starts to read earlier, the
+	// test still passes but checks less.
 	var counted uint64
 	testkit.Eventually(t, "the counter to stop reading", func() bool {
 		before := counted
@@ -50,7 +51,7 @@ func TestResponsesFillTheSocket(t *testing.T) {
 		return counted > 0 && counted == before
 	})
 	in := bufio.NewReader(conn)
-	for _, want := range numbers(visits) {
+	for _, want := range numberedResponses(visits) {
 		if got, _, err := readResponse(in, false); got != want {
 			t.Fatalf("response %q, %v, want %q", got, err, want)
 		}

@@ -21,7 +21,7 @@ import (
 type fakeRegistrar struct {
 	registered   chan struct{} // closed when Register was called
 	removed      chan struct{} // closed when its context has ended
-	leave        chan struct{} // nil, or Register returns when it is closed
+	leave        chan struct{} // if not nil, Register does not return until it is closed
 	err          error         // Register returns it at once
 	whenRemoving func()
 }
@@ -46,8 +46,8 @@ func (r *fakeRegistrar) Register(ctx context.Context) error {
 	return nil
 }
 
-// Visits that come until the proxies have removed the counter succeed.
-func TestStopFailsNobody(t *testing.T) {
+// Visits that arrive until the proxies have removed the counter succeed.
+func TestStopFailsNoVisit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reg, p := newFakeRegistrar(), newPipeListener()
 		store := &memoryStore{before: func(context.Context, []string) error {
@@ -67,7 +67,7 @@ func TestStopFailsNobody(t *testing.T) {
 				conn := p.dial()
 				defer func() { conn.Close() }()
 				for {
-					a, resp, err := ask(conn, "/")
+					a, resp, err := sendGet(conn, "/")
 					if err != nil || resp.StatusCode != 200 {
 						t.Errorf("visit failed: %v %q", err, a)
 						return
@@ -94,12 +94,12 @@ func TestStopFailsNobody(t *testing.T) {
 		// Requests after the deregistration are still served.
 		late := p.dial()
 		defer late.Close()
-		if a, _, err := ask(late, "/"); !strings.HasPrefix(a, "200 ") || !strings.HasSuffix(a, " close") {
+		if a, _, err := sendGet(late, "/"); !strings.HasPrefix(a, "200 ") || !strings.HasSuffix(a, " close") {
 			t.Errorf("after the removal: %q %v", a, err)
 		}
 		check := p.dial()
 		defer check.Close()
-		if a, _, err := ask(check, "/healthz"); a != "503 draining close" {
+		if a, _, err := sendGet(check, "/healthz"); a != "503 draining close" {
 			t.Errorf("healthz while draining: %q %v", a, err)
 		}
 		begin := time.Now()
@@ -121,13 +121,13 @@ func TestStopFailsNobody(t *testing.T) {
 func TestStopWaitsForVisitsInFlight(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store, begun, release := newHeldStore()
-		c := start(t, Config{Store: store, Grace: time.Millisecond})
-		answer := make(chan string, 1)
+		c := startCounter(t, Config{Store: store, Grace: time.Millisecond})
+		response := make(chan string, 1)
 		go func() {
 			_, body, err := c.try("GET", "/")
-			answer <- body + errText(err)
+			response <- body + errText(err)
 		}()
-		testkit.Eventually(t, "the visit is on its way", func() bool { return begun.Load() == 1 })
+		testkit.Eventually(t, "the visit is in flight", func() bool { return begun.Load() == 1 })
 		c.stop()
 		testkit.Eventually(t, "the listener is closed", func() bool {
 			conn, err := testkit.Dialer(t)(t.Context(), c.Addr().String())
@@ -137,7 +137,7 @@ func TestStopWaitsForVisitsInFlight(t *testing.T) {
 			return err != nil
 		})
 		close(release)
-		if got := <-answer; got != "1\n" {
+		if got := <-response; got != "1\n" {
 			t.Errorf("visit in flight got %q", got)
 		}
 		if err := c.wait(); err != nil {
@@ -158,7 +158,7 @@ func TestStopIsBounded(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		reg := newFakeRegistrar()
 		reg.leave = make(chan struct{})
-		c := start(t, Config{Registrar: reg, Grace: 20 * time.Millisecond, DrainTimeout: 300 * time.Millisecond})
+		c := startCounter(t, Config{Registrar: reg, Grace: 20 * time.Millisecond, DrainTimeout: 300 * time.Millisecond})
 		testkit.Dial(t, c.Addr().String()) // stays silent
 		c.do("HEAD", "/")
 		begin := time.Now()
@@ -183,7 +183,7 @@ func TestStopIsBounded(t *testing.T) {
 
 func TestSilentConnectionsAreClosedEarly(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c := start(t, Config{Grace: 20 * time.Millisecond})
+		c := startCounter(t, Config{Grace: 20 * time.Millisecond})
 		testkit.Dial(t, c.Addr().String()) // stays silent
 		c.do("HEAD", "/")
 		begin := time.Now()
@@ -198,20 +198,20 @@ func TestSilentConnectionsAreClosedEarly(t *testing.T) {
 	})
 }
 
-func TestRegistrarErrorEndsTheRole(t *testing.T) {
+func TestRegistrarErrorStopsCounter(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		reg := newFakeRegistrar()
 		reg.err = errors.New("wrong password")
-		c := start(t, Config{Registrar: reg, Grace: time.Millisecond})
+		c := startCounter(t, Config{Registrar: reg, Grace: time.Millisecond})
 		if err := c.wait(); !errors.Is(err, reg.err) {
 			t.Errorf("Run: %v", err)
 		}
 	})
 }
 
-func TestListenerFailureEndsTheRole(t *testing.T) {
+func TestListenerFailureStopsCounter(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c := start(t, Config{Grace: time.Millisecond})
+		c := startCounter(t, Config{Grace: time.Millisecond})
 		c.do("HEAD", "/")
 		_ = c.Close()
 		if err := c.wait(); !errors.Is(err, net.ErrClosed) {
@@ -220,14 +220,14 @@ func TestListenerFailureEndsTheRole(t *testing.T) {
 	})
 }
 
-// A client that disconnects does not affect the others in its batch.
-func TestVisitorThatLeaves(t *testing.T) {
+// A client that disconnects while its visit is in flight does not affect other clients.
+func TestDisconnectDoesNotAffectOtherClients(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store, begun, release := newHeldStore()
-		c := start(t, Config{Store: store})
+		c := startCounter(t, Config{Store: store})
 		gone := testkit.Dial(t, c.Addr().String())
 		_, _ = io.WriteString(gone, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-		testkit.Eventually(t, "its visit is on its way", func() bool { return begun.Load() == 1 })
+		testkit.Eventually(t, "its visit is in flight", func() bool { return begun.Load() == 1 })
 		stays := make(chan string, 1)
 		go func() {
 			_, body, err := c.try("GET", "/")
@@ -235,17 +235,17 @@ func TestVisitorThatLeaves(t *testing.T) {
 		}()
 		testkit.Eventually(t, "the other one waits", func() bool { return c.batcher.size() == 1 })
 		gone.Close()
-		testkit.Eventually(t, "it is noticed", func() bool { return c.Status().(Status).Left == 1 })
+		testkit.Eventually(t, "the disconnect is noticed", func() bool { return c.Status().(Status).Left == 1 })
 		close(release)
 		if got := <-stays; got != "2\n" {
-			t.Errorf("the other visitor got %q", got)
+			t.Errorf("the other client got %q", got)
 		}
 	})
 }
 
 // The response to a visit that timed out says whether the visit may have been counted.
 func TestVisitTimeout(t *testing.T) {
-	var release chan struct{} // in fake time
+	var release chan struct{} // must be created in fake time
 	store := &memoryStore{before: func(context.Context, []string) error { <-release; return nil }}
 	runInFakeTime(t, Config{Store: store, VisitTimeout: time.Second, MaxWaiting: 1}, func(t *testing.T, p *pipeListener, c *Counter, _ func()) {
 		release = make(chan struct{})
@@ -255,8 +255,8 @@ func TestVisitTimeout(t *testing.T) {
 				conn := p.dial()
 				defer conn.Close()
 				begin := time.Now()
-				a, resp, err := ask(conn, "/")
-				if err != nil || resp.Header.Get("Retry-After") != "1" || !near(time.Since(begin), time.Second) {
+				a, resp, err := sendGet(conn, "/")
+				if err != nil || resp.Header.Get("Retry-After") != "1" || !withinSweepDelay(time.Since(begin), time.Second) {
 					t.Errorf("%q, %v after %v", a, err, time.Since(begin))
 				}
 				ch <- a
@@ -266,15 +266,15 @@ func TestVisitTimeout(t *testing.T) {
 		}
 		sent := visit()
 		if n := c.batcher.size(); n != 0 {
-			t.Errorf("%d wait, want the first on its way", n)
+			t.Errorf("%d visits are waiting, want none: the first is in flight", n)
 		}
 		waiting := visit()
 		if n := c.batcher.size(); n != 1 {
-			t.Errorf("%d wait, want the second", n)
+			t.Errorf("%d visits are waiting, want only the second", n)
 		}
 		conn := p.dial()
 		defer conn.Close()
-		if a, _, err := ask(conn, "/"); a != "503 "+strings.TrimSpace(textFull) {
+		if a, _, err := sendGet(conn, "/"); a != "503 "+strings.TrimSpace(textFull) {
 			t.Errorf("beyond the limit: %q, %v", a, err)
 		}
 		if a := <-sent; a != "503 "+strings.TrimSpace(textUncertain) {
@@ -290,13 +290,13 @@ func TestVisitTimeout(t *testing.T) {
 // Malformed and oversized requests only end their own connection.
 func TestBadInput(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c := start(t, Config{})
+		c := startCounter(t, Config{})
 		for _, tc := range []struct{ name, send, want string }{
 			{"garbage", "\x00\x01\x02 nonsense\r\n\r\n", "400"},
 			{"no host", "GET / HTTP/1.1\r\n\r\n", "400"},
 			{"huge header", "GET / HTTP/1.1\r\nHost: x\r\nA: " + strings.Repeat("a", 64<<10) + "\r\n\r\n", "431"},
 			{"wrong version", "GET / HTTP/9.1\r\nHost: x\r\n\r\n", "505"},
-			{"a field with a control character", "GET / HTTP/1.1\r\nHost: x\r\nIdempotency-Key: a\x01\r\n\r\n", "400"},
+			{"a header with a control character", "GET / HTTP/1.1\r\nHost: x\r\nIdempotency-Key: a\x01\r\n\r\n", "400"},
 		} {
 			conn := testkit.Dial(t, c.Addr().String())
 			_ = conn.SetDeadline(time.Now().Add(testkit.Patience))

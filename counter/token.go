@@ -32,8 +32,8 @@ type tokenSource struct {
 	seq             atomic.Uint64
 }
 
-// newTokenSource returns tokens with a random prefix of 128 bits, so that two processes, or one
-// before and after a restart, never share a token.
+// newTokenSource returns a tokenSource whose generated tokens have a random prefix of 128 bits, so
+// that two processes, or one process before and after a restart, never share a token.
 func newTokenSource(key string) *tokenSource {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails (crypto/rand)

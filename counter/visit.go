@@ -41,14 +41,14 @@ type reply struct {
 func (r *reply) ready() bool { return r.state == replyReady || r.state == replyAbandoned }
 
 // append appends the response.
-func (r *reply) append(dst []byte, date string, f connHeader) []byte {
+func (r *reply) append(dst []byte, date string, connection connHeader) []byte {
 	switch {
 	case r.text.status != 0:
-		return appendTextResponse(dst, r.text, date, f)
+		return appendTextResponse(dst, r.text, date, connection)
 	case r.head:
-		return appendHeadOnly(dst, date, f)
+		return appendHeadOnly(dst, date, connection)
 	}
-	return appendNumber(dst, r.number, date, f)
+	return appendNumber(dst, r.number, date, connection)
 }
 
 // handle either sets the response to a request, or prepares its visit for the batcher.
@@ -68,11 +68,11 @@ func (c *conn) handle(v *visit, r request) {
 		c.respond(v, textResponse{status: errBody.Status, text: errBody.Reason + "\n", omitBody: head})
 		return
 	case r.path == "/healthz":
-		a := textResponse{status: http.StatusOK, text: "ok\n", header: headerPipelining, omitBody: head}
+		resp := textResponse{status: http.StatusOK, text: "ok\n", header: headerPipelining, omitBody: head}
 		if c.counter.draining.Load() {
-			a.status, a.text = http.StatusServiceUnavailable, "draining\n"
+			resp.status, resp.text = http.StatusServiceUnavailable, "draining\n"
 		}
-		c.respond(v, a)
+		c.respond(v, resp)
 		return
 	}
 	now := time.Now()
@@ -97,9 +97,9 @@ func (c *conn) handle(v *visit, r request) {
 }
 
 // respond sets the response to a request that is not counted. flush writes it.
-func (c *conn) respond(v *visit, a textResponse) {
+func (c *conn) respond(v *visit, resp textResponse) {
 	c.mu.Lock()
-	v.reply.text, v.reply.state = a, replyReady
+	v.reply.text, v.reply.state = resp, replyReady
 	c.mu.Unlock()
 }
 
@@ -162,8 +162,8 @@ func (c *conn) enforceTimeouts(now time.Duration) {
 		}
 		c.flushLocked()
 	case c.busy(): // writing and lingering have their own deadlines
-	case c.headStart != never:
-		if now-c.headStart >= readHeaderTimeout {
+	case c.requestStart != never:
+		if now-c.requestStart >= readHeaderTimeout {
 			c.closeLocked()
 		}
 	case now-c.idleSince >= idleTimeout:
@@ -176,7 +176,7 @@ func (c *conn) enforceTimeouts(now time.Duration) {
 func (c *conn) closeIfIdle(graceOver bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	betweenRequests := c.headStart == never
+	betweenRequests := c.requestStart == never
 	if !c.busy() && (betweenRequests || (c.nothingReceived && graceOver)) {
 		c.closeLocked()
 	}

@@ -30,10 +30,10 @@ type client struct {
 	lastCommand string
 	tracking    bool // set by CLIENT TRACKING, which has no effect because there are no keys
 
-	subs       subscriptions
-	delivering bool // the goroutine deliverMessages has been started
-	snapshot   infoSnapshot
-	ending     atomic.Bool // close after the current command
+	subs            subscriptions
+	deliveryStarted bool // the goroutine deliverMessages has been started
+	snapshot        infoSnapshot
+	ending          atomic.Bool // close after the current command
 
 	// writeMu is held while a command runs and its reply is written, so that a message never
 	// precedes the confirmation of its subscription.
@@ -75,7 +75,7 @@ func (c *client) maxBufferedReplies() int {
 	return maxPending
 }
 
-// Drop closes the connection without waiting. Safe for concurrent use.
+// Drop closes the connection without waiting. It is safe for concurrent use.
 func (c *client) Drop() { _ = socket.BelowTLS(c.conn).Close() }
 
 // rejectOverLimit sends an error to a client that exceeds MaxClients, and closes its connection.
@@ -105,7 +105,7 @@ func (c *client) serve(ctx context.Context) {
 			c.Identify(c.conn)
 		}
 		c.writeMu.Lock()
-		for {
+		for { // run all the commands that have arrived, and write their replies together
 			c.server.commands.Add(1)
 			c.execute(ctx, args)
 			if c.quit || !c.reader.Buffered() || len(c.Out) > c.maxBufferedReplies() {
@@ -130,8 +130,8 @@ func (c *client) serve(ctx context.Context) {
 		if err != nil || werr != nil {
 			return
 		}
-		if !c.delivering && c.subs.count() > 0 {
-			c.delivering = true
+		if !c.deliveryStarted && c.subs.count() > 0 {
+			c.deliveryStarted = true
 			wg.Go(func() { c.deliverMessages(ctx) })
 		}
 	}
@@ -165,7 +165,7 @@ func (c *client) flush() error {
 
 // queueEvents queues the events to which the client has subscribed. It does not block.
 func (c *client) queueEvents(events []Event) {
-	if !c.subs.add(events) {
+	if !c.subs.queueMessages(events) {
 		return
 	}
 	select {
@@ -221,7 +221,8 @@ func (c *client) updateSnapshot() {
 	info.Patterns = len(c.subs.names(true))
 }
 
-// Info, End, Cut and Unblock implement session.Conn. They are safe for concurrent use.
+// Info describes the client. Info, End, Cut and Unblock implement session.Conn, and are safe for
+// concurrent use.
 func (c *client) Info() session.Info {
 	c.snapshot.Lock()
 	defer c.snapshot.Unlock()

@@ -16,28 +16,28 @@ func onSession(f func(*session.Session, [][]byte)) func(*client, context.Context
 // clientCommands returns the subcommands of CLIENT. It is a function because a variable would cause
 // an initialization cycle.
 func clientCommands() map[string]command {
-	plain := func(f func(c *client, args [][]byte)) func(*client, context.Context, [][]byte) {
+	withoutContext := func(f func(c *client, args [][]byte)) func(*client, context.Context, [][]byte) {
 		return func(c *client, _ context.Context, args [][]byte) { f(c, args) }
 	}
 	return map[string]command{
-		"caching":      {arity: 3, run: plain((*client).caching)},
+		"caching":      {arity: 3, run: withoutContext((*client).caching)},
 		"getname":      {arity: 2, run: onSession((*session.Session).GetName)},
-		"getredir":     {arity: 2, run: plain(func(c *client, _ [][]byte) { c.Int(c.trackingRedirect()) })},
-		"help":         {arity: 2, run: plain(func(c *client, _ [][]byte) { c.Help("CLIENT", clientHelp...) })},
-		"id":           {arity: 2, run: plain(func(c *client, _ [][]byte) { c.Int(c.ID) })},
-		"info":         {arity: 2, run: plain(func(c *client, _ [][]byte) { c.updateSnapshot(); session.ClientInfo(&c.Writer, c) })},
-		"kill":         {arity: -3, operator: true, run: plain((*client).kill)},
-		"list":         {arity: -2, run: plain(func(c *client, a [][]byte) { c.updateSnapshot(); c.server.clients.ClientList(&c.Writer, a) })},
+		"getredir":     {arity: 2, run: withoutContext(func(c *client, _ [][]byte) { c.Int(c.trackingRedirect()) })},
+		"help":         {arity: 2, run: withoutContext(func(c *client, _ [][]byte) { c.Help("CLIENT", clientHelp...) })},
+		"id":           {arity: 2, run: withoutContext(func(c *client, _ [][]byte) { c.Int(c.ID) })},
+		"info":         {arity: 2, run: withoutContext(func(c *client, _ [][]byte) { c.updateSnapshot(); session.ClientInfo(&c.Writer, c) })},
+		"kill":         {arity: -3, operator: true, run: withoutContext((*client).kill)},
+		"list":         {arity: -2, run: withoutContext(func(c *client, a [][]byte) { c.updateSnapshot(); c.server.clients.ClientList(&c.Writer, a) })},
 		"no-evict":     {arity: 3, run: onSession((*session.Session).SetNoEvict)},
 		"no-touch":     {arity: 3, run: onSession((*session.Session).SetNoTouch)},
-		"pause":        {arity: -3, run: plain((*client).pause)},
+		"pause":        {arity: -3, run: withoutContext((*client).pause)},
 		"reply":        {arity: 3, run: onSession((*session.Session).SetReply)},
 		"setinfo":      {arity: 4, run: onSession((*session.Session).SetInfo)},
 		"setname":      {arity: 3, run: onSession((*session.Session).SetName)},
-		"tracking":     {arity: -3, run: plain((*client).setTracking)},
-		"trackinginfo": {arity: 2, run: plain((*client).trackingInfo)},
-		"unblock":      {arity: -3, run: plain(func(c *client, a [][]byte) { c.server.clients.ClientUnblock(&c.Writer, a) })},
-		"unpause":      {arity: 2, run: plain(func(c *client, _ [][]byte) { c.OK() })},
+		"tracking":     {arity: -3, run: withoutContext((*client).setTracking)},
+		"trackinginfo": {arity: 2, run: withoutContext((*client).trackingInfo)},
+		"unblock":      {arity: -3, run: withoutContext(func(c *client, a [][]byte) { c.server.clients.ClientUnblock(&c.Writer, a) })},
+		"unpause":      {arity: 2, run: withoutContext(func(c *client, _ [][]byte) { c.OK() })},
 	}
 }
 
@@ -52,8 +52,8 @@ func (c *client) pause([][]byte) {
 	c.Fail("ERR CLIENT PAUSE is not possible: this endpoint only reports the leader; pause the clients of a store node instead")
 }
 
-// setTracking implements CLIENT TRACKING, which libraries send to every server. It has no effect,
-// because Sentinel has no keys.
+// setTracking implements CLIENT TRACKING, which client libraries send on every connection. It has
+// no effect, because Sentinel has no keys.
 func (c *client) setTracking(args [][]byte) {
 	switch strings.ToLower(string(args[2])) {
 	case "on":

@@ -211,12 +211,12 @@ func (c *client) hello(_ context.Context, args [][]byte) {
 }
 
 // subscriptionHandler returns the handler of SUBSCRIBE, UNSUBSCRIBE, PSUBSCRIBE or PUNSUBSCRIBE.
-func subscriptionHandler(pattern, add bool) func(*client, context.Context, [][]byte) {
+func subscriptionHandler(isPattern, subscribe bool) func(*client, context.Context, [][]byte) {
 	kind := "subscribe"
-	if !add {
+	if !subscribe {
 		kind = "unsubscribe"
 	}
-	if pattern {
+	if isPattern {
 		kind = "p" + kind
 	}
 	return func(c *client, _ context.Context, args [][]byte) {
@@ -225,7 +225,7 @@ func subscriptionHandler(pattern, add bool) func(*client, context.Context, [][]b
 			names = append(names, string(a))
 		}
 		if len(names) == 0 {
-			names = c.subs.names(pattern)
+			names = c.subs.names(isPattern)
 			slices.Sort(names)
 		}
 		if len(names) == 0 {
@@ -235,11 +235,11 @@ func subscriptionHandler(pattern, add bool) func(*client, context.Context, [][]b
 			c.Int(int64(c.subs.count()))
 			return
 		}
-		if add {
+		if subscribe {
 			c.server.hub.join(c)
 		}
 		for _, name := range names {
-			count, ok := c.subs.change(pattern, add, name)
+			count, ok := c.subs.change(isPattern, subscribe, name)
 			if !ok {
 				c.Fail("ERR too many subscriptions, or the name is too long")
 				return

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Changes of a cluster and the events that subscribers get, in this order.
+// Each scenario is a sequence of views of a cluster. Subscribers must get exactly the listed
+// events, in this order.
 func TestEventsOfScenarios(t *testing.T) {
 	idB, idC := sentinelID("b"), sentinelID("c")
 	for _, tc := range []struct {
@@ -15,7 +16,7 @@ func TestEventsOfScenarios(t *testing.T) {
 		steps []View
 		want  string // events of each step; steps are separated by an empty line
 	}{
-		{"first sight", []View{threeNodes()}, `
+		{"first view", []View{threeNodes()}, `
 +monitor master m 10.0.0.1 6379 quorum 2
 +slave slave 10.0.0.2:6379 10.0.0.2 6379 @ m 10.0.0.1 6379
 +slave slave host-c:6380 host-c 6380 @ m 10.0.0.1 6379
@@ -55,7 +56,7 @@ func TestEventsOfScenarios(t *testing.T) {
 +failover-end master m host-c 6380
 +sdown slave 10.0.0.1:6379 10.0.0.1 6379 @ m host-c 6380`},
 
-		{"leadership handed over", []View{threeNodes(), withLeader(threeNodes(), "b")}, `
+		{"leadership transfer", []View{threeNodes(), withLeader(threeNodes(), "b")}, `
 +new-epoch 4
 +elected-leader master m 10.0.0.1 6379
 +promoted-slave slave 10.0.0.2:6379 10.0.0.2 6379 @ m 10.0.0.1 6379
@@ -66,7 +67,7 @@ func TestEventsOfScenarios(t *testing.T) {
 +convert-to-slave slave 10.0.0.1:6379 10.0.0.1 6379 @ m 10.0.0.2 6379
 +failover-end master m 10.0.0.2 6379`},
 
-		{"handed over with a moment without leader", []View{
+		{"leadership transfer with a moment without a leader", []View{
 			threeNodes(), modified(threeNodes(), func(v *View) { v.Leader = "" }), withLeader(threeNodes(), "b"),
 		}, `
 +sdown master m 10.0.0.1 6379
@@ -125,7 +126,7 @@ func TestEventsOfScenarios(t *testing.T) {
 +slave slave host-c:6380 host-c 6380 @ m 10.0.0.9 6379
 +failover-end master m 10.0.0.9 6379`},
 
-		{"a replica restarts between two looks", []View{
+		{"a replica restarts between two views", []View{
 			modified(threeNodes(), func(v *View) { v.Nodes[1].RunID = strings.Repeat("1", 40) }),
 			modified(threeNodes(), func(v *View) { v.Nodes[1].RunID = strings.Repeat("2", 40) }),
 		}, `
@@ -154,7 +155,7 @@ func TestEventsOfScenarios(t *testing.T) {
 -sdown slave 10.0.0.1:6379 10.0.0.1 6379 @ m 10.0.0.2 6379
 -sdown sentinel ` + sentinelID("a") + ` 10.0.0.1 26379 @ m 10.0.0.2 6379`},
 
-		{"nothing", []View{threeNodes(), threeNodes()}, ""},
+		{"no change", []View{threeNodes(), threeNodes()}, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var s state
@@ -163,7 +164,7 @@ func TestEventsOfScenarios(t *testing.T) {
 				var events []Event
 				s, events = nextState(s, v, time.Unix(int64(i), 0), "m")
 				if i == 0 && len(tc.steps) > 1 {
-					continue // the same in each step
+					continue // the events of the first view are the same in every scenario
 				}
 				var lines []string
 				for _, e := range events {
@@ -178,9 +179,9 @@ func TestEventsOfScenarios(t *testing.T) {
 	}
 }
 
-// A former leader counts as down until there is contact with it again, it leads again, or
-// it is the node that shows the state.
-func TestFormerLeaderIsSuspect(t *testing.T) {
+// A former leader counts as down until there is contact with it again or it leads again. It never
+// counts as down at its own endpoint.
+func TestFormerLeaderCountsAsDown(t *testing.T) {
 	since := time.Unix(10, 0)
 	for _, c := range []struct {
 		name    string
@@ -189,17 +190,17 @@ func TestFormerLeaderIsSuspect(t *testing.T) {
 		change  func(*View)
 		alive   bool
 	}{
-		{"heard of before it lost the lead", since.Add(time.Second), 1001 * time.Millisecond, nil, false},
-		{"heard of since", since.Add(time.Second), 999 * time.Millisecond, nil, true},
-		{"an old view tells no more when it is read again", since.Add(-time.Millisecond), 0, nil, false},
+		{"last contact before it lost leadership", since.Add(time.Second), 1001 * time.Millisecond, nil, false},
+		{"contact after it lost leadership", since.Add(time.Second), 999 * time.Millisecond, nil, true},
+		{"a view from before the change is no evidence", since.Add(-time.Millisecond), 0, nil, false},
 		{"the endpoint is its own", since, time.Second, func(v *View) { v.Self = "a" }, true},
 		{"it leads again", since, time.Second, func(v *View) { v.Leader = "a" }, true},
-		{"dead all the same", since.Add(time.Second), 0, func(v *View) { v.Nodes[0].Alive = false }, false},
+		{"recent contact, but reported dead", since.Add(time.Second), 0, func(v *View) { v.Nodes[0].Alive = false }, false},
 	} {
 		s, _ := nextState(state{}, threeNodes(), time.Unix(0, 0), "m")
 		s, _ = nextState(s, withLastContact(withLeader(threeNodes(), "b"), 0, time.Second), since, "m")
 		if n, _ := s.view.node("a"); n.Alive {
-			t.Fatal("no suspect")
+			t.Fatal("the former leader does not count as down")
 		}
 		v := withLastContact(withLeader(threeNodes(), "b"), 0, c.contact)
 		v.At = c.at
@@ -214,7 +215,7 @@ func TestFormerLeaderIsSuspect(t *testing.T) {
 }
 
 // nextState must not modify its arguments, because other goroutines still read the previous state.
-func TestNextDoesNotChangeItsArguments(t *testing.T) {
+func TestNextStateDoesNotChangeItsArguments(t *testing.T) {
 	v := threeNodes()
 	slices.Reverse(v.Nodes)
 	s, _ := nextState(state{}, v, time.Unix(0, 0), "m")
@@ -246,7 +247,7 @@ func TestDownTimes(t *testing.T) {
 	}
 	s, _ = nextState(s, threeNodes(), at(20), "m")
 	for _, f := range s.replicaFields(s.view.Nodes[1], defaultSettings(), at(21)) {
-		if f.name == "s-down-time" || f.name == "flags" && f.value != "slave" {
+		if f.name == "s-down-time" || (f.name == "flags" && f.value != "slave") {
 			t.Errorf("a healthy replica has %s %s", f.name, f.value)
 		}
 	}
@@ -257,7 +258,7 @@ func TestDownTimes(t *testing.T) {
 func TestFlagsOfDisconnectedNodes(t *testing.T) {
 	v := modified(threeNodes(), func(v *View) {
 		for i := range v.Nodes {
-			v.Nodes[i].Cut = true
+			v.Nodes[i].Disconnected = true
 		}
 	})
 	s, events := nextState(state{}, threeNodes(), time.Unix(0, 0), "m")
@@ -272,7 +273,7 @@ func TestFlagsOfDisconnectedNodes(t *testing.T) {
 		"sentinel,disconnected": s.sentinelFields(s.view.Nodes[1], set, now),
 	} {
 		for _, f := range fields {
-			if f.name == "flags" && f.value != want || f.name == "s-down-time" {
+			if (f.name == "flags" && f.value != want) || f.name == "s-down-time" {
 				t.Errorf("%s %s, want %s", f.name, f.value, want)
 			}
 		}
@@ -283,7 +284,10 @@ func TestPriorityOfNodesThatDoNotLead(t *testing.T) {
 	v := modified(threeNodes(), func(v *View) { v.Nodes[1].Yields, v.Nodes[2].Voter = true, false })
 	s, _ := nextState(state{}, v, time.Unix(0, 0), "m")
 	for _, n := range s.replicas() {
-		want := map[bool]string{true: "100", false: "0"}[n.Voter && !n.Yields]
+		want := "0"
+		if n.Voter && !n.Yields {
+			want = "100"
+		}
 		for _, f := range s.replicaFields(n, defaultSettings(), time.Unix(0, 0)) {
 			if f.name == "slave-priority" && f.value != want {
 				t.Errorf("%s: priority %s, want %s", n.Name, f.value, want)
@@ -294,25 +298,25 @@ func TestPriorityOfNodesThatDoNotLead(t *testing.T) {
 
 // After a contact a former leader counts as up, also while there is no leader, and however
 // often the state is read.
-func TestFormerLeaderIsSuspectOnce(t *testing.T) {
+func TestFormerLeaderStaysUpAfterContact(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
 	s, _ := nextState(state{}, withLastContact(threeNodes(), 0, 0), at(0), "m")
-	nobody := withLeader(threeNodes(), "")
-	s, _ = nextState(s, withLastContact(nobody, 0, time.Second), at(10), "m")
+	leaderless := withLeader(threeNodes(), "")
+	s, _ = nextState(s, withLastContact(leaderless, 0, time.Second), at(10), "m")
 	if n, _ := s.view.node("a"); n.Alive {
-		t.Fatal("no suspect")
+		t.Fatal("the former leader does not count as down")
 	}
-	s, _ = nextState(s, withLastContact(nobody, 0, 0), at(11), "m")
+	s, _ = nextState(s, withLastContact(leaderless, 0, 0), at(11), "m")
 	for second := int64(12); second < 15; second++ {
 		var events []Event
-		s, events = nextState(s, withLastContact(nobody, 0, time.Second), at(second), "m")
+		s, events = nextState(s, withLastContact(leaderless, 0, time.Second), at(second), "m")
 		if n, _ := s.view.node("a"); !n.Alive || len(events) > 0 {
 			t.Errorf("second %d: alive %t, events %v", second, n.Alive, events)
 		}
 	}
 	s, _ = nextState(s, withLastContact(withLeader(threeNodes(), "a"), 0, 0), at(20), "m")
-	s, _ = nextState(s, withLastContact(nobody, 0, time.Second), at(21), "m")
+	s, _ = nextState(s, withLastContact(leaderless, 0, time.Second), at(21), "m")
 	if n, _ := s.view.node("a"); n.Alive {
-		t.Error("no suspect when it lost the lead again")
+		t.Error("the node does not count as down after losing leadership again")
 	}
 }

@@ -21,10 +21,10 @@ func (c *client) writeFields(list []field) {
 func millis(d time.Duration) string { return strconv.FormatInt(max(d, 0).Milliseconds(), 10) }
 
 // commonFields returns the fields that masters, replicas and Sentinels share. sdown and odown are
-// how long the instance has been subjectively and objectively down, or never if it is up. Those two
-// fields must be absent for a healthy instance, because client libraries ignore a replica that has
-// s-down-time, whatever its value.
-func commonFields(name, host string, port int, id, flags string, contact, sdown, odown time.Duration, set settings) []field {
+// how long the instance has been subjectively and objectively down, or the constant never if it is
+// up. Those two fields must be absent for a healthy instance, because client libraries ignore a
+// replica that has s-down-time, whatever its value.
+func commonFields(name, host string, port int, id, flags string, contact, sdown, odown time.Duration, cfg settings) []field {
 	f := []field{
 		{"name", name},
 		{"ip", host},
@@ -43,27 +43,27 @@ func commonFields(name, host string, port int, id, flags string, contact, sdown,
 	if odown >= 0 {
 		f = append(f, field{"o-down-time", millis(odown)})
 	}
-	return append(f, field{"down-after-milliseconds", strconv.FormatInt(set.downAfter, 10)})
+	return append(f, field{"down-after-milliseconds", strconv.FormatInt(cfg.downAfter, 10)})
 }
 
 // never is the down time of an instance that is up.
 const never = time.Duration(-1)
 
 // masterFields describes the master.
-func (s state) masterFields(name string, set settings, now time.Time) []field {
+func (s state) masterFields(name string, cfg settings, now time.Time) []field {
 	m := s.master
 	flags, sdown := "master", never
-	if m.Cut {
+	if m.Disconnected {
 		flags = "master,disconnected" // makes client libraries retry after a moment
 	}
 	if s.down {
 		flags, sdown = "s_down,o_down,master", s.downFor(m.Name, now)
 	}
 	quorum := s.quorum()
-	if set.quorum > 0 {
-		quorum = set.quorum
+	if cfg.quorum > 0 {
+		quorum = cfg.quorum
 	}
-	return append(commonFields(name, m.Host, m.RedisPort, m.runID(), flags, m.LastContact, sdown, sdown, set),
+	return append(commonFields(name, m.Host, m.RedisPort, m.runID(), flags, m.LastContact, sdown, sdown, cfg),
 		field{"info-refresh", millis(m.LastContact)},
 		field{"role-reported", "master"},
 		field{"role-reported-time", millis(now.Sub(s.masterSince))},
@@ -71,17 +71,17 @@ func (s state) masterFields(name string, set settings, now time.Time) []field {
 		field{"num-slaves", strconv.Itoa(len(s.replicas()))},
 		field{"num-other-sentinels", strconv.Itoa(len(s.otherSentinels()))},
 		field{"quorum", strconv.Itoa(quorum)},
-		field{"failover-timeout", strconv.FormatInt(set.failoverTimeout, 10)},
-		field{"parallel-syncs", strconv.Itoa(set.parallelSyncs)},
+		field{"failover-timeout", strconv.FormatInt(cfg.failoverTimeout, 10)},
+		field{"parallel-syncs", strconv.Itoa(cfg.parallelSyncs)},
 	)
 }
 
 // replicaFields describes one replica. A node that cannot or should not become the leader has
 // priority 0.
-func (s state) replicaFields(n Node, set settings, now time.Time) []field {
+func (s state) replicaFields(n Node, cfg settings, now time.Time) []field {
 	flags, sdown := "slave", never
 	link, linkDown := "ok", time.Duration(0)
-	if n.Cut {
+	if n.Disconnected {
 		flags = "slave,disconnected"
 	}
 	if !n.Alive {
@@ -92,7 +92,7 @@ func (s state) replicaFields(n Node, set settings, now time.Time) []field {
 	if !n.Voter || n.Yields {
 		priority = "0"
 	}
-	return append(commonFields(n.addr(), n.Host, n.RedisPort, n.runID(), flags, n.LastContact, sdown, never, set),
+	return append(commonFields(n.addr(), n.Host, n.RedisPort, n.runID(), flags, n.LastContact, sdown, never, cfg),
 		field{"info-refresh", millis(n.LastContact)},
 		field{"role-reported", "slave"},
 		field{"role-reported-time", millis(now.Sub(s.masterSince))},
@@ -107,16 +107,16 @@ func (s state) replicaFields(n Node, set settings, now time.Time) []field {
 }
 
 // sentinelFields describes the Sentinel endpoint of another node.
-func (s state) sentinelFields(n Node, set settings, now time.Time) []field {
+func (s state) sentinelFields(n Node, cfg settings, now time.Time) []field {
 	flags, sdown := "sentinel", never
-	if n.Cut {
+	if n.Disconnected {
 		flags = "sentinel,disconnected"
 	}
 	if !n.Alive {
 		flags, sdown = "s_down,sentinel,disconnected", s.downFor(n.Name, now)
 	}
 	id := n.sentinelID()
-	return append(commonFields(id, n.Host, n.SentinelPort, id, flags, n.LastContact, sdown, never, set),
+	return append(commonFields(id, n.Host, n.SentinelPort, id, flags, n.LastContact, sdown, never, cfg),
 		field{"last-hello-message", millis(n.LastContact)},
 		field{"voted-leader", "?"},
 		field{"voted-leader-epoch", "0"},

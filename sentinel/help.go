@@ -1,7 +1,7 @@
 package sentinel
 
-// helpText is the reply to SENTINEL HELP.
-var helpText = []string{
+// sentinelHelp is the reply to SENTINEL HELP.
+var sentinelHelp = []string{
 	"CKQUORUM <master-name>",
 	"    Check if enough nodes are up to elect a leader.",
 	"CONFIG GET <param>",

@@ -85,15 +85,15 @@ func (s *subscriptions) count() int {
 
 // change subscribes to a channel or pattern, or unsubscribes from it, and returns the new number of
 // subscriptions. ok is false if there are too many subscriptions or the name is too long.
-func (s *subscriptions) change(pattern, add bool, name string) (count int, ok bool) {
+func (s *subscriptions) change(isPattern, subscribe bool, name string) (count int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	set := &s.channels
-	if pattern {
+	if isPattern {
 		set = &s.patterns
 	}
 	switch _, has := (*set)[name]; {
-	case add && !has:
+	case subscribe && !has:
 		if len(name) > maxChannelName || len(s.channels)+len(s.patterns) >= maxSubscriptions {
 			return 0, false
 		}
@@ -101,18 +101,19 @@ func (s *subscriptions) change(pattern, add bool, name string) (count int, ok bo
 			*set = map[string]struct{}{}
 		}
 		(*set)[name] = struct{}{}
-	case !add:
+	case !subscribe:
 		delete(*set, name)
 	}
 	return len(s.channels) + len(s.patterns), true
 }
 
-// names returns the subscribed patterns if pattern is true, and the subscribed channels otherwise.
-func (s *subscriptions) names(pattern bool) []string {
+// names returns the subscribed patterns if isPattern is true, and the subscribed channels
+// otherwise.
+func (s *subscriptions) names(isPattern bool) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	set := s.channels
-	if pattern {
+	if isPattern {
 		set = s.patterns
 	}
 	list := make([]string, 0, len(set))
@@ -122,9 +123,9 @@ func (s *subscriptions) names(pattern bool) []string {
 	return list
 }
 
-// add queues a message for each event that matches a subscription. It reports whether the client's
-// writer has anything to do.
-func (s *subscriptions) add(events []Event) bool {
+// queueMessages queues a message for each event that matches a subscription. It reports whether the
+// client's writer has anything to do.
+func (s *subscriptions) queueMessages(events []Event) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range events {

@@ -11,7 +11,7 @@ import (
 // ACL shows neither the password nor its hash.
 func TestACLHidesTheSecret(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.Passwords.Full = []string{"pw"} })
+		s := startServer(t, newFakeCluster(threeNodes()), func(c *Config) { c.Passwords.Full = []string{"pw"} })
 		conn := dial(t, s)
 		zeros := strings.Repeat("0", 64)
 		for _, tc := range []struct{ send, want string }{
@@ -33,7 +33,7 @@ func TestACLHidesTheSecret(t *testing.T) {
 // The sections of INFO are Redis Sentinel's.
 func TestSectionsOfInfo(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()))
+		s := startServer(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
 		text := sendCommands(t, conn, "INFO")
 		var sections []string

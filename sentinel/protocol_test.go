@@ -17,8 +17,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// sendCommands sends inline commands and returns all replies up to that of a final PING, or up to
-// the end of the connection.
+// sendCommands sends inline commands and returns their replies. It finds the end of the replies
+// with a final PING, or by the end of the connection.
 func sendCommands(t *testing.T, conn net.Conn, lines ...string) string {
 	t.Helper()
 	const mark = "end-of-replies"
@@ -52,7 +52,7 @@ func oneLine(s string) string { return strings.ReplaceAll(s, "\r\n", " ") }
 
 func TestExactReplies(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()))
+		s := startServer(t, newFakeCluster(threeNodes()))
 		for _, tc := range []struct{ send, want string }{
 			{"PING", "+PONG "},
 			{"ping hello", "$5 hello "},
@@ -97,7 +97,7 @@ func TestExactReplies(t *testing.T) {
 
 func TestRESP3Types(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()))
+		s := startServer(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
 		sendCommands(t, conn, "HELLO 3")
 		for _, tc := range []struct{ send, prefix string }{
@@ -126,7 +126,7 @@ func TestRESP3Types(t *testing.T) {
 
 func TestRejectedSubcommands(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()))
+		s := startServer(t, newFakeCluster(threeNodes()))
 		for _, tc := range []struct{ send, part string }{
 			{"SENTINEL MONITOR a 127.0.0.1 1 2", "Raft manages"},
 			{"SENTINEL REMOVE master", "pingd remove"},
@@ -144,7 +144,7 @@ func TestRejectedSubcommands(t *testing.T) {
 
 func TestSettingsAreStoredAndShown(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()))
+		s := startServer(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
 		for _, line := range []string{
 			"SENTINEL SET master quorum 3 down-after-milliseconds 777 failover-timeout 888 parallel-syncs 9",
@@ -169,7 +169,7 @@ func TestSettingsAreStoredAndShown(t *testing.T) {
 // Before the first leader there is no master.
 func TestBeforeTheFirstLeader(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(View{Self: "a", Nodes: threeNodes().Nodes}))
+		s := startServer(t, newFakeCluster(View{Self: "a", Nodes: threeNodes().Nodes}))
 		for _, tc := range []struct{ send, want string }{
 			{"SENTINEL MASTERS", "*0 "},
 			{"SENTINEL MASTER master", "-ERR No such master with that name "},
@@ -191,7 +191,7 @@ func TestBeforeTheFirstLeader(t *testing.T) {
 func TestWithoutLeader(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		cluster := newFakeCluster(threeNodes())
-		s := start(t, cluster)
+		s := startServer(t, cluster)
 		conn := dial(t, s)
 		sendCommands(t, conn, "PING")
 		s.refresh()
@@ -218,7 +218,7 @@ func TestFailover(t *testing.T) {
 			cluster.set(withLeader(threeNodes(), "b"))
 			return nil
 		}
-		s := start(t, cluster)
+		s := startServer(t, cluster)
 		sub := dial(t, s)
 		sendRaw(t, sub, "SUBSCRIBE +try-failover +switch-master\r\n", "+switch-master\r\n:2\r\n")
 		conn := dial(t, s)
@@ -262,7 +262,7 @@ func sendRaw(t *testing.T, conn net.Conn, send, mark string) string {
 func TestSubscriptions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		cluster := newFakeCluster(threeNodes())
-		s := start(t, cluster)
+		s := startServer(t, cluster)
 		s.refresh()
 		conn := dial(t, s)
 		got := oneLine(sendRaw(t, conn, "PSUBSCRIBE [-+]sdown\r\nSUBSCRIBE +odown\r\nGET x\r\nSENTINEL MASTERS\r\nPING\r\n", "pong\r\n$0\r\n\r\n"))
@@ -280,7 +280,8 @@ func TestSubscriptions(t *testing.T) {
 			t.Errorf(" got %s\nwant %s", got, want)
 		}
 		got = oneLine(sendRaw(t, conn, "UNSUBSCRIBE\r\nPUNSUBSCRIBE\r\nPUNSUBSCRIBE\r\nRESET\r\n", "+RESET\r\n"))
-		if want = "*3 $11 unsubscribe $6 +odown :1 *3 $12 punsubscribe $9 [-+]sdown :0 *3 $12 punsubscribe $-1 :0 "; got != want {
+		want = "*3 $11 unsubscribe $6 +odown :1 *3 $12 punsubscribe $9 [-+]sdown :0 *3 $12 punsubscribe $-1 :0 "
+		if got != want {
 			t.Errorf(" got %s\nwant %s", got, want)
 		}
 	})
@@ -288,7 +289,7 @@ func TestSubscriptions(t *testing.T) {
 
 func TestTooManySubscriptions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()))
+		s := startServer(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
 		var names []string
 		for i := range maxSubscriptions + 1 {
@@ -305,7 +306,7 @@ func TestTooManySubscriptions(t *testing.T) {
 func TestSlowSubscriber(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		const timeout = 100 * time.Millisecond
-		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.WriteTimeout = timeout })
+		s := startServer(t, newFakeCluster(threeNodes()), func(c *Config) { c.WriteTimeout = timeout })
 		clients := func() int {
 			synctest.Wait()
 			return s.Status().(Status).Clients
@@ -340,24 +341,24 @@ func TestSlowSubscriber(t *testing.T) {
 
 func TestAuth(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.Passwords.Full = []string{"right"} })
-		const first = "-NOAUTH Authentication required. "
-		const helloFirst = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> " +
+		s := startServer(t, newFakeCluster(threeNodes()), func(c *Config) { c.Passwords.Full = []string{"right"} })
+		const noAuth = "-NOAUTH Authentication required. "
+		const helloNoAuth = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> " +
 			"AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
 		for _, tc := range []struct{ send, want string }{
-			{"SENTINEL MASTERS", first},
-			{"INFO", first},
-			{"SUBSCRIBE x", first},
+			{"SENTINEL MASTERS", noAuth},
+			{"INFO", noAuth},
+			{"SUBSCRIBE x", noAuth},
 			{"AUTH wrong", "-WRONGPASS invalid username-password pair or user is disabled. "},
 			{"AUTH other right", "-WRONGPASS invalid username-password pair or user is disabled. "},
 			{"AUTH a b c", "-ERR syntax error "},
-			{"HELLO", "-" + helloFirst + " "},
+			{"HELLO", "-" + helloNoAuth + " "},
 			{"HELLO 3 AUTH default wrong", "-WRONGPASS invalid username-password pair or user is disabled. "},
 			{"HELLO 9", "-NOPROTO unsupported protocol version "},
 			{"HELLO x", "-ERR Protocol version is not an integer or out of range "},
 			{"HELLO 3 WHAT", "-ERR Syntax error in HELLO option 'WHAT' "},
 			{"AUTH right\r\nSENTINEL GET-MASTER-ADDR-BY-NAME master", "+OK *2 $8 10.0.0.1 $4 6379 "},
-			{"AUTH default right\r\nROLE\r\nRESET\r\nROLE", "+OK *2 $8 sentinel *1 $6 master +RESET " + first},
+			{"AUTH default right\r\nROLE\r\nRESET\r\nROLE", "+OK *2 $8 sentinel *1 $6 master +RESET " + noAuth},
 		} {
 			conn := dial(t, s)
 			got := oneLine(sendRaw(t, conn, tc.send+"\r\nQUIT\r\n", "+OK\r\n"))
@@ -374,25 +375,25 @@ func TestAuth(t *testing.T) {
 		}
 		// The limits before AUTH are lower.
 		conn = dial(t, s)
-		if got := readAll(t, conn, "*11\r\n"); got != "-ERR Protocol error: unauthenticated multibulk length\r\n" {
+		if got := sendAndReadAll(t, conn, "*11\r\n"); got != "-ERR Protocol error: unauthenticated multibulk length\r\n" {
 			t.Errorf("11 arguments before AUTH: %q", got)
 		}
 		conn = dial(t, s)
-		if got := readAll(t, conn, "*1\r\n$16385\r\n"); got != "-ERR Protocol error: unauthenticated bulk length\r\n" {
+		if got := sendAndReadAll(t, conn, "*1\r\n$16385\r\n"); got != "-ERR Protocol error: unauthenticated bulk length\r\n" {
 			t.Errorf("16,385 bytes before AUTH: %q", got)
 		}
 	})
 }
 
-// readAll sends bytes and reads until the server closes the connection.
-func readAll(t *testing.T, conn net.Conn, send string) string {
+// sendAndReadAll sends bytes and reads until the server closes the connection.
+func sendAndReadAll(t *testing.T, conn net.Conn, send string) string {
 	t.Helper()
 	return sendRaw(t, conn, send, "\x00 never")
 }
 
 func TestProtocolErrorEndsTheConnectionOnly(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()))
+		s := startServer(t, newFakeCluster(threeNodes()))
 		for _, tc := range []struct{ send, want string }{
 			{"*1\r\n$-1\r\n", "-ERR Protocol error: invalid bulk length\r\n"},
 			{"*2000000000\r\n", "-ERR Protocol error: invalid multibulk length\r\n"},
@@ -400,7 +401,7 @@ func TestProtocolErrorEndsTheConnectionOnly(t *testing.T) {
 			{"*1\r\n$100000\r\n", "-ERR Protocol error: invalid bulk length\r\n"},
 			{"PING \"a\r\n", "-ERR Protocol error: unbalanced quotes in request\r\n"},
 		} {
-			if got := readAll(t, dial(t, s), tc.send); got != tc.want {
+			if got := sendAndReadAll(t, dial(t, s), tc.send); got != tc.want {
 				t.Errorf("%q: %q, want %q", tc.send, got, tc.want)
 			}
 		}
@@ -412,11 +413,11 @@ func TestProtocolErrorEndsTheConnectionOnly(t *testing.T) {
 
 func TestMaxClients(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.MaxClients = 2 })
+		s := startServer(t, newFakeCluster(threeNodes()), func(c *Config) { c.MaxClients = 2 })
 		for range 2 {
 			sendCommands(t, dial(t, s), "PING")
 		}
-		if got := readAll(t, dial(t, s), ""); got != "-ERR max number of clients reached\r\n" {
+		if got := sendAndReadAll(t, dial(t, s), ""); got != "-ERR max number of clients reached\r\n" {
 			t.Errorf("third client: %q", got)
 		}
 		if st := s.Status().(Status); st.Refused != 1 || st.Clients != 2 || st.Accepted != 3 || st.Master != "10.0.0.1:6379" {
@@ -428,30 +429,30 @@ func TestMaxClients(t *testing.T) {
 // Unauthenticated connections cannot exhaust the limit of connections.
 func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.MaxClients, c.Passwords.Full = 2, []string{"sesame"} })
+		s := startServer(t, newFakeCluster(threeNodes()), func(c *Config) { c.MaxClients, c.Passwords.Full = 2, []string{"sesame"} })
 		var idle []net.Conn
 		for range 5 {
 			c := dial(t, s)
 			sendRaw(t, c, "PING\r\n", "-NOAUTH Authentication required.\r\n")
 			idle = append(idle, c)
 		}
-		var known []net.Conn
+		var authenticated []net.Conn
 		for range 2 {
 			c := dial(t, s)
 			if got := sendCommands(t, c, "AUTH sesame"); got != "+OK\r\n" {
 				t.Fatalf("AUTH at the limit: %q", got)
 			}
-			known = append(known, c)
+			authenticated = append(authenticated, c)
 		}
 		for _, c := range idle {
-			if got := readAll(t, c, ""); got != "" {
+			if got := sendAndReadAll(t, c, ""); got != "" {
 				t.Errorf("an unauthenticated connection got %q", got)
 			}
 		}
-		if got := readAll(t, dial(t, s), ""); got != "-ERR max number of clients reached\r\n" {
+		if got := sendAndReadAll(t, dial(t, s), ""); got != "-ERR max number of clients reached\r\n" {
 			t.Errorf("third client: %q", got)
 		}
-		for _, c := range known {
+		for _, c := range authenticated {
 			if got := sendCommands(t, c, "PING"); got != "+PONG\r\n" {
 				t.Errorf("PING: %q", got)
 			}
@@ -462,12 +463,12 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 // An HTTP request must not run commands from its body.
 func TestHTTPRequestsAreClosed(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()))
+		s := startServer(t, newFakeCluster(threeNodes()))
 		for request, want := range map[string]string{
 			"POST / HTTP/1.1\r\nHost: x\r\n\r\nPING\r\n": "-ERR unknown command 'POST', with args beginning with: '/' 'HTTP/1.1' \r\n",
 			"host: x\r\nPING\r\n":                        "-ERR unknown command 'host:', with args beginning with: 'x' \r\n",
 		} {
-			if got := readAll(t, dial(t, s), request); got != want {
+			if got := sendAndReadAll(t, dial(t, s), request); got != want {
 				t.Errorf("%q: %q", request, got)
 			}
 		}
@@ -506,7 +507,7 @@ func FuzzCommands(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, in []byte) {
 		testkit.Simulate(t, func(t *testing.T) {
-			s := start(t, newFakeCluster(threeNodes()))
+			s := startServer(t, newFakeCluster(threeNodes()))
 			ours, theirs := net.Pipe()
 			go func() {
 				_, _ = theirs.Write(in)
@@ -537,12 +538,12 @@ func (r *recordingConn) Write(b []byte) (int, error) { return r.out.Write(b) }
 // the selected ones.
 func TestClientListAndKill(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()))
+		s := startServer(t, newFakeCluster(threeNodes()))
 		a, b := dial(t, s), dial(t, s)
 		sendCommands(t, a, "HELLO 3 SETNAME boss", "CLIENT SETINFO LIB-NAME lib")
 		sendCommands(t, b, "CLIENT SETNAME other")
 		sendRaw(t, b, "SUBSCRIBE +switch-master\r\n", ":1\r\n")
-		synctest.Wait() // the line of b is updated after its reply
+		synctest.Wait() // b's entry in the list is updated after its reply
 		got := sendCommands(t, a, "CLIENT LIST")
 		for _, want := range []string{
 			"id=1 ", " name=boss ", " cmd=client|list ", " resp=3 lib-name=lib ", "id=2 ", " name=other ", " flags=P ", " sub=1 ", " cmd=subscribe ",
@@ -565,7 +566,7 @@ func TestClientListAndKill(t *testing.T) {
 
 func TestReplyModes(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()))
+		s := startServer(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
 		if got := sendRaw(t, conn, "CLIENT REPLY SKIP\r\nROLE\r\nPING\r\nCLIENT REPLY OFF\r\nROLE\r\nPING\r\nCLIENT REPLY ON\r\n", "+OK\r\n"); got != "+PONG\r\n" {
 			t.Errorf("%q", got)
@@ -576,33 +577,34 @@ func TestReplyModes(t *testing.T) {
 // maxWriteConn records the size of the largest write to a connection.
 type maxWriteConn struct {
 	net.Conn
-	most int
+	maxSize int
 }
 
 func (l *maxWriteConn) Write(b []byte) (int, error) {
-	l.most = max(l.most, len(b))
+	l.maxSize = max(l.maxSize, len(b))
 	return l.Conn.Write(b)
 }
 
 // Unauthenticated clients, of which there may be many, take little memory for replies.
 func TestRepliesBeforeAuthAreLimited(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.Passwords.Full = []string{"sesame"} })
-		near, far := net.Pipe()
-		wide := &maxWriteConn{Conn: near}
+		s := startServer(t, newFakeCluster(threeNodes()), func(c *Config) { c.Passwords.Full = []string{"sesame"} })
+		server, client := net.Pipe()
+		measured := &maxWriteConn{Conn: server}
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			newClient(s, wide).serve(t.Context())
+			newClient(s, measured).serve(t.Context())
 		}()
-		go io.Copy(io.Discard, far)                                                 // ends with the connection
-		if _, err := io.WriteString(far, strings.Repeat("x\n", 8000)); err != nil { // a buffer full
+		go io.Copy(io.Discard, client) // ends with the connection
+		// Send enough commands to fill the read buffer.
+		if _, err := io.WriteString(client, strings.Repeat("x\n", 8000)); err != nil {
 			t.Fatal(err)
 		}
-		_ = far.Close()
+		_ = client.Close()
 		<-done
-		if wide.most > 4<<10 {
-			t.Errorf("%d bytes are collected before AUTH", wide.most)
+		if measured.maxSize > 4<<10 {
+			t.Errorf("%d bytes are collected before AUTH", measured.maxSize)
 		}
 	})
 }
@@ -610,7 +612,7 @@ func TestRepliesBeforeAuthAreLimited(t *testing.T) {
 // INFO does not count clients whose subscriptions have ended or were rejected.
 func TestSubscribersAreCounted(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := start(t, newFakeCluster(threeNodes()))
+		s := startServer(t, newFakeCluster(threeNodes()))
 		conn := dial(t, s)
 		for _, step := range []struct {
 			send, mark string
@@ -634,7 +636,7 @@ func TestSubscribersAreCounted(t *testing.T) {
 func TestUnknownMasterIsLoggedOnce(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var out lockedBuffer
-		s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&out, nil)) })
+		s := startServer(t, newFakeCluster(threeNodes()), func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&out, nil)) })
 		for range 3 {
 			if got := sendCommands(t, dial(t, s), "SENTINEL get-master-addr-by-name mymaster"); got != "*-1\r\n" {
 				t.Errorf("got %q", got)

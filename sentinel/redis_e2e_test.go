@@ -60,18 +60,19 @@ func startRedis(t *testing.T, config string, args ...string) string {
 // varying matches numbers and identifiers, which differ between any two Sentinels.
 var varying = regexp.MustCompile(`[0-9a-f]{40}|[0-9]+`)
 
-// Both servers reply to the same commands with the same bytes, numbers aside.
+// This endpoint and Redis Sentinel reply to the same commands with the same bytes, except for
+// numbers and identifiers.
 func TestSameRepliesAsRedisSentinel(t *testing.T) {
 	master := startRedis(t, "save ''")
 	host, port, _ := net.SplitHostPort(master)
-	real := startRedis(t, "sentinel monitor master "+host+" "+port+" 1", "--sentinel")
+	redisSentinel := startRedis(t, "sentinel monitor master "+host+" "+port+" 1", "--sentinel")
 	view := View{Term: 0, Leader: "a", Quorum: 1, Self: "a", Nodes: []Node{
 		{Name: "a", Host: host, SentinelPort: 1, Alive: true, Voter: true},
 	}}
 	_, _ = fmt.Sscan(port, &view.Nodes[0].RedisPort)
-	ours := start(t, newFakeCluster(view))
+	ours := startServer(t, newFakeCluster(view))
 	realConn := func() net.Conn {
-		conn, err := net.Dial("tcp", real)
+		conn, err := net.Dial("tcp", redisSentinel)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -81,8 +82,8 @@ func TestSameRepliesAsRedisSentinel(t *testing.T) {
 	}
 	// Redis Sentinel learns the run ID of its master after a moment.
 	testkit.Eventually(t, "Sentinel knows the master", func() bool {
-		told := sendCommands(t, realConn(), "SENTINEL MASTER master")
-		return strings.Contains(told, "runid\r\n$40\r\n") && strings.Contains(told, "flags\r\n$6\r\nmaster\r\n")
+		reply := sendCommands(t, realConn(), "SENTINEL MASTER master")
+		return strings.Contains(reply, "runid\r\n$40\r\n") && strings.Contains(reply, "flags\r\n$6\r\nmaster\r\n")
 	})
 	for _, proto := range []string{"2", "3"} {
 		for _, line := range []string{
@@ -127,8 +128,8 @@ func TestSameRepliesAsRedisSentinel(t *testing.T) {
 	}
 }
 
-// startRedisPair returns the view of a cluster that consists of two Redis servers and has the given
-// leader.
+// startRedisPair starts a Redis master "a" and its replica "b". view returns a View of the two with
+// the given leader, and addrs has their addresses by name.
 func startRedisPair(t *testing.T) (view func(leader string) View, addrs map[string]string) {
 	t.Helper()
 	a := startRedis(t, "save ''")
@@ -149,7 +150,7 @@ func startRedisPair(t *testing.T) (view func(leader string) View, addrs map[stri
 func TestGoRedisFollowsTheMaster(t *testing.T) {
 	view, addrs := startRedisPair(t)
 	cluster := newFakeCluster(view("a"))
-	s := start(t, cluster, func(c *Config) { c.Passwords.Full = []string{"pw"} })
+	s := startServer(t, cluster, func(c *Config) { c.Passwords.Full = []string{"pw"} })
 	c := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName: "master", SentinelAddrs: []string{s.Addr().String()}, SentinelPassword: "pw",
 		DialTimeout: testkit.Patience, ReadTimeout: testkit.Patience,
@@ -167,7 +168,7 @@ func TestGoRedisFollowsTheMaster(t *testing.T) {
 		return p
 	}
 	if got := port(); got != portOf("a") {
-		t.Fatalf("connected to port %s, want that of %s", got, addrs["a"])
+		t.Fatalf("connected to port %s, want the port of %s", got, addrs["a"])
 	}
 	if _, err := respclient.Ask(ctx, addrs["b"], "REPLICAOF", "NO", "ONE"); err != nil {
 		t.Fatal(err)
@@ -204,7 +205,7 @@ func TestRedisPyFindsTheMaster(t *testing.T) {
 		t.Fatalf("redis-py is missing: install python3-redis, or run .ci/setup: %v", err)
 	}
 	view, addrs := startRedisPair(t)
-	s := start(t, newFakeCluster(view("a")))
+	s := startServer(t, newFakeCluster(view("a")))
 	_, port, _ := net.SplitHostPort(s.Addr().String())
 	out, err := exec.Command(python, "-c", redisPy, port).CombinedOutput()
 	want := strings.ReplaceAll(addrs["a"], ":", " ") + "\n" + strings.ReplaceAll(addrs["b"], ":", " ") + "\nv\n"
@@ -215,7 +216,7 @@ func TestRedisPyFindsTheMaster(t *testing.T) {
 
 func TestRedisCli(t *testing.T) {
 	cli := testkit.Need(t, "redis-cli", "redis-tools")
-	s := start(t, newFakeCluster(threeNodes()))
+	s := startServer(t, newFakeCluster(threeNodes()))
 	_, port, _ := net.SplitHostPort(s.Addr().String())
 	for _, tc := range []struct{ args, want string }{
 		{"sentinel get-master-addr-by-name master", "10.0.0.1\n6379\n"},
@@ -234,21 +235,21 @@ func TestRedisCli(t *testing.T) {
 	}
 }
 
-// For a master, a replica and two Sentinels both servers reply with the same fields in the
-// same order and with the same values, numbers aside.
+// For a master, a replica and two Sentinels, this endpoint and Redis Sentinel reply with the same
+// fields in the same order and with the same values, except for numbers and identifiers.
 func TestSameListsAsRedisSentinel(t *testing.T) {
 	view, addrs := startRedisPair(t)
 	host, port, _ := net.SplitHostPort(addrs["a"])
 	config := "sentinel monitor master " + host + " " + port + " 2"
-	real := []string{startRedis(t, config, "--sentinel"), startRedis(t, config, "--sentinel")}
-	told := view("a")
-	told.Nodes = slices.Clone(told.Nodes)
-	for i := range told.Nodes {
-		told.Nodes[i].SentinelPort, told.Nodes[i].RunID = 26379+i, strings.Repeat("a", 40)
+	redisSentinels := []string{startRedis(t, config, "--sentinel"), startRedis(t, config, "--sentinel")}
+	ourView := view("a")
+	ourView.Nodes = slices.Clone(ourView.Nodes)
+	for i := range ourView.Nodes {
+		ourView.Nodes[i].SentinelPort, ourView.Nodes[i].RunID = 26379+i, strings.Repeat("a", 40)
 	}
-	told.Nodes[1].LastContact = time.Millisecond
-	ours := start(t, newFakeCluster(told))
-	asked := func(addr, proto, line string) string {
+	ourView.Nodes[1].LastContact = time.Millisecond
+	ours := startServer(t, newFakeCluster(ourView))
+	query := func(addr, proto, line string) string {
 		conn, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
@@ -257,18 +258,18 @@ func TestSameListsAsRedisSentinel(t *testing.T) {
 		_ = conn.SetDeadline(time.Now().Add(testkit.Patience))
 		return varying.ReplaceAllString(sendCommands(t, conn, "HELLO "+proto, line), "N")
 	}
-	// Shorter than the default of ten seconds.
-	for _, addr := range real {
-		asked(addr, "2", "SENTINEL DEBUG info-period 100 ping-period 100 publish-period 100 ask-period 100")
+	// Make the Sentinels poll more often than the default of every ten seconds.
+	for _, addr := range redisSentinels {
+		query(addr, "2", "SENTINEL DEBUG info-period 100 ping-period 100 publish-period 100 ask-period 100")
 	}
 	for _, proto := range []string{"2", "3"} {
 		for _, line := range []string{
 			"SENTINEL MASTER master", "SENTINEL MASTERS", "SENTINEL REPLICAS master", "SENTINEL SLAVES master", "SENTINEL SENTINELS master",
 			"SENTINEL CKQUORUM master", "SENTINEL GET-MASTER-ADDR-BY-NAME master", "ROLE", "INFO sentinel",
 		} {
-			got := asked(ours.Addr().String(), proto, line)
+			got := query(ours.Addr().String(), proto, line)
 			testkit.Await(t, func(context.Context) error { // Sentinels need time to find each other
-				if want := asked(real[0], proto, line); got != want {
+				if want := query(redisSentinels[0], proto, line); got != want {
 					return fmt.Errorf("RESP%s %s\n got %s\nwant %s", proto, line, oneLine(got), oneLine(want))
 				}
 				return nil
@@ -278,7 +279,7 @@ func TestSameListsAsRedisSentinel(t *testing.T) {
 }
 
 func TestListensOnAddr(t *testing.T) {
-	s := start(t, newFakeCluster(threeNodes()), func(c *Config) { c.Listener, c.Addr = nil, "127.0.0.1:0" })
+	s := startServer(t, newFakeCluster(threeNodes()), func(c *Config) { c.Listener, c.Addr = nil, "127.0.0.1:0" })
 	if got := sendCommands(t, dial(t, s), "PING"); got != "+PONG\r\n" {
 		t.Errorf("PING: %q", got)
 	}

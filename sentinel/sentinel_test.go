@@ -38,7 +38,7 @@ func (f *fakeCluster) Changes(context.Context) <-chan struct{} { return f.change
 
 func (f *fakeCluster) Failover(ctx context.Context) error {
 	if f.failover == nil {
-		return errors.New("no fail-over in this test")
+		return errors.New("no failover in this test")
 	}
 	return f.failover(ctx)
 }
@@ -95,8 +95,8 @@ func withDeadNode(v View, name string) View {
 	})
 }
 
-// start runs a server on the cluster until the test ends.
-func start(t *testing.T, cluster Cluster, mutate ...func(*Config)) *Server {
+// startServer runs a Server for the cluster until the test ends.
+func startServer(t *testing.T, cluster Cluster, mutate ...func(*Config)) *Server {
 	t.Helper()
 	cfg := Config{Listener: testkit.Listen(t), Cluster: cluster}
 	for _, m := range mutate {
@@ -117,7 +117,7 @@ func start(t *testing.T, cluster Cluster, mutate ...func(*Config)) *Server {
 				t.Errorf("Run: %v", err)
 			}
 		case <-time.After(testkit.Patience):
-			t.Error("Run did not end")
+			t.Error("Run did not return")
 		}
 	})
 	return s

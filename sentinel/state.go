@@ -31,15 +31,16 @@ type formerLeader struct {
 
 // update returns the formerLeader for the new view v. If there has been no contact with that node
 // yet, update marks it as down in v.
-func (s formerLeader) update(prev state, v *View, now time.Time) formerLeader {
-	if oldLeader := prev.master.Name; prev.hasMaster && v.Leader != oldLeader && s.name != oldLeader {
-		s = formerLeader{name: oldLeader, since: now}
+func (f formerLeader) update(prev state, v *View, now time.Time) formerLeader {
+	oldLeader := prev.master.Name
+	if prev.hasMaster && v.Leader != oldLeader && f.name != oldLeader {
+		f = formerLeader{name: oldLeader, since: now}
 	}
-	if s.name == v.Leader || s.name == v.Self {
+	if f.name == v.Leader || f.name == v.Self {
 		return formerLeader{}
 	}
-	if s.contacted {
-		return s
+	if f.contacted {
+		return f
 	}
 	viewTime := v.At
 	if viewTime.IsZero() {
@@ -47,16 +48,17 @@ func (s formerLeader) update(prev state, v *View, now time.Time) formerLeader {
 	}
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		if n.Name != s.name {
+		if n.Name != f.name {
 			continue
 		}
-		if n.Alive && !viewTime.Add(-n.LastContact).Before(s.since) {
-			s.contacted = true
-			return s
+		contactTime := viewTime.Add(-n.LastContact)
+		if n.Alive && !contactTime.Before(f.since) {
+			f.contacted = true
+			return f
 		}
 		n.Alive = false
 	}
-	return s
+	return f
 }
 
 // nextState returns the state that follows prev when view v is seen at now, and the events for the

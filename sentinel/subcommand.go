@@ -22,7 +22,7 @@ var sentinelCommands = map[string]command{
 	"failover":                {arity: 3, operator: true, run: onMaster((*client).failover)},
 	"flushconfig":             {arity: 2, operator: true, run: func(c *client, _ context.Context, _ [][]byte) { c.OK() }},
 	"get-master-addr-by-name": {arity: 3, run: (*client).masterAddr},
-	"help":                    {arity: 2, run: func(c *client, _ context.Context, _ [][]byte) { c.Help("SENTINEL", helpText...) }},
+	"help":                    {arity: 2, run: func(c *client, _ context.Context, _ [][]byte) { c.Help("SENTINEL", sentinelHelp...) }},
 	"info-cache":              {arity: -3, run: (*client).infoCache},
 	"is-master-down-by-addr":  {arity: 6, run: (*client).isMasterDown},
 	"master":                  {arity: 3, run: onMaster((*client).master)},
@@ -91,12 +91,12 @@ func (s *Server) isMaster(name []byte) bool {
 // onMaster returns the handler of a subcommand whose first argument is the master's name.
 func onMaster(run func(*client, masterCall)) func(*client, context.Context, [][]byte) {
 	return func(c *client, ctx context.Context, args [][]byte) {
-		st, set := c.server.refresh()
+		st, cfg := c.server.refresh()
 		if !c.server.isMaster(args[2]) || !st.hasMaster {
 			c.Fail(noSuchMaster)
 			return
 		}
-		run(c, masterCall{ctx: ctx, args: args, state: st, settings: set, now: time.Now()})
+		run(c, masterCall{ctx: ctx, args: args, state: st, settings: cfg, now: time.Now()})
 	}
 }
 
@@ -120,39 +120,39 @@ func (c *client) masterAddr(_ context.Context, args [][]byte) {
 }
 
 func (c *client) masters(context.Context, [][]byte) {
-	st, set := c.server.refresh()
+	st, cfg := c.server.refresh()
 	if !st.hasMaster {
 		c.Array(0)
 		return
 	}
 	c.Array(1)
-	c.writeFields(st.masterFields(c.server.cfg.MasterName, set, time.Now()))
+	c.writeFields(st.masterFields(c.server.cfg.MasterName, cfg, time.Now()))
 }
 
-func (c *client) master(q masterCall) {
-	c.writeFields(q.state.masterFields(c.server.cfg.MasterName, q.settings, q.now))
+func (c *client) master(call masterCall) {
+	c.writeFields(call.state.masterFields(c.server.cfg.MasterName, call.settings, call.now))
 }
 
-func (c *client) replicas(q masterCall) {
-	list := q.state.replicas()
+func (c *client) replicas(call masterCall) {
+	list := call.state.replicas()
 	c.Array(len(list))
 	for _, n := range list {
-		c.writeFields(q.state.replicaFields(n, q.settings, q.now))
+		c.writeFields(call.state.replicaFields(n, call.settings, call.now))
 	}
 }
 
-func (c *client) sentinels(q masterCall) {
-	list := q.state.otherSentinels()
+func (c *client) sentinels(call masterCall) {
+	list := call.state.otherSentinels()
 	c.Array(len(list))
 	for _, n := range list {
-		c.writeFields(q.state.sentinelFields(n, q.settings, q.now))
+		c.writeFields(call.state.sentinelFields(n, call.settings, call.now))
 	}
 }
 
 // ckquorum reports whether enough voters are up to elect a leader.
-func (c *client) ckquorum(q masterCall) {
-	alive, voters := q.state.countVoters()
-	quorum := max(q.state.quorum(), voters/2+1)
+func (c *client) ckquorum(call masterCall) {
+	alive, voters := call.state.countVoters()
+	quorum := max(call.state.quorum(), voters/2+1)
 	if alive >= quorum {
 		c.Status("OK " + strconv.Itoa(alive) + " usable Sentinels. Quorum and failover authorization can be reached")
 		return
@@ -163,18 +163,18 @@ func (c *client) ckquorum(q masterCall) {
 
 // failover transfers leadership and replies afterwards, so that a client that reads OK
 // finds the new master at once.
-func (c *client) failover(q masterCall) {
-	candidate := false
-	for _, n := range q.state.replicas() {
-		candidate = candidate || (n.Alive && n.Voter)
+func (c *client) failover(call masterCall) {
+	hasCandidate := false
+	for _, n := range call.state.replicas() {
+		hasCandidate = hasCandidate || (n.Alive && n.Voter)
 	}
-	if !candidate || q.state.down {
+	if !hasCandidate || call.state.down {
 		c.Fail("NOGOODSLAVE No suitable replica to promote")
 		return
 	}
-	m := q.state.master
+	m := call.state.master
 	c.server.publish(Event{Channel: "+try-failover", Text: "master " + c.server.cfg.MasterName + " " + m.Host + " " + m.port()})
-	switch err := c.server.failover(q.ctx); {
+	switch err := c.server.failover(call.ctx); {
 	case errors.Is(err, errInProgress):
 		c.Fail(err.Error())
 	case err != nil:
@@ -240,10 +240,10 @@ func (c *client) debug(_ context.Context, args [][]byte) {
 		c.updateSettings(func(s settings) (settings, string) { return s.setDebug(args[2:]) })
 		return
 	}
-	_, set := c.server.refresh()
+	_, cfg := c.server.refresh()
 	fields := make([]field, 0, len(debugNames))
 	for _, name := range debugNames {
-		fields = append(fields, field{name, strconv.FormatInt(set.debug[name], 10)})
+		fields = append(fields, field{name, strconv.FormatInt(cfg.debug[name], 10)})
 	}
 	c.writeFields(fields)
 }

@@ -40,9 +40,9 @@ type Node struct {
 	RedisPort    int
 	SentinelPort int // 0 if the node has no Sentinel endpoint
 	Alive        bool
-	Cut          bool          // the connection to the node is lost, so it may have failed
+	Disconnected bool          // the connection to the node is lost, so it may have failed
 	Voter        bool          // only voters can become leader
-	Yields       bool          // the node leaves leadership to others if they can lead
+	Yields       bool          // the node leaves leadership to other nodes if they can lead
 	ReplOffset   uint64        // index of the last log entry that the node is known to have
 	LastContact  time.Duration // time since the last contact
 	RunID        string        // 40 hex digits that change on restart; derived from Name if empty
@@ -62,8 +62,8 @@ func (n Node) runID() string {
 	return deriveID("redis " + n.Name)
 }
 
-// sentinelID returns the identifier of the node's Sentinel endpoint. Unlike a
-// run id it survives restarts.
+// sentinelID returns the identifier of the node's Sentinel endpoint. Unlike a run ID, it survives
+// restarts.
 func (n Node) sentinelID() string { return sentinelID(n.Name) }
 
 func sentinelID(name string) string { return deriveID("sentinel " + name) }

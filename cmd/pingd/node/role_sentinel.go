@@ -61,7 +61,7 @@ func (v nodeView) Failover(ctx context.Context) error { return v.replica.Transfe
 func sentinelView(st replica.Status) sentinel.View {
 	v := sentinel.View{Term: st.Term, Quorum: st.Voters/2 + 1}
 	for _, m := range st.Members {
-		n := sentinel.Node{Name: m.Name, Alive: m.Alive, Voter: m.Voter, Yields: m.Yields, ReplOffset: m.Applied, Cut: m.Cut, RunID: m.RunID}
+		n := sentinel.Node{Name: m.Name, Alive: m.Alive, Voter: m.Voter, Yields: m.Yields, ReplOffset: m.Applied, Disconnected: m.Cut, RunID: m.RunID}
 		n.Host, n.RedisPort = splitPort(m.Redis)
 		if n.RedisPort == 0 {
 			continue
