@@ -144,13 +144,34 @@ func TestEveryAlertIsExplained(t *testing.T) {
 	if count := fmt.Sprintf("\nThere are %d built-in rules", len(known)); !strings.Contains(readDocument(t, "docs/monitoring.md"), count) {
 		t.Errorf("docs/monitoring.md does not say that%s", count[1:])
 	}
-	// Words with underscores are names of alerts, except rule_files, a key of Prometheus.
+	// Words with underscores are names of alerts, except these names from other programs.
+	foreign := []string{"rule_files", "vm_stat", "node_cpu_seconds_total"}
 	alertName := regexp.MustCompile("`([0-9a-z]+(?:_[0-9a-z]+)+)`")
 	for _, name := range []string{"docs/alerts.md", "docs/operations.md", "docs/monitoring.md"} {
 		for _, m := range alertName.FindAllStringSubmatch(readDocument(t, name), -1) {
-			if !known[m[1]] && m[1] != "rule_files" {
+			if !known[m[1]] && !slices.Contains(foreign, m[1]) {
 				t.Errorf("%s: %s is not an alert", name, m[1])
 			}
+		}
+	}
+}
+
+// The overview of the code is useful only while it has every package, and names no file or
+// directory that has moved.
+func TestArchitectureMatchesTheTree(t *testing.T) {
+	t.Parallel()
+	text := readDocument(t, "docs/ARCHITECTURE.md")
+	for _, p := range listPackages(t) {
+		dir := strings.TrimPrefix(p.ImportPath, "pingd/")
+		isDetail := strings.HasPrefix(dir, "integration") || dir == "monitor/host/scan" || dir == "monitor/history/chunk"
+		if !isDetail && !strings.Contains(text, "`"+dir+"`") && !strings.Contains(text, "`"+filepath.Base(dir)+"`") {
+			t.Errorf("docs/ARCHITECTURE.md does not mention the package %s", dir)
+		}
+	}
+	sourcePath := regexp.MustCompile("`((?:cmd|kv|proxy|monitor|integration)/[a-z0-9_/.]+)`")
+	for _, m := range sourcePath.FindAllStringSubmatch(text, -1) {
+		if _, err := os.Stat(filepath.Join("..", m[1])); err != nil {
+			t.Errorf("docs/ARCHITECTURE.md names %s, which does not exist", m[1])
 		}
 	}
 }
