@@ -18,22 +18,24 @@ import (
 func exitInEntry(t *testing.T, how, path string) {
 	var recurse func()
 	recurse = func() { recurse(); recurse() }
-	end := map[string]func(){
+	exit := map[string]func(){
 		"kill":      func() { _ = syscall.Kill(os.Getpid(), syscall.SIGKILL); select {} },
 		"panic":     func() { panic("in the entry") },
 		"fatal":     func() { debug.SetMaxStack(1 << 20); recurse() },
 		"elsewhere": func() { go panic("in another goroutine"); select {} },
 	}[how]
-	newTestWatch(t, path, end).Apply(&raft.Log{Index: 7, Term: 2})
+	newTestWatch(t, path, exit).Apply(&raft.Log{Index: 7, Term: 2})
 }
 
+// The test runs itself as a child process that exits in an entry, once for each word of a case. The
+// marker file must count the attempts, and must distinguish a crash in the entry from other exits.
 func TestMarkerOutlivesItsProcess(t *testing.T) {
 	if how, path, isChild := strings.Cut(os.Getenv("PINGD_TEST_END"), " "); isChild {
 		exitInEntry(t, how, path)
 		return
 	}
 	t.Parallel()
-	for ends, want := range map[string]Interruption{
+	for exits, want := range map[string]Interruption{
 		"kill":       {Attempts: 1},
 		"elsewhere":  {Attempts: 1},
 		"kill kill":  {Attempts: 2},
@@ -41,16 +43,16 @@ func TestMarkerOutlivesItsProcess(t *testing.T) {
 		"fatal kill": {Attempts: 2, Crashed: true},
 	} {
 		path := filepath.Join(t.TempDir(), NodeMarkerFile)
-		for how := range strings.FieldsSeq(ends) {
+		for how := range strings.FieldsSeq(exits) {
 			child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestMarkerOutlivesItsProcess$")
 			child.Env = append(os.Environ(), "PINGD_TEST_END="+how+" "+path)
 			if out, err := child.CombinedOutput(); err == nil {
-				t.Fatalf("%s: the process has survived:\n%s", how, out)
+				t.Fatalf("%s: the process did not exit:\n%s", how, out)
 			}
 		}
 		want.Index, want.Term = 7, 2
-		if got := readInterruption(path); got != want || likely(got) != (want.Attempts > 1 || want.Crashed) {
-			t.Errorf("%s: got %+v, want %+v", ends, got, want)
+		if got := readInterruption(path); got != want || isLikelyCause(got) != (want.Attempts > 1 || want.Crashed) {
+			t.Errorf("%s: got %+v, want %+v", exits, got, want)
 		}
 	}
 }

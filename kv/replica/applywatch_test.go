@@ -28,7 +28,8 @@ type applyFunc struct {
 
 func (f applyFunc) Apply(l *raft.Log) any { return f.apply(l) }
 
-// newTestWatch returns a watch over apply whose marker is at path, as after a start.
+// newTestWatch returns an applyWatch that calls apply for each entry. It opens the marker file at
+// path as a starting node would.
 func newTestWatch(t testing.TB, path string, apply func()) *applyWatch {
 	t.Helper()
 	marker, err := openApplyMarker(path, readInterruption(path))
@@ -42,7 +43,7 @@ func newTestWatch(t testing.TB, path string, apply func()) *applyWatch {
 	}
 }
 
-func likely(i Interruption) bool { return (&Suspect{Interruption: i}).Likely() }
+func isLikelyCause(i Interruption) bool { return (&Suspect{Interruption: i}).Likely() }
 
 func TestApplyWatchNoticesOnlyLongEntries(t *testing.T) {
 	for _, waiting := range []bool{false, true} {
@@ -61,17 +62,17 @@ func TestApplyWatchNoticesOnlyLongEntries(t *testing.T) {
 				w.Apply(&raft.Log{Index: 1 + index, Term: 2})
 			}
 			if logged.Load() != 0 || readInterruption(path).Index != 0 {
-				t.Fatalf("a minute of 3 s entries: %d log lines, %+v", logged.Load(), readInterruption(path))
+				t.Fatalf("after a minute of 3 s entries: %d log lines, marker %+v; want none", logged.Load(), readInterruption(path))
 			}
 
 			takes = 100 * time.Second
 			go w.Apply(&raft.Log{Index: 21, Term: 2})
 			time.Sleep(stuckAfter + 2*applySampleInterval)
 			if s := w.stuckEntry(); s == nil || s.Index != 21 || s.Waiting != waiting {
-				t.Errorf("stuck in %+v", s)
+				t.Errorf("stuck entry = %+v, want entry 21 with Waiting %t", s, waiting)
 			}
 			// An entry that only waits for a read is not to blame.
-			if found := readInterruption(path); found.Index != 21 || likely(found) == waiting {
+			if found := readInterruption(path); found.Index != 21 || isLikelyCause(found) == waiting {
 				t.Errorf("waiting %t: recorded %+v", waiting, found)
 			}
 			time.Sleep(takes)
@@ -89,11 +90,11 @@ func TestMarkerKeepsInterruptionUntilEntryIsApplied(t *testing.T) {
 	w := newTestWatch(t, path, func() {})
 	w.Apply(&raft.Log{Index: 6, Term: 2})
 	if got := readInterruption(path); got != earlier {
-		t.Errorf("before the entry: %+v", got)
+		t.Errorf("before the entry is applied: marker = %+v, want %+v", got, earlier)
 	}
 	w.Apply(&raft.Log{Index: 7, Term: 2})
 	if got := readInterruption(path); got.Index != 0 {
-		t.Errorf("after the entry: %+v", got)
+		t.Errorf("after the entry is applied: marker = %+v, want none", got)
 	}
 }
 
@@ -108,7 +109,7 @@ func TestMarkerSurvivesFault(t *testing.T) {
 	w.Apply(&raft.Log{Index: 1})
 	w.Apply(&raft.Log{Index: 2})
 	if applied != 2 {
-		t.Errorf("applied %d entries", applied)
+		t.Errorf("applied %d entries, want 2", applied)
 	}
 }
 
@@ -161,10 +162,10 @@ func TestStartNamesInterruptedEntry(t *testing.T) {
 				}
 			}
 			nd.start()
-			before := <-logged
-			alarming := strings.Contains(before, "--skip=") || strings.Contains(before, "level=ERROR")
-			if !strings.Contains(before, "SET the-key <9 B>") || alarming != (attempts > 1) {
-				t.Errorf("after %d attempts:\n%s", attempts, before)
+			logBeforeApply := <-logged
+			alarming := strings.Contains(logBeforeApply, "--skip=") || strings.Contains(logBeforeApply, "level=ERROR")
+			if !strings.Contains(logBeforeApply, "SET the-key <9 B>") || alarming != (attempts > 1) {
+				t.Errorf("after %d attempts:\n%s", attempts, logBeforeApply)
 			}
 			nd.mustDo("GET", "the-key")
 		}

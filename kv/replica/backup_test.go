@@ -40,8 +40,8 @@ func (nd *node) backup(stale bool) (map[string]string, Point, error) {
 func TestBackupIsOnePoint(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
-		lead := c.form()
-		lead.mustDo("MSET", "a", "0", "b", "0")
+		leader := c.form()
+		leader.mustDo("MSET", "a", "0", "b", "0")
 		var acked atomic.Int64
 		stop := make(chan struct{})
 		var wg sync.WaitGroup
@@ -57,7 +57,7 @@ func TestBackupIsOnePoint(t *testing.T) {
 				txn := &engine.Txn{Cmds: []engine.Command{command("INCR", "a"), command("DECR", "b"), command("SET", fmt.Sprint("k", n%50), strings.Repeat("x", 500))}}
 				var out engine.Replies
 				ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-				err := lead.replica().Do(ctx, []engine.Command{{Proto: 2, Txn: txn}}, &out)
+				err := leader.replica().Do(ctx, []engine.Command{{Proto: 2, Txn: txn}}, &out)
 				cancel()
 				if err != nil {
 					t.Errorf("transfer: %v", err)
@@ -77,13 +77,13 @@ func TestBackupIsOnePoint(t *testing.T) {
 			a, _ := strconv.ParseInt(got["a"], 10, 64)
 			b, _ := strconv.ParseInt(got["b"], 10, 64)
 			if a+b != 0 {
-				t.Errorf("backup of %s at %d: a = %d, b = %d: not a single point", nd.name, point.Index, a, b)
+				t.Errorf("backup of %s at %d: a = %d, b = %d: the sum is not 0, so the backup mixes several log positions", nd.name, point.Index, a, b)
 			}
 			if a < before {
 				t.Errorf("backup of %s has %d transfers, %d were acknowledged before", nd.name, a, before)
 			}
 			if point.Node != nd.name || point.Index == 0 || point.Cluster == "" {
-				t.Errorf("point %+v", point)
+				t.Errorf("the backup's position is incomplete or names another node: %+v", point)
 			}
 		}
 	})
@@ -93,19 +93,19 @@ func TestBackupIsOnePoint(t *testing.T) {
 func TestBackupNeedsALeader(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, func(cfg *Config) { cfg.RouteWait = time.Second })
-		lead := c.form()
-		lead.mustDo("SET", "k", "v")
-		lone := c.others(lead)[0]
-		testkit.Eventually(t, "the follower to have it", func() bool {
-			got, _, err := lone.backup(true)
+		leader := c.form()
+		leader.mustDo("SET", "k", "v")
+		follower := c.others(leader)[0]
+		testkit.Eventually(t, "the follower to have the key", func() bool {
+			got, _, err := follower.backup(true)
 			return err == nil && got["k"] == "v"
 		})
-		lone.isolate()
-		testkit.Eventually(t, "the node to miss its leader", func() bool { return lone.replica().route().Addr == "" })
-		if _, _, err := lone.backup(false); !errors.Is(err, ErrNoLeader) {
+		follower.isolate()
+		testkit.Eventually(t, "the node to lose its leader", func() bool { return follower.replica().route().Addr == "" })
+		if _, _, err := follower.backup(false); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("backup without a leader: %v", err)
 		}
-		got, _, err := lone.backup(true)
+		got, _, err := follower.backup(true)
 		if err != nil || got["k"] != "v" {
 			t.Errorf("stale backup: %v, %v", got, err)
 		}
@@ -118,27 +118,27 @@ func TestBackupKeepsTheLog(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 1, nil)
-		lead := c.form()
-		lead.mustDo("SET", "k", "first")
+		leader := c.form()
+		leader.mustDo("SET", "k", "first")
 		ctx := t.Context()
-		_, slow, err := lead.replica().Backup(ctx, false)
+		_, slowBackup, err := leader.replica().Backup(ctx, false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer slow.Close()
+		defer slowBackup.Close()
 		for i := range testkit.Cases(4*minTrailing, 2*nearlyCaughtUp) {
-			lead.mustDo("SET", "k", fmt.Sprint(i))
+			leader.mustDo("SET", "k", fmt.Sprint(i))
 			if i%(2*minTrailing) == 0 {
-				if _, _, err := lead.backup(false); err != nil {
+				if _, _, err := leader.backup(false); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		if first, err := lead.replica().store.Logs.FirstIndex(); err != nil || first != 1 {
-			t.Errorf("the log begins at %d, %v", first, err)
+		if first, err := leader.replica().store.Logs.FirstIndex(); err != nil || first != 1 {
+			t.Errorf("the log begins at %d, %v; want 1", first, err)
 		}
 		var kept string
-		if _, err := keyspace.Walk(slow, func(k keyspace.Stored) error {
+		if _, err := keyspace.Walk(slowBackup, func(k keyspace.Stored) error {
 			kept = string(value.Bytes(k.Value, make([]byte, 20)))
 			return nil
 		}); err != nil || kept != "first" {
@@ -148,23 +148,23 @@ func TestBackupKeepsTheLog(t *testing.T) {
 }
 
 // Without a write in between, a second backup reuses the same snapshot.
-func TestBackupUnchanged(t *testing.T) {
+func TestBackupReusesUnchangedSnapshot(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 1, nil)
-		lead := c.form()
-		testkit.Eventually(t, "the announcement of the node, which is a write", func() bool { _, ok := lead.replica().fsm.Member(lead.name); return ok })
-		lead.mustDo("SET", "k", "v")
-		_, first, err := lead.backup(false)
+		leader := c.form()
+		testkit.Eventually(t, "the node to write its own member record", func() bool { _, ok := leader.replica().fsm.Member(leader.name); return ok })
+		leader.mustDo("SET", "k", "v")
+		_, first, err := leader.backup(false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, second, err := lead.backup(false)
+		_, second, err := leader.backup(false)
 		if err != nil || second.Index != first.Index {
-			t.Errorf("first at %d, second at %d, %v", first.Index, second.Index, err)
+			t.Errorf("first backup at index %d, second at %d, %v; want the same index", first.Index, second.Index, err)
 		}
-		list, err := lead.replica().store.Snapshots.List()
+		list, err := leader.replica().store.Snapshots.List()
 		if err != nil || len(list) != 1 {
-			t.Errorf("%d snapshots, %v", len(list), err)
+			t.Errorf("%d snapshots, %v; want 1", len(list), err)
 		}
 	})
 }
@@ -173,13 +173,13 @@ func TestBackupUnchanged(t *testing.T) {
 func TestBackupCanceled(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 1, nil)
-		lead := c.form()
+		leader := c.form()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, rc, err := lead.replica().Backup(ctx, false); err == nil {
+		if _, rc, err := leader.replica().Backup(ctx, false); err == nil {
 			_, _ = io.Copy(io.Discard, rc)
 			_ = rc.Close()
-			t.Error("a canceled backup was begun")
+			t.Error("Backup succeeded with a canceled context")
 		}
 	})
 }

@@ -81,7 +81,7 @@ func BenchmarkDo(b *testing.B) {
 	}
 }
 
-// BenchmarkFollowerLag measures how late an idle follower applies a write, by
+// BenchmarkFollowerLag measures how late an idle follower applies a write, for several values of
 // Config.CommitTimeout.
 func BenchmarkFollowerLag(b *testing.B) {
 	for _, timeout := range []time.Duration{5, 10, 20, 50} {

@@ -28,7 +28,7 @@ func TestSingleNodeCluster(t *testing.T) {
 					t.Fatalf("after restart: %q", got)
 				}
 				if n.r.Status().Cluster != id {
-					t.Fatal("another cluster after restart")
+					t.Fatal("the cluster ID changed after a restart")
 				}
 			})
 		})
@@ -65,7 +65,7 @@ func TestThreeNodesFormOneClusterInAnyOrder(t *testing.T) {
 						}
 					}
 				}()
-				testkit.Eventually(t, "all members on all nodes", func() bool {
+				testkit.Eventually(t, "every node to know all members", func() bool {
 					for _, nd := range c.nodes {
 						s := nd.r.Status()
 						if len(s.Members) != 3 || s.Voters != 3 {

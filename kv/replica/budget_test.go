@@ -25,7 +25,7 @@ func newBudgetCluster(t *testing.T, limit engine.Limit) *cluster {
 	return c
 }
 
-// pipeline runs commands by Do or by Start, and returns their replies.
+// pipeline runs commands through Do, or through Start if byStart is set, and returns their replies.
 func (nd *node) pipeline(t *testing.T, byStart bool, cmds []engine.Command) (replies []string, err error) {
 	done := make(chan struct{})
 	q := &Request{Cmds: cmds, Done: func(*Request) { close(done) }}
@@ -133,10 +133,10 @@ func TestSmallestMemberDecidesTheBudget(t *testing.T) {
 		time.Sleep(capacityInterval)
 		leader.mustDo("SET", "k", "v")
 		if budget := leader.replica().Engine().Budget(); budget.Bytes >= 20<<20 {
-			t.Errorf("a large node leads with the budget %+v", budget)
+			t.Errorf("the leader's budget is %+v, which is too large for the smallest member", budget)
 		}
 		if reply := c.nodes[0].mustDo("SETRANGE", "k", "50000000", "x"); !strings.Contains(reply, "--store-budget-memory") {
-			t.Errorf("got %q", reply)
+			t.Errorf("SETRANGE = %q, want an error that names --store-budget-memory", reply)
 		}
 	})
 }

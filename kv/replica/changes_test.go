@@ -14,19 +14,19 @@ func TestWaitCountsOnlyNodesThatHaveTheWrite(t *testing.T) {
 		// Followers learn of commits late.
 		c := newCluster(t, 3, func(cfg *Config) { cfg.CommitTimeout = 200 * time.Millisecond })
 		leader := c.form()
-		f, cut := c.others(leader)[0], c.others(leader)[1]
-		f.mustDo("SET", "k", "0")
+		follower, isolated := c.others(leader)[0], c.others(leader)[1]
+		follower.mustDo("SET", "k", "0")
 		testkit.Eventually(t, "all nodes to catch up", func() bool {
-			seen, ok := f.replica().prober.LastSeen(cut.name)
+			seen, ok := follower.replica().prober.LastSeen(isolated.name)
 			commit := leader.replica().commitIndex()
-			return ok && seen.State.Applied >= commit && f.replica().commitIndex() == commit
+			return ok && seen.State.Applied >= commit && follower.replica().commitIndex() == commit
 		})
-		cut.isolate()
-		cut.resetConnections()
-		f.mustDo("SET", "k", "1")
+		isolated.isolate()
+		isolated.resetConnections()
+		follower.mustDo("SET", "k", "1")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if n := f.replica().WaitReplicas(ctx, 2); n != 1 {
+		if n := follower.replica().WaitReplicas(ctx, 2); n != 1 {
 			t.Errorf("WAIT 2 counts %d other nodes, want only the connected one", n)
 		}
 	})
@@ -43,16 +43,16 @@ func TestNewLeadersIndexCoversAcknowledgedWrites(t *testing.T) {
 		c.awaitVoters(3)
 		old.mustDo("SET", "k", "1")
 		acknowledged := old.replica().commitIndex()
-		left := c.others(old)
-		testkit.Eventually(t, "all to have the write", func() bool {
-			for _, nd := range left {
+		survivors := c.others(old)
+		testkit.Eventually(t, "the followers to have the write", func() bool {
+			for _, nd := range survivors {
 				if nd.replica().raftNode().LastIndex() < acknowledged {
 					return false
 				}
 			}
 			return true
 		})
-		disks[left[0]].hang() // with one of the two remaining disks hung, no entry can be committed
+		disks[survivors[0]].hang() // with one of the two remaining disks hung, no entry can be committed
 		old.kill()
 		indexFrom := func(nd *node) (uint64, error) {
 			ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
@@ -60,15 +60,15 @@ func TestNewLeadersIndexCoversAcknowledgedWrites(t *testing.T) {
 			return nd.replica().leaderIndex(ctx)
 		}
 		for range 4 {
-			for _, nd := range left {
+			for _, nd := range survivors {
 				if index, err := indexFrom(nd); err == nil && index < acknowledged {
 					t.Fatalf("%s got index %d, %d was acknowledged", nd.name, index, acknowledged)
 				}
 				time.Sleep(50 * time.Millisecond)
 			}
 		}
-		disks[left[0]].thaw()
-		for _, nd := range left {
+		disks[survivors[0]].thaw()
+		for _, nd := range survivors {
 			testkit.Eventually(t, "an index that covers acknowledged writes", func() bool {
 				index, err := indexFrom(nd)
 				return err == nil && index >= acknowledged

@@ -25,13 +25,13 @@ func TestLeaderWithWrongClock(t *testing.T) {
 				c.nodes[1].mustDo("SET", "short", "v", "PX", "100")
 				time.Sleep(200 * time.Millisecond)
 				if got := c.nodes[1].mustDo("GET", "short"); got != "$-1" {
-					t.Errorf("a key of 100 ms: %q", got)
+					t.Errorf("the key with a TTL of 100 ms = %q, want it expired", got)
 				}
 				if got := c.nodes[1].mustDo("GET", "long"); got != "$1\r\nv" {
-					t.Errorf("a key of an hour: %q", got)
+					t.Errorf("the key with a TTL of an hour = %q, want v", got)
 				}
 				if now := time.UnixMilli(c.nodes[1].replica().Engine().Now()); time.Since(now).Abs() > clockTolerance {
-					t.Errorf("the newest entry is of %s", now)
+					t.Errorf("log time is %s, want the time of the majority", now)
 				}
 			})
 		})

@@ -128,8 +128,9 @@ func (c *cluster) stopAll() {
 	}
 }
 
-func (c *cluster) others(than *node) []*node {
-	return slices.DeleteFunc(slices.Clone(c.nodes), func(nd *node) bool { return nd == than })
+// others returns all nodes but the given one.
+func (c *cluster) others(except *node) []*node {
+	return slices.DeleteFunc(slices.Clone(c.nodes), func(nd *node) bool { return nd == except })
 }
 
 // reachable returns the nodes that are up and not isolated.
@@ -177,14 +178,14 @@ func (c *cluster) awaitReady() (leader *node) {
 		leader = c.leader()
 		return !slices.ContainsFunc(c.reachable(), func(nd *node) bool {
 			s := nd.replica().Status()
-			return !s.Ready || !s.Voter || s.Leader != leader.name || !nd.hearsAll()
+			return !s.Ready || !s.Voter || s.Leader != leader.name || !nd.hearsFromAll()
 		})
 	})
 	return leader
 }
 
-// hearsAll reports whether the node's probes get replies from all other reachable nodes.
-func (nd *node) hearsAll() bool {
+// hearsFromAll reports whether the node's probes get replies from all other reachable nodes.
+func (nd *node) hearsFromAll() bool {
 	members := nd.replica().Members()
 	return !slices.ContainsFunc(nd.c.reachable(), func(other *node) bool {
 		return !slices.ContainsFunc(members, func(m Member) bool { return m.RunID == other.replica().RunID() && m.Alive && !m.Cut })
@@ -249,6 +250,7 @@ func (c *cluster) openStore(cfg *Config, logger hclog.Logger) (*logstore.Store, 
 	return s, err
 }
 
+// config returns the configuration for the node's next start.
 func (nd *node) config() Config {
 	c := nd.c
 	cfg := Config{
@@ -271,8 +273,9 @@ func (nd *node) config() Config {
 	return cfg
 }
 
-// simulate gives cfg a new process on the node's machine, and the fake clock.
-func (nd *node) simulate(cfg *Config) (err error) {
+// useSimulatedHost changes cfg so that the node runs as a new process on its simulated machine,
+// with the fake clock.
+func (nd *node) useSimulatedHost(cfg *Config) (err error) {
 	nd.host = nd.c.net.Host(nd.machine())
 	if cfg.Dial == nil {
 		cfg.Dial = nd.host.Dial
@@ -295,7 +298,7 @@ func (nd *node) simulate(cfg *Config) (err error) {
 func (nd *node) tryStart() error {
 	cfg := nd.config()
 	if cfg.Listener == nil { // a benchmark has a real one
-		if err := nd.simulate(&cfg); err != nil {
+		if err := nd.useSimulatedHost(&cfg); err != nil {
 			return err
 		}
 	}
@@ -341,18 +344,18 @@ func (nd *node) shutdown() error {
 	return <-nd.done
 }
 
-// stop is shut for a node that must stop without an error.
+// stop is like shutdown, but fails the test if Run returned an error.
 func (nd *node) stop() {
 	nd.c.t.Helper()
 	if err := nd.shutdown(); err != nil {
-		nd.c.t.Errorf("%s ended with: %v", nd.name, err)
+		nd.c.t.Errorf("%s exited with: %v", nd.name, err)
 	}
 }
 
 // awaitExit waits until the node exits by itself, and returns Run's error.
 func (nd *node) awaitExit() error {
 	nd.c.t.Helper()
-	testkit.Eventually(nd.c.t, nd.name+" to end", func() bool { return len(nd.done) > 0 })
+	testkit.Eventually(nd.c.t, nd.name+" to exit", func() bool { return len(nd.done) > 0 })
 	return nd.shutdown()
 }
 
@@ -366,7 +369,7 @@ func (nd *node) kill() {
 	nd.host.Kill()
 	r.fail(errKilled)
 	if err := <-nd.done; err == nil || err.Error() != errKilled.Error() {
-		nd.c.t.Errorf("%s was killed, and ended with: %v", nd.name, err)
+		nd.c.t.Errorf("%s was killed, and exited with: %v", nd.name, err)
 	}
 	nd.cancel()
 }
@@ -414,7 +417,7 @@ func (nd *node) do(words ...string) (string, error) {
 	return strings.TrimSuffix(string(out.At(0)), "\r\n"), nil
 }
 
-// mustDo is do for a command that has to succeed.
+// mustDo is like do, but fails the test after an error.
 func (nd *node) mustDo(words ...string) string {
 	nd.c.t.Helper()
 	reply, err := nd.do(words...)

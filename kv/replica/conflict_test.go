@@ -31,7 +31,7 @@ func TestAdvertisedAddressOfAMember(t *testing.T) {
 					return strings.HasPrefix(added.replica().Status().AddressConflict, want) && strings.HasPrefix(leader.replica().Status().Refused["new"], want)
 				})
 				if members := leader.replica().Members(); len(members) != 3 {
-					t.Errorf("members %+v", members)
+					t.Errorf("members = %+v, want 3", members)
 				}
 
 				added.stop()

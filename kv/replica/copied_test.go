@@ -58,6 +58,8 @@ func TestCopyOfADirectoryInUseIsRefused(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) { checkCopyIsRefused(t, newClusterOnDisk(t, 3, nil)) })
 }
 
+// checkCopyIsRefused starts a copy of a follower's directory, and then of the leader's, while the
+// original is running. Each copy must exit, and the cluster must keep the address of the original.
 func checkCopyIsRefused(t *testing.T, c *cluster) {
 	leader := c.form()
 	c.awaitVoters(3)
@@ -96,7 +98,7 @@ func TestCopyReplacesItsOriginal(t *testing.T) {
 			return s.Voter && s.Voters == 3 && s.Applied == leader.replica().Status().Applied && !twin.replica().members.Copied()
 		})
 		if got := twin.mustDo("GET", "k"); !strings.HasSuffix(got, "later than the copy") {
-			t.Error(got)
+			t.Errorf("GET k on the copy = %q, want the later value", got)
 		}
 		old.start()
 		if err := old.awaitExit(); !errors.Is(err, ErrRemoved) && !errors.Is(err, ErrNameTaken) {
@@ -126,7 +128,7 @@ func TestAllDirectoriesAreCopied(t *testing.T) {
 			nd.start()
 		}
 		c.leader()
-		testkit.Eventually(t, "all nodes to be settled", func() bool {
+		testkit.Eventually(t, "all nodes to vote with their new instances", func() bool {
 			for _, nd := range c.nodes {
 				if s := nd.replica().Status(); nd.replica().members.Copied() || !s.Voter || s.Voters != 3 {
 					return false
@@ -136,7 +138,7 @@ func TestAllDirectoriesAreCopied(t *testing.T) {
 		})
 		for _, nd := range c.nodes {
 			if got := nd.mustDo("GET", "k"); got != "$1\r\nv" {
-				t.Error(got)
+				t.Errorf("GET k on %s = %q, want v", nd.name, got)
 			}
 		}
 	})
@@ -163,17 +165,17 @@ func TestRestoredImageOfADiskIsRefused(t *testing.T) {
 			return seen.State.Commit == leader.replica().commitIndex()
 		})
 		old.kill()
-		ignorant := c.nodes[slices.IndexFunc(c.nodes, func(nd *node) bool { return nd != old && nd != leader })]
+		forgetful := c.nodes[slices.IndexFunc(c.nodes, func(nd *node) bool { return nd != old && nd != leader })]
 		for _, nd := range c.nodes { // their histories must survive a restart
 			if nd != old {
 				nd.stop()
-				if nd == ignorant {
+				if nd == forgetful {
 					forgetHistories(t, nd.config().Dir)
 				}
 				nd.start()
 			}
 		}
-		c.transferTo(ignorant) // it connects first
+		c.transferTo(forgetful) // the leader connects first, and it has no history of the restored node
 		c.restoreImage(image, dir)
 		old.start()
 		if err := old.awaitExit(); !errors.Is(err, ErrOutdated) || !strings.Contains(err.Error(), "mv "+dir) {

@@ -36,7 +36,7 @@ func flipBit(t *testing.T, path string, at int, bit byte) {
 // stores. The node refuses to start, or starts and has the same data as the others.
 func TestFlippedBitNeverSpreads(t *testing.T) {
 	if testing.Short() {
-		t.Skip("checks files, for long")
+		t.Skip("reads many files, which is slow")
 	}
 	t.Parallel()
 	for _, kind := range []string{logstore.WAL, logstore.Bolt} {
@@ -44,29 +44,29 @@ func TestFlippedBitNeverSpreads(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
 				c := newClusterOnDisk(t, 3, func(cfg *Config) { cfg.LogStore = kind })
-				lead := c.form()
-				victim := c.others(lead)[0]
+				leader := c.form()
+				victim := c.others(leader)[0]
 				const keys = 40
 				for i := range keys {
-					lead.mustDo("SET", fmt.Sprint("key", i), strings.Repeat("v", 10*i))
+					leader.mustDo("SET", fmt.Sprint("key", i), strings.Repeat("v", 10*i))
 				}
-				testkit.Eventually(t, "the follower to have all", func() bool {
+				testkit.Eventually(t, "the follower to have all keys", func() bool {
 					got, _, err := victim.backup(true) // this takes a snapshot
 					return err == nil && len(got) == keys
 				})
-				lead.mustDo("SET", "after", "the snapshot")
-				testkit.Eventually(t, "the follower to have that too", func() bool {
-					return victim.replica().Engine().Digest() == lead.replica().Engine().Digest()
+				leader.mustDo("SET", "after", "the snapshot")
+				testkit.Eventually(t, "the follower to have the last key too", func() bool {
+					return victim.replica().Engine().Digest() == leader.replica().Engine().Digest()
 				})
 				victim.stop()
-				lead = c.leader()
+				leader = c.leader()
 				r := rand.New(rand.NewPCG(21, 22))
 				refused, started := 0, 0
-				dir, kept := victim.config().Dir, filepath.Join(c.dir, "kept")
-				c.copyDir(dir, kept)
+				dir, intact := victim.config().Dir, filepath.Join(c.dir, "kept")
+				c.copyDir(dir, intact)
 				for _, path := range dataFiles(t, dir) {
 					for range testkit.Cases(1, 10) {
-						c.copyDir(kept, dir)
+						c.copyDir(intact, dir)
 						b, err := os.ReadFile(path)
 						if err != nil {
 							t.Fatal(err)
@@ -82,19 +82,21 @@ func TestFlippedBitNeverSpreads(t *testing.T) {
 							t.Fatalf("%s: unexpected kind of error: %v", path, err)
 						}
 						started++
-						lead.mustDo("SET", "round", fmt.Sprint(started))
+						leader.mustDo("SET", "round", fmt.Sprint(started))
 						testkit.Eventually(t, "equal digests", func() bool {
 							return victim.replica().Engine().Digest() == c.leader().replica().Engine().Digest()
 						})
 						victim.stop()
-						if lead = c.leader(); t.Failed() {
+						leader = c.leader()
+						if t.Failed() {
 							return
 						}
 					}
 				}
 				t.Logf("refused %d, started %d", refused, started)
-				// The contents of an entry are always needed.
-				c.copyDir(kept, dir)
+				// A flipped bit in the contents of an entry must always keep the node from
+				// starting.
+				c.copyDir(intact, dir)
 				for _, path := range dataFiles(t, dir) {
 					b, err := os.ReadFile(path)
 					if err != nil {
@@ -118,6 +120,7 @@ func TestFlippedBitNeverSpreads(t *testing.T) {
 	}
 }
 
+// dataFiles returns the paths of all files in a data directory, except the lock.
 func dataFiles(t *testing.T, dir string) []string {
 	t.Helper()
 	var list []string
@@ -138,12 +141,12 @@ func dataFiles(t *testing.T, dir string) []string {
 func TestDamageWhileRunning(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
-		lead := c.form()
+		leader := c.form()
 		const keys = 2 * recentEntries // the first ones are only on the disk
 		for i := range keys {
-			lead.mustDo("SET", fmt.Sprint("key", i), "the text that is damaged")
+			leader.mustDo("SET", fmt.Sprint("key", i), "the text that is damaged")
 		}
-		segments, err := filepath.Glob(filepath.Join(lead.config().Dir, "wal/*.wal"))
+		segments, err := filepath.Glob(filepath.Join(leader.config().Dir, "wal/*.wal"))
 		if err != nil || len(segments) != 1 {
 			t.Fatal(segments, err)
 		}
@@ -156,8 +159,8 @@ func TestDamageWhileRunning(t *testing.T) {
 		// The new node catches up from the log: there is no snapshot.
 		fresh := c.add("n4")
 		fresh.start()
-		if err := lead.awaitExit(); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "hint: replace this node") {
-			t.Errorf("the leader ended with %v", err)
+		if err := leader.awaitExit(); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "hint: replace this node") {
+			t.Errorf("the leader exited with %v, want ErrDamaged with a hint", err)
 		}
 		next := c.leader()
 		testkit.Eventually(t, "the new node to have all data", func() bool {

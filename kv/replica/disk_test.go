@@ -111,13 +111,13 @@ func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 		}
 		next := c.leaderOtherThan(old)
 		if n := next.mustDo("GET", "n"); n != "$1\r\n1" {
-			t.Fatal(n)
+			t.Fatalf("GET n = %q, want 1", n)
 		}
 		if got := old.mustDo("GET", "k"); got != "$6\r\nbefore" {
-			t.Fatal(got)
+			t.Fatalf("GET k = %q, want before", got)
 		}
 		if s := old.replica().Status(); !s.DiskHangs || old.replica().IsLeader() {
-			t.Errorf("hangs %v, leads %v", s.DiskHangs, old.replica().IsLeader())
+			t.Errorf("DiskHangs = %v, IsLeader = %v; want true, false", s.DiskHangs, old.replica().IsLeader())
 		}
 		next.mustDo("SET", "k", "after")
 		disks[old].thaw()
@@ -127,7 +127,7 @@ func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 		})
 		c.awaitSameData()
 		if got := old.mustDo("GET", "k"); got != "$5\r\nafter" {
-			t.Fatal(got)
+			t.Fatalf("GET k = %q, want after", got)
 		}
 	})
 }
@@ -157,7 +157,7 @@ func TestLeaderWithHungAndFullDiskIsReplaced(t *testing.T) {
 	})
 }
 
-func TestStalledDiskEndsNode(t *testing.T) {
+func TestStalledDiskStopsNode(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *Config) { cfg.DiskSlow, cfg.DiskStall = 300*time.Millisecond, time.Second })
@@ -167,8 +167,8 @@ func TestStalledDiskEndsNode(t *testing.T) {
 		disks[leader].hang()
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		gone := leader.replica()
-		go func() { _ = gone.Do(ctx, []engine.Command{command("SET", "k", "v")}, &engine.Replies{}) }()
+		stalled := leader.replica()
+		go func() { _ = stalled.Do(ctx, []engine.Command{command("SET", "k", "v")}, &engine.Replies{}) }()
 		if err := leader.awaitExit(); !errors.Is(err, ErrStalled) {
 			t.Fatalf("Run returned %v", err)
 		}
@@ -177,10 +177,10 @@ func TestStalledDiskEndsNode(t *testing.T) {
 		cancel()
 		// A real process would have exited. Here Raft stops once the disk responds.
 		disks[leader].thaw()
-		if err := errors.Join(gone.raftNode().Shutdown().Error(), gone.store.Close()); err != nil {
+		if err := errors.Join(stalled.raftNode().Shutdown().Error(), stalled.store.Close()); err != nil {
 			t.Error(err)
 		}
-		gone.wg.Wait()
+		stalled.wg.Wait()
 	})
 }
 
@@ -209,7 +209,7 @@ func TestFailedWriteEndsNodeAndLosesNothing(t *testing.T) {
 	})
 }
 
-func TestLeaderWithFullDiskHandsOver(t *testing.T) {
+func TestLeaderWithFullDiskTransfersLeadership(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -219,14 +219,14 @@ func TestLeaderWithFullDiskHandsOver(t *testing.T) {
 		disks[old].free.Store(100 << 20)
 		next := c.leaderOtherThan(old)
 		old.mustDo("SET", "k", "v") // a majority has disk space
-		testkit.Eventually(t, "the leader to know", func() bool {
+		testkit.Eventually(t, "the leader to learn of the full disk", func() bool {
 			return slices.ContainsFunc(next.replica().Members(), func(m Member) bool { return m.Name == old.name && m.LowDisk })
 		})
 	})
 }
 
 // One full disk among three changes nothing for clients, even while its node is still the leader.
-func TestNoWriteIsRefusedWhileLeaderWithFullDiskHandsOver(t *testing.T) {
+func TestNoWriteIsRefusedWhileLeaderWithFullDiskTransfers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -274,12 +274,12 @@ func TestWritesAreRefusedWhileDisksAreNearlyFull(t *testing.T) {
 				}
 			}
 			if got := nd.mustDo("GET", "k"); got != "$1\r\nv" {
-				t.Fatal(got)
+				t.Fatalf("GET k = %q, want v", got)
 			}
 		}
 		// Commands that free space are accepted.
 		if got := c.nodes[1].mustDo("DEL", "k"); got != ":1" {
-			t.Fatal(got)
+			t.Fatalf("DEL k = %q, want 1", got)
 		}
 		for _, d := range disks {
 			d.free.Store(healthyFreeBytes)
@@ -308,7 +308,7 @@ func TestFollowerWithFullDiskCatchesUpLater(t *testing.T) {
 			leader.mustDo("INCR", "n")
 		}
 		if s := full.replica().Status(); s.LastIndex > before+1 {
-			t.Errorf("the log went from %d to %d", before, s.LastIndex)
+			t.Errorf("the log on the full disk grew from %d to %d", before, s.LastIndex)
 		}
 		// This node cannot become the next leader.
 		leader.kill()
@@ -369,7 +369,7 @@ func TestWriteTimer(t *testing.T) {
 		after(watchInterval)
 	}
 	if got := after(watchInterval); got != 101*watchInterval {
-		t.Errorf("%v of %v", got, 101*watchInterval)
+		t.Errorf("a hanging write took %v, want %v", got, 101*watchInterval)
 	}
 	if got := after(time.Minute); got > 103*watchInterval {
 		t.Errorf("%v after a pause", got)

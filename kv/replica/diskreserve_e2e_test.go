@@ -25,7 +25,8 @@ func (c *cluster) awaitRefusal(nd *node) {
 	})
 }
 
-// smallDisk gives a node a disk of the given size, whose free space is what the node's files leave.
+// smallDisk gives a node a disk of the given size. Its free space is that size minus the size of
+// the node's files, which the returned function computes.
 func smallDisk(nd *node, size *atomic.Int64, segmentBytes int) (used func() int64) {
 	used = func() (bytes int64) {
 		_ = filepath.WalkDir(filepath.Join(nd.c.dir, nd.name), func(_ string, file fs.DirEntry, err error) error {

@@ -11,7 +11,9 @@ import (
 	"pingd/kv/engine"
 )
 
-// A follower forwards the commands of many clients as one group.
+// A follower forwards the commands of many clients as one group. On nearly full disks the leader
+// refuses the ordinary write in such a group, but must accept the renewal of a backend's
+// registration.
 func TestRenewalIsNotRefusedWithItsGroup(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -35,6 +37,8 @@ func TestRenewalIsNotRefusedWithItsGroup(t *testing.T) {
 	})
 }
 
+// Backends cannot renew their registrations while full disks block the log. The registrations must
+// outlast that time, whereas ordinary keys expire.
 func TestRegistrationsOutlastAnUnwritableLog(t *testing.T) {
 	t.Parallel()
 	const jump = clockTolerance - 5*time.Second // a node would correct a larger jump of its clock
@@ -60,7 +64,7 @@ func TestRegistrationsOutlastAnUnwritableLog(t *testing.T) {
 				for _, nd := range c.others(leader) {
 					fill(nd)
 				}
-				testkit.Eventually(t, "the leader to know", func() bool { return leader.replica().diskRefusal.Load() != nil })
+				testkit.Eventually(t, "the leader to learn of the full disks", func() bool { return leader.replica().diskRefusal.Load() != nil })
 				if leaderIsFull {
 					fill(leader)
 				} else {
@@ -71,7 +75,7 @@ func TestRegistrationsOutlastAnUnwritableLog(t *testing.T) {
 				testkit.Eventually(t, "the stall to be noted", leader.replica().stall.extensionNeeded.Load)
 				ahead.Add(int64(jump))
 
-				reads := func(key, want string) {
+				wantValue := func(key, want string) {
 					t.Helper()
 					for _, nd := range c.nodes {
 						if got := nd.mustDo("GET", key); got != want {
@@ -79,19 +83,19 @@ func TestRegistrationsOutlastAnUnwritableLog(t *testing.T) {
 						}
 					}
 				}
-				reads(backend, "$2\r\nup")
-				reads("lock", "$-1")
+				wantValue(backend, "$2\r\nup")
+				wantValue("lock", "$-1")
 
 				for _, d := range disks {
 					d.free.Store(healthyFreeBytes)
 				}
 				testkit.Eventually(t, "writes to be accepted", func() bool { _, err := leader.do("SET", "k", "v"); return err == nil })
-				reads(backend, "$2\r\nup")
-				reads("lock", "$-1")
+				wantValue(backend, "$2\r\nup")
+				wantValue("lock", "$-1")
 
 				// A registration that nobody renews still expires.
 				ahead.Add(int64(jump))
-				reads(backend, "$-1")
+				wantValue(backend, "$-1")
 				c.awaitSameData()
 			})
 		})

@@ -29,7 +29,7 @@ func TestDiskSpace(t *testing.T) {
 			{500, false, false, 0},
 			{200, false, false, 0},
 			{199, true, false, 1},
-			{205, true, false, 1}, // it does not flicker at the limit
+			{205, true, false, 1}, // the state does not flap at the limit
 			{79, true, true, 2},
 			{-1, true, true, 2}, // an error leaves the state unchanged
 			{84, true, true, 2},
@@ -44,7 +44,7 @@ func TestDiskSpace(t *testing.T) {
 				t.Errorf("%d free: low %v, full %v, %d changes, want %+v", step.free, w.isLow(), w.isFull(), changes.Load(), step)
 			}
 			if step.free >= 0 && w.freeBytes() != step.free {
-				t.Errorf("%d free, not %d", w.freeBytes(), step.free)
+				t.Errorf("freeBytes = %d, want %d", w.freeBytes(), step.free)
 			}
 		}
 	})
@@ -53,6 +53,6 @@ func TestDiskSpace(t *testing.T) {
 func TestDiskSpaceWithoutReserve(t *testing.T) {
 	w := newDiskSpace(diskSpaceConfig{reserve: -1, floor: 80, free: func() (int64, error) { return 1, nil }, onChange: func() { t.Error("changed") }})
 	if w.isLow() || w.isFull() || w.freeBytes() != -1 {
-		t.Error(w.isLow(), w.isFull(), w.freeBytes())
+		t.Errorf("low %v, full %v, %d free; want false, false, -1", w.isLow(), w.isFull(), w.freeBytes())
 	}
 }

@@ -55,10 +55,10 @@ func TestLocalReadsKeepTheirBound(t *testing.T) {
 			nd.isolate()
 			time.Sleep(bound + 100*time.Millisecond)
 			if got, err := nd.readLocal("GET", "k"); !errors.Is(err, ErrStale) {
-				t.Errorf("%s, disconnected, answers %q, %v", nd.name, got, err)
+				t.Errorf("%s, although disconnected, replies %q, %v", nd.name, got, err)
 			}
 			nd.heal()
-			testkit.Eventually(t, nd.name+" to answer again", func() bool { _, err := nd.readLocal("GET", "k"); return err == nil })
+			testkit.Eventually(t, nd.name+" to serve local reads again", func() bool { _, err := nd.readLocal("GET", "k"); return err == nil })
 			c.leader()
 		}
 	})
@@ -81,7 +81,7 @@ func TestLocalReadsNeedCaughtUpNode(t *testing.T) {
 		testkit.Eventually(t, "the node to know the leader", func() bool { return late.replica().Status().Leader != "" })
 		time.Sleep(time.Second)
 		if got, err := late.readLocal("GET", "k"); !errors.Is(err, ErrStale) {
-			t.Fatalf("answers %q, %v", got, err)
+			t.Fatalf("local read = %q, %v; want ErrStale", got, err)
 		}
 		disks[late].free.Store(healthyFreeBytes)
 		testkit.Eventually(t, "the new value", func() bool { got, err := late.readLocal("GET", "k"); return err == nil && got == "$3\r\nnew\r\n" })
@@ -118,10 +118,10 @@ func TestLeaderCommitsAfterFailedTransfers(t *testing.T) {
 		c.awaitVoters(3)
 		silent := c.others(leader)[0]
 		silent.isolate()
-		leader.mustDo("SET", "k", "v") // which the silent node lacks
+		leader.mustDo("SET", "k", "v") // the silent node lacks this entry
 		for range 2 {
 			if err := leader.replica().Transfer(t.Context(), silent.name); err == nil {
-				t.Fatal("a node that does not answer became the leader")
+				t.Fatal("a silent node became the leader")
 			}
 		}
 		leader.isolate()
@@ -130,7 +130,7 @@ func TestLeaderCommitsAfterFailedTransfers(t *testing.T) {
 		leader.heal()
 		c.transferTo(leader)
 		if got, err := leader.do("INCR", "n"); got != ":1" || !leader.replica().IsLeader() {
-			t.Errorf("it answers %q, %v", got, err)
+			t.Errorf("INCR on the re-elected leader = %q, %v; want 1", got, err)
 		}
 	})
 }
@@ -144,7 +144,7 @@ func TestCrashedLeaderIsReplacedWithoutTimeout(t *testing.T) {
 		c.awaitVoters(3)
 		leader := c.leader()
 		leader.mustDo("INCR", "n")
-		testkit.Eventually(t, "the others to know that it leads", func() bool {
+		testkit.Eventually(t, "the followers to watch the leader", func() bool {
 			for _, nd := range c.others(leader) {
 				if _, ok := nd.replica().followedLeader(); !ok {
 					return false
@@ -166,13 +166,15 @@ func TestCrashedLeaderIsReplacedWithoutTimeout(t *testing.T) {
 	})
 }
 
+// Followers must not start an early election against a leader that serves reads on a lease, because
+// the lease relies on the election timeout.
 func TestLeaderWithLeaseIsLeftToItsTimeout(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *Config) { cfg.LeaseReads = true })
 		leader := c.form()
 		c.awaitVoters(3)
-		time.Sleep(2 * time.Second) // the others have probed it more than once
+		time.Sleep(2 * time.Second) // the followers probe the leader more than once
 		for _, nd := range c.others(leader) {
 			if l, ok := nd.replica().followedLeader(); ok {
 				t.Errorf("%s would start an election against %+v", nd.name, l)

@@ -68,6 +68,6 @@ func TestSummaryShowsRareCommandOfLargeEntry(t *testing.T) {
 	cmds[700] = command("FLUSHALL")
 	got := summarizeEntry(&raft.Log{Data: encodeBatch(logEpoch, fsm.Group{Cmds: cmds})})
 	if want := []string{"1: INCR n", "701: FLUSHALL", "and 998 more commands"}; !slices.Equal(got.Lines, want) || !got.Time.Equal(logEpoch) {
-		t.Errorf("%+v", got)
+		t.Errorf("summary = %+v, want the lines %q", got, want)
 	}
 }

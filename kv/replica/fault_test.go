@@ -18,11 +18,13 @@ import (
 
 // load sends INCR from many clients until it is stopped, and records the results.
 type load struct {
-	mu        sync.Mutex
-	numbers   []int64 // acknowledged
+	mu      sync.Mutex
+	results []int64 // the replies to acknowledged commands
+	// commands that failed with ErrUncertain
 	uncertain int
-	definite  int
-	acks      []time.Time
+	// commands that failed with any other error
+	notApplied int
+	ackTimes   []time.Time
 
 	stop atomic.Bool
 	wg   sync.WaitGroup
@@ -56,12 +58,12 @@ func (l *load) sendOne(nd *node) {
 		if err != nil {
 			nd.c.t.Errorf("INCR on %s returned %q", nd.name, reply)
 		}
-		l.numbers = append(l.numbers, n)
-		l.acks = append(l.acks, time.Now())
+		l.results = append(l.results, n)
+		l.ackTimes = append(l.ackTimes, time.Now())
 	case errors.Is(err, ErrUncertain):
 		l.uncertain++
 	default:
-		l.definite++
+		l.notApplied++
 	}
 }
 
@@ -75,33 +77,34 @@ func (l *load) halt() {
 func (l *load) stopAndVerify(t *testing.T, nd *node) {
 	t.Helper()
 	l.halt()
-	final := nd.counter()
+	final := nd.readCounter()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	slices.Sort(l.numbers)
-	for i := 1; i < len(l.numbers); i++ {
-		if l.numbers[i] == l.numbers[i-1] {
-			t.Errorf("number %d was handed out twice", l.numbers[i])
+	slices.Sort(l.results)
+	for i := 1; i < len(l.results); i++ {
+		if l.results[i] == l.results[i-1] {
+			t.Errorf("number %d was returned twice", l.results[i])
 		}
 	}
-	acked := int64(len(l.numbers))
+	acked := int64(len(l.results))
 	if final < acked || final > acked+int64(l.uncertain) {
 		t.Errorf("counter is %d after %d acknowledged and %d uncertain", final, acked, l.uncertain)
 	}
-	t.Logf("acknowledged %d, uncertain %d, definite errors %d, counter %d", acked, l.uncertain, l.definite, final)
+	t.Logf("acknowledged %d, uncertain %d, definite errors %d, counter %d", acked, l.uncertain, l.notApplied, final)
 }
 
+// count returns the number of acknowledged commands.
 func (l *load) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.numbers)
+	return len(l.results)
 }
 
 // gapAfter returns the time from at to the next acknowledgement.
 func (l *load) gapAfter(at time.Time) (time.Duration, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, a := range l.acks {
+	for _, a := range l.ackTimes {
 		if a.After(at) {
 			return a.Sub(at), true
 		}
@@ -109,7 +112,7 @@ func (l *load) gapAfter(at time.Time) (time.Duration, bool) {
 	return 0, false
 }
 
-func (nd *node) counter() int64 {
+func (nd *node) readCounter() int64 {
 	c := nd.c
 	c.t.Helper()
 	reply := nd.mustDo("GET", "counter")
@@ -139,7 +142,7 @@ var faults = map[string]func(c *cluster, leader *node){
 		f.heal()
 	},
 	"cut connections": func(c *cluster, leader *node) { leader.resetConnections() },
-	"stop in order": func(c *cluster, leader *node) {
+	"graceful stop": func(c *cluster, leader *node) {
 		leader.stop()
 		leader.start()
 	},

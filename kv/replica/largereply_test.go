@@ -22,7 +22,7 @@ func TestLargeReplies(t *testing.T) {
 		f := c.others(leader)[0]
 		reads := slices.Repeat([]engine.Command{command("GET", "large")}, 3)
 		if err := f.replica().Do(t.Context(), reads, &engine.Replies{}); !errors.Is(err, ErrLargeReply) {
-			t.Errorf("three large reads: %v", err)
+			t.Errorf("three large reads: %v, want ErrLargeReply", err)
 		}
 	})
 }
@@ -42,10 +42,10 @@ func TestLargeMessages(t *testing.T) {
 		r.OnPublish(func(_, _ []byte) int64 { return 1 })
 		payload := make([]byte, transport.MaxFrame)
 		if n, err := r.Publish(t.Context(), []byte("c"), payload[10:]); n != 1 || err != nil {
-			t.Errorf("the largest: %d, %v", n, err)
+			t.Errorf("a message that just fits: %d, %v", n, err)
 		}
 		if _, err := r.Publish(t.Context(), []byte("c"), payload); !errors.Is(err, ErrLargeMessage) {
-			t.Errorf("a larger one: %v", err)
+			t.Errorf("a message that is too large: %v, want ErrLargeMessage", err)
 		}
 	})
 }

@@ -21,36 +21,36 @@ func init() {
 	_ = flag.Set("rapid.seed", "1") // each run draws the same cases, unless the flag is given
 }
 
-// testCluster is a set of followers that each watch the leader "l".
-type testCluster struct {
+// watchingFollowers is a set of followers that each watch the leader "l".
+type watchingFollowers struct {
 	followers []string
 
-	mu        sync.Mutex
-	accepted  map[string]bool // followers whose connections the leader accepts
-	leader    map[string]followedLeader
-	logs      map[string]logEnd
-	voters    int
-	ended     map[string]chan struct{}
-	changes   map[string]chan struct{}
-	watch     map[string]*leaderWatch
-	elections []string        // followers that have started an election
-	mute      map[string]bool // followers that do not respond to the others
-	dials     int
-	resets    int             // dials that the leader's process accepts while it exits
-	growing   map[string]bool // followers whose log grows after it was first read
-	wg        sync.WaitGroup
+	mu         sync.Mutex
+	accepted   map[string]bool // followers whose connections the leader accepts
+	leader     map[string]followedLeader
+	logs       map[string]logEnd
+	voters     int
+	connClosed map[string]chan struct{}
+	changes    map[string]chan struct{}
+	watch      map[string]*leaderWatch
+	elections  []string        // followers that have started an election
+	mute       map[string]bool // followers that do not respond to the others
+	dials      int
+	resets     int             // dials that the leader's process accepts while it exits
+	growing    map[string]bool // followers whose log grows after it was first read
+	wg         sync.WaitGroup
 }
 
-func newTestCluster(t *testing.T, followers ...string) *testCluster {
-	c := &testCluster{
+func newWatchingFollowers(t *testing.T, followers ...string) *watchingFollowers {
+	c := &watchingFollowers{
 		followers: followers, accepted: map[string]bool{}, leader: map[string]followedLeader{}, logs: map[string]logEnd{}, voters: len(followers) + 1,
-		ended: map[string]chan struct{}{}, changes: map[string]chan struct{}{}, watch: map[string]*leaderWatch{}, mute: map[string]bool{}, growing: map[string]bool{},
+		connClosed: map[string]chan struct{}{}, changes: map[string]chan struct{}{}, watch: map[string]*leaderWatch{}, mute: map[string]bool{}, growing: map[string]bool{},
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	for _, name := range followers {
 		c.accepted[name], c.logs[name] = true, logEnd{node: name, term: 3, index: 10}
 		c.leader[name] = followedLeader{name: "l", addr: "l:1", term: 3}
-		c.ended[name], c.changes[name] = make(chan struct{}), make(chan struct{}, 1)
+		c.connClosed[name], c.changes[name] = make(chan struct{}), make(chan struct{}, 1)
 		c.watch[name] = &leaderWatch{node: &testFollower{c, name}, name: name, log: slog.New(slog.DiscardHandler)}
 	}
 	for _, name := range followers {
@@ -62,7 +62,7 @@ func newTestCluster(t *testing.T, followers ...string) *testCluster {
 
 // testFollower is one of the followers. It implements watchingNode.
 type testFollower struct {
-	c    *testCluster
+	c    *watchingFollowers
 	name string
 }
 
@@ -76,7 +76,7 @@ func (f *testFollower) followedLeader() (followedLeader, bool) {
 func (f *testFollower) connToLeader(context.Context, followedLeader) (<-chan struct{}, error) {
 	f.c.mu.Lock()
 	defer f.c.mu.Unlock()
-	return f.c.ended[f.name], nil
+	return f.c.connClosed[f.name], nil
 }
 
 func (f *testFollower) dialLeader(context.Context, followedLeader) error {
@@ -102,7 +102,7 @@ func (f *testFollower) askLeaderRefuses(ctx context.Context, to string, question
 	mute, end := f.c.mute[to], f.c.logs[to]
 	_, grows := f.c.growing[to]
 	f.c.mu.Unlock()
-	if grows { // it has grown by now
+	if grows { // the log has reached its full length by now
 		return binary.AppendUvarint(binary.AppendUvarint(nil, end.term), end.index), nil
 	}
 	if mute {
@@ -134,54 +134,54 @@ func (f *testFollower) leaderChanges(context.Context) <-chan struct{} { return f
 
 // disconnect closes the connections of all followers to the leader. refuses says whether the leader
 // refuses new connections.
-func (w *testCluster) disconnect(refuses bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for name, c := range w.ended {
-		w.accepted[name] = !refuses
-		close(c)
-		w.ended[name] = make(chan struct{})
+func (c *watchingFollowers) disconnect(refuses bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name, closed := range c.connClosed {
+		c.accepted[name] = !refuses
+		close(closed)
+		c.connClosed[name] = make(chan struct{})
 	}
 }
 
-// settle waits and returns the followers that started an election.
-func (w *testCluster) settle() []string {
+// awaitElections waits and returns the followers that started an election.
+func (c *watchingFollowers) awaitElections() []string {
 	time.Sleep(time.Second)
 	synctest.Wait()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.elections
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.elections
 }
 
 func TestLeaderWatch(t *testing.T) {
 	for name, c := range map[string]struct {
 		followers []string
-		change    func(w *testCluster)
+		change    func(w *watchingFollowers)
 		refuses   bool
 		want      string
 	}{
-		"equal logs: the first by name":  {[]string{"a", "b"}, func(*testCluster) {}, true, "[a]"},
-		"one has more":                   {[]string{"a", "b"}, func(w *testCluster) { w.logs["b"] = logEnd{"b", 3, 11} }, true, "[b]"},
-		"one is of a later term":         {[]string{"a", "b"}, func(w *testCluster) { w.logs["a"] = logEnd{"a", 2, 99} }, true, "[b]"},
-		"it only closed connections":     {[]string{"a", "b"}, func(*testCluster) {}, false, "[]"},
-		"the other follows another":      {[]string{"a", "b"}, func(w *testCluster) { w.leader["b"] = followedLeader{"x", "x:1", 3} }, true, "[]"},
-		"the other is in another term":   {[]string{"a", "b"}, func(w *testCluster) { w.leader["b"] = followedLeader{"l", "l:1", 4} }, true, "[]"},
-		"the other does not answer":      {[]string{"a", "b"}, func(w *testCluster) { w.mute["b"] = true }, true, "[]"},
-		"it ends while they ask":         {[]string{"a", "b"}, func(w *testCluster) { w.resets = 3 }, true, "[a]"},
-		"each has seen the other's grow": {[]string{"a", "b"}, func(w *testCluster) { w.growing["a"], w.growing["b"] = true, true }, true, "[a]"},
-		"three of five are enough":       {[]string{"a", "b", "c", "d"}, func(w *testCluster) { w.mute["d"] = true }, true, "[a]"},
-		"two of five are not":            {[]string{"a", "b", "c", "d"}, func(w *testCluster) { w.mute["c"], w.mute["d"] = true, true }, true, "[]"},
-		"one of two is not":              {[]string{"a"}, func(*testCluster) {}, true, "[]"},
+		"equal logs: the lowest name wins":       {[]string{"a", "b"}, func(*watchingFollowers) {}, true, "[a]"},
+		"one log is longer":                      {[]string{"a", "b"}, func(w *watchingFollowers) { w.logs["b"] = logEnd{"b", 3, 11} }, true, "[b]"},
+		"one log ends in a later term":           {[]string{"a", "b"}, func(w *watchingFollowers) { w.logs["a"] = logEnd{"a", 2, 99} }, true, "[b]"},
+		"the leader only closed its connections": {[]string{"a", "b"}, func(*watchingFollowers) {}, false, "[]"},
+		"one node follows another leader":        {[]string{"a", "b"}, func(w *watchingFollowers) { w.leader["b"] = followedLeader{"x", "x:1", 3} }, true, "[]"},
+		"one node is in another term":            {[]string{"a", "b"}, func(w *watchingFollowers) { w.leader["b"] = followedLeader{"l", "l:1", 4} }, true, "[]"},
+		"one node does not respond":              {[]string{"a", "b"}, func(w *watchingFollowers) { w.mute["b"] = true }, true, "[]"},
+		"the leader is still exiting":            {[]string{"a", "b"}, func(w *watchingFollowers) { w.resets = 3 }, true, "[a]"},
+		"both logs grow during the query":        {[]string{"a", "b"}, func(w *watchingFollowers) { w.growing["a"], w.growing["b"] = true, true }, true, "[a]"},
+		"three of five are enough":               {[]string{"a", "b", "c", "d"}, func(w *watchingFollowers) { w.mute["d"] = true }, true, "[a]"},
+		"two of five are too few":                {[]string{"a", "b", "c", "d"}, func(w *watchingFollowers) { w.mute["c"], w.mute["d"] = true, true }, true, "[]"},
+		"one of two is too few":                  {[]string{"a"}, func(*watchingFollowers) {}, true, "[]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newTestCluster(t, c.followers...)
+				w := newWatchingFollowers(t, c.followers...)
 				w.mu.Lock()
 				c.change(w)
 				w.mu.Unlock()
 				synctest.Wait()
 				w.disconnect(c.refuses)
-				if got := fmt.Sprint(w.settle()); got != c.want {
+				if got := fmt.Sprint(w.awaitElections()); got != c.want {
 					t.Errorf("%v started elections, want %v", got, c.want)
 				}
 			})
@@ -191,36 +191,36 @@ func TestLeaderWatch(t *testing.T) {
 
 func TestLeaderThatAcceptsOneVoterStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newTestCluster(t, "a", "b")
+		w := newWatchingFollowers(t, "a", "b")
 		synctest.Wait()
 		w.disconnect(true)
 		w.mu.Lock()
 		w.accepted["b"] = true // a firewall between a and the leader
 		w.mu.Unlock()
-		if got := w.settle(); len(got) > 0 {
+		if got := w.awaitElections(); len(got) > 0 {
 			t.Errorf("%v started elections", got)
 		}
 	})
 }
 
-func TestElectionsAreRare(t *testing.T) {
+func TestElectionsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newTestCluster(t, "a", "b")
+		w := newWatchingFollowers(t, "a", "b")
 		for range 10 {
 			synctest.Wait()
 			w.disconnect(true)
 			time.Sleep(refusalTimeout)
 		}
-		if got := w.settle(); len(got) != 1 {
+		if got := w.awaitElections(); len(got) != 1 {
 			t.Errorf("%v started elections", got)
 		}
 		if w.dials > 50 {
-			t.Errorf("%d dials", w.dials)
+			t.Errorf("%d dials, want at most 50", w.dials)
 		}
 		time.Sleep(electionPause)
 		synctest.Wait()
 		w.disconnect(true)
-		if got := w.settle(); len(got) != 2 {
+		if got := w.awaitElections(); len(got) != 2 {
 			t.Errorf("%v started elections", got)
 		}
 	})
@@ -228,7 +228,7 @@ func TestElectionsAreRare(t *testing.T) {
 
 func TestNextLeaderIsWatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newTestCluster(t, "a", "b")
+		w := newWatchingFollowers(t, "a", "b")
 		synctest.Wait()
 		w.mu.Lock()
 		delete(w.leader, "a")
@@ -245,7 +245,7 @@ func TestNextLeaderIsWatched(t *testing.T) {
 		w.changes["b"] <- struct{}{}
 		synctest.Wait()
 		w.disconnect(true)
-		if got := fmt.Sprint(w.settle()); got != "[a]" {
+		if got := fmt.Sprint(w.awaitElections()); got != "[a]" {
 			t.Errorf("%v started elections", got)
 		}
 	})
@@ -260,10 +260,10 @@ func TestRefusalQuery(t *testing.T) {
 	})
 	for _, b := range [][]byte{nil, {0x80}} {
 		if _, ok := parseRefusalQuery(b); ok {
-			t.Errorf("%v is a question", b)
+			t.Errorf("%v was parsed as a query", b)
 		}
 		if parseLogEnd("a", b) != nil || parseLogEnd("a", append([]byte{1}, b...)) != nil {
-			t.Errorf("%v is an answer", b)
+			t.Errorf("%v was parsed as a response", b)
 		}
 	}
 	if _, err := (&leaderWatch{}).confirmRefusal(t.Context(), nil); !errors.Is(err, errMalformedQuery) {

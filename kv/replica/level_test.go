@@ -15,8 +15,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// newCommand gives GETSET a log format version that older programs do not support.
-func newCommand(cmds []engine.Command) uint8 {
+// levelWithNewGetSet gives GETSET a log format version that older programs do not support.
+func levelWithNewGetSet(cmds []engine.Command) uint8 {
 	for _, c := range cmds {
 		if len(c.Args) > 0 && string(c.Args[0]) == "GETSET" {
 			return 2
@@ -28,7 +28,7 @@ func newCommand(cmds []engine.Command) uint8 {
 func TestCommandNeedsVersionOnEveryNode(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, func(cfg *Config) { cfg.levelOf, cfg.level = newCommand, 2 })
+		c := newCluster(t, 3, func(cfg *Config) { cfg.levelOf, cfg.level = levelWithNewGetSet, 2 })
 		old := c.nodes[0]
 		old.cfg = func(cfg *Config) { cfg.level = 1 }
 		c.form()
@@ -37,7 +37,11 @@ func TestCommandNeedsVersionOnEveryNode(t *testing.T) {
 			return func() bool {
 				for _, nd := range c.nodes {
 					for _, o := range c.nodes {
-						if m, _ := nd.replica().fsm.Member(o.name); m.Level != level && o == old || m.Level != 2 && o != old {
+						want := uint8(2)
+						if o == old {
+							want = level
+						}
+						if m, _ := nd.replica().fsm.Member(o.name); m.Level != want {
 							return false
 						}
 					}
@@ -90,7 +94,7 @@ func TestCommandNeedsVersionOnEveryNode(t *testing.T) {
 
 // A script runs at the highest log format version that all nodes support, even if some nodes
 // support a newer one.
-func TestAScriptHasTheHighestCommonLevel(t *testing.T) {
+func TestScriptUsesHighestCommonLevel(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)
@@ -107,11 +111,11 @@ func TestAScriptHasTheHighestCommonLevel(t *testing.T) {
 
 // A command of a new log format version works even before the nodes of a new cluster have announced
 // their versions.
-func TestNewCommandsWorkFromTheFirstMomentOn(t *testing.T) {
+func TestNewCommandsWorkInNewCluster(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{1, 3} {
 		testkit.Simulate(t, func(t *testing.T) {
-			c := newCluster(t, nodes, func(cfg *Config) { cfg.levelOf, cfg.level = newCommand, 2 })
+			c := newCluster(t, nodes, func(cfg *Config) { cfg.levelOf, cfg.level = levelWithNewGetSet, 2 })
 			c.form()
 			for _, nd := range c.nodes {
 				if reply, err := nd.do("GETSET", "k", "v"); err != nil {
@@ -178,16 +182,17 @@ func TestReplayingFollowerAssumesNoOlderMember(t *testing.T) {
 				r := replaying.replica()
 				r.Yield(true)
 				testkit.Eventually(t, "the commands to be accepted", func() bool {
-					if r.IsLeader() { // it could apply nothing
+					if r.IsLeader() { // it cannot apply entries, so it must not stay the leader
 						_ = r.Transfer(t.Context(), leader.name)
 						return false
 					}
 					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 					defer cancel()
 					pushErr := r.Do(ctx, []engine.Command{command("RPUSH", "jobs", "a")}, &engine.Replies{})
-					level, scriptErr := r.awaitLevel(ctx, script)
+					level, scriptErr := r.awaitLevel(ctx, scriptCommands)
 					err := errors.Join(pushErr, scriptErr)
-					if lacks := r.Lacks(spec.Level); lacks || err != nil && strings.Contains(err.Error(), "older") {
+					lacks := r.Lacks(spec.Level)
+					if lacks || (err != nil && strings.Contains(err.Error(), "older")) {
 						t.Fatalf("a node counts as older: %t, %v", lacks, err)
 					}
 					if scriptErr == nil && level != spec.Level {
@@ -200,7 +205,7 @@ func TestReplayingFollowerAssumesNoOlderMember(t *testing.T) {
 	}
 }
 
-var script = []engine.Command{command("EVAL", "return 1", "0")}
+var scriptCommands = []engine.Command{command("EVAL", "return 1", "0")}
 
 // A member has been added, but has neither announced itself nor responded to a probe.
 func TestMemberOfUnknownVersion(t *testing.T) {
@@ -217,10 +222,10 @@ func TestMemberOfUnknownVersion(t *testing.T) {
 		if _, err := r.levelFor(list); err != nil {
 			t.Errorf("a command of the level that the log has reached: %v", err)
 		}
-		if _, err := r.levelFor(script); !errors.Is(err, errLevelPending) {
+		if _, err := r.levelFor(scriptCommands); !errors.Is(err, errLevelPending) {
 			t.Errorf("a script does not wait for the member: %v", err)
 		}
-		if level, err := r.awaitLevel(t.Context(), script); err != nil || level != r.fsm.Level() {
+		if level, err := r.awaitLevel(t.Context(), scriptCommands); err != nil || level != r.fsm.Level() {
 			t.Errorf("after waiting, a script gets level %d, %v; want the level of the log", level, err)
 		}
 		_, err := r.awaitLevel(t.Context(), []engine.Command{command("XADD", "s", "*", "f", "v")})

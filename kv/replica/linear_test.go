@@ -16,8 +16,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// op is an operation on one key: INCR or GET.
-type op struct {
+// counterOp is an operation on one key: INCR or GET.
+type counterOp struct {
 	incr bool
 	key  int
 }
@@ -28,7 +28,7 @@ var counterModel = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		byKey := map[int][]porcupine.Operation{}
 		for _, o := range history {
-			k := o.Input.(op).key
+			k := o.Input.(counterOp).key
 			byKey[k] = append(byKey[k], o)
 		}
 		var parts [][]porcupine.Operation
@@ -40,7 +40,7 @@ var counterModel = porcupine.Model{
 	Init: func() any { return int64(0) },
 	Step: func(state, in, out any) (bool, any) {
 		n, got := state.(int64), out.(int64)
-		if !in.(op).incr {
+		if !in.(counterOp).incr {
 			return got == n, n
 		}
 		return got == -1 || got == n+1, n + 1
@@ -49,7 +49,7 @@ var counterModel = porcupine.Model{
 }
 
 func TestLinearizableOnEveryNode(t *testing.T) {
-	for name, lease := range map[string]bool{"asking": false, "with a lease": true} {
+	for name, lease := range map[string]bool{"without a lease": false, "with a lease": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
@@ -59,6 +59,8 @@ func TestLinearizableOnEveryNode(t *testing.T) {
 	}
 }
 
+// checkLinearizable runs clients on all nodes while leaders fail, and checks their history with
+// Porcupine.
 func checkLinearizable(t *testing.T, c *cluster) {
 	c.form()
 	start := time.Now()
@@ -74,9 +76,9 @@ func checkLinearizable(t *testing.T, c *cluster) {
 		wg.Go(func() {
 			r := rand.New(rand.NewPCG(uint64(id), 1))
 			for !stop.Load() {
-				o := op{incr: r.IntN(2) == 0, key: r.IntN(3)}
+				o := counterOp{incr: r.IntN(2) == 0, key: r.IntN(3)}
 				call := time.Since(start).Nanoseconds()
-				got, err := nd.run(o)
+				got, err := nd.runCounterOp(o)
 				end := time.Since(start).Nanoseconds()
 				if err != nil && (!o.incr || !errors.Is(err, ErrUncertain)) {
 					time.Sleep(2 * time.Millisecond)
@@ -129,7 +131,7 @@ func checkLinearizable(t *testing.T, c *cluster) {
 	}
 }
 
-func (nd *node) run(o op) (int64, error) {
+func (nd *node) runCounterOp(o counterOp) (int64, error) {
 	key := fmt.Sprintf("c%d", o.key)
 	if o.incr {
 		reply, err := nd.do("INCR", key)
@@ -149,8 +151,8 @@ func (nd *node) run(o op) (int64, error) {
 	return strconv.ParseInt(digits, 10, 64)
 }
 
-func TestIsolatedLeaderAnswersNoRead(t *testing.T) {
-	for name, lease := range map[string]bool{"asking": false, "with a lease": true} {
+func TestIsolatedLeaderServesNoRead(t *testing.T) {
+	for name, lease := range map[string]bool{"without a lease": false, "with a lease": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
@@ -166,7 +168,7 @@ func checkIsolatedLeader(t *testing.T, c *cluster) {
 	old.isolate()
 	c.leaderOtherThan(old).mustDo("SET", "k", "new")
 	if reply, err := old.do("GET", "k"); !errors.Is(err, ErrNoLeader) {
-		t.Fatalf("isolated leader answered %q, %v", reply, err)
+		t.Fatalf("isolated leader replied %q, %v", reply, err)
 	}
 	if _, err := old.do("SET", "k", "lost"); !errors.Is(err, ErrNoLeader) && !errors.Is(err, ErrUncertain) {
 		t.Fatalf("isolated leader accepted a write: %v", err)

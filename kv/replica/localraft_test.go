@@ -18,7 +18,7 @@ func TestLateTransferRequestIsRefused(t *testing.T) {
 		from, to := followers[0].replica(), followers[1].replica()
 		err := from.raftTransport.TimeoutNow(raft.ServerID(to.cfg.Name), raft.ServerAddress(to.cfg.Self.Raft), from.timeoutNow(), &raft.TimeoutNowResponse{})
 		if err == nil || err.Error() != raft.ErrNotLeader.Error() {
-			t.Errorf("the request returned %v", err)
+			t.Errorf("the request returned %v, want raft.ErrNotLeader", err)
 		}
 	})
 }

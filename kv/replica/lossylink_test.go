@@ -20,7 +20,7 @@ func TestLossWatch(t *testing.T) {
 		}
 		return clean
 	}
-	full := always(transport.Segments{Sent: 10_000, Lost: 20})
+	saturated := always(transport.Segments{Sent: 10_000, Lost: 20})
 	for _, tc := range []struct {
 		name string
 		a, b func(sample int) transport.Segments
@@ -31,7 +31,7 @@ func TestLossWatch(t *testing.T) {
 		{"loss to one follower", always(lossy), always(clean), []string{"a", "b"}, nil},
 		{"the other follower is down", always(lossy), always(lossy), []string{"a"}, nil},
 		{"short outages", bursts, bursts, []string{"a", "b"}, nil},
-		{"a full link", full, full, []string{"a", "b"}, nil},
+		{"a saturated link", saturated, saturated, []string{"a", "b"}, nil},
 		{"loss to both followers", always(lossy), always(lossy), []string{"a", "b"}, []time.Duration{time.Second, 31 * time.Second, 91 * time.Second}},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -21,7 +21,8 @@ import (
 	"pingd/kv/replica/transport"
 )
 
-// newJoiningCluster returns a cluster of one and nodes that join it.
+// newJoiningCluster returns n nodes that are down. The first one forms a cluster of one, and the
+// others join it.
 func newJoiningCluster(t *testing.T, n int) *cluster {
 	c := newCluster(t, n, nil)
 	for i, nd := range c.nodes {
@@ -119,7 +120,7 @@ func TestRemovedAndWipedNodes(t *testing.T) {
 		c.awaitVoters(1)
 		last.mustDo("SET", "k", "alone")
 		if err := last.replica().Remove(context.Background(), last.name); !errors.Is(err, ErrLast) {
-			t.Fatalf("removing the last: %v", err)
+			t.Fatalf("removing the last voter: %v", err)
 		}
 	})
 }
@@ -141,7 +142,7 @@ func TestLeaderRemovesItself(t *testing.T) {
 		}
 		next := c.leaderOtherThan(leader)
 		before := l.count()
-		testkit.Eventually(t, "progress without it", func() bool { return l.count() > before+50 })
+		testkit.Eventually(t, "progress without the removed leader", func() bool { return l.count() > before+50 })
 		l.stopAndVerify(t, next)
 		// The removed node may exit before the entry that removes its record.
 		testkit.Eventually(t, "two members, both voters", func() bool { s := next.replica().Status(); return s.Voters == 2 && len(s.Members) == 2 })
@@ -187,10 +188,10 @@ func TestWrongSecretIsRefused(t *testing.T) {
 		defer cancel()
 		_, err := (&membership.Client{Bus: n.replica().bus, Pool: n.replica().control}).Peer(ctx, c.nodes[0].addr)
 		if err == nil || !strings.Contains(err.Error(), "wrong cluster secret") {
-			t.Fatalf("error %v", err)
+			t.Fatalf("got error %v, want one about the secret", err)
 		}
 		if s := n.replica().Status(); s.State != "forming" {
-			t.Fatalf("state %q", s.State)
+			t.Fatalf("state = %q, want forming", s.State)
 		}
 		c.nodes[0].mustDo("SET", "k", "v")
 	})
@@ -210,7 +211,7 @@ func TestPublishReachesEveryNode(t *testing.T) {
 			})
 		}
 		if n, err := c.nodes[1].replica().Publish(t.Context(), []byte("news"), []byte("hello")); err != nil || n != 6 {
-			t.Errorf("%d receivers, %v", n, err)
+			t.Errorf("%d receivers, %v; want 6", n, err)
 		}
 		for _, nd := range c.nodes {
 			if _, ok := got.Load(nd.name + " news hello"); !ok {
@@ -227,7 +228,7 @@ func TestKeysExpireOnEveryNode(t *testing.T) {
 		leader := c.form()
 		leader.mustDo("SET", "k", "v", "PX", "150")
 		c.awaitSameData() // all nodes have the key
-		testkit.Eventually(t, "the key to go", func() bool {
+		testkit.Eventually(t, "the key to expire", func() bool {
 			for _, nd := range c.nodes {
 				if nd.replica().Engine().Version(0, []byte("k")) != 0 {
 					return false
@@ -273,7 +274,7 @@ func TestLargeCommands(t *testing.T) {
 		n := c.nodes[0]
 		n.start()
 		if _, err := n.do("SET", "k", strings.Repeat("x", 100_001)); !errors.Is(err, ErrTooLarge) {
-			t.Fatalf("error %v", err)
+			t.Fatalf("got error %v, want ErrTooLarge", err)
 		}
 		var cmds []engine.Command
 		for i := range 40 {
@@ -288,7 +289,7 @@ func TestLargeCommands(t *testing.T) {
 
 func TestAllNodesChangeTheirAddresses(t *testing.T) {
 	t.Parallel()
-	for name, where := range map[string]func(c *cluster, i int) string{
+	for name, newAddr := range map[string]func(c *cluster, i int) string{
 		"to new addresses": func(c *cluster, i int) string { return c.newAddr() },
 		"rotated":          func(c *cluster, i int) string { return c.nodes[(i+1)%3].addr },
 		"two swapped":      func(c *cluster, i int) string { return c.nodes[[]int{1, 0, 2}[i]].addr },
@@ -302,7 +303,7 @@ func TestAllNodesChangeTheirAddresses(t *testing.T) {
 				c.nodes[0].mustDo("SET", "k", "v")
 				var addrs []string
 				for i, nd := range c.nodes {
-					addrs = append(addrs, where(c, i))
+					addrs = append(addrs, newAddr(c, i))
 					nd.stop()
 				}
 				for i, nd := range c.nodes {
@@ -314,7 +315,7 @@ func TestAllNodesChangeTheirAddresses(t *testing.T) {
 				c.leader()
 				for _, nd := range c.nodes {
 					if got := nd.mustDo("GET", "k"); got != "$1\r\nv" {
-						t.Fatal(got)
+						t.Fatalf("GET k on %s = %q, want v", nd.name, got)
 					}
 				}
 				testkit.Eventually(t, "all addresses to be up to date", func() bool {
@@ -358,11 +359,11 @@ func TestReadyNodeKnowsTheAddressesOfAllMembers(t *testing.T) {
 		var s Status
 		testkit.Eventually(t, "the node to be ready", func() bool { s = nd.replica().Status(); return s.Ready })
 		if len(s.Members) != 3 {
-			t.Fatalf("%+v", s.Members)
+			t.Fatalf("members = %+v, want 3", s.Members)
 		}
 		for _, m := range s.Members {
 			if m.Redis == "" {
-				t.Errorf("ready, and the Redis address of %s is unknown", m.Name)
+				t.Errorf("the node is ready, but the Redis address of %s is unknown", m.Name)
 			}
 		}
 	})
@@ -380,7 +381,7 @@ func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 		alone.start()
 		alone.mustDo("SET", "mine", "1")
 		alone.stop()
-		// Its data remains, and the error has a hint.
+		// With a join address in the other cluster, the node exits with a hint and keeps its data.
 		alone.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = []string{c.nodes[0].addr}, 0 }
 		alone.start()
 		if err := alone.awaitExit(); !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), "hint: ") {
@@ -392,7 +393,7 @@ func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 		alone.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 }
 		alone.start()
 		if got := alone.mustDo("GET", "mine"); got != "$1\r\n1" {
-			t.Fatal(got)
+			t.Fatalf("GET mine = %q, want 1", got)
 		}
 	})
 }
@@ -405,7 +406,7 @@ func TestDeadMemberIsRemovedWhileEnoughRemain(t *testing.T) {
 		c.awaitVoters(4)
 		dead := c.others(leader)[0]
 		dead.kill()
-		left := func(n int) bool {
+		hasMembers := func(n int) bool {
 			for _, nd := range c.nodes {
 				if r := nd.replica(); r != nil && (r.Status().Voters != n || len(r.Members()) != n) {
 					return false
@@ -413,7 +414,7 @@ func TestDeadMemberIsRemovedWhileEnoughRemain(t *testing.T) {
 			}
 			return true
 		}
-		testkit.Eventually(t, "the dead node to be removed", func() bool { return left(3) })
+		testkit.Eventually(t, "the dead node to be removed", func() bool { return hasMembers(3) })
 		// The removed node exits with an error, and may join again with an empty directory.
 		dead.start()
 		if err := dead.awaitExit(); !errors.Is(err, ErrRemoved) {
@@ -425,7 +426,7 @@ func TestDeadMemberIsRemovedWhileEnoughRemain(t *testing.T) {
 			if nd != dead {
 				nd.kill()
 				time.Sleep(3 * time.Second)
-				if !left(3) {
+				if !hasMembers(3) {
 					t.Error("a third voter was removed")
 				}
 				nd.start()

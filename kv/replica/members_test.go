@@ -7,14 +7,14 @@ import (
 
 func TestRunID(t *testing.T) {
 	if id := runID("s1", 0); id != "" {
-		t.Errorf("of an unknown process: %q", id)
+		t.Errorf("run ID of an unknown process = %q, want none", id)
 	}
 	seen := map[string]bool{}
 	for _, name := range []string{"s1", "s2"} {
 		for _, incarnation := range []uint64{1, 2, 1 << 63} {
 			id := runID(name, incarnation)
 			if !regexp.MustCompile(`^[0-9a-f]{40}$`).MatchString(id) || seen[id] || id != runID(name, incarnation) {
-				t.Errorf("%s %d: %q", name, incarnation, id)
+				t.Errorf("runID(%s, %d) = %q, want 40 hexadecimal digits that are unique and stable", name, incarnation, id)
 			}
 			seen[id] = true
 		}

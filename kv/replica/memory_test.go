@@ -65,7 +65,7 @@ func TestEvictionOnThreeNodes(t *testing.T) {
 		testkit.Eventually(t, "three times the limit to be written", func() bool { return written.Load() > 3*limit })
 		c.transferTo(c.others(leader)[0])
 		before := written.Load()
-		testkit.Eventually(t, "as much after the change of leader", func() bool { return written.Load() > before+3*limit })
+		testkit.Eventually(t, "as much again to be written after the change of leader", func() bool { return written.Load() > before+3*limit })
 		stop()
 		wg.Wait()
 
@@ -75,7 +75,7 @@ func TestEvictionOnThreeNodes(t *testing.T) {
 		c.awaitSameData()
 		leader = c.leader()
 		if got := leader.mustDo("EXISTS", "/app/servers/a"); got != ":1" {
-			t.Error("a registered server was evicted")
+			t.Error("a registered backend was evicted")
 		}
 		if got, _ := strconv.ParseInt(strings.TrimPrefix(leader.mustDo("INCR", "hot"), ":"), 10, 64); got <= increments.Load() {
 			t.Errorf("a key in use was evicted: it is %d after %d increments", got, increments.Load())

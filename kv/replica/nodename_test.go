@@ -16,7 +16,7 @@ import (
 // has the name only in its log or its snapshot.
 func TestDirectoryKeepsTheNameOfItsNode(t *testing.T) {
 	if testing.Short() {
-		t.Skip("checks files, for long")
+		t.Skip("reads many files, which is slow")
 	}
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
@@ -40,14 +40,15 @@ func TestDirectoryKeepsTheNameOfItsNode(t *testing.T) {
 				if got := NodeName(dir, slog.New(slog.DiscardHandler)); got != nd.name {
 					t.Errorf("%s, directory of %s version: name %q", nd.name, version, got)
 				}
-				right := nd.name
+				ownName := nd.name
 				nd.name = "laptop.home"
 				nd.cfg = func(cfg *Config) { cfg.Dir = dir }
 				err := nd.tryStart()
-				if !errors.Is(err, ErrOtherName) || !strings.Contains(err.Error(), "--name="+right) {
-					t.Errorf("%s started as another node: %v", right, err)
+				if !errors.Is(err, ErrOtherName) || !strings.Contains(err.Error(), "--name="+ownName) {
+					t.Errorf("%s started as another node: %v", ownName, err)
 				}
-				nd.name = right
+				nd.name = ownName
+				// Remove the stored name, so that the next round sees a directory of an earlier version.
 				s, err := logstore.OpenSized(dir, logstore.WAL, hclog.NewNullLogger(), testSegmentBytes)
 				if err != nil {
 					t.Fatal(err)

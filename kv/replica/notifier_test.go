@@ -22,13 +22,13 @@ func TestNotifier(t *testing.T) {
 	h.notify() // without listeners
 	a, b := h.listen(), h.listen()
 	if notified(a) {
-		t.Error("signaled a change from before it listened")
+		t.Error("a listener was signaled for a change from before listen")
 	}
 	for range 100 {
 		h.notify() // does not block without a reader
 	}
 	if !notified(a) || notified(a) {
-		t.Error("100 changes are not one signal")
+		t.Error("100 changes did not arrive as one signal")
 	}
 	if !notified(b) {
 		t.Error("only one listener was signaled")
@@ -37,11 +37,11 @@ func TestNotifier(t *testing.T) {
 	h.unlisten(b)
 	h.unlisten(b) // a second time has no effect
 	if !notified(b) {
-		t.Error("a signal from before leave is lost")
+		t.Error("a signal from before unlisten is lost")
 	}
 	h.notify()
 	if notified(b) || !notified(a) {
-		t.Error("signaled after leave, or the other one was not")
+		t.Error("the removed listener was signaled, or the remaining one was not")
 	}
 	h.unlisten(make(chan struct{})) // never listened
 }

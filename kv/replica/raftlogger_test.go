@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// logger returns a logger that writes to a buffer, without times.
-func logger(level slog.Level) (hclog.Logger, *bytes.Buffer) {
+// newBufferedLogger returns a logger that writes to a buffer, without times.
+func newBufferedLogger(level slog.Level) (hclog.Logger, *bytes.Buffer) {
 	var out bytes.Buffer
 	h := slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {
@@ -40,7 +40,7 @@ func TestRaftLogAtInfo(t *testing.T) {
 		{func(l hclog.Logger) { l.Debug("votes", "needed", 2) }, ""},
 		{func(l hclog.Logger) { l.Trace("x") }, ""},
 	} {
-		l, out := logger(slog.LevelInfo)
+		l, out := newBufferedLogger(slog.LevelInfo)
 		test.log(l)
 		if out.String() != test.want {
 			t.Errorf("logged %q, want %q", out, test.want)
@@ -51,7 +51,7 @@ func TestRaftLogAtInfo(t *testing.T) {
 // TestRaftLogAtDebug: all messages are logged at the debug level, except errors that
 // are not routine.
 func TestRaftLogAtDebug(t *testing.T) {
-	l, out := logger(slog.LevelDebug)
+	l, out := newBufferedLogger(slog.LevelDebug)
 	l.Debug("votes", "needed", 2, "text", hclog.Fmt("%d of %d", 1, 3))
 	l.Error("failed to heartbeat to", "peer", "a")
 	l.Error("failed to snapshot")
@@ -78,7 +78,7 @@ func TestRaftLogAtDebug(t *testing.T) {
 
 // TestRaftLogArguments: the message is logged whatever the arguments are.
 func TestRaftLogArguments(t *testing.T) {
-	l, out := logger(slog.LevelDebug)
+	l, out := newBufferedLogger(slog.LevelDebug)
 	for _, args := range [][]any{nil, {"alone"}, {1, 2}, {"k", nil}, {"k", hclog.Format{"%d", "x"}}} {
 		out.Reset()
 		l.Info("message", args...)

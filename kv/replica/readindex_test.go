@@ -16,11 +16,12 @@ import (
 
 // testQuorum is a leader with its voters and its clock.
 type testQuorum struct {
-	mu     sync.Mutex
-	state  leaderState
-	now    time.Duration
-	votes  map[raft.ServerID]string        // "yes" or "no"; otherwise no response before the round times out
-	onAsk  func(vote func(bool)) (ok bool) // if set and it returns true, it responds in place of votes
+	mu    sync.Mutex
+	state leaderState
+	now   time.Duration
+	votes map[raft.ServerID]string // "yes" or "no"; otherwise no response before the round times out
+	// if it is set and returns true, it has responded, and votes is not consulted
+	onAsk  func(vote func(bool)) (ok bool)
 	asked  atomic.Int32
 	spawns sync.WaitGroup
 }
@@ -46,11 +47,11 @@ func (q *testQuorum) askTerm(ctx context.Context, v raft.Server, _ uint64, vote 
 		return
 	}
 	q.mu.Lock()
-	answer := q.votes[v.ID]
+	response := q.votes[v.ID]
 	q.mu.Unlock()
-	switch answer {
+	switch response {
 	case "yes", "no":
-		vote(answer == "yes")
+		vote(response == "yes")
 	default:
 		q.spawns.Go(func() { <-ctx.Done(); vote(false) })
 	}
@@ -112,10 +113,10 @@ func TestSingleNodeNeedsNoConfirmation(t *testing.T) {
 		q.state.voters, q.state.others = 1, nil
 		r := q.readIndex(t, 0)
 		if index, _, err := r.get(t.Context()); err != nil || index != 9 {
-			t.Fatal(index, err)
+			t.Fatalf("get = %d, %v; want 9", index, err)
 		}
 		if age, ok := r.quorumAge(); !ok || age != 0 {
-			t.Fatal(age, ok)
+			t.Fatalf("quorumAge = %v, %t; want 0, true", age, ok)
 		}
 	})
 }
@@ -142,7 +143,7 @@ func TestReadsShareRounds(t *testing.T) {
 		wg.Wait()
 		// The first read starts a round; the others wait for the next one.
 		if n := q.asked.Load(); n > 4 {
-			t.Errorf("%d questions to 2 voters for 50 reads", n)
+			t.Errorf("%d requests to 2 voters for 50 reads, want at most 4", n)
 		}
 	})
 }
@@ -170,18 +171,18 @@ func TestLease(t *testing.T) {
 		do   func(q *testQuorum, r *readIndex)
 		want bool // the read succeeds without a round
 	}{
-		"fresh":                        {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, testLease/2) }, true},
-		"no heartbeat":                 {func(*testQuorum, *readIndex) {}, false},
-		"too old":                      {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, testLease) }, false},
-		"one of two is enough":         {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 9*testLease); q.accept(r, "c", 7, 1) }, true},
-		"followed by an older one":     {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); q.accept(r, "b", 7, 9*testLease) }, true},
-		"of an earlier term":           {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 6, 1) }, false},
-		"followed by an earlier term":  {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); q.accept(r, "c", 6, 1) }, true},
-		"of a non-voter":               {func(q *testQuorum, r *readIndex) { q.accept(r, "d", 7, 1) }, false},
-		"during a transfer":            {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); r.endLease(7) }, false},
-		"after one in an earlier term": {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); r.endLease(6) }, true},
-		"another node leads":           {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); q.state.isLeader = false }, false},
-		"the machine slept":            {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); q.now += time.Hour }, false},
+		"fresh":                       {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, testLease/2) }, true},
+		"no heartbeat":                {func(*testQuorum, *readIndex) {}, false},
+		"too old":                     {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, testLease) }, false},
+		"one of two is enough":        {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 9*testLease); q.accept(r, "c", 7, 1) }, true},
+		"followed by an older one":    {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); q.accept(r, "b", 7, 9*testLease) }, true},
+		"of an earlier term":          {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 6, 1) }, false},
+		"followed by an earlier term": {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); q.accept(r, "c", 6, 1) }, true},
+		"of a non-voter":              {func(q *testQuorum, r *readIndex) { q.accept(r, "d", 7, 1) }, false},
+		"during a transfer":           {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); r.endLease(7) }, false},
+		"after a transfer in term 6":  {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); r.endLease(6) }, true},
+		"another node leads":          {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); q.state.isLeader = false }, false},
+		"the machine slept":           {func(q *testQuorum, r *readIndex) { q.accept(r, "b", 7, 1); q.now += time.Hour }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
@@ -190,7 +191,7 @@ func TestLease(t *testing.T) {
 				r := q.readIndex(t, testLease)
 				c.do(q, r)
 				index, term, err := r.get(t.Context())
-				if got := err == nil; got != c.want || got && (index != 42 || term != 7) {
+				if got := err == nil; got != c.want || (got && (index != 42 || term != 7)) {
 					t.Fatalf("index %d, term %d, %v", index, term, err)
 				}
 				if c.want && q.asked.Load() > 0 {
@@ -211,7 +212,7 @@ func TestQuorumAgeOfFive(t *testing.T) {
 			q.accept(r, id, 7, time.Duration(i+1)*time.Millisecond)
 		}
 		if age, ok := r.quorumAge(); !ok || age != 2*time.Millisecond {
-			t.Fatal(age, ok)
+			t.Fatalf("quorumAge = %v, %t; want 2ms, true", age, ok)
 		}
 	})
 }
@@ -223,7 +224,7 @@ func TestNoLease(t *testing.T) {
 		r := q.readIndex(t, 0)
 		q.accept(r, "b", 7, 1)
 		if _, _, err := r.get(t.Context()); err != nil || q.asked.Load() == 0 {
-			t.Fatal(err, q.asked.Load())
+			t.Fatalf("get returned %v after %d requests; want success after asking the voters", err, q.asked.Load())
 		}
 	})
 }
@@ -231,7 +232,7 @@ func TestNoLease(t *testing.T) {
 func TestBoottime(t *testing.T) {
 	a := boottime()
 	if b := boottime(); b < a || a <= 0 {
-		t.Fatal(a, b)
+		t.Fatalf("boottime returned %v and then %v, want positive times that do not decrease", a, b)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
-// slowReplay is a state machine that applies nothing until release.
+// slowReplay is a state machine that applies nothing until release is closed.
 type slowReplay struct {
 	fsm.StateMachine
 	release chan struct{}
@@ -38,8 +38,8 @@ func TestNodeIsReadyOnceItHasReplayedItsLog(t *testing.T) {
 		c.leader().mustDo("SET", "k", "v")
 
 		release := make(chan struct{})
-		let := sync.OnceFunc(func() { close(release) })
-		defer let()
+		resumeReplay := sync.OnceFunc(func() { close(release) })
+		defer resumeReplay()
 		nd.cfg = func(cfg *Config) {
 			cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine { return slowReplay{m, release} }
 		}
@@ -48,7 +48,7 @@ func TestNodeIsReadyOnceItHasReplayedItsLog(t *testing.T) {
 		if nd.replica().Status().Ready {
 			t.Error("the node is ready before it has replayed its log")
 		}
-		let()
+		resumeReplay()
 		testkit.Eventually(t, "the node to be ready again", func() bool { return nd.replica().Status().Ready })
 	})
 }

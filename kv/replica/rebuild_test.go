@@ -20,8 +20,8 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// onDemand disables periodic comparisons, so that the test decides when the data is compared.
-func onDemand(c *Config) { c.CompareInterval = -1 }
+// compareOnDemand disables periodic comparisons, so that the test decides when the data is compared.
+func compareOnDemand(c *Config) { c.CompareInterval = -1 }
 
 // diverge applies a command on this node alone, and puts the result into its snapshot.
 func (nd *node) diverge(words ...string) {
@@ -56,7 +56,7 @@ func (nd *node) awaitObstacle(text string) {
 func (nd *node) awaitRebuildRequest() {
 	nd.c.t.Helper()
 	if err := nd.awaitExit(); !errors.Is(err, ErrRebuild) {
-		nd.c.t.Fatalf("%s ended with %v", nd.name, err)
+		nd.c.t.Fatalf("%s exited with %v, want ErrRebuild", nd.name, err)
 	}
 }
 
@@ -82,7 +82,7 @@ func (nd *node) withFreeSpace() *atomic.Int64 {
 func TestDivergedLeaderRebuildsItself(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newClusterOnDisk(t, 3, onDemand)
+		c := newClusterOnDisk(t, 3, compareOnDemand)
 		bad, good := c.nodes[0], c.nodes[1]
 		bad.cfg = func(cfg *Config) { cfg.Join, cfg.Expect = nil, 0 }
 		good.cfg = func(cfg *Config) { cfg.Expect = 0 }
@@ -98,7 +98,7 @@ func TestDivergedLeaderRebuildsItself(t *testing.T) {
 		good.compare(bad, consistency.Diverged)
 		bad.awaitRebuildRequest()
 		if got := good.mustDo("GET", "balance"); got != "$4\r\n1000" {
-			t.Errorf("the cluster answers %q", got)
+			t.Errorf("GET balance = %q, want 1000", got)
 		}
 		bad.start()
 		if s := bad.dataStatus(); s.State != consistency.Rebuilding {
@@ -119,7 +119,7 @@ func TestDivergedLeaderRebuildsItself(t *testing.T) {
 func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newClusterOnDisk(t, 3, onDemand)
+		c := newClusterOnDisk(t, 3, compareOnDemand)
 		bad, good, other := c.nodes[0], c.nodes[1], c.nodes[2]
 		free := bad.withFreeSpace()
 		free.Store(100 << 20)
@@ -131,7 +131,7 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 		good.compare(bad, consistency.Diverged)
 		bad.awaitObstacle("free 64 MiB")
 
-		outOfService := func() {
+		checkOutOfService := func() {
 			t.Helper()
 			r, get := bad.replica(), []engine.Command{command("GET", "balance")}
 			_, _, backupErr := r.Backup(t.Context(), true)
@@ -146,7 +146,7 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 				t.Error("a diverged node is ready, or may lead")
 			}
 		}
-		outOfService()
+		checkOutOfService()
 
 		// It stays out of service after a restart, and its vote keeps the cluster up.
 		if err := errors.Join(bad.shutdown(), other.shutdown()); err != nil {
@@ -155,14 +155,14 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 		free.Store(1 << 40)
 		bad.start()
 		good.mustDo("SET", "k", "v")
-		outOfService()
+		checkOutOfService()
 		if report, err := good.replica().Compare(t.Context()); err != nil || report.Outcome != consistency.NoMajority {
 			t.Fatalf("a comparison without a majority: %+v, %v", report, err)
 		}
 		bad.awaitObstacle("has to confirm")
 
 		other.start()
-		testkit.Eventually(t, "the leader to hear from the third node", good.hearsAll)
+		testkit.Eventually(t, "the leader to hear from the third node", good.hearsFromAll)
 		good.compare(bad, consistency.Diverged)
 		bad.awaitRebuildRequest()
 		bad.start()
@@ -185,23 +185,26 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 func TestObstaclesToRebuild(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, onDemand)
+		c := newCluster(t, 3, compareOnDemand)
 		c.form()
 		nd, gone := c.nodes[0], c.nodes[2]
 		c.transferTo(c.nodes[1])
 		nd.replica().Yield(true)
 		verdict := &consistency.Report{Nodes: []consistency.NodeResult{{Name: "n2", Finding: consistency.Agrees}, {Name: "n3", Finding: consistency.Agrees}}}
-		await := func(want string, rebuilds ...time.Time) {
+		awaitObstacle := func(want string, rebuilds ...time.Time) {
 			t.Helper()
 			b := &rebuilder{r: nd.replica(), record: divergence{Rebuilds: rebuilds}}
 			testkit.Eventually(t, "the obstacle "+want, func() bool {
 				err := b.obstacle(verdict)
-				return err == nil && want == "" || err != nil && want != "" && strings.Contains(err.Error(), want)
+				if want == "" {
+					return err == nil
+				}
+				return err != nil && strings.Contains(err.Error(), want)
 			})
 		}
 		now := time.Now()
-		await("", now.Add(-2*rebuildWindow), now, now)
-		await("3 times within an hour", now, now, now)
+		awaitObstacle("", now.Add(-2*rebuildWindow), now, now)
+		awaitObstacle("3 times within an hour", now, now, now)
 		gone.stop()
 		testkit.Eventually(t, "an obstacle", func() bool {
 			err := (&rebuilder{r: nd.replica()}).obstacle(verdict)
@@ -210,10 +213,11 @@ func TestObstaclesToRebuild(t *testing.T) {
 	})
 }
 
-// TestRebuildContinuesAfterCrash starts a node on each state in which a crash can leave the move.
+// TestRebuildContinuesAfterCrash starts a node in each state that a crash can leave while the
+// diverged files are being moved aside. The bits of moved select the files that have been moved.
 func TestRebuildContinuesAfterCrash(t *testing.T) {
 	if testing.Short() {
-		t.Skip("checks files, for long")
+		t.Skip("reads many files, which is slow")
 	}
 	t.Parallel()
 	files := []string{"stable.db", "wal", "snapshots"}

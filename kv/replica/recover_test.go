@@ -62,39 +62,39 @@ func TestRecoverLostQuorum(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
 				c := newClusterOnDisk(t, 3, func(cfg *Config) { cfg.LogStore = kind })
-				lead := c.form()
+				leader := c.form()
 				const keys = 10
-				survivor, back, lost := c.nodes[0], c.nodes[1], c.nodes[2]
+				survivor, returning, lost := c.nodes[0], c.nodes[1], c.nodes[2]
 				for i := range keys {
-					lead.mustDo("SET", fmt.Sprint("key", i), fmt.Sprint(i))
+					leader.mustDo("SET", fmt.Sprint("key", i), fmt.Sprint(i))
 				}
 				if _, _, err := survivor.backup(false); err != nil { // takes a snapshot
 					t.Fatal(err)
 				}
 				for i := range keys {
-					lead.mustDo("INCR", fmt.Sprint("key", i))
+					leader.mustDo("INCR", fmt.Sprint("key", i))
 				}
-				testkit.Eventually(t, "the survivor to have all", func() bool {
-					return survivor.replica().Engine().Digest() == lead.replica().Engine().Digest()
+				testkit.Eventually(t, "the survivor to have all data", func() bool {
+					return survivor.replica().Engine().Digest() == leader.replica().Engine().Digest()
 				})
 				old := survivor.replica().bootstrapper.Cluster()
 				c.stopAll()
 				dir := survivor.config().Dir
 
-				// Without confirmation it changes nothing.
+				// A dry run changes nothing.
 				described, err := recoverDir(t, dir, "n1", Drop{}, false)
 				if err != nil || described.Keys != keys || described.Cluster != old || fmt.Sprint(described.Members) != "[n1 n2 n3]" || described.Written.IsZero() || described.Index < 2*keys {
-					t.Fatalf("%+v, %v", described, err)
+					t.Fatalf("dry run: %+v, %v", described, err)
 				}
 				if again, err := recoverDir(t, dir, "n1", Drop{}, false); err != nil || again.Index != described.Index || again.Keys != described.Keys {
-					t.Fatalf("again %+v, %v", again, err)
+					t.Fatalf("second dry run: %+v, %v", again, err)
 				}
 				if _, err := recoverDir(t, dir, "other", Drop{}, true); !errors.Is(err, ErrNotMember) {
 					t.Fatalf("another name: %v", err)
 				}
 				done, err := recoverDir(t, dir, "n1", Drop{}, true)
 				if err != nil || done.Index != described.Index || done.Keys != described.Keys {
-					t.Fatalf("%+v, %v", done, err)
+					t.Fatalf("recovery: %+v, %v", done, err)
 				}
 
 				survivor.start()
@@ -105,22 +105,22 @@ func TestRecoverLostQuorum(t *testing.T) {
 					}
 				}
 				if got := survivor.replica().bootstrapper.Cluster(); got == old || got == "" {
-					t.Errorf("the cluster is still named %q", got)
+					t.Errorf("the cluster still has the ID %q", got)
 				}
 				if members := survivor.replica().Members(); len(members) != 1 {
 					t.Errorf("members %+v", members)
 				}
 
 				// An old node with its data cannot connect ...
-				back.start()
+				returning.start()
 				testkit.Eventually(t, "the old node to be refused", func() bool {
-					_, _, err := survivor.replica().bus.Dial(t.Context(), back.addr, transport.Raft)
+					_, _, err := survivor.replica().bus.Dial(t.Context(), returning.addr, transport.Raft)
 					return errors.Is(err, transport.ErrCluster)
 				})
-				if back.replica().IsLeader() {
+				if returning.replica().IsLeader() {
 					t.Error("an old node leads")
 				}
-				back.stop()
+				returning.stop()
 				// ... and one with an empty directory joins, also under its old name.
 				if err := os.RemoveAll(lost.config().Dir); err != nil {
 					t.Fatal(err)
@@ -150,9 +150,9 @@ func TestRecoverRefuses(t *testing.T) {
 			t.Errorf("an empty directory: %v", err)
 		}
 		c := newClusterOnDisk(t, 1, nil)
-		lead := c.form()
-		if _, err := recoverDir(t, lead.config().Dir, "n1", Drop{}, true); !errors.Is(err, ErrInUse) {
-			t.Errorf("a node that runs: %v", err)
+		leader := c.form()
+		if _, err := recoverDir(t, leader.config().Dir, "n1", Drop{}, true); !errors.Is(err, ErrInUse) {
+			t.Errorf("the directory of a running node: %v", err)
 		}
 	})
 }

@@ -39,16 +39,17 @@ type logWriter struct {
 	groups  uint64
 }
 
-// recoveryStore returns the log store for case i of n. Recovering a write-ahead log reads segments of
-// 64 MiB, so only the last case has one, and with the tag deep every other case as well.
+// recoveryStore returns the kind of log store for case i of n. Recovering a write-ahead log reads
+// segments of 64 MiB, so only the last case uses one. With the tag deep, every second case does
+// too.
 func recoveryStore(i, n int) string {
-	if i == n-1 || testkit.Deep && i%2 == 1 {
+	if i == n-1 || (testkit.Deep && i%2 == 1) {
 		return logstore.WAL
 	}
 	return logstore.Bolt
 }
 
-// newLogWriter returns a directory whose entry 1 is the configuration.
+// newLogWriter returns a logWriter for a new directory. It has written entry 1, the configuration.
 func newLogWriter(t *testing.T, kind string) *logWriter {
 	t.Helper()
 	if testing.Short() {
@@ -81,8 +82,8 @@ func (w *logWriter) append(kind raft.LogType, data []byte) {
 	}
 }
 
-// group returns a new group with one command for each line.
-func (w *logWriter) group(lines ...string) fsm.Group {
+// newGroup returns a new group with one command for each line.
+func (w *logWriter) newGroup(lines ...string) fsm.Group {
 	w.groups++
 	g := fsm.Group{Origin: fsm.Origin{Node: "n2", Incarnation: 1, Number: w.groups}}
 	for _, line := range lines {
@@ -91,14 +92,14 @@ func (w *logWriter) group(lines ...string) fsm.Group {
 	return g
 }
 
-func (w *logWriter) entry(groups ...fsm.Group) {
+func (w *logWriter) writeEntry(groups ...fsm.Group) {
 	w.append(raft.LogCommand, encodeBatch(timeOfEntry(w.last+1), groups...))
 }
 
-// each writes one entry for each line.
-func (w *logWriter) each(lines ...string) {
+// writeEach writes one entry for each line.
+func (w *logWriter) writeEach(lines ...string) {
 	for _, line := range lines {
-		w.entry(w.group(line))
+		w.writeEntry(w.newGroup(line))
 	}
 }
 
@@ -152,31 +153,32 @@ func valuesIn(t *testing.T, dir string, keys ...string) string {
 	return strings.Join(values, " ")
 }
 
-func skip(index uint64, number int) Drop { return Drop{Skip: []CommandRef{{index, number}}} }
+// skipDrop returns the Drop of --skip=index:number.
+func skipDrop(index uint64, number int) Drop { return Drop{Skip: []CommandRef{{index, number}}} }
 
 // writeMistake writes a log with a FLUSHALL among the commands of other clients, in entry 4.
 func writeMistake(w *logWriter) {
-	w.each("SET a 1", "INCR n") // 2, 3
-	flush := w.group("SET b 1", "FLUSHALL")
-	w.entry(w.group("INCR n"), flush) // 4
-	w.append(raft.LogNoop, nil)       // 5: a new leader
-	w.entry(flush, w.group("INCR n")) // 6: the group is sent again
-	w.each("SET c 1")                 // 7
+	w.writeEach("SET a 1", "INCR n") // 2, 3
+	flush := w.newGroup("SET b 1", "FLUSHALL")
+	w.writeEntry(w.newGroup("INCR n"), flush) // 4
+	w.append(raft.LogNoop, nil)               // 5: a new leader
+	w.writeEntry(flush, w.newGroup("INCR n")) // 6: the group is sent again
+	w.writeEach("SET c 1")                    // 7
 }
 
 func TestRecoveryDrops(t *testing.T) {
 	if testing.Short() {
-		t.Skip("checks files, for long")
+		t.Skip("reads many files, which is slow")
 	}
 	t.Parallel()
 	tests := []struct {
 		name         string
 		drop         Drop
-		values, lost string // of a, b, c and n
+		values, lost string // the final values of a, b, c and n, and the dropped commands
 	}{
 		{"nothing", Drop{}, "- - 1 1", ""},
-		{"entry", skip(4, 0), "1 - 1 2", "4:1 INCR, 4:2 SET, 4:3 FLUSHALL"},
-		{"command", skip(4, 3), "1 1 1 3", "4:3 FLUSHALL"},
+		{"entry", skipDrop(4, 0), "1 - 1 2", "4:1 INCR, 4:2 SET, 4:3 FLUSHALL"},
+		{"command", skipDrop(4, 3), "1 1 1 3", "4:3 FLUSHALL"},
 		{"until index", Drop{Until: 4}, "1 - - 1", "4:1 INCR, 4:2 SET, 4:3 FLUSHALL, 6:3 INCR, 7:1 SET"},
 		{"until time", Drop{UntilTime: timeOfEntry(4)}, "1 - - 1", "4:1 INCR, 4:2 SET, 4:3 FLUSHALL, 6:3 INCR, 7:1 SET"},
 		{"both", Drop{Until: 7, Skip: []CommandRef{{4, 3}, {2, 0}}}, "- 1 - 3", "2:1 SET, 4:3 FLUSHALL, 7:1 SET"},
@@ -216,10 +218,10 @@ func TestRecoveryRefusesDrops(t *testing.T) {
 		writeMistake(w)
 		dir := w.close()
 		for want, drop := range map[string]Drop{
-			"--skip=8: the last entry is 7":             skip(8, 0),
-			"--skip=1: the entry records an election":   skip(1, 0),
-			"--skip=4:4: the entry has 3 commands":      skip(4, 4),
-			"--skip=6:2: this only repeats commands":    skip(6, 2),
+			"--skip=8: the last entry is 7":             skipDrop(8, 0),
+			"--skip=1: the entry records an election":   skipDrop(1, 0),
+			"--skip=4:4: the entry has 3 commands":      skipDrop(4, 4),
+			"--skip=6:2: this only repeats commands":    skipDrop(6, 2),
 			"--until=8: the last entry is 7":            {Until: 8},
 			"was written at 2026-03-01T14:00:07.000Z":   {UntilTime: timeOfEntry(8)},
 			"the log begins at 2026-03-01T14:00:02.000": {UntilTime: logEpoch},
@@ -237,17 +239,17 @@ func TestRecoveryRefusesDrops(t *testing.T) {
 // The entry to drop is part of the newest snapshot.
 func TestRecoveryStartsFromOlderSnapshot(t *testing.T) {
 	if testing.Short() {
-		t.Skip("checks files, for long")
+		t.Skip("reads many files, which is slow")
 	}
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		write := func(trimTo uint64) string {
 			w := newLogWriter(t, logstore.Bolt)
-			w.each("SET a 1", "SET b 1") // 2, 3
+			w.writeEach("SET a 1", "SET b 1") // 2, 3
 			w.snapshot()
-			w.each("SET c 1", "FLUSHALL", "SET d 1") // 4, 5, 6
+			w.writeEach("SET c 1", "FLUSHALL", "SET d 1") // 4, 5, 6
 			w.snapshot()
-			w.each("SET e 1") // 7
+			w.writeEach("SET e 1") // 7
 			w.check(w.store.Logs.DeleteRange(1, trimTo))
 			return w.close()
 		}
@@ -256,11 +258,11 @@ func TestRecoveryStartsFromOlderSnapshot(t *testing.T) {
 			drop   Drop
 			want   string // values, or a part of the error
 		}{
-			{3, skip(5, 0), "1 1 1 1 1"},
+			{3, skipDrop(5, 0), "1 1 1 1 1"},
 			{3, Drop{Until: 5}, "1 1 1 - -"},
-			{2, skip(3, 0), "entries from 4 on can be dropped"},
-			{4, skip(5, 0), "entry 5 is already part of a snapshot"},
-			{5, skip(5, 0), "--until=4 goes back to an older snapshot; entries from 7 on can be dropped"},
+			{2, skipDrop(3, 0), "entries from 4 on can be dropped"},
+			{4, skipDrop(5, 0), "entry 5 is already part of a snapshot"},
+			{5, skipDrop(5, 0), "--until=4 goes back to an older snapshot; entries from 7 on can be dropped"},
 			{5, Drop{Until: 4}, "1 1 - - -"},
 			{5, Drop{UntilTime: timeOfEntry(5)}, "the log begins at"},
 		} {
@@ -281,14 +283,14 @@ func TestRecoveryReportsCommandsThatDependOnSkippedOnes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newLogWriter(t, logstore.Bolt)
-		w.each("RENAME before x", "SET a 1", "RENAME a b", "SET w 1") // 2 to 5
-		txn := w.group()
+		w.writeEach("RENAME before x", "SET a 1", "RENAME a b", "SET w 1") // 2 to 5
+		txn := w.newGroup()
 		txn.Cmds = []engine.Command{{Proto: 2, Txn: &engine.Txn{
 			Watch: []engine.Watch{{Key: []byte("w"), Version: w.data.Version(0, []byte("w"))}},
 			Cmds:  []engine.Command{command("SET", "w", "two\nlines")},
 		}}}
-		w.entry(txn) // 6
-		got, err := recoverDir(t, w.close(), "n1", skip(3, 0), true)
+		w.writeEntry(txn) // 6
+		got, err := recoverDir(t, w.close(), "n1", skipDrop(3, 0), true)
 		want := []string{"3:1 SET", "4:1 RENAME error ERR", "6:1 MULTI a watched key has another version"}
 		if err != nil || !slices.Equal(got.Lost, want) {
 			t.Fatalf("lost %q, %v", got.Lost, err)
@@ -306,12 +308,12 @@ func TestRecoverySkipsEntryThatCannotBeDecoded(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newLogWriter(t, logstore.Bolt)
 		w.append(raft.LogCommand, []byte{1, 99})
-		w.each("SET a 1")
+		w.writeEach("SET a 1")
 		dir := w.close()
 		if _, err := recoverDir(t, dir, "n1", Drop{}, true); !errors.Is(err, fsm.ErrFormat) || !strings.Contains(err.Error(), "--skip=2") {
 			t.Errorf("without --skip: %v", err)
 		}
-		if got, err := recoverDir(t, dir, "n1", skip(2, 0), true); err != nil || got.Keys != 1 || len(got.Lost) != 1 {
+		if got, err := recoverDir(t, dir, "n1", skipDrop(2, 0), true); err != nil || got.Keys != 1 || len(got.Lost) != 1 {
 			t.Errorf("%+v, %v", got, err)
 		}
 	})
@@ -321,7 +323,7 @@ func TestRecoverySkipsEntryThatCannotBeDecoded(t *testing.T) {
 // refuses to start, and the same command completes the recovery.
 func TestInterruptedRecovery(t *testing.T) {
 	if testing.Short() {
-		t.Skip("checks files, for long")
+		t.Skip("reads many files, which is slow")
 	}
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -332,7 +334,7 @@ func TestInterruptedRecovery(t *testing.T) {
 			dir := w.close()
 			r, err := OpenRecovery(dir, "n1", slog.New(slog.DiscardHandler))
 			w.check(err)
-			_, err = r.Plan(skip(4, 3))
+			_, err = r.Plan(skipDrop(4, 3))
 			w.check(err)
 			_, err = r.Replay(t.Context(), nil)
 			w.check(err)
@@ -347,7 +349,7 @@ func TestInterruptedRecovery(t *testing.T) {
 			if err := CheckRecovered(dir); !unchanged && !errors.Is(err, ErrRecoveryInterrupted) {
 				t.Errorf("after %d steps the node would start: %v", done, err)
 			}
-			got, err := recoverDir(t, dir, "n1", skip(4, 3), true)
+			got, err := recoverDir(t, dir, "n1", skipDrop(4, 3), true)
 			w.check(errors.Join(err, CheckRecovered(dir)))
 			if values := valuesIn(t, dir, "a", "b", "c", "n"); values != "1 1 1 3" {
 				t.Errorf("after %d steps: %s", done, values)
@@ -391,17 +393,18 @@ func (nd *node) entryWith(text string) (l raft.Log) {
 	return l
 }
 
-// A node goes back to a time at which an earlier directory had its name. It becomes the leader, and
-// an empty node receives the data without the dropped entries.
+// A node is recovered to a point in the log at which its name still belonged to an earlier data
+// directory. It becomes the leader, and an empty node receives the data without the dropped
+// entries.
 func TestRecoveryGoesBackBeforeTheNodeJoined(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newClusterOnDisk(t, 3, nil)
-		lead := c.form()
-		lead.mustDo("SET", "kept", "1")
-		until := lead.entryWith("kept").Index + 1
-		lead.mustDo("FLUSHALL")
-		survivor, empty := c.others(lead)[0], c.others(lead)[1]
+		leader := c.form()
+		leader.mustDo("SET", "kept", "1")
+		until := leader.entryWith("kept").Index + 1
+		leader.mustDo("FLUSHALL")
+		survivor, empty := c.others(leader)[0], c.others(leader)[1]
 		if err := errors.Join(survivor.shutdown(), os.RemoveAll(survivor.config().Dir)); err != nil {
 			t.Fatal(err)
 		}
@@ -433,7 +436,7 @@ func TestRecoveryDoesNotRunPostponedCommandsTwice(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newLogWriter(t, logstore.Bolt)
 		entry := func(lines ...string) {
-			g := w.group(lines...)
+			g := w.newGroup(lines...)
 			stamp := engine.Stamp{UnixMilli: timeOfEntry(w.last + 1).UnixMilli(), Level: engine.BudgetLevel, Budget: engine.Budget{Steps: 1e6, Bytes: 1 << 20}}
 			data := fsm.AppendGroup(fsm.AppendBatch(nil, stamp, 1), g.Origin, len(g.Cmds))
 			for i := range g.Cmds {
@@ -444,10 +447,10 @@ func TestRecoveryDoesNotRunPostponedCommandsTwice(t *testing.T) {
 		entry("SETRANGE mistake 500000 x", "INCR n")
 		entry("INCR n")
 		dir := w.close()
-		if _, err := recoverDir(t, dir, "n1", skip(2, 1), true); err == nil || !strings.Contains(err.Error(), "--skip=2") {
+		if _, err := recoverDir(t, dir, "n1", skipDrop(2, 1), true); err == nil || !strings.Contains(err.Error(), "--skip=2") {
 			t.Fatalf("skipping the command alone: %v", err)
 		}
-		if _, err := recoverDir(t, dir, "n1", skip(2, 0), true); err != nil {
+		if _, err := recoverDir(t, dir, "n1", skipDrop(2, 0), true); err != nil {
 			t.Fatal(err)
 		}
 		if got := valuesIn(t, dir, "mistake", "n"); got != "- 1" {

@@ -21,10 +21,10 @@ func TestCompactionKeepsEntriesAfterOlderSnapshot(t *testing.T) {
 				t.Errorf("after removing %d to %d the log begins at %d, want %d; %v", from, to, first, wantFirst, err)
 			}
 		}
-		w.each("INCR n", "INCR n") // 2, 3
+		w.writeEach("INCR n", "INCR n") // 2, 3
 		w.snapshot()
 		remove(1, 2, 1)
-		w.each("INCR n", "INCR n", "INCR n") // 4 to 6
+		w.writeEach("INCR n", "INCR n", "INCR n") // 4 to 6
 		w.snapshot()
 		remove(1, 5, 4)
 		remove(4, 5, 4)

@@ -141,7 +141,7 @@ func (r *Replica) assemble() (err error) {
 	r.bus = transport.New(transport.Config{
 		Listener: cfg.Listener, Secrets: cfg.Secrets, Self: r.identity,
 		Logger: r.log, Dial: cfg.Dial, Handler: r.handle,
-		HasClearance: func(ctx context.Context, peer string) bool { return r.members.ObtainClearance(ctx, peer) },
+		ObtainClearance: func(ctx context.Context, peer string) bool { return r.members.ObtainClearance(ctx, peer) },
 	})
 	r.control = r.bus.NewPool(transport.Control)
 	r.questions = r.bus.NewPool(transport.Forward)

@@ -66,7 +66,7 @@ func TestWaitSurvivesSilentLeader(t *testing.T) {
 }
 
 // A follower that is still dialing a silent leader forwards to the next leader at once.
-func TestForwardingLeavesDialToSilentLeader(t *testing.T) {
+func TestForwardingAbandonsDialToSilentLeader(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -117,7 +117,8 @@ func TestOneWayCuts(t *testing.T) {
 						c.net.Cut(other.machine(), victim.machine())
 					}
 				}
-				for i, limit := 0, time.Second; i < 20; i, limit = i+1, 50*time.Millisecond {
+				limit := time.Second // the first round may include an election
+				for i := range 20 {
 					began := time.Now()
 					for _, nd := range c.others(victim) {
 						nd.mustDo("INCR", "n")
@@ -125,6 +126,7 @@ func TestOneWayCuts(t *testing.T) {
 					if took := time.Since(began); took > limit {
 						t.Errorf("round %d of writes took %v", i, took)
 					}
+					limit = 50 * time.Millisecond
 					time.Sleep(200 * time.Millisecond)
 				}
 				c.net.HealAll()

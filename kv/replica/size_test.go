@@ -59,7 +59,7 @@ func TestFilesShrinkAfterManyWrites(t *testing.T) {
 					// The node checks the size of the log at intervals. Entries that are written in
 					// between remain until the next snapshot, together with as much older log
 					// again.
-					testkit.Eventually(t, "the log to be cut", func() bool {
+					testkit.Eventually(t, "the log to be compacted", func() bool {
 						time.Sleep(watchInterval)
 						n.mustDo("SET", "steady", strings.Repeat("y", value))
 						first, err := n.replica().store.Logs.FirstIndex()
@@ -74,14 +74,15 @@ func TestFilesShrinkAfterManyWrites(t *testing.T) {
 				t.Logf("%d MiB after %d were written, %d after as much again", once>>20, spike>>20, twice>>20)
 				// The file of bbolt never shrinks, but its free pages are reused.
 				if kind == logstore.Bolt && twice > once+spike/2 {
-					t.Errorf("%d bytes, then %d: want the first used again", once, twice)
+					t.Errorf("%d bytes, then %d: want the free pages to be reused", once, twice)
 				}
 			})
 		})
 	}
 }
 
-// BGREWRITEAOF takes a snapshot of a log that is much too short for one.
+// BGREWRITEAOF, which calls ShortenLog, causes a snapshot even if the log is much too short for a
+// regular one.
 func TestLogIsShortenedOnDemand(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

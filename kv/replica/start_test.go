@@ -27,7 +27,8 @@ func runTogether(r *Replica, requests ...[]string) []string {
 	}
 	replies := make([]string, len(list))
 	for i, q := range list {
-		if replies[i] = string(q.Replies.Buf); q.Err != nil {
+		replies[i] = string(q.Replies.Buf)
+		if q.Err != nil {
 			replies[i] = q.Err.Error()
 		}
 	}
@@ -64,7 +65,7 @@ func TestStart(t *testing.T) {
 		leader.stop()
 		for _, reply := range runTogether(stopped, []string{"SET k w"}, []string{"GET k"}, []string{"KEYS *"}) {
 			if reply != ErrClosed.Error() {
-				t.Errorf("after the end: %q", reply)
+				t.Errorf("after the node has stopped: %q, want ErrClosed", reply)
 			}
 		}
 	})
@@ -79,7 +80,8 @@ func TestPanicOfARequest(t *testing.T) {
 		none.End()
 		return nil
 	})
-	if p := (*PanicError)(nil); !errors.As(got, &p) || !strings.Contains(string(p.Stack), "TestPanicOfARequest") {
-		t.Errorf("got %v", got)
+	var p *PanicError
+	if !errors.As(got, &p) || !strings.Contains(string(p.Stack), "TestPanicOfARequest") {
+		t.Errorf("got %v, want a PanicError with a stack trace", got)
 	}
 }

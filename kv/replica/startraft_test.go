@@ -36,7 +36,7 @@ func TestInterruptedBootstrap(t *testing.T) {
 		}
 		nd.start()
 		if got := c.leader().mustDo("INCR", "k"); got != ":1" {
-			t.Fatal(got)
+			t.Fatalf("INCR k = %q, want 1", got)
 		}
 	})
 }

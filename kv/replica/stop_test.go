@@ -9,7 +9,7 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
-// slowSnapshot is a state machine whose snapshots block until release.
+// slowSnapshot is a state machine whose snapshots block until release is closed.
 type slowSnapshot struct {
 	fsm.StateMachine
 	begun, release chan struct{}
@@ -48,7 +48,7 @@ func TestStopBeforeAnEntryIsApplied(t *testing.T) {
 				<-stopped
 				<-snapshot
 				if err := <-write; err == nil {
-					t.Error("a write was acknowledged whose outcome nobody knew")
+					t.Error("a write with an unknown outcome was acknowledged")
 				}
 			})
 		})

@@ -18,7 +18,7 @@ func TestNodeThatYieldsDoesNotLead(t *testing.T) {
 		for range 5 {
 			var from *node
 			testkit.Eventually(t, "a leader that does not yield", func() bool { from = c.leader(); return from != first })
-			testkit.Eventually(t, "news that the node yields", func() bool {
+			testkit.Eventually(t, "the leader to learn that the node yields", func() bool {
 				seen, ok := from.replica().prober.LastSeen(first.name)
 				return ok && seen.State.Yields
 			})
@@ -46,7 +46,7 @@ func TestNodesThatYieldLeadIfNoOtherCan(t *testing.T) {
 		}
 		leader.kill()
 		if got := c.others(leader)[0].mustDo("GET", "k"); got != "$1\r\n1" {
-			t.Errorf("got %q", got)
+			t.Errorf("GET k = %q, want 1", got)
 		}
 	})
 }

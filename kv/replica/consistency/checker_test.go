@@ -24,7 +24,7 @@ type cluster struct {
 
 	mu      sync.Mutex // guards the fields below and the fields of the nodes
 	index   uint64
-	seeds   []uint64                        // of the markers
+	seeds   []uint64                        // the seeds of the markers so far
 	onCall  func(to *node, op string) error // runs before each request between nodes
 	freezes int
 }
@@ -50,8 +50,8 @@ func newCluster(t *testing.T, size int, interval time.Duration) *cluster {
 			Name: n.name, Initial: Unverified, Interval: interval, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
 			Members: c.members, Mark: c.mark, Call: c.call, OnChange: func() {},
 			Leader:   func() string { return "n1" },
-			CaughtUp: func() bool { return !locked(c, &n.down) },
-			Applied:  func() uint64 { return locked(c, &c.index) },
+			CaughtUp: func() bool { return !readLocked(c, &n.down) },
+			Applied:  func() uint64 { return readLocked(c, &c.index) },
 			Describe: func() NodeStatus { return NodeStatus{} },
 			Spawn:    func(f func()) bool { goroutines.Go(f); return true },
 			Freeze: func() *keyspace.Frozen {
@@ -67,7 +67,7 @@ func newCluster(t *testing.T, size int, interval time.Duration) *cluster {
 	return c
 }
 
-func locked[T any](c *cluster, field *T) T {
+func readLocked[T any](c *cluster, field *T) T {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return *field
@@ -81,7 +81,7 @@ func (c *cluster) set(change func()) {
 
 func (c *cluster) members() (list []Member) {
 	for _, n := range c.nodes {
-		list = append(list, Member{Name: n.name, Voter: true, Alive: !locked(c, &n.down)})
+		list = append(list, Member{Name: n.name, Voter: true, Alive: !readLocked(c, &n.down)})
 	}
 	return list
 }
@@ -92,17 +92,18 @@ func (c *cluster) mark(_ context.Context, round uint64) error {
 		c.seeds = append(c.seeds, round)
 	})
 	for _, n := range c.nodes {
-		n.EmptyBatch(locked(c, &c.index), round)
+		n.EmptyBatch(readLocked(c, &c.index), round)
 	}
 	return nil
 }
 
 func (c *cluster) call(ctx context.Context, name string, request []byte) ([]byte, error) {
 	to := c.nodes[name[1]-'1']
-	if locked(c, &to.down) {
+	if readLocked(c, &to.down) {
 		return nil, errors.New("connection refused")
 	}
-	if onCall := locked(c, &c.onCall); onCall != nil {
+	if onCall := readLocked(c, &c.onCall); onCall != nil {
+		// The request begins with {"op":"NAME", so NAME is the fourth part between quotes.
 		if err := onCall(to, strings.Split(string(request), `"`)[3]); err != nil {
 			return nil, err
 		}
@@ -119,12 +120,12 @@ func (c *cluster) write(values ...string) {
 	}
 }
 
-// after lets time pass and checks the number of markers so far and the states of the nodes.
-func (c *cluster) after(d time.Duration, markers int, states ...State) {
+// expectAfter lets time pass and checks the number of markers so far and the states of the nodes.
+func (c *cluster) expectAfter(d time.Duration, markers int, states ...State) {
 	c.t.Helper()
 	time.Sleep(d)
 	synctest.Wait()
-	if got := len(locked(c, &c.seeds)); got != markers {
+	if got := len(readLocked(c, &c.seeds)); got != markers {
 		c.t.Errorf("%d markers, want %d", got, markers)
 	}
 	for i, want := range states {
@@ -134,33 +135,33 @@ func (c *cluster) after(d time.Duration, markers int, states ...State) {
 	}
 }
 
-// started returns a cluster that has compared its data after its start.
-func started(t *testing.T, size int) *cluster {
+// newVerifiedCluster returns a cluster that has compared its data after its start.
+func newVerifiedCluster(t *testing.T, size int) *cluster {
 	c := newCluster(t, size, DefaultInterval)
 	time.Sleep(10 * time.Second)
 	c.set(func() { c.seeds = nil })
-	c.after(0, 0, Consistent, Consistent)
+	c.expectAfter(0, 0, Consistent, Consistent)
 	return c
 }
 
 func TestComparesPeriodicallyUnlessIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := started(t, 3)
-		c.after(2*time.Hour, 0)
+		c := newVerifiedCluster(t, 3)
+		c.expectAfter(2*time.Hour, 0)
 		c.write("a", "a", "a")
-		c.after(2*time.Second, 1, Consistent, Consistent, Consistent)
+		c.expectAfter(2*time.Second, 1, Consistent, Consistent, Consistent)
 		c.write("b", "b", "b")
-		c.after(DefaultInterval-10*time.Second, 1)
-		c.after(20*time.Second, 2)
+		c.expectAfter(DefaultInterval-10*time.Second, 1)
+		c.expectAfter(20*time.Second, 2)
 	})
 }
 
 func TestLargeDataIsComparedLessOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := started(t, 3)
+		c := newVerifiedCluster(t, 3)
 		c.nodes[0].acceptReport(&Report{Index: 100, Nodes: []NodeResult{{WorkSeconds: 1}, {WorkSeconds: 18}}})
-		c.after(59*time.Minute, 0)
-		c.after(2*time.Minute, 1) // 18 s are 0.5 % of an hour
+		c.expectAfter(59*time.Minute, 0)
+		c.expectAfter(2*time.Minute, 1) // 18 s are 0.5 % of an hour
 	})
 }
 
@@ -169,25 +170,25 @@ func TestSingleNodeAndDisabledComparisonsWriteNothing(t *testing.T) {
 		alone, disabled := newCluster(t, 1, DefaultInterval), newCluster(t, 3, -1)
 		alone.write("a")
 		disabled.write("a", "a", "b")
-		alone.after(time.Hour, 0, Unverified)
-		disabled.after(0, 0, Unverified, Unverified, Unverified)
+		alone.expectAfter(time.Hour, 0, Unverified)
+		disabled.expectAfter(0, 0, Unverified, Unverified, Unverified)
 		if _, err := disabled.nodes[1].Compare(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		disabled.after(0, 2, Consistent, Consistent, Diverged)
+		disabled.expectAfter(0, 2, Consistent, Consistent, Diverged)
 	})
 }
 
 func TestComparesAfterSnapshotAndIgnoresOldMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := started(t, 3)
+		c := newVerifiedCluster(t, 3)
 		c.nodes[2].Restored()
-		c.after(0, 0, Consistent, Consistent, Unverified)
-		c.after(3*time.Second, 1, Consistent, Consistent, Consistent)
-		before := locked(c, &c.freezes)
+		c.expectAfter(0, 0, Consistent, Consistent, Unverified)
+		c.expectAfter(3*time.Second, 1, Consistent, Consistent, Consistent)
+		before := readLocked(c, &c.freezes)
 		c.nodes[2].EmptyBatch(7, c.seeds[0])
 		c.nodes[2].EmptyBatch(8, 12345)
-		if locked(c, &c.freezes) != before {
+		if readLocked(c, &c.freezes) != before {
 			t.Error("a node hashes its data for a marker that it has not been prepared for")
 		}
 	})
@@ -195,7 +196,7 @@ func TestComparesAfterSnapshotAndIgnoresOldMarkers(t *testing.T) {
 
 func TestMismatchThatIsNotConfirmedChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := started(t, 3)
+		c := newVerifiedCluster(t, 3)
 		c.write("a", "a", "b")
 		var once sync.Once
 		c.set(func() {
@@ -207,15 +208,15 @@ func TestMismatchThatIsNotConfirmedChangesNothing(t *testing.T) {
 			}
 		})
 		if report, err := c.nodes[1].Compare(t.Context()); err != nil || report.Outcome != Equal {
-			t.Fatalf("%+v, %v", report, err)
+			t.Fatalf("Compare = %+v, %v; want the outcome Equal", report, err)
 		}
-		c.after(0, 2, Consistent, Consistent, Consistent)
+		c.expectAfter(0, 2, Consistent, Consistent, Consistent)
 	})
 }
 
 func TestVerdictAboutReplacedDataIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := started(t, 3)
+		c := newVerifiedCluster(t, 3)
 		c.write("a", "a", "b")
 		c.set(func() {
 			c.onCall = func(to *node, op string) error {
@@ -228,17 +229,17 @@ func TestVerdictAboutReplacedDataIsIgnored(t *testing.T) {
 		if _, err := c.nodes[0].Compare(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		c.after(0, 2, Consistent, Consistent, Unverified)
+		c.expectAfter(0, 2, Consistent, Consistent, Unverified)
 	})
 }
 
 func TestLostVerdictIsRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := started(t, 3)
+		c := newVerifiedCluster(t, 3)
 		c.write("a", "a", "b")
 		c.set(func() {
 			c.onCall = func(_ *node, op string) error {
-				if op == string(opAnnounce) && len(locked(c, &c.seeds)) == 2 {
+				if op == string(opAnnounce) && len(readLocked(c, &c.seeds)) == 2 {
 					return errors.New("connection reset")
 				}
 				return nil
@@ -247,7 +248,7 @@ func TestLostVerdictIsRepeated(t *testing.T) {
 		if _, err := c.nodes[0].Compare(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		c.after(3*time.Second, 4, Consistent, Consistent, Diverged)
+		c.expectAfter(3*time.Second, 4, Consistent, Consistent, Diverged)
 		if got := c.nodes[0].Status().Last.Nodes[2].Status.State; got != Diverged {
 			t.Errorf("the leader knows the node as %s", got)
 		}
@@ -256,23 +257,23 @@ func TestLostVerdictIsRepeated(t *testing.T) {
 
 func TestWithoutMajorityNoNodeDiverges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		two, three, oneDown := started(t, 2), started(t, 3), started(t, 3)
+		two, three, oneDown := newVerifiedCluster(t, 2), newVerifiedCluster(t, 3), newVerifiedCluster(t, 3)
 		two.write("a", "b")
 		three.write("a", "b", "c")
 		oneDown.write("a", "b", "b")
 		oneDown.set(func() { oneDown.nodes[2].down = true })
-		two.after(time.Hour, 2, Disputed, Disputed)
-		three.after(0, 2, Disputed, Disputed, Disputed)
-		oneDown.after(0, 2, Disputed, Disputed)
+		two.expectAfter(time.Hour, 2, Disputed, Disputed)
+		three.expectAfter(0, 2, Disputed, Disputed, Disputed)
+		oneDown.expectAfter(0, 2, Disputed, Disputed)
 		// The node that returns decides, here against the leader.
 		oneDown.set(func() { oneDown.nodes[2].down = false })
-		oneDown.after(2*time.Second, 4, Diverged, Consistent, Consistent)
+		oneDown.expectAfter(2*time.Second, 4, Diverged, Consistent, Consistent)
 	})
 }
 
 func TestReportNamesNodesThatWereNotCompared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := started(t, 5)
+		c := newVerifiedCluster(t, 5)
 		c.set(func() {
 			c.nodes[3].down = true
 			c.onCall = func(to *node, _ string) error {
@@ -287,7 +288,7 @@ func TestReportNamesNodesThatWereNotCompared(t *testing.T) {
 			t.Fatal(err)
 		}
 		if report.Outcome != Incomplete || report.Nodes[3].Reason != reasonSilent || report.Nodes[4].Reason != ErrUnsupported.Error() {
-			t.Errorf("%+v", report)
+			t.Errorf("report = %+v, want Incomplete with reasons for n4 and n5", report)
 		}
 		a := c.nodes[1].handleRequest(t.Context(), request{Op: opPrepare, Round: 1, HashVersion: keyspace.HashVersion + 1})
 		if !strings.Contains(a.Refusal, "hash version") {

@@ -20,7 +20,7 @@ func (r *recorder) StoreConfiguration(index uint64, _ raft.Configuration) {
 }
 func (r *recorder) Snapshot() (raft.FSMSnapshot, error) { return nil, nil }
 
-func TestNothingAfterAnEntryThatIsNotOnDisk(t *testing.T) {
+func TestNothingIsAppliedAfterFailedSync(t *testing.T) {
 	r := &recorder{}
 	m := AfterSync(r, func(index uint64) error {
 		if index == 3 {
@@ -44,8 +44,8 @@ func TestNothingAfterAnEntryThatIsNotOnDisk(t *testing.T) {
 	if len(r.got) != 2 {
 		t.Errorf("entries %v were applied, want 1 and 2", r.got)
 	}
-	// Raft would give it index 5.
+	// Raft would label the snapshot with index 5, although entries 3 to 5 were not applied.
 	if _, err := m.Snapshot(); !errors.Is(err, ErrStopped) {
-		t.Errorf("a snapshot without the entries before it: %v", err)
+		t.Errorf("Snapshot returned %v, want ErrStopped", err)
 	}
 }

@@ -93,20 +93,20 @@ func TestEntryVersions(t *testing.T) {
 // The bytes that the first version wrote remain readable, and are still written.
 func TestBytesOfFirstVersion(t *testing.T) {
 	const batch = "\x01\x01\xd0\x0f*\x00\x00\x00\x00\x00\x00\x00\x01\x02n1\x07\x03\x02\x01\x00\x01\x02\x03\x03SET\x01k\x01v"
-	const forget = "\x01\x03\xd0\x0f*\x00\x00\x00\x00\x00\x00\x00n3"
+	const removeMember = "\x01\x03\xd0\x0f*\x00\x00\x00\x00\x00\x00\x00n3"
 	stamp := engine.Stamp{UnixMilli: 1000, Seed: 42, Level: 1}
 	group := Group{Origin: Origin{Node: "n1", Incarnation: 7, Number: 3, Oldest: 2}, Cmds: []engine.Command{{DB: 1, Proto: 2, Args: args("SET", "k", "v"), Spec: spec.Named("set")}}}
 	if got := string(encode(stamp, []Group{group})); got != batch {
 		t.Errorf("writes %q", got)
 	}
-	if got := string(AppendPayload(nil, KindRemoveMember, stamp, []byte("n3"))); got != forget {
+	if got := string(AppendPayload(nil, KindRemoveMember, stamp, []byte("n3"))); got != removeMember {
 		t.Errorf("writes %q", got)
 	}
 	var d Decoder
 	if e, err := d.Entry([]byte(batch)); err != nil || e.Stamp != stamp || !reflect.DeepEqual(e.Groups, []Group{group}) {
 		t.Errorf("reads %+v, %v", e, err)
 	}
-	if e, err := d.Entry([]byte(forget)); err != nil || e.Kind != KindRemoveMember || string(e.Payload) != "n3" {
+	if e, err := d.Entry([]byte(removeMember)); err != nil || e.Kind != KindRemoveMember || string(e.Payload) != "n3" {
 		t.Errorf("reads %+v, %v", e, err)
 	}
 }
@@ -129,17 +129,17 @@ func TestGroupAndCommandsRoundTrip(t *testing.T) {
 
 func TestTruncatedEntries(t *testing.T) {
 	stamp, groups := sample()
-	whole := encode(stamp, groups)
+	complete := encode(stamp, groups)
 	var d Decoder
-	for n := range len(whole) {
-		if _, err := d.Entry(whole[:n]); err == nil {
-			t.Fatalf("the first %d of %d bytes were accepted", n, len(whole))
+	for n := range len(complete) {
+		if _, err := d.Entry(complete[:n]); err == nil {
+			t.Fatalf("the first %d of %d bytes were accepted", n, len(complete))
 		}
 	}
 	cases := map[string][]byte{
-		"version": append([]byte{99}, whole[1:]...),
-		"kind":    append([]byte{Version, 99}, whole[2:]...),
-		"longer":  append(bytes.Clone(whole), 0),
+		"version": append([]byte{99}, complete[1:]...),
+		"kind":    append([]byte{Version, 99}, complete[2:]...),
+		"longer":  append(bytes.Clone(complete), 0),
 		"nested":  AppendGroup(AppendBatch(nil, stamp, 1), Origin{}, 1),
 	}
 	inner := engine.Command{Txn: &engine.Txn{}}
@@ -165,7 +165,7 @@ func TestRepliesRoundTrip(t *testing.T) {
 		}
 		for i := range r.Len() {
 			if !bytes.Equal(got.At(i), r.At(i)) {
-				t.Fatal(i)
+				t.Fatalf("reply %d differs", i)
 			}
 		}
 	})
@@ -182,7 +182,7 @@ func TestDecodingDoesNotAllocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := testing.AllocsPerRun(100, func() { _, _ = d.Entry(b) }); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }
 

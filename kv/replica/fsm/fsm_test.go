@@ -41,8 +41,8 @@ func (r *testFSM) apply(data []byte) any {
 	return r.Apply(&raft.Log{Index: r.index, Term: 2, Data: data})
 }
 
-// group applies one group with one command and returns its reply.
-func (r *testFSM) group(o Origin, words ...string) (string, error) {
+// applyGroup applies one group with one command and returns its reply.
+func (r *testFSM) applyGroup(o Origin, words ...string) (string, error) {
 	r.t.Helper()
 	c := engine.Command{Proto: 2}
 	for _, w := range words {
@@ -62,32 +62,32 @@ func (r *testFSM) group(o Origin, words ...string) (string, error) {
 
 func TestGroupSentTwiceIsAppliedOnce(t *testing.T) {
 	r := newTestFSM(t)
-	at := func(run, number, oldest uint64) Origin {
-		return Origin{Node: "n", Incarnation: run, Number: number, Oldest: oldest}
+	origin := func(incarnation, number, oldest uint64) Origin {
+		return Origin{Node: "n", Incarnation: incarnation, Number: number, Oldest: oldest}
 	}
 	steps := []struct {
 		origin Origin
 		want   string
 		err    error
 	}{
-		{at(1, 1, 1), ":1", nil},
-		{at(1, 1, 1), ":1", nil}, // sent twice
-		{at(1, 3, 1), ":2", nil}, // out of order
-		{at(1, 2, 1), ":3", nil},
-		{at(1, 3, 1), ":2", nil},
-		{at(1, 4, 4), ":4", nil}, // 1 to 3 have an outcome
-		{at(1, 3, 1), "", ErrRepliesGone},
-		{at(2, 1, 1), ":5", nil},          // another process of the node
-		{at(1, 4, 4), ":4", nil},          // the earlier process is still known
-		{at(3, 1, 1), ":6", nil},          // ...
-		{at(4, 1, 1), ":7", nil},          //
-		{at(5, 1, 1), ":8", nil},          // replaces process 2, the least recently used
-		{at(1, 4, 4), ":4", nil},          //
-		{at(2, 1, 1), ":9", nil},          // process 2 is unknown: this is the limit
-		{at(1, 1<<40, 1<<40), ":10", nil}, //
+		{origin(1, 1, 1), ":1", nil},
+		{origin(1, 1, 1), ":1", nil}, // sent twice
+		{origin(1, 3, 1), ":2", nil}, // out of order
+		{origin(1, 2, 1), ":3", nil},
+		{origin(1, 3, 1), ":2", nil},
+		{origin(1, 4, 4), ":4", nil}, // the node no longer waits for 1 to 3
+		{origin(1, 3, 1), "", ErrRepliesGone},
+		{origin(2, 1, 1), ":5", nil}, // another process of the node
+		{origin(1, 4, 4), ":4", nil}, // the earlier process is still known
+		{origin(3, 1, 1), ":6", nil},
+		{origin(4, 1, 1), ":7", nil},
+		{origin(5, 1, 1), ":8", nil}, // replaces the session of process 2, the least recently used
+		{origin(1, 4, 4), ":4", nil},
+		{origin(2, 1, 1), ":9", nil}, // applied again, because process 2 has been forgotten
+		{origin(1, 1<<40, 1<<40), ":10", nil},
 	}
 	for i, s := range steps {
-		got, err := r.group(s.origin, "INCR", "k")
+		got, err := r.applyGroup(s.origin, "INCR", "k")
 		if got != s.want || !errors.Is(err, s.err) {
 			t.Fatalf("step %d %+v: %q, %v; want %q, %v", i, s.origin, got, err, s.want, s.err)
 		}
@@ -97,40 +97,40 @@ func TestGroupSentTwiceIsAppliedOnce(t *testing.T) {
 func TestSessionsAreBounded(t *testing.T) {
 	r := newTestFSM(t)
 	for n := uint64(1); n <= 2*maxRemembered; n++ {
-		if _, err := r.group(Origin{Node: "n", Number: n, Oldest: 1}, "INCR", "k"); err != nil {
+		if _, err := r.applyGroup(Origin{Node: "n", Number: n, Oldest: 1}, "INCR", "k"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	run := r.sessions["n"][0]
-	if len(run.groups) > maxRemembered || run.floor != maxRemembered+1 {
-		t.Fatal(len(run.groups), run.floor)
+	session := r.sessions["n"][0]
+	if len(session.groups) > maxRemembered || session.floor != maxRemembered+1 {
+		t.Fatalf("the session holds %d groups and has the floor %d", len(session.groups), session.floor)
 	}
 	big := strings.Repeat("x", maxReplyBytes)
 	o := Origin{Node: "big", Number: 1, Oldest: 1}
-	if _, err := r.group(o, "SET", "k", big); err != nil {
+	if _, err := r.applyGroup(o, "SET", "k", big); err != nil {
 		t.Fatal(err)
 	}
 	o.Number++
-	if got, err := r.group(o, "GET", "k"); err != nil || len(got) < maxReplyBytes {
+	if got, err := r.applyGroup(o, "GET", "k"); err != nil || len(got) < maxReplyBytes {
 		t.Fatal(err, len(got))
 	}
-	if _, err := r.group(o, "GET", "k"); !errors.Is(err, ErrRepliesGone) {
+	if _, err := r.applyGroup(o, "GET", "k"); !errors.Is(err, ErrRepliesGone) {
 		t.Fatalf("a long reply was kept: %v", err)
 	}
 }
 
-func member(name string) []byte {
+func memberRecord(name string) []byte {
 	b, _ := json.Marshal(NodeInfo{Name: name, Instance: "i-" + name, Raft: name + ":1"})
 	return b
 }
 
 func TestSnapshotContainsEverything(t *testing.T) {
 	r := newTestFSM(t)
-	r.apply(AppendPayload(nil, KindMember, engine.Stamp{}, member("n1")))
-	r.apply(AppendPayload(nil, KindMember, engine.Stamp{}, member("n2")))
+	r.apply(AppendPayload(nil, KindMember, engine.Stamp{}, memberRecord("n1")))
+	r.apply(AppendPayload(nil, KindMember, engine.Stamp{}, memberRecord("n2")))
 	r.apply(AppendPayload(nil, KindRemoveMember, engine.Stamp{}, []byte("n2")))
 	o := Origin{Node: "n1", Incarnation: 5, Number: 1, Oldest: 1}
-	if got, err := r.group(o, "INCR", "k"); got != ":1" || err != nil {
+	if got, err := r.applyGroup(o, "INCR", "k"); got != ":1" || err != nil {
 		t.Fatal(got, err)
 	}
 	image := takeSnapshot(t, r.FSM)
@@ -144,12 +144,12 @@ func TestSnapshotContainsEverything(t *testing.T) {
 		t.Fatalf("members %+v", m)
 	}
 	if i, term := other.Applied(); i != r.index || term != 2 {
-		t.Fatal(i, term)
+		t.Fatalf("Applied = %d, %d; want %d, 2", i, term, r.index)
 	}
 	if other.cfg.Engine.Digest() != r.cfg.Engine.Digest() {
 		t.Fatal("the restored state differs")
 	}
-	if got, err := other.group(o, "INCR", "k"); got != ":1" || err != nil {
+	if got, err := other.applyGroup(o, "INCR", "k"); got != ":1" || err != nil {
 		t.Fatalf("a group sent again after a restore: %q, %v", got, err)
 	}
 	for _, at := range []int{0, 8, 10, 20, len(image) / 2, len(image) - 1} {
@@ -185,8 +185,8 @@ func takeSnapshot(t *testing.T, m *FSM) []byte {
 	return s.Bytes()
 }
 
-// Events carry the client of a command only on the node that it came from, and only in
-// the same process: client IDs are unique within a process.
+// An event carries the ID of a command's client only in the process that submitted the command,
+// because client IDs are unique only within a process.
 func TestClientIDs(t *testing.T) {
 	var got []uint64
 	e := engine.New(engine.Options{})
@@ -220,7 +220,7 @@ func TestUnreadableEntryStopsFSM(t *testing.T) {
 	r := newTestFSM(t)
 	r.apply([]byte{200, 1})
 	if r.failed == nil || !errors.Is(r.failed, ErrVersion) {
-		t.Fatalf("failed with %v", r.failed)
+		t.Fatalf("failed with %v, want ErrVersion", r.failed)
 	}
 	before, _ := r.Applied()
 	r.apply(AppendBatch(nil, engine.Stamp{}, 0))
@@ -249,7 +249,7 @@ func TestWait(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i, term := r.Applied(); i != 2 || term != 2 {
-			t.Fatal(i, term)
+			t.Fatalf("Applied = %d, %d; want 2, 2", i, term)
 		}
 		cancel()
 		if err := r.Wait(ctx, 99, 0); !errors.Is(err, context.Canceled) {
@@ -316,13 +316,13 @@ func TestSnapshotLoop(t *testing.T) {
 	}
 	restore()
 	if !errors.Is(r.failed, ErrSnapshotLoop) {
-		t.Fatalf("failed with %v", r.failed)
+		t.Fatalf("failed with %v, want ErrSnapshotLoop", r.failed)
 	}
 }
 
 // No reader may see an element that one group of an entry pushes and the next group pops, as
 // happens for a blocked client.
-func TestEntryIsOneStep(t *testing.T) {
+func TestEntryIsAtomicForReaders(t *testing.T) {
 	e := engine.New(engine.Options{})
 	command := func(words ...string) *engine.Command {
 		c := &engine.Command{Proto: 2}

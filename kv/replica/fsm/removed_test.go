@@ -18,18 +18,18 @@ func removeMember(r *testFSM, name string, at int64) {
 func TestGroupOfRemovedNodeIsAppliedOnce(t *testing.T) {
 	r := newTestFSM(t)
 	o := Origin{Node: "n", Incarnation: 1, Number: 1, Oldest: 1}
-	if got, err := r.group(o, "INCR", "k"); got != ":1" || err != nil {
+	if got, err := r.applyGroup(o, "INCR", "k"); got != ":1" || err != nil {
 		t.Fatal(got, err)
 	}
 	removeMember(r, "n", 1000)
-	if got, err := r.group(o, "INCR", "k"); got != ":1" || err != nil {
+	if got, err := r.applyGroup(o, "INCR", "k"); got != ":1" || err != nil {
 		t.Fatalf("sent again after its node was removed: %q, %v", got, err)
 	}
 	other := newTestFSM(t)
 	if err := other.Restore(io.NopCloser(bytes.NewReader(takeSnapshot(t, r.FSM)))); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := other.group(o, "INCR", "k"); got != ":1" || err != nil {
+	if got, err := other.applyGroup(o, "INCR", "k"); got != ":1" || err != nil {
 		t.Fatalf("sent again after a restore: %q, %v", got, err)
 	}
 	// The sessions are dropped later.
@@ -42,33 +42,33 @@ func TestGroupOfRemovedNodeIsAppliedOnce(t *testing.T) {
 func TestRejoinedNodeKeepsItsSessions(t *testing.T) {
 	r := newTestFSM(t)
 	o := Origin{Node: "n", Incarnation: 1, Number: 1, Oldest: 1}
-	if _, err := r.group(o, "INCR", "k"); err != nil {
+	if _, err := r.applyGroup(o, "INCR", "k"); err != nil {
 		t.Fatal(err)
 	}
 	removeMember(r, "n", 1000)
 	r.apply(AppendPayload(nil, KindMember, engine.Stamp{UnixMilli: 1001}, []byte(`{"name":"n"}`)))
 	removeMember(r, "m", 1000+2*sessionTTL.Milliseconds())
 	if len(r.sessions["n"]) != 1 {
-		t.Fatal("forgotten")
+		t.Fatal("the sessions of the node that rejoined were dropped")
 	}
 }
 
 func TestOldSnapshotIsRefused(t *testing.T) {
 	r := newTestFSM(t)
 	o := Origin{Node: "n", Incarnation: 1, Number: 1, Oldest: 1}
-	if _, err := r.group(o, "INCR", "k"); err != nil {
+	if _, err := r.applyGroup(o, "INCR", "k"); err != nil {
 		t.Fatal(err)
 	}
 	old := takeSnapshot(t, r.FSM)
 	o.Number = 2
-	if _, err := r.group(o, "INCR", "k"); err != nil {
+	if _, err := r.applyGroup(o, "INCR", "k"); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.Restore(io.NopCloser(bytes.NewReader(old))); !errors.Is(err, ErrOldSnapshot) {
-		t.Fatalf("error %v", err)
+		t.Fatalf("Restore returned %v, want ErrOldSnapshot", err)
 	}
 	o.Number = 3
-	if got, err := r.group(o, "INCR", "k"); got != ":3" || err != nil {
+	if got, err := r.applyGroup(o, "INCR", "k"); got != ":3" || err != nil {
 		t.Fatal(got, err)
 	}
 }

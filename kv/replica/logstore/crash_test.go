@@ -63,9 +63,9 @@ func TestFullDiskAcceptsChangeOfMembers(t *testing.T) {
 	s.Logs.Full = func() bool { return true }
 	e := entries(1, 1, "x")
 	if err := s.Logs.StoreLogs(e); err == nil {
-		t.Fatal("written")
+		t.Fatal("a command was written to a full disk")
 	}
-	// The leader would apply the change all the same.
+	// The leader would apply a change of members even if it could not store it.
 	e = entries(1, 1, "x")
 	e[0].Type = raft.LogConfiguration
 	must(t, s.Logs.StoreLogs(e))
@@ -97,21 +97,21 @@ type countedFiles struct {
 
 func (f countedFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	w, err := f.VFS.OpenWriter(dir, name)
-	return counted{w, f, name}, err
+	return countedWriter{w, f, name}, err
 }
 
-type counted struct {
+type countedWriter struct {
 	types.WritableFile
 	f    countedFiles
 	name string
 }
 
-func (c counted) WriteAt(b []byte, at int64) (int, error) {
+func (c countedWriter) WriteAt(b []byte, at int64) (int, error) {
 	c.f.wrote[c.name] += len(b)
 	return c.WritableFile.WriteAt(b, at)
 }
 
-func (c counted) Sync() error {
+func (c countedWriter) Sync() error {
 	c.f.synced[c.name] = c.f.wrote[c.name]
 	return c.WritableFile.Sync()
 }
@@ -127,7 +127,7 @@ func TestUnsyncedSegmentIsWrittenAgain(t *testing.T) {
 	list, err := filepath.Glob(filepath.Join(dir, "wal", "*.wal"))
 	must(t, err)
 	if len(list) != 1 {
-		t.Fatal(list)
+		t.Fatalf("segments = %v, want one", list)
 	}
 	before, err := os.ReadFile(list[0])
 	must(t, err)
@@ -197,13 +197,13 @@ func TestSegmentSealedInCrash(t *testing.T) {
 		must(t, w.Close())
 	}
 	if last := len(index.state.Segments); last != 2 {
-		t.Fatalf("%d segments", last)
+		t.Fatalf("%d segments, want 2", last)
 	}
 }
 
 // The entry that fills a segment is truncated at once, as a deposed leader's entry may be, while
 // the next segment is being created.
-func TestCutOfTheEntryThatFilledASegment(t *testing.T) {
+func TestTruncationOfEntryThatFilledASegment(t *testing.T) {
 	for k := uint64(20); k < 35; k++ { // one of them fills the first segment
 		dir := t.TempDir()
 		s, err := OpenSized(dir, WAL, hclog.NewNullLogger(), 4096)

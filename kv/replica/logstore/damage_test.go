@@ -111,7 +111,7 @@ func describeDir(dir, kind string) (text string, err error) {
 		defer rc.Close()
 		state, err := io.ReadAll(rc)
 		if err != nil || int64(len(state)) != meta.Size {
-			return "", fmt.Errorf("snapshot of %d bytes, said %d: %w", len(state), meta.Size, err)
+			return "", fmt.Errorf("snapshot of %d bytes, but its metadata says %d: %w", len(state), meta.Size, err)
 		}
 		fmt.Fprintln(&b, meta.Index, meta.Term, meta.Configuration, string(state[:9]))
 	}
@@ -249,7 +249,7 @@ func TestFlippedBits(t *testing.T) {
 				rel, _ := filepath.Rel(dir, path)
 				t.Logf("%s: %d of %d found", rel, found, flips)
 				if found == 0 && !strings.HasPrefix(rel, snapshotsDir) {
-					t.Errorf("%s: nothing was found", rel)
+					t.Errorf("%s: no flipped bit was detected", rel)
 				}
 			}
 		})
@@ -272,7 +272,8 @@ func TestMissingFiles(t *testing.T) {
 			// Each snapshot may be missing, because the log begins before the older
 			// one. So may the last segment: it is synced, with its directory, before
 			// its first entry is acknowledged.
-			if spare := strings.HasPrefix(rel, snapshotsDir) || strings.HasPrefix(filepath.Base(rel), "00000000000000000051"); spare && err == nil {
+			mayBeMissing := strings.HasPrefix(rel, snapshotsDir) || strings.HasPrefix(filepath.Base(rel), "00000000000000000051")
+			if mayBeMissing && err == nil {
 				continue
 			}
 			if !errors.Is(err, ErrDamaged) {
@@ -314,7 +315,7 @@ func TestHalfCopiedDirectory(t *testing.T) {
 		got, err := describeDir(half, WAL)
 		if size > used+8 {
 			if err != nil || got != want {
-				t.Errorf("%d bytes, which are all: %v", size, err)
+				t.Errorf("truncated to %d bytes, which include all entries: %v", size, err)
 			}
 		} else if !errors.Is(err, ErrDamaged) {
 			t.Errorf("%d of %d bytes: %v", size, used, err)
@@ -362,9 +363,9 @@ func TestDamagedSnapshot(t *testing.T) {
 	}
 }
 
-// TestUpgrade: data of an earlier version without checksums is accepted, and gets
+// TestDataWithoutChecksumsIsUpgraded: data of an earlier version without checksums is accepted, and gets
 // checksums.
-func TestUpgrade(t *testing.T) {
+func TestDataWithoutChecksumsIsUpgraded(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, Bolt)
 	must(t, s.bolt.SetUint64([]byte("CurrentTerm"), 5))
@@ -378,7 +379,7 @@ func TestUpgrade(t *testing.T) {
 	if id, err := s.Instance(); id != "abc" || err != nil {
 		t.Errorf("instance %q, %v", id, err)
 	}
-	check(t, s, 1, 3, "old")
+	expectEntries(t, s, 1, 3, "old")
 	must(t, s.Close())
 	found, err := inspect(dir, hclog.NewNullLogger(), true)
 	if err != nil || len(found.unchecksummed) > 0 {
@@ -405,7 +406,7 @@ func TestTornWriteIsCleared(t *testing.T) {
 	must(t, err)
 	must(t, f.Close())
 	s = open(t, dir, WAL)
-	check(t, s, 1, 3, "x")
+	expectEntries(t, s, 1, 3, "x")
 	must(t, s.Logs.StoreLogs(entries(4, 4, "x")))
 	must(t, s.Close())
 	b, err = os.ReadFile(segments[0])
@@ -427,6 +428,7 @@ func TestEntriesAreCheckedWhenRead(t *testing.T) {
 	b, err := os.ReadFile(segments[0])
 	must(t, err)
 	flipBit(t, segments[0], bytes.Index(b, []byte("again 5")), 1)
+	// GetLog must not return: it terminates the goroutine (see exitGoroutine).
 	done := make(chan bool)
 	go func() {
 		ok := false
@@ -446,7 +448,7 @@ func TestEntriesAreCheckedWhenRead(t *testing.T) {
 	// Entries from another node are verified too.
 	e.Index = 10
 	if err := s.Logs.StoreLog(&e); err == nil || !strings.Contains(err.Error(), "checksum of the entry") {
-		t.Errorf("an entry damaged on its way: %v", err)
+		t.Errorf("an entry damaged in transit: %v", err)
 	}
 }
 
@@ -458,7 +460,7 @@ func TestSealedValues(t *testing.T) {
 			t.Errorf("%q: got %q, %v, %v", v, got, old, err)
 		}
 		if _, _, err := openValue([]byte("kex"), sealed); err == nil {
-			t.Error("the value of another key was taken")
+			t.Error("the value of another key was accepted")
 		}
 		for i := range sealed {
 			bad := slices.Clone(sealed)

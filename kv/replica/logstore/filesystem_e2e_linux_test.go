@@ -62,7 +62,7 @@ func TestTruncatedSegmentsFreeTheirSpace(t *testing.T) {
 		must(t, s.Close())
 	}
 	s := openSized(t, dir, WAL, segmentBytes)
-	check(t, s, 1, rounds*20, "entry")
+	expectEntries(t, s, 1, rounds*20, "entry")
 	must(t, s.Close())
 	var files int
 	var used int64

@@ -17,7 +17,7 @@ var (
 // sendEntries sends the entries from first to last, all of one term, and reports whether the follower accepts them.
 func sendEntries(t *testing.T, leader *raft.InmemTransport, previousTerm, first, last, term uint64) bool {
 	t.Helper()
-	req := &raft.AppendEntriesRequest{RPCHeader: header, Term: term, PrevLogEntry: first - 1, PrevLogTerm: previousTerm}
+	req := &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: term, PrevLogEntry: first - 1, PrevLogTerm: previousTerm}
 	req.Entries = entries(first, last, "x")
 	for _, e := range req.Entries {
 		e.Term = term
@@ -31,7 +31,7 @@ func sendSnapshot(t *testing.T, leader *raft.InmemTransport, index, term uint64)
 	t.Helper()
 	var resp raft.InstallSnapshotResponse
 	must(t, leader.InstallSnapshot("f", "f", &raft.InstallSnapshotRequest{
-		RPCHeader: header, SnapshotVersion: 1, Term: term, LastLogIndex: index, LastLogTerm: term,
+		RPCHeader: leaderHeader, SnapshotVersion: 1, Term: term, LastLogIndex: index, LastLogTerm: term,
 		Configuration: raft.EncodeConfiguration(twoVoters), ConfigurationIndex: 1, Size: int64(len(emptyState)),
 	}, &resp, bytes.NewReader(emptyState)))
 	if !resp.Success {
@@ -144,7 +144,7 @@ func TestLogRefusesGap(t *testing.T) {
 		s := open(t, t.TempDir(), kind)
 		must(t, s.Logs.StoreLogs(entries(1, 3, "x")))
 		if err := s.Logs.StoreLogs(entries(5, 6, "x")); err == nil || len(s.Failed()) == 0 {
-			t.Errorf("%s: entry 5 after entry 3 does not end the node: %v", kind, err)
+			t.Errorf("%s: entry 5 after entry 3 does not stop the node: %v", kind, err)
 		}
 		must(t, s.Close())
 	}
@@ -160,6 +160,6 @@ func TestDamagedEntryAfterTruncationEndsNode(t *testing.T) {
 	damaged[0].Data[0]++
 	must(t, s.Logs.DeleteRange(5, 9))
 	if err := s.Logs.StoreLogs(damaged); err == nil || len(s.Failed()) == 0 {
-		t.Errorf("the node goes on: %v", err)
+		t.Errorf("the damaged entry does not stop the node: %v", err)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// A child process holds a copy of the lock's descriptor until it calls exec. That must not keep the
+// directory locked.
 func TestLockEndsAlthoughAChildHoldsItsDescriptor(t *testing.T) {
 	dir := t.TempDir()
 	lock, err := lockDir(dir)

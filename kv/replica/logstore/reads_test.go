@@ -51,7 +51,8 @@ func (f countedReader) ReadAt(p []byte, at int64) (int, error) {
 	return f.ReadableFile.ReadAt(p, at)
 }
 
-// content returns the data of an entry, often as long as the buffers that segments are read with.
+// content returns the data of an entry. Some entries are about as large as the buffer with which
+// segments are read.
 func content(index uint64) []byte {
 	r := rand.New(rand.NewPCG(index, 1))
 	size := r.IntN(300)

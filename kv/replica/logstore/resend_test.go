@@ -31,7 +31,7 @@ func startFollower(t *testing.T, s *Store) (send *raft.InmemTransport) {
 	return leader
 }
 
-var header = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("l"), Addr: []byte("l")}
+var leaderHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("l"), Addr: []byte("l")}
 
 // A leader that got no response sends the entries after a snapshot again. If the follower did not
 // know the entry before them, the leader would go back through its complete log entry by entry, and
@@ -45,28 +45,28 @@ func TestEntriesAfterSnapshotMayArriveTwice(t *testing.T) {
 			conf := raft.Configuration{Servers: []raft.Server{{ID: "f", Address: "f"}, {ID: "l", Address: "l"}}}
 			var got raft.InstallSnapshotResponse
 			must(t, leader.InstallSnapshot("f", "f", &raft.InstallSnapshotRequest{
-				RPCHeader: header, SnapshotVersion: 1, Term: 4, LastLogIndex: 170, LastLogTerm: 3,
+				RPCHeader: leaderHeader, SnapshotVersion: 1, Term: 4, LastLogIndex: 170, LastLogTerm: 3,
 				Configuration: raft.EncodeConfiguration(conf), ConfigurationIndex: 1, Size: int64(len(state)),
 			}, &got, bytes.NewReader(state)))
 			if !got.Success {
 				t.Fatal("the snapshot was refused")
 			}
-			after := &raft.AppendEntriesRequest{RPCHeader: header, Term: 4, PrevLogEntry: 170, PrevLogTerm: 3}
+			after := &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: 4, PrevLogEntry: 170, PrevLogTerm: 3}
 			for i := uint64(171); i <= 175; i++ {
 				after.Entries = append(after.Entries, &raft.Log{Index: i, Term: 4, Data: []byte{0xa1, 'x'}})
 			}
-			for _, time := range []string{"first", "second"} {
+			for _, attempt := range []string{"first", "second"} {
 				var got raft.AppendEntriesResponse
 				must(t, leader.AppendEntries("f", "f", after, &got))
 				if !got.Success || got.LastLog > 175 {
-					t.Fatalf("the %s time: %+v", time, got)
+					t.Fatalf("the %s time: %+v", attempt, got)
 				}
 			}
 			after.PrevLogTerm = 2 // from another leader's log
 			var again raft.AppendEntriesResponse
 			must(t, leader.AppendEntries("f", "f", after, &again))
 			if again.Success {
-				t.Error("entries after another entry 170 were accepted")
+				t.Error("entries whose previous entry has the wrong term were accepted")
 			}
 			var e raft.Log
 			if err := s.Logs.GetLog(170, &e); err != nil || e.Index != 170 || e.Term != 3 {

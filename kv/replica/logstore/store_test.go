@@ -32,6 +32,7 @@ func openSized(t *testing.T, dir, kind string, segmentBytes int) *Store {
 	return s
 }
 
+// entries returns entries of term 1 whose contents are data and their index.
 func entries(from, to uint64, data string) []*raft.Log {
 	var list []*raft.Log
 	for i := from; i <= to; i++ {
@@ -40,7 +41,8 @@ func entries(from, to uint64, data string) []*raft.Log {
 	return list
 }
 
-func check(t *testing.T, s *Store, from, to uint64, data string) {
+// expectEntries checks that the log holds what entries(from, to, data) returns.
+func expectEntries(t *testing.T, s *Store, from, to uint64, data string) {
 	t.Helper()
 	for i := from; i <= to; i++ {
 		var e raft.Log
@@ -71,9 +73,9 @@ func TestReopenTruncatedLog(t *testing.T) {
 				must(t, s.Close())
 				s = open(t, dir, kind)
 			}
-			check(t, s, 6, 10, "old")
-			check(t, s, 11, 24, "new")
-			check(t, s, 25, 40, "newest")
+			expectEntries(t, s, 6, 10, "old")
+			expectEntries(t, s, 11, 24, "new")
+			expectEntries(t, s, 25, 40, "newest")
 			last, err := s.Logs.LastIndex()
 			first, err2 := s.Logs.FirstIndex()
 			if last != 40 || first != 6 || err != nil || err2 != nil {
@@ -107,7 +109,7 @@ func TestOpenErrors(t *testing.T) {
 		{"a file", file, WAL, ErrNotADir},
 		{"below a file", filepath.Join(file, "x"), WAL, ErrNotADir},
 		{"another kind", bolted, WAL, nil},
-		{"no kind", t.TempDir(), "paper", nil},
+		{"unknown kind", t.TempDir(), "paper", nil},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -123,7 +125,7 @@ func TestOpenErrors(t *testing.T) {
 	}
 }
 
-// Root may open every directory, so this test passes the error of the kernel itself.
+// Root may open every directory, so this test passes the kernel's error to dirError directly.
 func TestPermissionErrorHasHint(t *testing.T) {
 	dir := t.TempDir()
 	err := dirError(dir, &os.PathError{Op: "open", Path: dir, Err: unix.EACCES})
@@ -153,10 +155,10 @@ func TestFactsAndInstance(t *testing.T) {
 	}
 }
 
-// broken is a log store on a failed disk.
-type broken struct{ raft.LogStore }
+// brokenLog is a log store on a failed disk.
+type brokenLog struct{ raft.LogStore }
 
-func (broken) StoreLogs([]*raft.Log) error { return errors.New("input/output error") }
+func (brokenLog) StoreLogs([]*raft.Log) error { return errors.New("input/output error") }
 
 func TestFailedWriteIsReported(t *testing.T) {
 	s := open(t, t.TempDir(), WAL)
@@ -164,7 +166,7 @@ func TestFailedWriteIsReported(t *testing.T) {
 	synced := 0
 	s.OnSync(func(time.Duration) { synced++ })
 	must(t, s.Logs.StoreLogs(entries(1, 3, "x")))
-	s.Logs.LogStore = broken{s.Logs.LogStore}
+	s.Logs.LogStore = brokenLog{s.Logs.LogStore}
 	if err := s.Logs.StoreLog(entries(4, 4, "x")[0]); err == nil {
 		t.Fatal("no error")
 	}
@@ -172,13 +174,13 @@ func TestFailedWriteIsReported(t *testing.T) {
 		t.Fatal("no failure reported")
 	}
 	if synced != 1 || s.WriteDuration() != 0 {
-		t.Fatal(synced, s.WriteDuration())
+		t.Fatalf("%d syncs, current write takes %v; want 1 and 0", synced, s.WriteDuration())
 	}
 	if bytes, n := s.Logs.Growth(); n != 3 || bytes != 9 {
-		t.Fatal(bytes, n)
+		t.Fatalf("Growth = %d bytes, %d entries; want 9, 3", bytes, n)
 	}
 	s.Logs.SubtractGrowth(9, 3)
 	if bytes, n := s.Logs.Growth(); n != 0 || bytes != 0 {
-		t.Fatal(bytes, n)
+		t.Fatalf("Growth = %d bytes, %d entries; want 0, 0", bytes, n)
 	}
 }

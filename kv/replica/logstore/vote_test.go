@@ -26,7 +26,7 @@ func (s *interruptedStable) Set(key, value []byte) error {
 // duplicate, which Raft grants without comparing the logs.
 func TestInterruptedVoteIsNoVoteForFormerCandidate(t *testing.T) {
 	requestVote := func(from *raft.InmemTransport, candidate string, term, lastIndex uint64) bool {
-		req := &raft.RequestVoteRequest{RPCHeader: header, Term: term, LastLogIndex: lastIndex, LastLogTerm: 1}
+		req := &raft.RequestVoteRequest{RPCHeader: leaderHeader, Term: term, LastLogIndex: lastIndex, LastLogTerm: 1}
 		req.ID, req.Addr = []byte(candidate), []byte(candidate)
 		var resp raft.RequestVoteResponse
 		must(t, from.RequestVote("f", "f", req, &resp))

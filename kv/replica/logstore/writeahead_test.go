@@ -25,33 +25,37 @@ func (l *slowLog) StoreLogs(list []*raft.Log) error {
 // that is being written.
 func aheadStore(t *testing.T) (*Store, *slowLog) {
 	t.Helper()
-	below := &slowLog{raft.NewInmemStore(), make(chan error, 1)}
-	s := NewStore("test", Parts{Logs: below, Stable: raft.NewInmemStore(), Snapshots: raft.NewInmemSnapshotStore()})
-	below.writes <- nil
+	disk := &slowLog{raft.NewInmemStore(), make(chan error, 1)}
+	s := NewStore("test", Parts{Logs: disk, Stable: raft.NewInmemStore(), Snapshots: raft.NewInmemSnapshotStore()})
+	disk.writes <- nil
 	must(t, s.Logs.StoreLogs(entries(1, 2, "e")))
 	s.Logs.SyncInBackground = func() bool { return true }
 	must(t, s.Logs.StoreLogs(entries(3, 3, "e")))
 	synctest.Wait()
-	return s, below
+	return s, disk
 }
 
 func TestLeaderSyncsWhileSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, below := aheadStore(t)
+		s, disk := aheadStore(t)
 		must(t, s.Logs.StoreLogs(entries(4, 5, "e")))
-		check(t, s, 1, 5, "e")
+		expectEntries(t, s, 1, 5, "e")
 		for _, want := range []uint64{2, 3, 5} {
 			last, err := s.Logs.LastIndex()
-			if got := s.Logs.OnDisk(9); last != 5 || err != nil || want < 5 && got != want || want == 5 && got != 9 {
+			wantOnDisk := want
+			if want == 5 { // nothing is pending, so OnDisk returns its argument
+				wantOnDisk = 9
+			}
+			if got := s.Logs.OnDisk(9); last != 5 || err != nil || got != wantOnDisk {
 				t.Errorf("%d of %d entries are on the disk, want %d: %v", got, last, want, err)
 			}
 			must(t, s.Logs.Await(want))
 			if want < 5 {
-				below.writes <- nil
+				disk.writes <- nil
 				synctest.Wait()
 			}
 		}
-		check(t, s, 1, 5, "e")
+		expectEntries(t, s, 1, 5, "e")
 		must(t, s.Close())
 	})
 }
@@ -66,26 +70,26 @@ func TestWaitsForEntriesUnderWay(t *testing.T) {
 			s.Logs.SyncInBackground = func() bool { return false }
 			return s.Logs.StoreLogs(entries(4, 4, "e"))
 		},
-		"cutting the end":   func(s *Store) error { return s.Logs.DeleteRange(3, 3) },
-		"entering a term":   func(s *Store) error { return s.Stable().SetUint64([]byte("CurrentTerm"), 2) },
-		"voting":            func(s *Store) error { return s.Stable().Set([]byte("LastVoteCand"), []byte("n2")) },
-		"closing the store": func(s *Store) error { return s.Close() },
+		"truncating the end": func(s *Store) error { return s.Logs.DeleteRange(3, 3) },
+		"entering a term":    func(s *Store) error { return s.Stable().SetUint64([]byte("CurrentTerm"), 2) },
+		"voting":             func(s *Store) error { return s.Stable().Set([]byte("LastVoteCand"), []byte("n2")) },
+		"closing the store":  func(s *Store) error { return s.Close() },
 	} {
 		for _, fails := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					s, below := aheadStore(t)
+					s, disk := aheadStore(t)
 					done := make(chan error, 1)
 					go func() { done <- do(s) }()
 					synctest.Wait()
 					if len(done) > 0 {
-						t.Error("did not wait")
+						t.Error("the operation did not wait for the pending write")
 					}
 					if fails {
-						below.writes <- errors.New("disk fails")
+						disk.writes <- errors.New("disk fails")
 					} else {
-						below.writes <- nil
-						close(below.writes) // no later write waits
+						disk.writes <- nil
+						close(disk.writes) // no later write waits
 					}
 					if err := <-done; (err != nil) != (fails && name != "closing the store") {
 						t.Errorf("the write fails: %t; afterwards: %v", fails, err)
@@ -100,10 +104,10 @@ func TestWaitsForEntriesUnderWay(t *testing.T) {
 // the entries before it are lost.
 func TestNoWriteAfterFailedOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, below := aheadStore(t)
-		below.writes <- errors.New("disk fails")
+		s, disk := aheadStore(t)
+		disk.writes <- errors.New("disk fails")
 		synctest.Wait()
-		close(below.writes) // later writes would succeed
+		close(disk.writes) // later writes would succeed
 		if err := <-s.Failed(); err == nil {
 			t.Error("the failed write is not reported")
 		}

@@ -46,8 +46,8 @@ func (l *newLeader) apply(kind fsm.Kind, payload []byte) {
 	l.fsm.Apply(&raft.Log{Index: l.index, Data: fsm.AppendPayload(nil, kind, engine.Stamp{}, payload)})
 }
 
-// manage returns the Manager of the leader n1.
-func manage(t *testing.T, node *raft.Raft) *newLeader {
+// newLeaderFor returns the Manager of the leader n1.
+func newLeaderFor(t *testing.T, node *raft.Raft) *newLeader {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	l := &newLeader{raft: node, catchUp: func() error { return nil }}
@@ -87,7 +87,7 @@ func startNewLeader(t *testing.T) *newLeader {
 			t.Error(err)
 		}
 	})
-	return manage(t, r)
+	return newLeaderFor(t, r)
 }
 
 // A member was removed and has rejoined with an empty disk. A leader that has not applied this yet
@@ -98,18 +98,18 @@ func TestNewLeaderCatchesUpBeforeItAdmits(t *testing.T) {
 		l.setMember(fsm.NodeInfo{Name: "n2", Instance: "before", Raft: "n2:1"})
 		q := JoinRequest{Cluster: "c", Member: fsm.NodeInfo{Name: "n2", Instance: "back", Raft: "n2:1"}, Rejoin: true}
 
-		l.catchUp = func() error { return errors.New("no majority answers") }
+		l.catchUp = func() error { return errors.New("no majority responds") }
 		if a, err := l.Admit(t.Context(), q); err != nil || a.Retry == "" || a.Removed {
-			t.Errorf("a leader that cannot catch up answers %+v, %v", a, err)
+			t.Errorf("a leader that cannot catch up responds %+v, %v", a, err)
 		}
 		l.catchUp = func() error { l.setMember(q.Member); return nil }
 		if a, err := l.Admit(t.Context(), q); err != nil || a != (JoinResponse{}) {
-			t.Errorf("a leader that has caught up answers %+v, %v", a, err)
+			t.Errorf("a leader that has caught up responds %+v, %v", a, err)
 		}
 		q.Member = fsm.NodeInfo{Name: "n3", Instance: "x", Raft: "n3:1"}
 		l.catchUp = func() error { return nil }
 		if a, err := l.Admit(t.Context(), q); err != nil || !a.Removed {
-			t.Errorf("a former member that was removed is answered %+v, %v", a, err)
+			t.Errorf("a former member that was removed gets %+v, %v", a, err)
 		}
 	})
 }
@@ -120,7 +120,7 @@ func TestReplacedFounderIsNotAnnounced(t *testing.T) {
 		l := startNewLeader(t)
 		founder := Founder{Name: "n2", Instance: "before", Raft: "n2:1"}
 
-		unavailable := errors.New("no majority answers")
+		unavailable := errors.New("no majority responds")
 		l.catchUp = func() error { return unavailable }
 		if err := l.announceFounder(t.Context(), founder); !errors.Is(err, unavailable) || l.entries > 0 {
 			t.Errorf("a leader that cannot catch up proposed %d entries, %v", l.entries, err)
@@ -172,7 +172,7 @@ func TestPromoteDoesNotRestoreRemovedMember(t *testing.T) {
 		if !<-node.LeaderCh() {
 			t.Fatal("n1 does not lead")
 		}
-		l := &removedWhileProbed{newLeader: manage(t, node)}
+		l := &removedWhileProbed{newLeader: newLeaderFor(t, node)}
 		l.Manager.requests = l
 		l.remove = func() {
 			if err := node.RemoveServer("n2", 0, 0).Error(); err != nil {
@@ -189,7 +189,7 @@ func TestPromoteDoesNotRestoreRemovedMember(t *testing.T) {
 		l.remove = func() {}
 		l.promote(t.Context(), n2)
 		if s, ok := l.Server("n2"); !ok || s.Suffrage != raft.Voter {
-			t.Errorf("a member that has caught up is no voter: %+v, %v", s, ok)
+			t.Errorf("a member that has caught up is not a voter: %+v, %v", s, ok)
 		}
 	})
 }

@@ -25,7 +25,7 @@ func (r *runner) start(t *testing.T) {
 	r.cancel, r.done = cancel, make(chan struct{})
 	go func() {
 		defer close(r.done)
-		if err := r.b.Run(ctx); err != nil && !errors.Is(err, context.Canceled) {
+		if err := r.bootstrapper.Run(ctx); err != nil && !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: %v", r.id.Name, err)
 		}
 	}()
@@ -33,20 +33,20 @@ func (r *runner) start(t *testing.T) {
 
 func (r *runner) stop() { r.cancel(); <-r.done; r.wg.Wait() }
 
-func (r *runner) away(w *testNodes, down bool) {
+func (r *runner) setDown(w *testNodes, down bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r.down = down
 }
 
-// clusters records every cluster that a node has belonged to, also those of nodes that
-// lost their disks.
-type clusters struct {
+// clusterSet records every cluster that a node has belonged to, even if the node has lost its disk
+// since.
+type clusterSet struct {
 	mu   sync.Mutex
 	seen map[string]bool
 }
 
-func (c *clusters) note(id string) {
+func (c *clusterSet) add(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if id != "" {
@@ -62,38 +62,38 @@ func TestNeverTwoClusters(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		testkit.Simulate(t, func(t *testing.T) {
 			w := newTestNodes(t)
-			slow := rng.IntN(300) + 1
+			maxDelayMillis := rng.IntN(300) + 1
 			delays := rand.New(rand.NewPCG(seed, 2)) // guarded by w.mu
 			w.delay = func() {
 				w.mu.Lock()
-				delay := time.Duration(delays.IntN(slow)) * time.Millisecond
+				delay := time.Duration(delays.IntN(maxDelayMillis)) * time.Millisecond
 				w.mu.Unlock()
 				time.Sleep(delay)
 			}
-			ever := clusters{seen: map[string]bool{}}
+			formed := clusterSet{seen: map[string]bool{}}
 			join := []string{"n0", "n1", "n2", "n3"}
 			wipes := rng.IntN(2)
-			lost := wipes > 0
-			if !lost { // otherwise two lists of founders might share only the lost node
+			mayLoseDisk := wipes > 0
+			if !mayLoseDisk { // otherwise two lists of founders might share only the lost node
 				join = append(join, "n4")
 			}
 			var all []*runner
 			for i, name := range join {
 				r := &runner{testNode: w.add(name, fmt.Sprint("i", i), 3, join...)}
-				r.away(w, rng.IntN(2) == 0) // it starts late
+				r.setDown(w, rng.IntN(2) == 0) // it starts late
 				all = append(all, r)
 				r.start(t)
 			}
 			for range 20 {
 				<-time.After(time.Duration(rng.IntN(200)) * time.Millisecond)
 				r := all[rng.IntN(len(all))]
-				ever.note(r.b.Cluster())
+				formed.add(r.bootstrapper.Cluster())
 				switch rng.IntN(4) {
 				case 0:
 					r.stop()
 					if wipes > 0 && rng.IntN(3) == 0 {
 						wipes--
-						ever.note(r.b.Cluster())
+						formed.add(r.bootstrapper.Cluster())
 						w.mu.Lock()
 						clear(r.facts)
 						r.id.Instance += "-again"
@@ -101,22 +101,22 @@ func TestNeverTwoClusters(t *testing.T) {
 					}
 					r.start(t)
 				default:
-					r.away(w, rng.IntN(3) == 0)
+					r.setDown(w, rng.IntN(3) == 0)
 				}
 			}
 			for _, r := range all {
-				r.away(w, false)
+				r.setDown(w, false)
 			}
 			<-time.After(10 * time.Second)
 			for _, r := range all {
 				r.stop()
-				ever.note(r.b.Cluster())
-				if r.b.Cluster() == "" && !lost {
+				formed.add(r.bootstrapper.Cluster())
+				if r.bootstrapper.Cluster() == "" && !mayLoseDisk {
 					t.Errorf("seed %d: %s has no cluster", seed, r.id.Name)
 				}
 			}
-			if len(ever.seen) > 1 {
-				t.Errorf("seed %d: clusters %v", seed, ever.seen)
+			if len(formed.seen) > 1 {
+				t.Errorf("seed %d: more than one cluster was formed: %v", seed, formed.seen)
 			}
 		})
 	}

@@ -25,13 +25,13 @@ type testNodes struct {
 // testNode is a node of testNodes. It implements requester and Facts.
 type testNode struct {
 	requester
-	w         *testNodes
-	id        Founder
-	facts     map[string][]byte
-	b         *Bootstrapper
-	down      bool
-	joinAddrs []string
-	wg        sync.WaitGroup
+	network      *testNodes
+	id           Founder
+	facts        map[string][]byte
+	bootstrapper *Bootstrapper
+	down         bool
+	joinAddrs    []string
+	wg           sync.WaitGroup
 }
 
 func newTestNodes(t *testing.T) *testNodes {
@@ -40,7 +40,7 @@ func newTestNodes(t *testing.T) *testNodes {
 
 // add starts a node. The same name may be added again with another instance.
 func (w *testNodes) add(name, instance string, expect int, join ...string) *testNode {
-	n := &testNode{w: w, id: Founder{Name: name, Instance: instance, Raft: name}, facts: map[string][]byte{}, joinAddrs: join}
+	n := &testNode{network: w, id: Founder{Name: name, Instance: instance, Raft: name}, facts: map[string][]byte{}, joinAddrs: join}
 	n.restart(expect)
 	w.mu.Lock()
 	w.nodes[name] = n
@@ -55,28 +55,28 @@ func (m *testNode) restart(expect int) {
 		Spawn: func(f func()) bool { m.wg.Go(f); return true },
 	})
 	if err != nil {
-		m.w.t.Fatal(err)
+		m.network.t.Fatal(err)
 	}
 	b.requests = m
-	m.w.mu.Lock()
-	defer m.w.mu.Unlock()
-	m.b = b
+	m.network.mu.Lock()
+	defer m.network.mu.Unlock()
+	m.bootstrapper = b
 }
 
-// at returns the node at a bus address.
-func (m *testNode) at(addr string) (id Founder, b *Bootstrapper, err error) {
-	m.w.wait()
-	m.w.mu.Lock()
-	defer m.w.mu.Unlock()
-	n := m.w.nodes[addr]
+// reach returns the node at a bus address, or an error if either node is down.
+func (m *testNode) reach(addr string) (id Founder, b *Bootstrapper, err error) {
+	m.network.wait()
+	m.network.mu.Lock()
+	defer m.network.mu.Unlock()
+	n := m.network.nodes[addr]
 	if n == nil || n.down || m.down {
 		return Founder{}, nil, errors.New("connection refused")
 	}
-	return n.id, n.b, nil
+	return n.id, n.bootstrapper, nil
 }
 
 func (m *testNode) discover(_ context.Context, addr string) ([]Peer, error) {
-	id, b, err := m.at(addr)
+	id, b, err := m.reach(addr)
 	if err != nil {
 		return nil, err
 	}
@@ -85,21 +85,21 @@ func (m *testNode) discover(_ context.Context, addr string) ([]Peer, error) {
 }
 
 func (m *testNode) identify(_ context.Context, addr string) (transport.Identity, error) {
-	id, _, err := m.at(addr)
+	id, _, err := m.reach(addr)
 	return transport.Identity{Name: id.Name, Instance: id.Instance}, err
 }
 
 func (m *testNode) join(_ context.Context, addr string, _ JoinRequest) (JoinResponse, error) {
-	_, _, err := m.at(addr)
+	_, _, err := m.reach(addr)
 	return JoinResponse{}, err
 }
 
 func (m *testNode) promise(ctx context.Context, to Founder, a Attempt) (bool, error) {
-	_, b, err := m.at(to.Raft)
+	_, b, err := m.reach(to.Raft)
 	if err != nil {
 		return false, err
 	}
-	defer m.w.wait()
+	defer m.network.wait()
 	return b.Promise(ctx, a)
 }
 
@@ -110,17 +110,17 @@ func (w *testNodes) wait() {
 }
 
 func (m *testNode) attemptStands(ctx context.Context, to Founder, number uint64) (bool, error) {
-	id, b, err := m.at(to.Raft)
+	id, b, err := m.reach(to.Raft)
 	if err != nil || id.Instance != to.Instance {
 		return true, errors.New("the initiator cannot be reached")
 	}
-	defer m.w.wait()
+	defer m.network.wait()
 	return b.AttemptStands(ctx, number)
 }
 
 func (m *testNode) Fact(name string, v any) (bool, error) {
-	m.w.mu.Lock()
-	defer m.w.mu.Unlock()
+	m.network.mu.Lock()
+	defer m.network.mu.Unlock()
 	b, ok := m.facts[name]
 	if !ok {
 		return false, nil
@@ -129,20 +129,20 @@ func (m *testNode) Fact(name string, v any) (bool, error) {
 }
 
 func (m *testNode) SetFact(name string, v any) error {
-	m.w.mu.Lock()
-	defer m.w.mu.Unlock()
+	m.network.mu.Lock()
+	defer m.network.mu.Unlock()
 	b, err := json.Marshal(v)
 	m.facts[name] = b
 	return err
 }
 
-// runSearches runs the nodes' bootstrappers and returns their clusters.
-func runSearches(t *testing.T, members ...*testNode) []string {
+// runBootstrappers runs the nodes' bootstrappers and returns their clusters.
+func runBootstrappers(t *testing.T, members ...*testNode) []string {
 	ctx := testkit.Context(t)
 	var wg sync.WaitGroup
 	for _, m := range members {
 		wg.Go(func() {
-			if err := m.b.Run(ctx); err != nil {
+			if err := m.bootstrapper.Run(ctx); err != nil {
 				t.Errorf("%s: %v", m.id.Name, err)
 			}
 		})
@@ -151,7 +151,7 @@ func runSearches(t *testing.T, members ...*testNode) []string {
 	var list []string
 	for _, m := range members {
 		m.wg.Wait()
-		list = append(list, m.b.Cluster())
+		list = append(list, m.bootstrapper.Cluster())
 	}
 	return list
 }
@@ -163,20 +163,20 @@ func TestExpectedNodesFormOneCluster(t *testing.T) {
 		for i := range 5 {
 			all = append(all, w.add(fmt.Sprint("n", i), fmt.Sprint("i", i), 3, "n0", "n1", "n2", "n3", "n4"))
 		}
-		clusters := runSearches(t, all...)
+		clusters := runBootstrappers(t, all...)
 		founders := 0
 		for i, c := range clusters {
 			if c == "" || c != clusters[0] {
-				t.Fatalf("clusters %q", clusters)
+				t.Fatalf("clusters = %q, want the same ID on all nodes", clusters)
 			}
-			founders += len(all[i].b.Founders())
+			founders += len(all[i].bootstrapper.Founders())
 		}
 		if founders != 3 {
-			t.Fatalf("%d founders", founders)
+			t.Fatalf("%d founders, want 3", founders)
 		}
 		all[1].restart(3) // it has stored its cluster
 		all[0].down = true
-		if got := runSearches(t, all[1]); got[0] != clusters[0] {
+		if got := runBootstrappers(t, all[1]); got[0] != clusters[0] {
 			t.Fatalf("after a restart: %q", got)
 		}
 	})
@@ -188,45 +188,45 @@ func TestPromiseHoldsUntilAttemptIsGivenUp(t *testing.T) {
 		ctx := context.Background()
 		// b starts an attempt with c while a is away.
 		a, b, c := w.add("a", "ia", 2, "b", "c"), w.add("b", "ib", 2, "a", "c"), w.add("c", "ic", 2, "a", "b")
-		mine, err := b.b.startAttempt([]Founder{b.id, c.id}, 0)
+		attemptBC, err := b.bootstrapper.startAttempt([]Founder{b.id, c.id}, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if ok, err := c.b.Promise(ctx, *mine); !ok || err != nil {
+		if ok, err := c.bootstrapper.Promise(ctx, *attemptBC); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
 		// c refuses a, even after a restart, as long as b's attempt stands or b does not respond.
-		others, err := a.b.startAttempt([]Founder{a.id, c.id}, 0)
+		attemptAC, err := a.bootstrapper.startAttempt([]Founder{a.id, c.id}, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, down := range []bool{false, true} {
 			b.down = down
 			c.restart(2)
-			if ok, _ := c.b.Promise(ctx, *others); ok {
-				t.Fatal("promised twice")
+			if ok, _ := c.bootstrapper.Promise(ctx, *attemptAC); ok {
+				t.Fatal("c made a second promise")
 			}
 		}
 		b.down = false
 		// b gives up its attempt in favor of a, whose name is lower. That frees c.
-		theirs, err := a.b.startAttempt([]Founder{a.id, b.id}, 0)
+		attemptAB, err := a.bootstrapper.startAttempt([]Founder{a.id, b.id}, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if ok, err := b.b.Promise(ctx, *theirs); !ok || err != nil {
+		if ok, err := b.bootstrapper.Promise(ctx, *attemptAB); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
-		if ok, err := c.b.Promise(ctx, *theirs); !ok || err != nil {
+		if ok, err := c.bootstrapper.Promise(ctx, *attemptAB); !ok || err != nil {
 			t.Fatal(ok, err)
 		}
-		if stands, _ := b.b.AttemptStands(ctx, mine.Number); stands {
+		if stands, _ := b.bootstrapper.AttemptStands(ctx, attemptBC.Number); stands {
 			t.Fatal("an attempt that was given up stands")
 		}
-		if ok, _ := c.b.Promise(ctx, *others); ok {
+		if ok, _ := c.bootstrapper.Promise(ctx, *attemptAC); ok {
 			t.Fatal("an outdated attempt was promised")
 		}
 		// b cannot start another attempt while it holds the promise to a.
-		if _, err := b.b.startAttempt([]Founder{b.id, c.id}, 0); err == nil {
+		if _, err := b.bootstrapper.startAttempt([]Founder{b.id, c.id}, 0); err == nil {
 			t.Fatal("started an attempt while bound by a promise")
 		}
 	})
@@ -236,10 +236,10 @@ func TestRunFailsIfNameIsTaken(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestNodes(t)
 		w.add("a", "i1", 2, "b")
-		twin := &testNode{w: w, id: Founder{Name: "a", Instance: "i2", Raft: "x"}, facts: map[string][]byte{}, joinAddrs: []string{"a"}}
+		twin := &testNode{network: w, id: Founder{Name: "a", Instance: "i2", Raft: "x"}, facts: map[string][]byte{}, joinAddrs: []string{"a"}}
 		twin.restart(2)
-		if err := twin.b.Run(context.Background()); !errors.Is(err, ErrNameTaken) {
-			t.Fatalf("error %v", err)
+		if err := twin.bootstrapper.Run(context.Background()); !errors.Is(err, ErrNameTaken) {
+			t.Fatalf("Run returned %v, want ErrNameTaken", err)
 		}
 		twin.wg.Wait()
 	})

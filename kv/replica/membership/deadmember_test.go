@@ -39,16 +39,16 @@ func TestChooseDead(t *testing.T) {
 	for _, c := range []struct{ members, want, why string }{
 		{"1* 2 3", "", "all are healthy"},
 		{"1* 2 3!", "", "three must remain"},
-		{"1* 2 3! 4", "3", "another one has replaced it"},
-		{"1* 2 3! 4l", "", "the other has no vote yet"},
-		{"1* 2 3! 4?", "", "another one does not answer"},
-		{"1* 2 3! 4~", "", "another one has not caught up"},
+		{"1* 2 3! 4", "3", "another voter has replaced it"},
+		{"1* 2 3! 4l", "", "its replacement has no vote yet"},
+		{"1* 2 3! 4?", "", "another voter does not respond"},
+		{"1* 2 3! 4~", "", "another voter has not caught up"},
 		{"1* 2 3 4! 5!", "5", "two of five: first the one that is silent for longer"},
 		{"1* 2 3 4!", "4", "then the other"},
 		{"1* 2 3 4 5 6! 7!", "7", ""},
-		{"1* 2 3! 4! 5!", "", "the live ones would be no majority"},
-		{"1* 2! 3! 4l 5l", "", "learners do not count for a majority"},
-		{"1* 2 3 4l!", "4", "a dead learner has no vote"},
+		{"1* 2 3! 4! 5!", "", "the live voters would not be a majority"},
+		{"1* 2! 3! 4l 5l", "", "non-voters do not count for a majority"},
+		{"1* 2 3 4l!", "4", "a dead non-voter has no vote"},
 		{"1* 2 3! 4l!", "4", "also while a dead voter must stay"},
 		{"1* 2? 3 4l!", "", "not while a voter is silent"},
 		{"1*", "", ""},
@@ -60,7 +60,7 @@ func TestChooseDead(t *testing.T) {
 		}
 	}
 	if got, ok := chooseDead(parseHealth("1* 2 3! 4"), removalRules{MinVoters: 3}); ok {
-		t.Errorf("disabled, it removes %s", got)
+		t.Errorf("removal is disabled, but %s was chosen", got)
 	}
 }
 
@@ -111,16 +111,16 @@ func TestRemovalsKeepMajority(t *testing.T) {
 
 func TestTwoNodeWarningIsLoggedOnce(t *testing.T) {
 	var w twoNodeWarning
-	told, now := 0, time.Now()
+	warnings, now := 0, time.Now()
 	for _, step := range []struct {
 		two  bool
 		want int
 	}{{true, 0}, {false, 0}, {true, 0}, {true, 1}, {true, 1}, {false, 1}, {true, 1}, {true, 2}} {
 		if w.due(step.two, now) {
-			told++
+			warnings++
 		}
-		if told != step.want {
-			t.Fatalf("told %d times, want %d", told, step.want)
+		if warnings != step.want {
+			t.Fatalf("warned %d times, want %d", warnings, step.want)
 		}
 		now = now.Add(2 * twoNodeGrace)
 	}

@@ -82,7 +82,7 @@ func TestClockOfSilentMembers(t *testing.T) {
 		p.syncMembers(members)
 		check("after a silence", -off)
 		off = 0
-		check("with the clock set right", 0)
+		check("with the clock corrected", 0)
 	})
 }
 
@@ -152,14 +152,14 @@ func TestProber(t *testing.T) {
 		})
 		self.set(func() { self.state = NodeState{Term: 3, Applied: 9, Leader: "b"} })
 		changes := make(chan struct{}, 100)
-		gone := false
+		removed := false
 		p := NewProber(ProberConfig{
 			Pool: self.bus.NewPool(transport.Control),
 			Self: func() NodeState { self.mu.Lock(); defer self.mu.Unlock(); return self.state },
 			Servers: func() []raft.Server {
 				self.mu.Lock()
 				defer self.mu.Unlock()
-				if gone {
+				if removed {
 					return nil
 				}
 				return []raft.Server{{ID: "b", Address: raft.ServerAddress(other.addr)}}
@@ -183,10 +183,10 @@ func TestProber(t *testing.T) {
 		}
 		self.set(func() { self.state.Applied = 10 })
 		if age, ok := p.Staleness(); !ok || age > AliveFor {
-			t.Error(age, ok)
+			t.Errorf("Staleness = %v, %t; want at most %v", age, ok, AliveFor)
 		}
 		if name, addr, ok := p.NewerLeader(2); !ok || name != "b" || addr != other.addr {
-			t.Error(name, addr, ok)
+			t.Errorf("NewerLeader = %s, %s, %t; want b", name, addr, ok)
 		}
 		if _, _, ok := p.NewerLeader(3); ok {
 			t.Error("a leader of the same term counts as a later one")
@@ -206,13 +206,13 @@ func TestProber(t *testing.T) {
 		other.set(func() { other.mute = true })
 		testkit.Eventually(t, "b to fall silent", func() bool { return p.SilentFor("b") > AliveFor })
 		other.set(func() { other.mute = false })
-		testkit.Eventually(t, "b to answer again", func() bool { return p.SilentFor("b") == 0 })
+		testkit.Eventually(t, "b to respond again", func() bool { return p.SilentFor("b") == 0 })
 		if p.Disconnected("b") || p.Disconnected("unknown") {
 			t.Error("disconnected before any connection ended")
 		}
 		other.bus.Shutdown() // as if its process had exited
 		testkit.Eventually(t, "the connection to end", func() bool { return p.Disconnected("b") })
-		self.set(func() { gone = true })
+		self.set(func() { removed = true })
 		testkit.Eventually(t, "b to be forgotten", func() bool { _, ok := p.LastSeen("b"); return !ok })
 	})
 }

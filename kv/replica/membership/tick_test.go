@@ -31,7 +31,7 @@ func TestTicksAreAligned(t *testing.T) {
 			times[at.Sub(began)] = true
 		}
 		if all != 20+10+4 || len(times) != 20 {
-			t.Errorf("%d ticks at %d times", all, len(times))
+			t.Errorf("%d ticks at %d distinct times, want 34 at 20", all, len(times))
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
-func reads(keys ...string) *proposal {
+func readProposal(keys ...string) *proposal {
 	var cmds []engine.Command
 	for _, k := range keys {
 		cmds = append(cmds, engine.Command{Proto: 2, Args: [][]byte{[]byte("GET"), []byte(k)}})
@@ -18,7 +18,7 @@ func reads(keys ...string) *proposal {
 
 func TestSplitReadsWithLargeReplies(t *testing.T) {
 	f := &frame{read: true}
-	f.encode(nil, []*proposal{reads("a"), reads("bb", "c"), reads("d")}, fsm.Origin{})
+	f.encode(nil, []*proposal{readProposal("a"), readProposal("bb", "c"), readProposal("d")}, fsm.Origin{})
 	var got [][]string
 	for todo := []*frame{f}; len(todo) > 0; todo = todo[1:] {
 		var d fsm.Decoder
@@ -39,7 +39,7 @@ func TestSplitReadsWithLargeReplies(t *testing.T) {
 		select {
 		case o := <-proposals[0].done:
 			if !errors.Is(o.err, ErrLargeReply) {
-				t.Errorf("%v: %v", keys, o.err)
+				t.Errorf("splitting the single proposal %v: %v, want ErrLargeReply", keys, o.err)
 			}
 		default:
 			t.Errorf("%v: no outcome", keys)

@@ -10,7 +10,8 @@ import (
 	"pingd/kv/engine"
 )
 
-// countingLoop returns a script of about that many steps, which then increments the key k.
+// countingLoop returns a script that takes about the given number of steps, and then increments the
+// key k.
 func countingLoop(steps int) engine.Command {
 	source := fmt.Sprintf("local s = string.rep('x', 32000) for i = 1, %d do s:find('y', 1, true) end return redis.call('incr', 'k')", steps/1000)
 	return engine.Command{Proto: 2, Args: [][]byte{[]byte("EVAL"), []byte(source), []byte("0")}}
@@ -23,16 +24,16 @@ func startWithBudgets(t *testing.T) (leader, follower *node, gate chan struct{})
 	leader, follower, gate = startNode(t, l, "a"), startNode(t, l, "b"), make(chan struct{})
 	synctest.Wait()
 	leader.proposer.cfg.Level = func() uint8 { return engine.BudgetLevel }
-	leader.set(func() {
-		leader.route, leader.settled = Route{Self: true, Name: "a"}, true
+	leader.update(func() {
+		leader.route, leader.termApplied = Route{Self: true, Name: "a"}, true
 		leader.apply = func(data []byte) (any, error) { <-gate; return l.apply(data), nil }
 	})
-	follower.set(func() { follower.route, follower.dial = Route{Name: "a", Addr: "a:1"}, leader.dial })
+	follower.update(func() { follower.route, follower.dial = Route{Name: "a", Addr: "a:1"}, leader.dial })
 	return leader, follower, gate
 }
 
 func TestClientsTakeTurnsWithSlowScripts(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		leader, follower, gate := startWithBudgets(t)
 		slow := countingLoop(engine.DefaultSteps / 8) // more than the share of an entry
 		submit := func(n *node, cmds ...engine.Command) *call {
@@ -56,7 +57,7 @@ func TestClientsTakeTurnsWithSlowScripts(t *testing.T) {
 
 func TestClientWaitsForItsLongScript(t *testing.T) {
 	for _, forwards := range []bool{false, true} {
-		bubble(t, func(t *testing.T) {
+		inFakeTime(t, func(t *testing.T) {
 			n, follower, gate := startWithBudgets(t)
 			if forwards {
 				n = follower
@@ -71,7 +72,7 @@ func TestClientWaitsForItsLongScript(t *testing.T) {
 			}
 			advance(21 * time.Second) // without any progress
 			if !strings.HasPrefix(c.reply(), "UNCERTAIN") {
-				t.Errorf("got %q", c.reply())
+				t.Errorf("got %q, want UNCERTAIN", c.reply())
 			}
 		})
 	}

@@ -48,8 +48,8 @@ func (l *sharedLog) apply(data []byte) any {
 	return l.fsm.Apply(&raft.Log{Index: l.index, Term: 1, Data: data})
 }
 
-// batches returns the number of commands in each entry that has any.
-func (l *sharedLog) batches(t *testing.T) []int {
+// commandsPerEntry returns the number of commands in each entry that has any.
+func (l *sharedLog) commandsPerEntry(t *testing.T) []int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var list []int
@@ -77,16 +77,19 @@ type node struct {
 	bus      *transport.Bus
 	wg       sync.WaitGroup
 
-	mu       sync.Mutex
-	route    Route
-	apply    func(data []byte) (any, error) // nil: into the log
-	settled  bool                           // an entry of this term is applied
-	received []uint64                       // numbers of the groups that other nodes sent
-	answer   func(body []byte, reply func(byte, []byte)) bool
-	dial     func(addr string) (net.Conn, error)
+	mu          sync.Mutex
+	route       Route
+	apply       func(data []byte) (any, error) // replaces the log if it is not nil
+	termApplied bool                           // an entry of this term is applied
+	received    []uint64                       // numbers of the groups that other nodes sent
+	// intercept may handle a request from another node. If it returns false, the Proposer gets the
+	// request.
+	intercept func(body []byte, reply func(byte, []byte)) bool
+	dial      func(addr string) (net.Conn, error)
 }
 
-func (n *node) set(f func()) {
+// update calls f with n.mu held, and wakes the Proposer.
+func (n *node) update(f func()) {
 	n.mu.Lock()
 	f()
 	n.mu.Unlock()
@@ -100,7 +103,7 @@ func (n *node) config(name string) Config {
 		Logger: slog.New(slog.DiscardHandler), Engine: n.log.engine, Bus: n.bus,
 		Route: n.getRoute, Read: n.read, Apply: n.applyEntry,
 		Spawn:      func(f func()) bool { n.wg.Go(f); return true },
-		NewTerm:    func() bool { n.mu.Lock(); defer n.mu.Unlock(); return !n.settled },
+		NewTerm:    func() bool { n.mu.Lock(); defer n.mu.Unlock(); return !n.termApplied },
 		NextExpiry: func() (int64, bool) { return 0, false },
 	}
 }
@@ -121,7 +124,7 @@ func (n *node) applyEntry(data []byte) (any, error) {
 		return apply(data)
 	}
 	n.mu.Lock()
-	n.settled = true
+	n.termApplied = true
 	n.mu.Unlock()
 	return n.log.apply(data), nil
 }
@@ -137,7 +140,7 @@ func (n *node) read(_ context.Context, body []byte) (*engine.Replies, error) {
 	return out, nil
 }
 
-// startNode runs a node over a log inside a synctest bubble.
+// startNode runs a node that uses the shared log l. It must be called in fake time.
 func startNode(t *testing.T, l *sharedLog, name string) *node {
 	t.Helper()
 	n := &node{log: l}
@@ -163,9 +166,9 @@ func (n *node) handle(_ context.Context, _ transport.Sender, _ byte, body []byte
 		n.mu.Unlock()
 	}
 	n.mu.Lock()
-	answer := n.answer
+	intercept := n.intercept
 	n.mu.Unlock()
-	if answer != nil && answer(body, reply) {
+	if intercept != nil && intercept(body, reply) {
 		return
 	}
 	if !n.getRoute().Self || !n.proposer.Accept(body, 1, reply, nil) {
@@ -211,6 +214,7 @@ type call struct {
 	at    time.Time // when it returned
 }
 
+// do starts a Write, or a Read if read is set, on another goroutine.
 func (n *node) do(ctx context.Context, read bool, cmds ...engine.Command) *call {
 	c := &call{}
 	n.wg.Go(func() {
@@ -233,6 +237,7 @@ func get(key string) engine.Command {
 	return engine.Command{Proto: 2, Args: [][]byte{[]byte("GET"), []byte(key)}}
 }
 
+// reply returns the replies or the error text of the call, or "(pending)".
 func (c *call) reply() string {
 	if !c.done.Load() {
 		return "(pending)"
@@ -256,16 +261,16 @@ func advance(d time.Duration) {
 	synctest.Wait()
 }
 
-// bubble runs f in fake time.
-func bubble(t *testing.T, f func(t *testing.T)) { synctest.Test(t, f) }
+// inFakeTime runs f in fake time.
+func inFakeTime(t *testing.T, f func(t *testing.T)) { synctest.Test(t, f) }
 
 func TestQueuedCommandsShareNextEntry(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
 		n := startNode(t, l, "a")
 		gate := make(chan struct{})
-		n.set(func() {
-			n.route, n.settled = Route{Self: true, Name: "a"}, true
+		n.update(func() {
+			n.route, n.termApplied = Route{Self: true, Name: "a"}, true
 			n.apply = func(data []byte) (any, error) { <-gate; return l.apply(data), nil }
 		})
 		first := n.do(t.Context(), false, incr("k"))
@@ -282,19 +287,19 @@ func TestQueuedCommandsShareNextEntry(t *testing.T) {
 		seen := map[string]bool{}
 		for _, c := range rest {
 			if c.err != nil || !c.local {
-				t.Fatal(c.err, c.local)
+				t.Fatalf("error %v, local %t; want a local success", c.err, c.local)
 			}
 			seen[c.reply()] = true
 		}
-		if len(seen) != 20 || fmt.Sprint(l.batches(t)) != "[1 20]" {
-			t.Fatalf("replies %v, entries %v", seen, l.batches(t))
+		if len(seen) != 20 || fmt.Sprint(l.commandsPerEntry(t)) != "[1 20]" {
+			t.Fatalf("replies %v, entries %v", seen, l.commandsPerEntry(t))
 		}
 		close(gate)
 	})
 }
 
 func TestNoLeader(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		n := startNode(t, newLog(), "a")
 		began := time.Now()
 		w, r := n.do(t.Context(), false, incr("k")), n.do(t.Context(), true, get("k"))
@@ -306,7 +311,7 @@ func TestNoLeader(t *testing.T) {
 		r.want(t, ErrNoLeader.Error())
 		impatient.want(t, ErrCanceled.Error())
 		if d := time.Since(began); d != 4*time.Second {
-			t.Fatal(d)
+			t.Fatalf("%v have passed, want 4s", d)
 		}
 	})
 }
@@ -322,11 +327,11 @@ func TestRaftErrors(t *testing.T) {
 		"the disk failed": {errors.New("input/output error"), ErrUncertain.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			inFakeTime(t, func(t *testing.T) {
 				n := startNode(t, newLog(), "a")
 				tries := 0
-				n.set(func() {
-					n.route, n.settled = Route{Self: true, Name: "a"}, true
+				n.update(func() {
+					n.route, n.termApplied = Route{Self: true, Name: "a"}, true
 					n.apply = func([]byte) (any, error) { tries++; return nil, c.err }
 				})
 				w := n.do(t.Context(), false, incr("k"))
@@ -341,15 +346,16 @@ func TestRaftErrors(t *testing.T) {
 }
 
 func TestLostEntryIsRetriedAndAppliedOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
 		n := startNode(t, l, "a")
 		tries := 0
-		n.set(func() {
-			n.route, n.settled = Route{Self: true, Name: "a"}, true
+		n.update(func() {
+			n.route, n.termApplied = Route{Self: true, Name: "a"}, true
 			n.apply = func(data []byte) (any, error) {
 				out := l.apply(data)
-				if tries++; tries == 1 {
+				tries++
+				if tries == 1 {
 					return nil, raft.ErrLeadershipLost // but it was applied
 				}
 				return out, nil
@@ -361,29 +367,29 @@ func TestLostEntryIsRetriedAndAppliedOnce(t *testing.T) {
 		advance(time.Second)
 		again.want(t, ":2")
 		if tries != 3 {
-			t.Errorf("%d tries", tries)
+			t.Errorf("%d tries, want 3", tries)
 		}
 	})
 }
 
 func TestHold(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		n := startNode(t, newLog(), "a")
-		n.set(func() { n.route, n.settled = Route{Self: true, Name: "a"}, true })
+		n.update(func() { n.route, n.termApplied = Route{Self: true, Name: "a"}, true })
 		first := n.do(t.Context(), false, incr("k"))
 		advance(time.Second)
 		first.want(t, ":1")
 		release := n.proposer.Hold(t.Context())
-		also := n.proposer.Hold(t.Context())
+		releaseSecond := n.proposer.Hold(t.Context())
 		w := n.do(t.Context(), false, incr("k"))
 		advance(time.Second)
 		release()
 		release()
 		advance(time.Second)
 		if w.done.Load() {
-			t.Fatal("an entry was appended meanwhile")
+			t.Fatal("an entry was appended while the second Hold was active")
 		}
-		also()
+		releaseSecond()
 		advance(time.Second)
 		w.want(t, ":2")
 	})
@@ -399,9 +405,9 @@ func leaderAndFollower(t *testing.T) (l *sharedLog, leader, follower *node) {
 func leaderAndFollowerOver(t *testing.T, network func(net.Conn) net.Conn) (l *sharedLog, leader, follower *node) {
 	l = newLog()
 	leader, follower = startNode(t, l, "a"), startNode(t, l, "b")
-	leader.set(func() { leader.route, leader.settled = Route{Self: true, Name: "a"}, true })
+	leader.update(func() { leader.route, leader.termApplied = Route{Self: true, Name: "a"}, true })
 	to := leader.dial
-	follower.set(func() {
+	follower.update(func() {
 		follower.dial = func(addr string) (net.Conn, error) {
 			c, err := to(addr)
 			if err != nil {
@@ -415,9 +421,9 @@ func leaderAndFollowerOver(t *testing.T, network func(net.Conn) net.Conn) (l *sh
 }
 
 func TestFollowerForwards(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		_, leader, follower := leaderAndFollower(t)
-		leader.answer = func(body []byte, reply func(byte, []byte)) bool {
+		leader.intercept = func(body []byte, reply func(byte, []byte)) bool {
 			out, err := leader.read(t.Context(), body)
 			if err != nil {
 				return false // a group of writes
@@ -429,7 +435,7 @@ func TestFollowerForwards(t *testing.T) {
 		synctest.Wait()
 		w.want(t, ":1")
 		if w.local {
-			t.Error("reported as applied by the follower")
+			t.Error("the write is reported as applied by the follower")
 		}
 		r := follower.do(t.Context(), true, get("k"))
 		synctest.Wait()
@@ -438,33 +444,33 @@ func TestFollowerForwards(t *testing.T) {
 }
 
 func TestFrameKeepsItsNumber(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		l, leader, follower := leaderAndFollower(t)
-		answers := []byte{StatusRetry, StatusUncertain}
-		leader.set(func() {
-			leader.answer = func(_ []byte, reply func(byte, []byte)) bool {
-				if len(answers) == 0 {
+		statuses := []byte{StatusRetry, StatusUncertain}
+		leader.update(func() {
+			leader.intercept = func(_ []byte, reply func(byte, []byte)) bool {
+				if len(statuses) == 0 {
 					return false
 				}
-				reply(answers[0], nil)
-				answers = answers[1:]
+				reply(statuses[0], nil)
+				statuses = statuses[1:]
 				return true
 			}
 		})
 		w := follower.do(t.Context(), false, incr("k"))
 		advance(time.Second)
 		w.want(t, ":1")
-		if fmt.Sprint(leader.received) != "[1 1 1]" || fmt.Sprint(l.batches(t)) != "[1]" {
-			t.Fatalf("received %v, entries %v", leader.received, l.batches(t))
+		if fmt.Sprint(leader.received) != "[1 1 1]" || fmt.Sprint(l.commandsPerEntry(t)) != "[1]" {
+			t.Fatalf("received %v, entries %v", leader.received, l.commandsPerEntry(t))
 		}
 	})
 }
 
 func TestRefusalReachesClient(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		_, leader, follower := leaderAndFollower(t)
-		leader.set(func() {
-			leader.answer = func(_ []byte, reply func(byte, []byte)) bool {
+		leader.update(func() {
+			leader.intercept = func(_ []byte, reply func(byte, []byte)) bool {
 				reply(StatusRefused, []byte("MISCONF no room"))
 				return true
 			}
@@ -473,20 +479,20 @@ func TestRefusalReachesClient(t *testing.T) {
 		synctest.Wait()
 		w.want(t, "MISCONF no room")
 		if !errors.Is(w.err, ErrRefused) {
-			t.Error("not ErrRefused")
+			t.Error("the error is not ErrRefused")
 		}
 	})
 }
 
 func TestLeaderWithHungDiskForwardsToNextLeader(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
 		next, old := startNode(t, l, "a"), startNode(t, l, "b")
 		hang := make(chan struct{})
 		to := next.dial
-		old.set(func() {
+		old.update(func() {
 			old.dial = to
-			old.route, old.settled = Route{Self: true, Name: "b"}, true
+			old.route, old.termApplied = Route{Self: true, Name: "b"}, true
 			old.apply = func(data []byte) (any, error) {
 				<-hang
 				return nil, raft.ErrLeadershipLost
@@ -497,14 +503,14 @@ func TestLeaderWithHungDiskForwardsToNextLeader(t *testing.T) {
 		synctest.Wait()
 		w.want(t, "(pending)")
 		// Another node is elected while Raft on this one still waits for the disk.
-		next.set(func() { next.route, next.settled = Route{Self: true, Name: "a"}, true })
-		old.set(func() { old.route = Route{Name: "a", Addr: "a:1"} })
+		next.update(func() { next.route, next.termApplied = Route{Self: true, Name: "a"}, true })
+		old.update(func() { old.route = Route{Name: "a", Addr: "a:1"} })
 		advance(time.Second)
 		if !w.done.Load() || !waiting.done.Load() {
-			t.Fatalf("%q, %q", w.reply(), waiting.reply())
+			t.Fatalf("the writes have not finished: %q, %q", w.reply(), waiting.reply())
 		}
 		if got := w.reply() + waiting.reply(); got != ":1:2" && got != ":2:1" {
-			t.Fatal(got)
+			t.Fatalf("replies %q, want 1 and 2 in any order", got)
 		}
 		close(hang) // the disk finally responds; nothing may be applied twice
 		advance(time.Second)
@@ -512,23 +518,23 @@ func TestLeaderWithHungDiskForwardsToNextLeader(t *testing.T) {
 		synctest.Wait()
 		last.want(t, ":3")
 		// The node becomes the leader again, and commits entries again.
-		old.set(func() { old.route, old.apply = Route{Self: true, Name: "b"}, nil })
+		old.update(func() { old.route, old.apply = Route{Self: true, Name: "b"}, nil })
 		last = old.do(t.Context(), false, incr("k"))
 		advance(time.Second)
 		last.want(t, ":4")
 	})
 }
 
-func TestStopAnswersAllCommands(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestStopFinishesAllCommands(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		n := &node{log: newLog()}
 		n.proposer = New(n.config("a"))
 		ctx, cancel := context.WithCancel(t.Context())
 		hang := make(chan struct{})
-		n.route, n.settled = Route{Self: true, Name: "a"}, true
+		n.route, n.termApplied = Route{Self: true, Name: "a"}, true
 		n.apply = func([]byte) (any, error) { <-hang; return nil, raft.ErrRaftShutdown }
 		n.wg.Go(func() { n.proposer.Run(ctx) })
-		flying := n.do(t.Context(), false, incr("k"))
+		inFlight := n.do(t.Context(), false, incr("k"))
 		synctest.Wait()
 		waiting := n.do(t.Context(), false, incr("k"))
 		synctest.Wait()
@@ -539,7 +545,7 @@ func TestStopAnswersAllCommands(t *testing.T) {
 		synctest.Wait()
 		close(hang)
 		n.wg.Wait()
-		flying.want(t, ErrUncertain.Error())
+		inFlight.want(t, ErrUncertain.Error())
 		waiting.want(t, ErrClosed.Error())
 		if _, err := n.proposer.Write(t.Context(), []engine.Command{incr("k")}, 1, &engine.Replies{}); !errors.Is(err, ErrClosed) {
 			t.Fatal(err)
@@ -551,13 +557,13 @@ func TestStopAnswersAllCommands(t *testing.T) {
 }
 
 func TestOnlyLeaderProposesMeta(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
 		n := startNode(t, l, "a")
 		if err := n.proposer.ProposeMeta(t.Context(), fsm.KindRemoveMember, []byte("x")); !errors.Is(err, ErrNoLeader) {
 			t.Fatal(err)
 		}
-		n.set(func() { n.route, n.settled = Route{Self: true, Name: "a"}, true })
+		n.update(func() { n.route, n.termApplied = Route{Self: true, Name: "a"}, true })
 		if err := n.proposer.ProposeMeta(t.Context(), fsm.KindRemoveMember, []byte("x")); err != nil || len(l.entries) != 1 {
 			t.Fatal(err, len(l.entries))
 		}
@@ -565,11 +571,11 @@ func TestOnlyLeaderProposesMeta(t *testing.T) {
 }
 
 func TestLargeGroupsAndCommands(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
 		n := startNode(t, l, "a")
 		n.proposer.cfg.MaxCommand = 10_000
-		n.set(func() { n.route, n.settled = Route{Self: true, Name: "a"}, true })
+		n.update(func() { n.route, n.termApplied = Route{Self: true, Name: "a"}, true })
 		big := strings.Repeat("x", 6_000)
 		set := func(v string) engine.Command {
 			return engine.Command{Proto: 2, Args: [][]byte{[]byte("SET"), []byte("k"), []byte(v)}}
@@ -577,8 +583,8 @@ func TestLargeGroupsAndCommands(t *testing.T) {
 		many := n.do(t.Context(), false, set(big), set(big), set(big))
 		synctest.Wait()
 		many.want(t, "+OK\r\n+OK\r\n+OK")
-		if len(l.batches(t)) < 2 {
-			t.Errorf("entries %v", l.batches(t))
+		if len(l.commandsPerEntry(t)) < 2 {
+			t.Errorf("commands per entry: %v, want at least two entries", l.commandsPerEntry(t))
 		}
 		huge := n.do(t.Context(), false, set(strings.Repeat("x", 10_001)))
 		synctest.Wait()
@@ -588,32 +594,32 @@ func TestLargeGroupsAndCommands(t *testing.T) {
 
 // The leader stays the leader but does not respond. The outcome of the commands that were sent is
 // unknown, and the others were not applied.
-func TestMissingAnswerTimesOut(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestMissingResponseTimesOut(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
 		leader, follower := startNode(t, l, "a"), startNode(t, l, "b")
 		hang := make(chan struct{})
-		leader.set(func() {
-			leader.route, leader.settled = Route{Self: true, Name: "a"}, true
+		leader.update(func() {
+			leader.route, leader.termApplied = Route{Self: true, Name: "a"}, true
 			leader.apply = func(data []byte) (any, error) { <-hang; return l.apply(data), nil }
 		})
-		follower.set(func() { follower.dial, follower.route = leader.dial, Route{Name: "a", Addr: "a:1"} })
+		follower.update(func() { follower.dial, follower.route = leader.dial, Route{Name: "a", Addr: "a:1"} })
 		sent := leader.do(t.Context(), false, incr("k"))
 		synctest.Wait()
-		waits := leader.do(t.Context(), false, incr("k"))
+		queued := leader.do(t.Context(), false, incr("k"))
 		forwarded := follower.do(t.Context(), false, incr("k"))
 		began := time.Now()
 		advance(11 * time.Second)
 		for _, c := range []struct {
 			*call
 			want error
-		}{{sent, ErrUncertain}, {waits, ErrNoLeader}, {forwarded, ErrUncertain}} {
+		}{{sent, ErrUncertain}, {queued, ErrNoLeader}, {forwarded, ErrUncertain}} {
 			if took := c.at.Sub(began); !c.done.Load() || !errors.Is(c.err, c.want) || took < 9*time.Second {
 				t.Errorf("done %v, %v, after %v; want %v", c.done.Load(), c.err, took, c.want)
 			}
 		}
 		// The commands of unknown outcome are applied once in the end.
-		leader.set(func() { leader.apply = nil })
+		leader.update(func() { leader.apply = nil })
 		close(hang)
 		advance(time.Second)
 		last := follower.do(t.Context(), false, incr("k"))
@@ -639,13 +645,13 @@ func (d lossyConn) Write(b []byte) (int, error) {
 }
 
 func TestDeadConnectionIsReplaced(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
 		leader, follower := startNode(t, l, "a"), startNode(t, l, "b")
-		leader.set(func() { leader.route, leader.settled = Route{Self: true, Name: "a"}, true })
+		leader.update(func() { leader.route, leader.termApplied = Route{Self: true, Name: "a"}, true })
 		var lost atomic.Bool
 		var dials atomic.Int32
-		follower.set(func() {
+		follower.update(func() {
 			follower.route = Route{Name: "a", Addr: "a:1"}
 			follower.dial = func(addr string) (net.Conn, error) {
 				c, err := leader.dial(addr)
@@ -666,36 +672,36 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 		second.want(t, ErrUncertain.Error())
 		third.want(t, ":2") // retried on a new connection
 		if dials.Load() != 3 {
-			t.Errorf("%d dials", dials.Load())
+			t.Errorf("%d dials, want 3", dials.Load())
 		}
 	})
 }
 
 // Follow-up commands run directly after the forwarded group, in the same entry.
 func TestFollowUpRunsAfterForwardedGroup(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
 		n := startNode(t, l, "a")
 		forwarded := incr("k")
 		group := fsm.AppendGroup(nil, fsm.Origin{Node: "b", Incarnation: 1, Number: 1, Oldest: 1}, 1)
 		group = fsm.AppendCommand(group, &forwarded)
-		accept := func() (answer, behind string) {
+		accept := func() (response, followUp string) {
 			n.proposer.Accept(group, 1, func(status byte, payload []byte) {
-				answer = fmt.Sprintf("%d %q", status, payload)
+				response = fmt.Sprintf("%d %q", status, payload)
 			}, &FollowUp{Cmds: []engine.Command{incr("k"), incr("k")}, Level: 1, Done: func(out *engine.Replies, err error) {
-				behind = fmt.Sprintf("%q %v", out.Buf, err)
+				followUp = fmt.Sprintf("%q %v", out.Buf, err)
 			}})
 			synctest.Wait()
-			return answer, behind
+			return response, followUp
 		}
-		if answer, behind := accept(); answer != fmt.Sprintf(`%d ""`, StatusRetry) || behind != `"" `+ErrNoLeader.Error() {
-			t.Errorf("a node that does not lead answers %s, and behind that %s", answer, behind)
+		if response, followUp := accept(); response != fmt.Sprintf(`%d ""`, StatusRetry) || followUp != `"" `+ErrNoLeader.Error() {
+			t.Errorf("a follower responds with %s, and the follow-up gets %s", response, followUp)
 		}
-		n.set(func() { n.route, n.settled = Route{Self: true, Name: "a"}, true })
-		if answer, behind := accept(); answer != `0 "\x01\x04:1\r\n"` || behind != `":2\r\n:3\r\n" <nil>` {
-			t.Errorf("the leader answers %s, and behind that %s", answer, behind)
+		n.update(func() { n.route, n.termApplied = Route{Self: true, Name: "a"}, true })
+		if response, followUp := accept(); response != `0 "\x01\x04:1\r\n"` || followUp != `":2\r\n:3\r\n" <nil>` {
+			t.Errorf("the leader responds with %s, and the follow-up gets %s", response, followUp)
 		}
-		if got := fmt.Sprint(l.batches(t)); got != "[3]" {
+		if got := fmt.Sprint(l.commandsPerEntry(t)); got != "[3]" {
 			t.Errorf("commands by entry: %s", got)
 		}
 	})

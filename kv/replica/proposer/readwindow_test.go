@@ -16,7 +16,7 @@ import (
 // slowConn is a connection that delivers bytes at a limited rate.
 type slowConn struct {
 	net.Conn
-	rate int // bytes a second
+	rate int // bytes per second
 }
 
 func (s *slowConn) Read(b []byte) (int, error) {
@@ -26,12 +26,12 @@ func (s *slowConn) Read(b []byte) (int, error) {
 }
 
 // slowLeader returns a follower whose leader replies to reads of the key "large" with size bytes,
-// over a network of the given rate. made counts these replies.
-func slowLeader(t *testing.T, size, rate int) (follower *node, made *int) {
+// over a network of the given rate. largeReplies counts these replies.
+func slowLeader(t *testing.T, size, rate int) (follower *node, largeReplies *int) {
 	_, leader, follower := leaderAndFollowerOver(t, func(c net.Conn) net.Conn { return &slowConn{Conn: c, rate: rate} })
-	large, made := make([]byte, size), new(int)
-	leader.set(func() {
-		leader.answer = func(body []byte, reply func(byte, []byte)) bool {
+	large, largeReplies := make([]byte, size), new(int)
+	leader.update(func() {
+		leader.intercept = func(body []byte, reply func(byte, []byte)) bool {
 			var d fsm.Decoder
 			cmds, err := d.Commands(body)
 			if err != nil {
@@ -43,7 +43,7 @@ func slowLeader(t *testing.T, size, rate int) (follower *node, made *int) {
 					out.Buf = append(out.Buf, "+small\r\n"...)
 				} else if len(out.Buf) <= transport.MaxFrame {
 					out.Buf = append(out.Buf, large...)
-					*made++
+					*largeReplies++
 				}
 				out.End()
 			}
@@ -55,15 +55,15 @@ func slowLeader(t *testing.T, size, rate int) (follower *node, made *int) {
 			return true
 		}
 	})
-	return follower, made
+	return follower, largeReplies
 }
 
 // TestLargeRepliesOverSlowNetwork reads more at once than may be queued for a peer. All replies
 // must arrive, each must be produced about once, and writes must not wait for them.
 func TestLargeRepliesOverSlowNetwork(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		const n, size, rate = 10, 16 << 20, 32 << 20
-		follower, made := slowLeader(t, size, rate)
+		follower, largeReplies := slowLeader(t, size, rate)
 		small := follower.do(t.Context(), true, get("small"))
 		advance(time.Second) // once connected, reads are sent as they come
 		small.want(t, "+small")
@@ -84,8 +84,8 @@ func TestLargeRepliesOverSlowNetwork(t *testing.T) {
 		if took := last.at.Sub(began); took < n*size/rate*time.Second-time.Second {
 			t.Errorf("all was read in %s: the network was not slow", took)
 		}
-		if *made > 2*n {
-			t.Errorf("%d replies made for %d reads", *made, n)
+		if *largeReplies > 2*n {
+			t.Errorf("%d replies made for %d reads", *largeReplies, n)
 		}
 		if took := write.at.Sub(began); write.reply() != ":1" || took > 100*time.Millisecond {
 			t.Errorf("the write: %s after %s", write.reply(), took)
@@ -96,7 +96,7 @@ func TestLargeRepliesOverSlowNetwork(t *testing.T) {
 // TestSlowReadsTimeOut reads replies that are too large for the network's rate. These reads fail,
 // and other reads continue.
 func TestSlowReadsTimeOut(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	inFakeTime(t, func(t *testing.T) {
 		follower, _ := slowLeader(t, 16<<20, 1<<20)
 		large := follower.do(t.Context(), true, get("large"))
 		synctest.Wait()
@@ -121,23 +121,23 @@ func TestSlowReadsTimeOut(t *testing.T) {
 func TestReadWindow(t *testing.T) {
 	var w readWindow
 	if w.maxProposals() < 1<<20 || !w.allows(nil, 1<<20) {
-		t.Errorf("at first: at most %d", w.maxProposals())
+		t.Errorf("at first: maxProposals = %d", w.maxProposals())
 	}
 	proposals := []*proposal{{numCmds: 1}, {numCmds: 2}}
 	w.update(proposals, &engine.Replies{Ends: []int{5, 10, 4 << 20}})
-	flying := &frame{read: true, inFlight: true, proposals: make([]*proposal, 4)}
-	if w.maxProposals() != 4 || !w.allows([]*frame{flying}, 4) || w.allows([]*frame{flying, flying}, 1) {
-		t.Errorf("after 4 MiB: at most %d", w.maxProposals())
+	inFlight := &frame{read: true, inFlight: true, proposals: make([]*proposal, 4)}
+	if w.maxProposals() != 4 || !w.allows([]*frame{inFlight}, 4) || w.allows([]*frame{inFlight, inFlight}, 1) {
+		t.Errorf("after a reply of 4 MiB: maxProposals = %d, want 4", w.maxProposals())
 	}
 	w.shrink(1)
-	if w.maxProposals() != 1 || w.allows([]*frame{flying}, 1) || !w.allows([]*frame{{read: true, proposals: proposals}, {inFlight: true}}, 1) {
-		t.Errorf("after replies that did not fit: at most %d", w.maxProposals())
+	if w.maxProposals() != 1 || w.allows([]*frame{inFlight}, 1) || !w.allows([]*frame{{read: true, proposals: proposals}, {inFlight: true}}, 1) {
+		t.Errorf("after replies that did not fit: maxProposals = %d, want 1", w.maxProposals())
 	}
 	for range 10 {
 		w.update(proposals[:1], &engine.Replies{Ends: []int{5}})
 	}
 	if w.maxProposals() < 256 {
-		t.Errorf("after small ones: at most %d", w.maxProposals())
+		t.Errorf("after small replies: maxProposals = %d, want at least 256", w.maxProposals())
 	}
 	w.update(proposals, &engine.Replies{Ends: []int{5}}) // fewer replies than commands
 }

@@ -66,7 +66,7 @@ var hints = map[string]hint{
 	"snapshots contain no sessions":                               {pkg: fsmPackage, tests: "TestSnapshotContainsEverything"},
 	"sessions of removed nodes are dropped at once":               {pkg: fsmPackage, tests: "TestGroupOfRemovedNodeIsAppliedOnce"},
 	"lost leadership counts as not applied":                       {pkg: proposerPackage, tests: "TestRaftErrors|TestLostEntryIsRetriedAndAppliedOnce"},
-	"a frame without a response counts as not applied":            {pkg: proposerPackage, tests: "TestMissingAnswerTimesOut|TestFrameKeepsItsNumber|TestStopAnswersAllCommands", seed: 65},
+	"a frame without a response counts as not applied":            {pkg: proposerPackage, tests: "TestMissingResponseTimesOut|TestFrameKeepsItsNumber|TestStopFinishesAllCommands", seed: 65},
 	"a waiting command whose answer was lost forgets its token":   {seed: 32, faults: "reset connections,kill,transfer"},
 	"a watched key that was created and deleted counts as absent": {pkg: "kv/server", tests: "TestWatch", seed: 253},
 	"a new leader admits members before it has caught up":         {pkg: membershipPackage, tests: "TestNewLeaderCatchesUpBeforeItAdmits"},

@@ -113,7 +113,7 @@ func TestAppendResponseRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := buf.read(bytes.NewReader(b.Bytes()[:b.Len()-1]), &got); err == nil || !reflect.ValueOf(got).IsZero() {
-			t.Fatalf("a part became %+v, %v", got, err)
+			t.Fatalf("a truncated response was read as %+v, %v", got, err)
 		}
 		if err := buf.read(&b, &got); err != nil || !reflect.DeepEqual(got, resp) {
 			t.Fatalf("%+v became %+v, %v", resp, got, err)
@@ -132,12 +132,12 @@ func TestFalseLengthsInReplication(t *testing.T) {
 			w := bufio.NewWriter(&b)
 			writeNumbers(w, append(before, length)...)
 			_ = w.Flush()
-			var from, to runtime.MemStats
-			runtime.ReadMemStats(&from)
+			var memBefore, memAfter runtime.MemStats
+			runtime.ReadMemStats(&memBefore)
 			_, err := decodeRequest(b.Bytes())
-			runtime.ReadMemStats(&to)
-			if took := to.TotalAlloc - from.TotalAlloc; err == nil || took > 16<<20 {
-				t.Errorf("%s of length %d: %d bytes of memory, %v", name, length, took, err)
+			runtime.ReadMemStats(&memAfter)
+			if allocated := memAfter.TotalAlloc - memBefore.TotalAlloc; err == nil || allocated > 16<<20 {
+				t.Errorf("%s of length %d: %d bytes of memory, %v", name, length, allocated, err)
 			}
 		}
 	}

@@ -27,9 +27,9 @@ type Config struct {
 	// Handler handles the requests on Forward and Control connections.
 	Handler Handler
 
-	// HasClearance reports whether this node has clearance to exchange Raft requests with a peer. It may
+	// ObtainClearance reports whether this node has clearance to exchange Raft requests with a peer. It may
 	// take as long as a handshake. By default every peer is allowed.
-	HasClearance func(ctx context.Context, peer string) bool
+	ObtainClearance func(ctx context.Context, peer string) bool
 
 	// HandshakeTimeout is the timeout for a handshake. The default is 3 s.
 	HandshakeTimeout time.Duration
@@ -74,8 +74,8 @@ func New(cfg Config) *Bus {
 	if len(cfg.Secrets) == 0 {
 		cfg.Secrets = []string{""}
 	}
-	if cfg.HasClearance == nil {
-		cfg.HasClearance = func(context.Context, string) bool { return true }
+	if cfg.ObtainClearance == nil {
+		cfg.ObtainClearance = func(context.Context, string) bool { return true }
 	}
 	cfg.Listener = socket.Retry(cfg.Listener, cfg.Logger)
 	return &Bus{cfg: cfg, conns: map[net.Conn]*peerConn{}}
@@ -183,7 +183,7 @@ func (b *Bus) serveConn(ctx context.Context, c net.Conn, handshake *socket.Slot)
 	}
 	b.notePeer(c, peerConn{name: peer.Name, purpose: p})
 	if p.carriesRaft() {
-		if !b.cfg.HasClearance(ctx, peer.Name) || !b.passToRaft(c, p) {
+		if !b.cfg.ObtainClearance(ctx, peer.Name) || !b.passToRaft(c, p) {
 			b.closeConn(c)
 		}
 		return

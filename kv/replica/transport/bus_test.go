@@ -114,14 +114,14 @@ func TestProofsCannotBeReflected(t *testing.T) {
 		hello := append([]byte(magic), version, byte(Control))
 		hello = appendRandom(appendIdentity(hello, Identity{"c", "x", "y"}), nonceLen)
 		_, _ = c.Write(hello)
-		answer := make([]byte, 1+3+len("cni")+nonceLen+32)
-		if _, err := io.ReadFull(c, answer); err != nil {
+		response := make([]byte, 1+3+len("cni")+nonceLen+32)
+		if _, err := io.ReadFull(c, response); err != nil {
 			t.Fatal(err)
 		}
-		_, _ = c.Write(answer[len(answer)-32:])
+		_, _ = c.Write(response[len(response)-32:])
 		var status [1]byte
 		if _, err := io.ReadFull(c, status[:]); err == nil && status[0] == statusOK {
-			t.Fatal("accepted")
+			t.Fatal("the reflected proof was accepted")
 		}
 	})
 }
@@ -165,11 +165,11 @@ func TestGarbageClosesConnection(t *testing.T) {
 }
 
 func TestFalseFrameLength(t *testing.T) {
-	head := appendFrameHeader(nil, MaxFrame, 1, 1)
+	header := appendFrameHeader(nil, MaxFrame, 1, 1)
 	n := testing.AllocsPerRun(10, func() {
-		_, _, payload, err := readFrame(io.MultiReader(bytes.NewReader(head), strings.NewReader("few")), MaxFrame)
+		_, _, payload, err := readFrame(io.MultiReader(bytes.NewReader(header), strings.NewReader("few")), MaxFrame)
 		if err == nil || len(payload) > 0 {
-			t.Error("accepted")
+			t.Error("a truncated frame was accepted")
 		}
 	})
 	if n > 20 {
@@ -184,13 +184,13 @@ func TestManyCallsShareOneConnection(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b, _ := startBus(t, Identity{"c", "one", "1"}, "s")
 		_, addr := startBus(t, Identity{"c", "two", "2"}, "s")
-		links := b.NewPool(Control)
-		defer links.Close()
+		pool := b.NewPool(Control)
+		defer pool.Close()
 		var wg sync.WaitGroup
 		for i := range 50 {
 			wg.Go(func() {
 				for j := range 20 {
-					cl, err := links.Get(testkit.Context(t), "two", addr)
+					cl, err := pool.Get(testkit.Context(t), "two", addr)
 					if err != nil {
 						t.Error(err)
 						return
@@ -204,17 +204,17 @@ func TestManyCallsShareOneConnection(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		cl, _ := links.Get(testkit.Context(t), "two", addr)
+		cl, _ := pool.Get(testkit.Context(t), "two", addr)
 		if _, err := cl.Call(testkit.Context(t), 2, nil); err == nil || err.Error() != "no" {
-			t.Errorf("error %v", err)
+			t.Errorf("got error %v, want the handler's error", err)
 		}
-		if links.TryGet(testkit.Context(t), "two", addr) != cl {
-			t.Error("another connection")
+		if pool.TryGet(testkit.Context(t), "two", addr) != cl {
+			t.Error("TryGet returned a different connection than Get")
 		}
-		links.Drop("two", addr)
+		pool.Drop("two", addr)
 		<-cl.Done()
-		if err := cl.Start(1, nil, func(byte, []byte, error) { t.Error("called") }); !errors.Is(err, ErrLost) {
-			t.Errorf("error %v", err)
+		if err := cl.Start(1, nil, func(byte, []byte, error) { t.Error("the callback was called although Start failed") }); !errors.Is(err, ErrLost) {
+			t.Errorf("got error %v, want ErrLost", err)
 		}
 	})
 }
@@ -225,28 +225,28 @@ func TestFirstConnectionIsAwaited(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b, _ := startBus(t, Identity{"c", "one", "1"}, "s")
 		_, addr := startBus(t, Identity{"c", "two", "2"}, "s")
-		links := b.NewPool(Control)
-		defer links.Close()
-		cl := links.TryGetFirst(testkit.Context(t), "two", addr, testkit.Patience)
+		pool := b.NewPool(Control)
+		defer pool.Close()
+		cl := pool.TryGetFirst(testkit.Context(t), "two", addr, testkit.Patience)
 		if cl == nil {
 			t.Fatal("not connected")
 		}
 		cl.Close()
 		<-cl.Done()
-		if cl = links.TryGetFirst(testkit.Context(t), "two", addr, testkit.Patience); cl == nil {
+		if cl = pool.TryGetFirst(testkit.Context(t), "two", addr, testkit.Patience); cl == nil {
 			t.Error("not connected after the connection ended")
 		}
 		to := testkit.Listen(t).Addr().String() // accepts, but never responds
-		if _, err := links.Get(testkit.Context(t), "three", to); err == nil {
-			t.Fatal("connected with nobody")
+		if _, err := pool.Get(testkit.Context(t), "three", to); err == nil {
+			t.Fatal("connected to a listener that never responds")
 		}
 		time.Sleep(retryDial)
 		began := time.Now()
-		if links.TryGetFirst(context.Background(), "three", to, testkit.Patience) != nil {
-			t.Error("connected with nobody")
+		if pool.TryGetFirst(context.Background(), "three", to, testkit.Patience) != nil {
+			t.Error("connected to a listener that never responds")
 		}
-		if time.Since(began) > 0 || links.lookup(testkit.Context(t), endpoint{"three", to}).expectSuccess {
-			t.Error("it waits for a peer that has not answered before")
+		if time.Since(began) > 0 || pool.lookup(testkit.Context(t), endpoint{"three", to}).expectSuccess {
+			t.Error("TryGetFirst waits for a peer whose last dial failed")
 		}
 	})
 }
@@ -255,12 +255,12 @@ func TestOtherNodeAtAddress(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b, _ := startBus(t, Identity{"c", "one", "1"}, "s")
 		other, addr := startBus(t, Identity{"c", "two", "2"}, "s")
-		links := b.NewPool(Control)
-		defer links.Close()
-		if _, err := links.Get(testkit.Context(t), "three", addr); !errors.Is(err, ErrOtherNode) {
-			t.Errorf("error %v", err)
+		pool := b.NewPool(Control)
+		defer pool.Close()
+		if _, err := pool.Get(testkit.Context(t), "three", addr); !errors.Is(err, ErrOtherNode) {
+			t.Errorf("got error %v, want ErrOtherNode", err)
 		}
-		if cl, err := links.Get(testkit.Context(t), "", addr); err != nil || cl.Peer.Name != "two" {
+		if cl, err := pool.Get(testkit.Context(t), "", addr); err != nil || cl.Peer.Name != "two" {
 			t.Errorf("any node: %v", err)
 		}
 		s, in := b.newRaftStream("one:1", 0, &testRaft{}), other.newRaftStream("two:2", 0, &testRaft{})
@@ -277,7 +277,7 @@ func TestOtherNodeAtAddress(t *testing.T) {
 			got <- nil
 		}()
 		if _, err := s.Dial(Target("three", addr), testTimeout); !errors.Is(err, ErrOtherNode) {
-			t.Errorf("error %v", err)
+			t.Errorf("got error %v, want ErrOtherNode", err)
 		}
 		c, err := s.Dial(Target("two", addr), testTimeout)
 		if err != nil {
@@ -308,11 +308,11 @@ func TestLostConnectionFailsCalls(t *testing.T) {
 			}
 		}
 		if err := cl.Start(3, nil, func(byte, []byte, error) {}); !errors.Is(err, ErrBusy) {
-			t.Fatalf("error %v", err)
+			t.Fatalf("got error %v, want ErrBusy", err)
 		}
 		peer.Shutdown()
 		if err := <-lost; !errors.Is(err, ErrLost) {
-			t.Fatalf("error %v", err)
+			t.Fatalf("got error %v, want ErrLost", err)
 		}
 	})
 }
@@ -343,7 +343,7 @@ func TestRaftStreams(t *testing.T) {
 		_, _ = c.Write([]byte("entries"))
 		_ = c.Close()
 		if s := <-got; s != "entries" {
-			t.Fatal(s)
+			t.Fatalf("read %q, want entries", s)
 		}
 		_ = s2.Close()
 		if _, err := s2.Accept(); !errors.Is(err, net.ErrClosed) {

@@ -33,7 +33,7 @@ var commitCases = []struct {
 	{name: "start of the log", entries: 2, commit: 100, want: 2},
 }
 
-// recordingNetwork stands for a follower of 0.2, which trusts the commit index that it receives.
+// recordingNetwork simulates a follower that runs 0.2, which trusts the commit index that it receives.
 type recordingNetwork struct {
 	Network
 	commit uint64 // of the last request
@@ -45,7 +45,7 @@ func (n *recordingNetwork) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, 
 }
 
 func (n *recordingNetwork) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
-	return recordingPipeline{newStuck(), n}, nil
+	return recordingPipeline{newStuckPipeline(), n}, nil
 }
 
 type recordingPipeline struct {
@@ -86,7 +86,7 @@ func TestLeaderCommitsOnlyWhatRequestVerifies(t *testing.T) {
 	})
 }
 
-// The bare Network stands for a leader of 0.2, which sends its own commit index.
+// The bare Network simulates a leader that runs 0.2, which sends its own commit index.
 func TestFollowerCommitsOnlyWhatRequestVerifies(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		leader, _ := startNetwork(t, "leader", testTimeout)

@@ -108,7 +108,7 @@ func TestFailedReplicationConfirmsNothing(t *testing.T) {
 		},
 		"Raft returns nothing": func(_ Network, rpc raft.RPC) { rpc.Respond(nil, nil) },
 		"Raft stops":           func(n Network, _ raft.RPC) { _ = n.Close() },
-		"no answer":            nil,
+		"no response":          nil,
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
@@ -141,7 +141,7 @@ func TestReplicationNeedsClearance(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		leader, _ := startNetwork(t, "leader", testTimeout)
 		follower, target := startNetwork(t, "follower", testTimeout, func(c *Config) {
-			c.HasClearance = func(context.Context, string) bool { return false }
+			c.ObtainClearance = func(context.Context, string) bool { return false }
 		})
 		p := openPipeline(t, leader, target)
 		if _, err := p.AppendEntries(sampleRequest(), new(raft.AppendEntriesResponse)); err != nil {
@@ -152,7 +152,7 @@ func TestReplicationNeedsClearance(t *testing.T) {
 			t.Error("Raft got the entries")
 		case f := <-p.Consumer():
 			if f.Error() == nil {
-				t.Error("the entries were answered")
+				t.Error("the entries were acknowledged")
 			}
 		}
 	})

@@ -15,16 +15,16 @@ import (
 // stuckPipeline is a pipeline that accepts no request until it is closed.
 type stuckPipeline struct {
 	raft.AppendPipeline
-	once    sync.Once
-	closed  chan struct{}
-	answers chan raft.AppendFuture
+	once      sync.Once
+	closed    chan struct{}
+	responses chan raft.AppendFuture
 }
 
-func newStuck() *stuckPipeline {
-	return &stuckPipeline{closed: make(chan struct{}), answers: make(chan raft.AppendFuture)}
+func newStuckPipeline() *stuckPipeline {
+	return &stuckPipeline{closed: make(chan struct{}), responses: make(chan raft.AppendFuture)}
 }
 
-func (p *stuckPipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+func (p *stuckPipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
 func (p *stuckPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	<-p.closed
@@ -75,21 +75,21 @@ func TestPipelineEndsAfterFailure(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				inner := newStuck()
+				inner := newStuckPipeline()
 				p := newPipeline(t, t.Context(), inner)
-				began, taken := time.Now(), make(chan error)
+				began, returned := time.Now(), make(chan error)
 				go func() {
 					_, err := p.AppendEntries(&raft.AppendEntriesRequest{}, nil)
-					taken <- err
+					returned <- err
 				}()
 				for _, a := range []fakeFuture{{success: true}, {success: true}, last} {
-					inner.answers <- a
+					inner.responses <- a
 					if got := <-p.Consumer(); got.(fakeFuture) != a {
-						t.Fatalf("answer %v became %v", a, got)
+						t.Fatalf("response %v became %v", a, got)
 					}
 					synctest.Wait()
 					select {
-					case err := <-taken:
+					case err := <-returned:
 						if a != last || !errors.Is(err, raft.ErrPipelineShutdown) {
 							t.Fatalf("after %+v: %v", a, err)
 						}
@@ -97,7 +97,7 @@ func TestPipelineEndsAfterFailure(t *testing.T) {
 					default:
 					}
 				}
-				t.Errorf("the request still waits; it ended with %v, %s later", <-taken, time.Since(began))
+				t.Errorf("the request still waits; it ended with %v, %s later", <-returned, time.Since(began))
 			})
 		})
 	}
@@ -111,7 +111,7 @@ func TestBlockedPipelineEnds(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				p := newPipeline(t, ctx, newStuck())
+				p := newPipeline(t, ctx, newStuckPipeline())
 				began := time.Now()
 				if how == "with its node" {
 					time.AfterFunc(time.Millisecond, cancel)
@@ -119,8 +119,8 @@ func TestBlockedPipelineEnds(t *testing.T) {
 				if _, err := p.AppendEntries(&raft.AppendEntriesRequest{}, nil); !errors.Is(err, raft.ErrPipelineShutdown) {
 					t.Fatal(err)
 				}
-				if took := time.Since(began); took > pipelineWait || how == "with its node" && took > time.Millisecond {
-					t.Fatalf("after %s", took)
+				if took := time.Since(began); took > pipelineWait || (how == "with its node" && took > time.Millisecond) {
+					t.Fatalf("the request failed only after %s", took)
 				}
 				_ = p.Close()
 			})
@@ -132,7 +132,7 @@ func TestPipelineOfStoppedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		p := newPipeline(t, ctx, newStuck())
+		p := newPipeline(t, ctx, newStuckPipeline())
 		if _, err := p.AppendEntries(&raft.AppendEntriesRequest{}, nil); !errors.Is(err, raft.ErrPipelineShutdown) {
 			t.Fatal(err)
 		}
@@ -154,7 +154,7 @@ func (p *countingPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.Appen
 // outstanding.
 func TestIdlePipelineIsQuiet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		inner := &countingPipeline{stuckPipeline: newStuck()}
+		inner := &countingPipeline{stuckPipeline: newStuckPipeline()}
 		p := newPipeline(t, t.Context(), inner)
 		defer p.Close()
 		// send makes requests 10 ms apart, and returns how many of them were sent.
@@ -169,9 +169,9 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 			}
 			return inner.sent - before
 		}
-		answerAll := func() {
+		respondToAll := func() {
 			for p.inFlight.Load() > 0 {
-				inner.answers <- fakeFuture{success: true}
+				inner.responses <- fakeFuture{success: true}
 				<-p.Consumer()
 				synctest.Wait()
 			}
@@ -184,18 +184,18 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 		}{
 			{"the first", 0, 0, 1, 1, true},
 			{"nothing new", 0, 0, 99, 0, true},
-			{"told again after a while", 0, 0, 1, 1, true},
+			{"the commit index is resent after a while", 0, 0, 1, 1, true},
 			{"entries", 0, 2, 3, 3, true},
 			{"a new commit index", 2, 0, 1, 1, true},
-			{"entries that are not answered", 2, 1, 1, 1, false},
-			{"a question for the answer", 2, 0, 3, 3, true},
-			{"answered", 2, 0, 3, 0, true},
+			{"entries without a response", 2, 1, 1, 1, false},
+			{"nothing new, but a response is outstanding", 2, 0, 3, 3, true},
+			{"nothing new after the responses", 2, 0, 3, 0, true},
 		} {
 			if sent := send(step.commit, step.entries, step.times); sent != step.expect {
 				t.Errorf("%s: %d of %d requests sent, expected %d", step.name, sent, step.times, step.expect)
 			}
 			if step.answered {
-				answerAll()
+				respondToAll()
 			}
 		}
 		p.t.heartbeatFailures.Add(1) // the follower may have restarted
@@ -203,7 +203,7 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 			if sent := send(2, 0, 1); sent != expect {
 				t.Errorf("after a failed heartbeat: %d requests sent, expected %d", sent, expect)
 			}
-			answerAll()
+			respondToAll()
 		}
 	})
 }
@@ -215,29 +215,31 @@ func TestIdleLeaderIsNoticed(t *testing.T) {
 		var n idleDetector
 		changes := 0
 		idle := false
-		note := func(anything bool) {
-			n.observe(anything, func(now bool) { idle = now; changes++ })
+		observe := func(active bool) {
+			n.observe(active, func(now bool) { idle = now; changes++ })
 		}
 		for range 3 {
 			for range 20 { // a write each 100 ms
-				note(true)
+				observe(true)
 				time.Sleep(50 * time.Millisecond)
-				note(false)
+				observe(false)
 				time.Sleep(50 * time.Millisecond)
 			}
 			if idle {
 				t.Fatal("idle between writes")
 			}
 			time.Sleep(idleAfter)
-			if note(false); !idle {
+			observe(false)
+			if !idle {
 				t.Fatal("not idle after the writes")
 			}
-			if note(true); idle {
+			observe(true)
+			if idle {
 				t.Fatal("idle with a new entry")
 			}
 		}
 		if changes != 6 {
-			t.Errorf("%d changes", changes)
+			t.Errorf("%d changes, want 6", changes)
 		}
 	})
 }

@@ -45,7 +45,7 @@ func (r *restartable) Accept() (net.Conn, error) {
 	return c, err
 }
 
-func (r *restartable) restart() (ended int) {
+func (r *restartable) restart() (closed int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.conns {
@@ -100,27 +100,28 @@ func TestRequestsAfterRestart(t *testing.T) {
 	}
 }
 
-// slowFollower returns a transport to a follower that handles requests only when
-// released.
-func slowFollower(t *testing.T, sick *diskState) (leader *RaftTransport, target raft.ServerAddress, release chan struct{}, taken *atomic.Int32) {
+// slowFollower returns a leader's transport and the address of a follower. The follower responds to
+// requests only once release is closed, and counts them in received. disk is the state of the
+// leader's disk.
+func slowFollower(t *testing.T, disk *diskState) (leader *RaftTransport, target raft.ServerAddress, release chan struct{}, received *atomic.Int32) {
 	t.Helper()
-	return slowFollowerAt(t, sick, testkit.Listen(t))
+	return slowFollowerAt(t, disk, testkit.Listen(t))
 }
 
-func slowFollowerAt(t *testing.T, sick *diskState, ln net.Listener) (leader *RaftTransport, target raft.ServerAddress, release chan struct{}, taken *atomic.Int32) {
+func slowFollowerAt(t *testing.T, disk *diskState, ln net.Listener) (leader *RaftTransport, target raft.ServerAddress, release chan struct{}, received *atomic.Int32) {
 	t.Helper()
 	transport := func(ln net.Listener) *raft.NetworkTransport {
 		return raft.NewNetworkTransport(tcpStream{ln, testkit.Dialer(t)}, raftPoolSize, 2*time.Second, io.Discard)
 	}
 	follower, inner := transport(ln), transport(testkit.Listen(t))
-	release, taken = make(chan struct{}), new(atomic.Int32)
+	release, received = make(chan struct{}), new(atomic.Int32)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for {
 			select {
 			case rpc := <-follower.Consumer():
-				taken.Add(1)
+				received.Add(1)
 				select {
 				case <-release:
 				case <-ctx.Done():
@@ -148,14 +149,14 @@ func slowFollowerAt(t *testing.T, sick *diskState, ln net.Listener) (leader *Raf
 		Replicates:  func(string, uint64) bool { return false },
 		OnHeartbeat: func(string, uint64, time.Duration) {}, Clock: func() time.Duration { return 0 },
 		Resolve:   func(_, addr string) string { return addr },
-		DiskHangs: sick.hangs.Load, AvoidsElection: func(bool) bool { return sick.full.Load() },
+		DiskHangs: disk.hangs.Load, AvoidsElection: func(bool) bool { return disk.full.Load() },
 	})
-	return leader, follower.LocalAddr(), release, taken
+	return leader, follower.LocalAddr(), release, received
 }
 
 func TestResignation(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		leader, target, release, taken := slowFollower(t, &diskState{})
+		leader, target, release, received := slowFollower(t, &diskState{})
 		heartbeat := func(term uint64) (resp raft.AppendEntriesResponse) {
 			if err := leader.AppendEntries("f", target, &raft.AppendEntriesRequest{Term: term}, &resp); err != nil {
 				t.Error(err)
@@ -169,8 +170,8 @@ func TestResignation(t *testing.T) {
 		if resp := <-waiting; resp.Success || resp.Term != 7 {
 			t.Errorf("a heartbeat that waited when the leader resigned: %+v", resp)
 		}
-		if resp := heartbeat(7); resp.Success || taken.Load() != 1 {
-			t.Errorf("a heartbeat after that: %+v, %d sent", resp, taken.Load())
+		if resp := heartbeat(7); resp.Success || received.Load() != 1 {
+			t.Errorf("a heartbeat after that: %+v, %d sent", resp, received.Load())
 		}
 		close(release)
 		if resp := heartbeat(8); !resp.Success {
@@ -184,8 +185,8 @@ type diskState struct{ hangs, full atomic.Bool }
 
 func TestUnfitDisk(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		sick := &diskState{}
-		leader, target, release, taken := slowFollower(t, sick)
+		disk := &diskState{}
+		leader, target, release, received := slowFollower(t, disk)
 		close(release)
 		heartbeat := func() error {
 			return leader.AppendEntries("f", target, &raft.AppendEntriesRequest{Term: 7}, &raft.AppendEntriesResponse{})
@@ -228,17 +229,17 @@ func TestUnfitDisk(t *testing.T) {
 			"healthy": {},
 		} {
 			synctest.Wait() // pipelined requests of the previous case have arrived
-			sick.hangs.Store(c.hung)
-			sick.full.Store(c.full)
-			before := taken.Load()
+			disk.hangs.Store(c.hung)
+			disk.full.Store(c.full)
+			before := received.Load()
 			for what, send := range map[string]func() error{"heartbeat": heartbeat, "entries": entries, "piped": piped, "vote": vote, "preVote": preVote} {
 				if err := send(); errors.Is(err, ErrCannotLead) != c.refused[what] {
 					t.Errorf("disk %s, %s: %v", name, what, err)
 				}
 			}
 			synctest.Wait()
-			if c.hung && taken.Load() != before {
-				t.Errorf("disk %s: %d requests left the node", name, taken.Load()-before)
+			if c.hung && received.Load() != before {
+				t.Errorf("disk %s: %d requests left the node", name, received.Load()-before)
 			}
 		}
 	})
@@ -294,11 +295,11 @@ func TestIsHeartbeat(t *testing.T) {
 		req  raft.AppendEntriesRequest
 		want bool
 	}{
-		"heartbeat":           {raft.AppendEntriesRequest{Term: 1}, true},
-		"entries":             {raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{}}}, false},
-		"commit":              {raft.AppendEntriesRequest{Term: 1, LeaderCommitIndex: 3}, false},
-		"probe of the log":    {raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 3, PrevLogTerm: 1}, false},
-		"nothing, of no term": {raft.AppendEntriesRequest{}, false},
+		"heartbeat":             {raft.AppendEntriesRequest{Term: 1}, true},
+		"entries":               {raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{}}}, false},
+		"commit":                {raft.AppendEntriesRequest{Term: 1, LeaderCommitIndex: 3}, false},
+		"probe of the log":      {raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 3, PrevLogTerm: 1}, false},
+		"empty, without a term": {raft.AppendEntriesRequest{}, false},
 	} {
 		if got := isHeartbeat(&c.req); got != c.want {
 			t.Errorf("%s: %v", name, got)

@@ -52,7 +52,7 @@ func (l *testRaft) Superseded(string) bool { return false }
 
 func (l *testRaft) ElectionRequested(string) {}
 
-// testFollower is a real Raft behind a bus. The test plays the other nodes.
+// testFollower is a real Raft node that listens on a bus. The test plays the other nodes.
 type testFollower struct {
 	testRaft
 	t      *testing.T

@@ -37,16 +37,16 @@ func TestTooManyRepliesKeepConnection(t *testing.T) {
 		defer cl.Close()
 		release := make(chan struct{}) // the reading goroutine waits for it
 		defer sync.OnceFunc(func() { close(release) })()
-		type answer struct {
+		type result struct {
 			status byte
 			size   int
 			err    error
 		}
-		answers := make(chan answer, n)
+		results := make(chan result, n)
 		for range n {
 			if err := cl.Start(2, nil, func(status byte, payload []byte, err error) {
 				<-release
-				answers <- answer{status, len(payload), err}
+				results <- result{status, len(payload), err}
 			}); err != nil {
 				t.Fatal(err)
 			}
@@ -58,7 +58,7 @@ func TestTooManyRepliesKeepConnection(t *testing.T) {
 			if i > 0 {
 				release <- struct{}{}
 			}
-			a := <-answers
+			a := <-results
 			switch {
 			case a.err != nil:
 				t.Fatal(a.err)
@@ -69,7 +69,7 @@ func TestTooManyRepliesKeepConnection(t *testing.T) {
 			}
 		}
 		if busy == 0 || n-busy < maxReplies/size {
-			t.Errorf("%d of %d did not fit", busy, n)
+			t.Errorf("%d of %d replies were StatusBusy, want some but not all", busy, n)
 		}
 		if got, err := cl.Call(testkit.Context(t), 1, []byte("x")); string(got) != "x" || err != nil {
 			t.Errorf("afterwards: %q, %v", got, err)

@@ -136,7 +136,7 @@ func (s *raftStream) dial(target raft.ServerAddress, p Purpose, timeout time.Dur
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if !s.bus.cfg.HasClearance(ctx, name) {
+	if !s.bus.cfg.ObtainClearance(ctx, name) {
 		return nil, fmt.Errorf("dial %s at %s: %w", name, addr, ErrRefused)
 	}
 	c, peer, err := s.bus.Dial(ctx, addr, p)

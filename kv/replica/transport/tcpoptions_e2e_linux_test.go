@@ -28,9 +28,10 @@ func userTimeout(t *testing.T, c net.Conn) (ms int) {
 	return ms
 }
 
-// The effect was measured on three hosts in network namespaces, with a firewall rule that dropped
-// the follower's packets to the leader on existing connections. The follower served again after 5.5
-// s, compared with 14.9 s without the timeout.
+// Both ends of a connection must have the send timeout. Its effect was measured on three hosts in
+// network namespaces, with a firewall rule that dropped the follower's packets to the leader on
+// existing connections. The follower served again after 5.5 s, compared with 14.9 s without the
+// timeout.
 func TestSendTimeout(t *testing.T) {
 	a, _ := startBus(t, Identity{Name: "a"}, "secret", func(c *Config) { c.HandshakeTimeout, c.Dial = testkit.Patience, nil }) // the default dialer
 	b, addr := startBus(t, Identity{Name: "b"}, "secret", func(c *Config) { c.HandshakeTimeout = testkit.Patience })
@@ -44,8 +45,8 @@ func TestSendTimeout(t *testing.T) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for taken := range b.conns {
-		if got := userTimeout(t, taken); got != 5000 {
+	for accepted := range b.conns {
+		if got := userTimeout(t, accepted); got != 5000 {
 			t.Errorf("the listener's end: %d ms", got)
 		}
 	}
@@ -66,7 +67,7 @@ func TestRaftConnectionHasNoSendTimeout(t *testing.T) {
 	}
 	defer c.Close()
 	if got := userTimeout(t, c.(*trackedConn).Conn); got != 0 {
-		t.Errorf("%d ms", got)
+		t.Errorf("the send timeout is %d ms, want none", got)
 	}
 	if got := a.TakeSegments()["b"]; got.Sent == 0 {
 		t.Errorf("the handshake is not counted: %+v", got)

@@ -19,8 +19,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// certificate returns a self-signed certificate. Verification is not part of this
-// package.
+// certificate returns a TLS configuration with a self-signed certificate. It verifies no
+// certificates, because that is not the job of this package.
 func certificate(t *testing.T) *tls.Config {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -38,7 +38,7 @@ func certificate(t *testing.T) *tls.Config {
 	}
 }
 
-// startTLS is start with TLS.
+// startTLS is like startBus, but with TLS.
 func startTLS(t *testing.T, id Identity, secret string) (*Bus, string) {
 	t.Helper()
 	b, addr := startBus(t, id, secret, func(c *Config) {
@@ -88,11 +88,11 @@ func TestProofsCannotBeRelayed(t *testing.T) {
 		cfg := certificate(t)
 		plain := testkit.Listen(t)
 		out := tls.Client(testkit.Dial(t, addr), cfg)
-		between := tls.NewListener(plain, cfg)
+		middle := tls.NewListener(plain, cfg)
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			in, err := between.Accept()
+			in, err := middle.Accept()
 			if err != nil {
 				return
 			}
@@ -111,12 +111,12 @@ func TestProofsCannotBeRelayed(t *testing.T) {
 		if _, _, err := a.Dial(testkit.Context(t), plain.Addr().String(), Forward); !errors.Is(err, ErrSecret) {
 			t.Errorf("relayed handshake: %v", err)
 		}
-		_ = between.Close()
+		_ = middle.Close()
 		<-done
 	})
 }
 
-// lineWriter sends each line of a log.
+// lineWriter sends each line of a log to a channel.
 type lineWriter chan string
 
 func (l lineWriter) Write(b []byte) (int, error) {
@@ -150,7 +150,7 @@ func TestOneSideWithoutTLS(t *testing.T) {
 		}()
 		_, _, err := without.Dial(testkit.Context(t), ln.Addr().String(), Control)
 		if !errors.Is(err, ErrTLS) || !strings.Contains(err.Error(), "hint: ") {
-			t.Errorf("a node without TLS at one with: %v", err)
+			t.Errorf("dialing a TLS listener without TLS: %v, want ErrTLS with a hint", err)
 		}
 	})
 }

@@ -37,7 +37,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 		}
 		defer cl.Close()
 		_ = first.SetDeadline(time.Now().Add(testTimeout))
-		if n, err := io.Copy(io.Discard, first); n != 0 || err != nil && !strings.Contains(err.Error(), "reset") {
+		if n, err := io.Copy(io.Discard, first); n != 0 || (err != nil && !strings.Contains(err.Error(), "reset")) {
 			t.Errorf("the first connection got %d bytes, %v", n, err)
 		}
 		if got, err := cl.Call(testkit.Context(t), 1, []byte("x")); string(got) != "n2:x" || err != nil {
@@ -53,12 +53,12 @@ func TestFalseLengthsInRaftRequests(t *testing.T) {
 		b, addr := startBus(t, Identity{"c", "n1", "i"}, "secret")
 		tr := raft.NewNetworkTransport(b.newRaftStream(addr, 0, &testRaft{}), 3, time.Second, io.Discard)
 		defer tr.Close()
-		answered := make(chan struct{})
-		defer func() { <-answered }()
+		responderDone := make(chan struct{})
+		defer func() { <-responderDone }()
 		ended := make(chan struct{})
 		defer close(ended)
 		go func() {
-			defer close(answered)
+			defer close(responderDone)
 			for {
 				select {
 				case rpc := <-tr.Consumer():
@@ -81,12 +81,12 @@ func TestFalseLengthsInRaftRequests(t *testing.T) {
 			_ = testkit.CloseWrite(c.(*trackedConn).Conn)
 			_, err = io.Copy(io.Discard, c)
 			if ne, ok := err.(net.Error); ok && ne.Timeout() {
-				t.Errorf("%s: not hung up on", name)
+				t.Errorf("%s: the connection was not closed", name)
 			}
 			c.Close()
 			runtime.ReadMemStats(&after)
-			if took := after.TotalAlloc - before.TotalAlloc; took > 16<<20 { // 4 GiB are announced
-				t.Errorf("%s: %d bytes of memory", name, took)
+			if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 16<<20 { // 4 GiB are announced
+				t.Errorf("%s: %d bytes of memory", name, allocated)
 			}
 		}
 	})
@@ -227,7 +227,8 @@ func TestNodesShareOneOfSeveralSecrets(t *testing.T) {
 					b, _ := startBus(t, Identity{cluster, "one", "1"}, "", several(mine))
 					_, addr := startBus(t, Identity{"c", "two", "2"}, "", several(theirs))
 					c, _, err := b.Dial(testkit.Context(t), addr, Control)
-					if shared := i+k != 3 || i != 0 && k != 0; (err == nil) != shared {
+					disjoint := (i == 0 && k == 3) || (i == 3 && k == 0) // only "old" and only "new"
+					if (err != nil) != disjoint {
 						t.Errorf("%q dials %q: %v", mine, theirs, err)
 					}
 					if err == nil {

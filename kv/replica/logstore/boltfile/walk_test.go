@@ -75,8 +75,8 @@ func build(t testing.TB, opts *bbolt.Options) string {
 	return path
 }
 
-// walked returns the pairs that Walk finds.
-func walked(b []byte) (pairs []string, err error) {
+// pairsByWalk returns the pairs that Walk finds.
+func pairsByWalk(b []byte) (pairs []string, err error) {
 	err = Walk(bytes.NewReader(b), int64(len(b)), func(bucket, key, value []byte) error {
 		pairs = append(pairs, fmt.Sprintf("%s/%q=%x", bucket, key, value))
 		return nil
@@ -84,8 +84,8 @@ func walked(b []byte) (pairs []string, err error) {
 	return pairs, err
 }
 
-// opened returns the pairs that bbolt finds. A panic or a fault is an error.
-func opened(path string, opts *bbolt.Options) (pairs []string, err error) {
+// pairsByBbolt returns the pairs that bbolt finds. A panic or a fault is an error.
+func pairsByBbolt(path string, opts *bbolt.Options) (pairs []string, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -116,11 +116,11 @@ func TestWalkAgreesWithBbolt(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := walked(b)
+			got, err := pairsByWalk(b)
 			if err != nil {
 				t.Fatal(err)
 			}
-			want, err := opened(path, opts)
+			want, err := pairsByBbolt(path, opts)
 			if err != nil || !slices.Equal(got, want) || len(got) < 100 {
 				t.Errorf("%d pairs, bbolt has %d, %v", len(got), len(want), err)
 			}
@@ -141,7 +141,7 @@ func TestFlips(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			before, err := walked(good)
+			before, err := pairsByWalk(good)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -157,23 +157,25 @@ func TestFlips(t *testing.T) {
 				}
 				bit := byte(1) << r.IntN(8)
 				bad[at] ^= bit
-				got, err := walked(bad)
+				got, err := pairsByWalk(bad)
 				switch {
 				case errors.Is(err, ErrDamaged):
 					found++
 				case err != nil:
 					t.Fatalf("byte %d: unexpected kind of error: %v", at, err)
 				case at < 2*4096 && at%4096 < pageHeaderSize+metaSize && !slices.Contains([]int{10, 11, 12, 13, 14, 15}, at%4096):
-					t.Fatalf("a flip in byte %d, within a head, was not found", at)
+					// Bytes 10 to 15, the count and overflow fields, mean nothing in a meta page.
+					t.Fatalf("a flip in byte %d, within a meta page, was not found", at)
 				default:
 					if err := os.WriteFile(path, bad, 0o600); err != nil {
 						t.Fatal(err)
 					}
-					seen, err := opened(path, opts)
+					seen, err := pairsByBbolt(path, opts)
 					if err != nil || !slices.Equal(got, seen) {
 						t.Fatalf("byte %d: Walk finds nothing wrong and %d pairs; bbolt has %d, %v", at, len(got), len(seen), err)
 					}
-					if harmless++; !slices.Equal(got, before) {
+					harmless++
+					if !slices.Equal(got, before) {
 						content++
 					}
 				}
@@ -193,29 +195,29 @@ func TestCutAndEmpty(t *testing.T) {
 		t.Fatal(err)
 	}
 	for n := 1; n < 20_000; n += 97 {
-		if _, err := walked(b[:n]); !errors.Is(err, ErrDamaged) {
+		if _, err := pairsByWalk(b[:n]); !errors.Is(err, ErrDamaged) {
 			t.Fatalf("cut to %d bytes: %v", n, err)
 		}
 	}
-	if pairs, err := walked(nil); err != nil || len(pairs) > 0 {
+	if pairs, err := pairsByWalk(nil); err != nil || len(pairs) > 0 {
 		t.Errorf("an empty file: %v, %v", pairs, err)
 	}
-	if _, err := walked(bytes.Repeat([]byte("no database"), 5000)); !errors.Is(err, ErrDamaged) {
+	if _, err := pairsByWalk(bytes.Repeat([]byte("no database"), 5000)); !errors.Is(err, ErrDamaged) {
 		t.Errorf("another file: %v", err)
 	}
 	stop := errors.New("stop")
 	if err := Walk(bytes.NewReader(b), int64(len(b)), func(_, _, _ []byte) error { return stop }); err != stop {
 		t.Errorf("an error of visit: %v", err)
 	}
-	if err := Walk(failing{bytes.NewReader(b)}, int64(len(b)), nil); !errors.Is(err, io.ErrNoProgress) || errors.Is(err, ErrDamaged) {
+	if err := Walk(failingFile{bytes.NewReader(b)}, int64(len(b)), nil); !errors.Is(err, io.ErrNoProgress) || errors.Is(err, ErrDamaged) {
 		t.Errorf("a disk that fails: %v", err)
 	}
 }
 
-// failing is a file whose third page cannot be read.
-type failing struct{ *bytes.Reader }
+// failingFile is a file whose third page cannot be read.
+type failingFile struct{ *bytes.Reader }
 
-func (f failing) ReadAt(p []byte, at int64) (int, error) {
+func (f failingFile) ReadAt(p []byte, at int64) (int, error) {
 	if at >= 2*4096 {
 		return 0, io.ErrNoProgress
 	}
@@ -234,7 +236,7 @@ func FuzzWalk(f *testing.F) {
 		if int(at) < len(b) {
 			b[at] ^= with
 		}
-		if _, err := walked(b); err != nil && !errors.Is(err, ErrDamaged) {
+		if _, err := pairsByWalk(b); err != nil && !errors.Is(err, ErrDamaged) {
 			t.Fatalf("unexpected kind of error: %v", err)
 		}
 	})

@@ -31,13 +31,13 @@ func (f file) segment() Segment {
 	return Segment{ID: f.info.ID, Base: f.info.BaseIndex, Codec: f.info.Codec, Max: f.info.MaxIndex, IndexStart: f.info.IndexStart}
 }
 
-func (f file) tail(b []byte) (End, error) {
+func (f file) verifyTail(b []byte) (End, error) {
 	return VerifyTail(bytes.NewReader(b), int64(len(b)), f.segment())
 }
 
-func (f file) check(b []byte) error {
+func (f file) verify(b []byte) error {
 	if f.info.SealTime.IsZero() {
-		_, err := f.tail(b)
+		_, err := f.verifyTail(b)
 		return err
 	}
 	return VerifySealed(bytes.NewReader(b), int64(len(b)), f.segment())
@@ -97,7 +97,9 @@ func appendBatches(t testing.TB, w *wal.WAL, r *rand.Rand, n, size int) {
 	}
 }
 
-func mixed(t testing.TB) []file {
+// mixedSegments returns the segments of a log that was truncated at both ends: full segments, a
+// truncated segment and the tail.
+func mixedSegments(t testing.TB) []file {
 	r := rand.New(rand.NewPCG(1, 2))
 	return build(t, 16<<10, func(w *wal.WAL) {
 		appendBatches(t, w, r, 40, 900)
@@ -113,25 +115,25 @@ func mixed(t testing.TB) []file {
 }
 
 func TestIntact(t *testing.T) {
-	files := mixed(t)
+	files := mixedSegments(t)
 	if len(files) < 4 {
 		t.Fatalf("%d segments", len(files))
 	}
 	for i, f := range files {
-		if err := f.check(f.b); err != nil {
+		if err := f.verify(f.b); err != nil {
 			t.Errorf("segment %d: %v", i, err)
 		}
 	}
 	tail := files[len(files)-1]
-	end, err := tail.tail(tail.b)
+	end, err := tail.verifyTail(tail.b)
 	if err != nil || end.Last <= tail.info.BaseIndex || end.At == 0 || end.TornWrite || !allZero(tail.b[end.At:]) {
 		t.Errorf("tail: %+v, %v", end, err)
 	}
 	fresh := build(t, 16<<10, func(*wal.WAL) {})[0]
-	if end, err := fresh.tail(fresh.b); end != (End{}) || err != nil {
+	if end, err := fresh.verifyTail(fresh.b); end != (End{}) || err != nil {
 		t.Errorf("a log without entries: %+v, %v", end, err)
 	}
-	if end, err := fresh.tail(nil); end != (End{}) || err != nil {
+	if end, err := fresh.verifyTail(nil); end != (End{}) || err != nil {
 		t.Errorf("an empty file: %+v, %v", end, err)
 	}
 }
@@ -143,7 +145,7 @@ func TestFlips(t *testing.T) {
 		t.Skip("computes for long in one goroutine")
 	}
 	stride := testkit.Cases(5, 1) // coprime with the alignment of frames, so that it reaches every byte of a header
-	for i, f := range mixed(t) {
+	for i, f := range mixedSegments(t) {
 		used := bytes.TrimRight(f.b, "\x00")
 		end := (len(used) + 7) &^ 7
 		bad := slices.Clone(f.b)
@@ -151,7 +153,7 @@ func TestFlips(t *testing.T) {
 			// The padding after the last nonzero byte is part of a frame too.
 			bit := (at / 3) % 8 // so that each bit of a header is flipped in some frame
 			bad[at] ^= 1 << bit
-			if err := f.check(bad); !errors.Is(err, ErrDamaged) {
+			if err := f.verify(bad); !errors.Is(err, ErrDamaged) {
 				t.Fatalf("segment %d: flip of bit %d of byte %d of %d: %v", i, bit, at, end, err)
 			}
 			bad[at] ^= 1 << bit
@@ -159,12 +161,12 @@ func TestFlips(t *testing.T) {
 		if !f.info.SealTime.IsZero() {
 			continue
 		}
-		want, _ := f.tail(f.b)
+		want, _ := f.verifyTail(f.b)
 		want.TornWrite = true
 		for at := end; at < min(end+2000, len(bad)); at += stride {
 			bad[at] ^= 1 << (at % 8)
-			if got, err := f.tail(bad); got != want || err != nil {
-				t.Fatalf("flip behind the end, byte %d: %+v, want %+v, %v", at, got, want, err)
+			if got, err := f.verifyTail(bad); got != want || err != nil {
+				t.Fatalf("flip after the end, byte %d: %+v, want %+v, %v", at, got, want, err)
 			}
 			bad[at] ^= 1 << (at % 8)
 		}
@@ -210,10 +212,10 @@ func TestInterruptedWrites(t *testing.T) {
 			}
 			at = next
 		}
-		got, err := f.tail(cut)
+		got, err := f.verifyTail(cut)
 		if lost == 0 {
 			if err != nil || got.Last <= uint64(before) {
-				t.Fatalf("round %d: whole: %+v, %v", round, got, err)
+				t.Fatalf("round %d: complete write: %+v, %v", round, got, err)
 			}
 			continue
 		}
@@ -226,7 +228,7 @@ func TestInterruptedWrites(t *testing.T) {
 // TestDamageOfManyBits: damage of several bits is found in complete writes.
 func TestDamageOfManyBits(t *testing.T) {
 	r := rand.New(rand.NewPCG(9, 9))
-	for i, f := range mixed(t) {
+	for i, f := range mixedSegments(t) {
 		end := len(bytes.TrimRight(f.b, "\x00"))
 		for range 200 {
 			bad := slices.Clone(f.b)
@@ -237,7 +239,7 @@ func TestDamageOfManyBits(t *testing.T) {
 			if bytes.Equal(bad, f.b) {
 				continue
 			}
-			if err := f.check(bad); !errors.Is(err, ErrDamaged) {
+			if err := f.verify(bad); !errors.Is(err, ErrDamaged) {
 				// In the last frames of a tail, damage looks like a torn write.
 				if f.info.IndexStart == 0 && end-from < 48 {
 					continue
@@ -250,7 +252,7 @@ func TestDamageOfManyBits(t *testing.T) {
 
 // TestWrongIndex: an index that does not match the file is found.
 func TestWrongIndex(t *testing.T) {
-	files := mixed(t)
+	files := mixedSegments(t)
 	full := files[0]
 	for name, change := range map[string]func(*Segment){
 		"another id":                                func(s *Segment) { s.ID++ },
@@ -268,7 +270,7 @@ func TestWrongIndex(t *testing.T) {
 		}
 	}
 	for n := 0; n < len(full.b); n += 61 {
-		if err := full.check(full.b[:n]); n < len(bytes.TrimRight(full.b, "\x00")) && !errors.Is(err, ErrDamaged) {
+		if err := full.verify(full.b[:n]); n < len(bytes.TrimRight(full.b, "\x00")) && !errors.Is(err, ErrDamaged) {
 			t.Fatalf("cut to %d bytes: %v", n, err)
 		}
 	}
@@ -282,7 +284,7 @@ type brokenDisk struct{}
 func (brokenDisk) ReadAt([]byte, int64) (int, error) { return 0, io.ErrNoProgress }
 
 func FuzzSegment(f *testing.F) {
-	for _, s := range mixed(f) {
+	for _, s := range mixedSegments(f) {
 		f.Add(bytes.TrimRight(s.b, "\x00"), s.info.SealTime.IsZero(), s.info.BaseIndex, s.info.MaxIndex, s.info.IndexStart)
 	}
 	f.Fuzz(func(t *testing.T, b []byte, tail bool, base, last, index uint64) {
