@@ -19,7 +19,7 @@ func freezeNodes(t *testing.T, seed uint64, d time.Duration, frozen func(leader 
 				n.start()
 			}
 		})
-		w.healed = time.Now()
+		w.healedAt = time.Now()
 		w.awaitRecovery()
 		time.Sleep(time.Second) // the election timeouts return to their minimum
 		leader := slices.IndexFunc(w.nodes, func(n *node) bool { return n.proc.r.IsLeader() })
@@ -61,10 +61,11 @@ func TestSleepingNodesKeepTheirLeader(t *testing.T) {
 	} {
 		for seed := range uint64(2) {
 			t.Run(fmt.Sprintf("%s, seed %d", name, seed+1), func(t *testing.T) {
-				// 1 s is recorded as a delay; 2 s exceeds the longest timeout and is ignored
-				sleeps := time.Duration(seed+1) * time.Second
-				if before, after, _ := freezeNodes(t, seed+1, sleeps, frozen); after != before {
-					t.Errorf("the term was %d and is %d", before, after)
+				// The detector records a freeze of 1 s as a delay. It ignores 2 s, which exceeds
+				// the longest timeout.
+				freezeFor := time.Duration(seed+1) * time.Second
+				if before, after, _ := freezeNodes(t, seed+1, freezeFor, frozen); after != before {
+					t.Errorf("the term changed from %d to %d", before, after)
 				}
 			})
 		}
@@ -78,7 +79,7 @@ func TestSleepingLeaderIsReplaced(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed+1), func(t *testing.T) {
 			before, after, gap := freezeNodes(t, seed+1, time.Second, func(leader, node int) bool { return node == leader })
 			if after == before || gap > 800*time.Millisecond {
-				t.Errorf("the term was %d and is %d, writes were served after %s", before, after, gap)
+				t.Errorf("the term went from %d to %d, and writes resumed after %s; want a new term within 800ms", before, after, gap)
 			}
 			t.Log(gap)
 		})

@@ -30,6 +30,8 @@ func keyModel(skew time.Duration) porcupine.Model {
 	}
 }
 
+// stepKey is the step function of keyModel. It reports whether o is possible in state s, and
+// returns the next state.
 func stepKey(s keyState, o *op, skew time.Duration) (bool, any) {
 	known := o.outcome == replied
 	switch o.kind {
@@ -44,8 +46,8 @@ func stepKey(s keyState, o *op, skew time.Duration) (bool, any) {
 		return s.value == "", s
 	case opSet:
 		next := keyState{value: o.arg}
-		if o.ms > 0 {
-			lasts := time.Duration(o.ms) * time.Millisecond
+		if o.ttlMillis > 0 {
+			lasts := time.Duration(o.ttlMillis) * time.Millisecond
 			next.expiresFrom = o.begun.Add(lasts - skew)
 			next.expiresBy = o.ended.Add(lasts + skew + expiryGrace)
 			if !known {
@@ -54,11 +56,11 @@ func stepKey(s keyState, o *op, skew time.Duration) (bool, any) {
 		}
 		return !known || o.reply == "+OK\r\n", next
 	case opDel:
-		was := "0"
+		deleted := "0"
 		if s.value != "" {
-			was = "1"
+			deleted = "1"
 		}
-		return !known || numberText(o.reply) == was, keyState{}
+		return !known || numberText(o.reply) == deleted, keyState{}
 	case opSwap:
 		const done = "*1\r\n+OK\r\n"
 		if known && o.reply != done { // the key may have changed between WATCH and GET
@@ -69,13 +71,15 @@ func stepKey(s keyState, o *op, skew time.Duration) (bool, any) {
 		}
 		return true, keyState{value: o.arg}
 	}
+	// The remaining kind is opIncr.
 	n, _ := strconv.Atoi(s.value)
 	next := strconv.Itoa(n + 1)
 	return !known || numberText(o.reply) == next, keyState{value: next}
 }
 
-// expiryGrace is how late a key may expire, because expiry takes a log entry.
-const expiryGrace = 3500 * time.Millisecond // on a node whose disk is full
+// expiryGrace is how late a key may expire, because expiry takes a log entry. The value allows for
+// a node whose disk is full.
+const expiryGrace = 3500 * time.Millisecond
 
 var farFuture = time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -107,6 +111,7 @@ func (w *world) check() {
 	byKey, counters := map[string][]porcupine.Operation{}, map[string][]*op{}
 	for i, o := range w.hist.all() {
 		switch {
+		// These operations have no effect, or are checked by checkQueues and checkStreams.
 		case o.outcome == refused, o.outcome == unknown && o.kind == opGet, o.kind >= opPush:
 			continue
 		case isCounter(o.key):
@@ -123,13 +128,13 @@ func (w *world) check() {
 		skew := w.maxSkew()
 		if key[0] != 'e' {
 			skew = 0
-		} else if skew > time.Second && w.plan.has("disk full") {
+		} else if skew > time.Second && w.plan.hasFault("disk full") {
 			continue // with a full disk keys expire by the clock of each leader, not by the log
 		}
 		switch checkKey(byKey[key], skew, maxCheckSteps) {
 		case porcupine.Illegal:
 			w.fail("history of key %s is not linearizable (%d operations)", key, len(byKey[key]))
-			for _, o := range w.shortestViolation(key, byKey[key], skew) {
+			for _, o := range w.shortestViolation(byKey[key], skew) {
 				w.trace("  %s: call %d return %d %s", key, o.Call, o.Return, o.Input.(*op))
 			}
 		case porcupine.Unknown:
@@ -153,7 +158,7 @@ func isCounter(key string) bool { return key[0] != 'r' && key[0] != 'e' }
 
 // shortestViolation returns the last operations of the shortest prefix of a history that is not
 // linearizable.
-func (w *world) shortestViolation(_ string, list []porcupine.Operation, skew time.Duration) []porcupine.Operation {
+func (w *world) shortestViolation(list []porcupine.Operation, skew time.Duration) []porcupine.Operation {
 	var ends []int64
 	for _, o := range list {
 		if o.Return != math.MaxInt64 {
@@ -161,7 +166,7 @@ func (w *world) shortestViolation(_ string, list []porcupine.Operation, skew tim
 		}
 	}
 	slices.Sort(ends)
-	cut := func(end int64) (part []porcupine.Operation) {
+	prefixUntil := func(end int64) (part []porcupine.Operation) {
 		for _, o := range list {
 			if o.Call <= end && (o.Return <= end || o.Input.(*op).kind != opGet) {
 				if o.Return > end { // not returned yet
@@ -175,7 +180,7 @@ func (w *world) shortestViolation(_ string, list []porcupine.Operation, skew tim
 		return part
 	}
 	i, _ := slices.BinarySearchFunc(ends, 0, func(end int64, _ int) int {
-		if checkKey(cut(end), skew, maxCheckSteps/10) == porcupine.Illegal {
+		if checkKey(prefixUntil(end), skew, maxCheckSteps/10) == porcupine.Illegal {
 			return 1
 		}
 		return -1
@@ -183,7 +188,7 @@ func (w *world) shortestViolation(_ string, list []porcupine.Operation, skew tim
 	if i == len(ends) {
 		return list
 	}
-	part := cut(ends[i])
+	part := prefixUntil(ends[i])
 	slices.SortFunc(part, func(a, b porcupine.Operation) int { return int(a.Call - b.Call) })
 	return part[max(0, len(part)-25):]
 }
@@ -191,48 +196,48 @@ func (w *world) shortestViolation(_ string, list []porcupine.Operation, skew tim
 // maxSkew returns the maximum difference between two clocks.
 func (w *world) maxSkew() time.Duration {
 	skew := 2 * w.plan.skew
-	if w.plan.has("clock jump") {
+	if w.plan.hasFault("clock jump") {
 		skew = max(skew, 20*time.Second)
 	}
 	return skew + 5*time.Millisecond // stamps are whole milliseconds
 }
 
-// checkNumbers verifies that no number was handed out twice and none is missing.
+// checkNumbers verifies that INCR returned no number twice, and that no number is missing.
 func (w *world) checkNumbers() {
 	type counterRecord struct {
-		seen map[string]string
-		open int // increments with an unknown outcome
-		top  int // the highest number that a client received
+		seen    map[string]string
+		unknown int // increments with an unknown outcome
+		top     int // the highest number that a client received
 	}
 	counters := map[string]*counterRecord{}
 	for _, o := range w.hist.all() {
 		if o.kind != opIncr || o.outcome == refused {
 			continue
 		}
-		b := counters[o.key]
-		if b == nil {
-			b = &counterRecord{seen: map[string]string{}}
-			counters[o.key] = b
+		counter := counters[o.key]
+		if counter == nil {
+			counter = &counterRecord{seen: map[string]string{}}
+			counters[o.key] = counter
 		}
 		if o.outcome == unknown {
-			b.open++
+			counter.unknown++
 			continue
 		}
 		n := numberText(o.reply)
-		if was, ok := b.seen[n]; ok {
-			w.fail("number %s of %s was handed out twice: %s and %s", n, o.key, was, o)
+		if was, ok := counter.seen[n]; ok {
+			w.fail("number %s of %s was returned twice: %s and %s", n, o.key, was, o)
 		}
-		b.seen[n] = o.String()
+		counter.seen[n] = o.String()
 		v, _ := strconv.Atoi(n)
-		b.top = max(b.top, v)
+		counter.top = max(counter.top, v)
 	}
 	for _, key := range slices.Sorted(maps.Keys(counters)) {
-		b := counters[key]
-		if missing := b.top - len(b.seen); missing > b.open {
-			w.fail("%s is at %d, but only %d were handed out and %d are unknown", key, b.top, len(b.seen), b.open)
+		counter := counters[key]
+		if missing := counter.top - len(counter.seen); missing > counter.unknown {
+			w.fail("%s is at %d, but only %d numbers were returned and %d are unknown", key, counter.top, len(counter.seen), counter.unknown)
 		}
-		if last, ok := w.finals[key]; ok && (last < b.top || last > len(b.seen)+b.open) {
-			w.fail("%s is %d in the end, after %d numbers up to %d, and %d unknown", key, last, len(b.seen), b.top, b.open)
+		if last, ok := w.finals[key]; ok && (last < counter.top || last > len(counter.seen)+counter.unknown) {
+			w.fail("%s is %d in the end, after %d numbers up to %d, and %d unknown", key, last, len(counter.seen), counter.top, counter.unknown)
 		}
 	}
 }
@@ -254,18 +259,18 @@ func (w *world) checkLocalReads() {
 	for _, l := range w.hist.locals {
 		n, err := strconv.Atoi(l.number)
 		if err != nil {
-			w.fail("READONLY read of %s answers %q", l.key, l.number)
+			w.fail("READONLY read of %s returns %q", l.key, l.number)
 			continue
 		}
-		s := seen{l.key, l.at}
+		s := seen{l.key, l.process}
 		if n < newest[s] {
-			w.fail("READONLY reads of %s on %s go back from %d to %d", l.key, l.at.node.name, newest[s], n)
+			w.fail("READONLY reads of %s on %s go back from %d to %d", l.key, l.process.node.name, newest[s], n)
 		}
 		newest[s] = max(newest[s], n)
 		for _, o := range incrs {
-			if v, _ := strconv.Atoi(numberText(o.reply)); o.key == l.key && v > n && o.ended.Before(l.begun.Add(-w.plan.stale)) {
-				w.fail("READONLY read of %s on %s at %s answers %d, but %d was acknowledged %s before",
-					l.key, l.at.node.name, l.begun.Sub(w.start), n, v, l.begun.Sub(o.ended))
+			if v, _ := strconv.Atoi(numberText(o.reply)); o.key == l.key && v > n && o.ended.Before(l.begun.Add(-w.plan.staleBound)) {
+				w.fail("READONLY read of %s on %s at %s returns %d, but %d was acknowledged %s before",
+					l.key, l.process.node.name, l.begun.Sub(w.start), n, v, l.begun.Sub(o.ended))
 				break
 			}
 		}

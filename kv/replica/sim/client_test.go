@@ -25,7 +25,18 @@ type client struct {
 	tokens     []string // the ONCEINCR tokens that this client has used
 }
 
-// keysPerKind is small, so that clients conflict.
+// keysPerKind is the number of keys of each kind. It is small, so that clients conflict. The first
+// letter of a key is its kind:
+//
+//	c  a counter
+//	o  a counter that is incremented with ONCE
+//	b  a counter that is incremented in batches with ONCEINCR
+//	r  a register, which is set, deleted and swapped
+//	e  a register that expires
+//	q  a list
+//	s  a stream
+//
+// Scripts and the final checks also use the counter "f".
 const keysPerKind = 3
 
 func (c *client) run(ctx context.Context) {
@@ -34,10 +45,10 @@ func (c *client) run(ctx context.Context) {
 		if p == nil {
 			continue
 		}
-		kind := pick(c.rng, (*client).incr, (*client).incr, (*client).getCounter, (*client).set, (*client).get, (*client).compareAndSwap,
+		operation := pick(c.rng, (*client).incr, (*client).incr, (*client).getCounter, (*client).set, (*client).get, (*client).compareAndSwap,
 			(*client).del, (*client).pipeline, (*client).once, (*client).onceIncr, (*client).setExpiring, (*client).getExpiring, (*client).readLocal, (*client).readLocal,
 			(*client).push, (*client).pop, (*client).add, (*client).consume)
-		kind(c, p)
+		operation(c, p)
 	}
 }
 
@@ -71,7 +82,7 @@ func (c *client) send(p *process, cmds ...engine.Command) (replies []string, o o
 	return replies, replied
 }
 
-// outcomeOf returns the outcome that err means for a command.
+// outcomeOf returns the outcome of a command from the results of process.do.
 func outcomeOf(err error, done bool) outcome {
 	switch {
 	case !done, errors.Is(err, replica.ErrUncertain):
@@ -88,32 +99,33 @@ func (c *client) value() string {
 	return fmt.Sprintf("v%d.%d", c.id, c.valueCount)
 }
 
+// key returns a random key of the given kind.
 func (c *client) key(kind string) string { return kind + strconv.Itoa(c.rng.IntN(keysPerKind)) }
 
 func (c *client) incr(p *process) {
 	key := c.key("c")
-	done := c.w.hist.begin(op{kind: opIncr, key: key, at: p})
+	done := c.w.hist.begin(op{kind: opIncr, key: key, process: p})
 	replies, o := c.send(p, command("INCR", key))
 	done(o, firstReply(replies))
 }
 
 func (c *client) getCounter(p *process) {
 	key := c.key("c")
-	done := c.w.hist.begin(op{kind: opGet, key: key, at: p})
+	done := c.w.hist.begin(op{kind: opGet, key: key, process: p})
 	replies, o := c.send(p, command("GET", key))
 	done(o, firstReply(replies))
 }
 
 func (c *client) set(p *process) {
 	key, v := c.key("r"), c.value()
-	done := c.w.hist.begin(op{kind: opSet, key: key, arg: v, at: p})
+	done := c.w.hist.begin(op{kind: opSet, key: key, arg: v, process: p})
 	replies, o := c.send(p, command("SET", key, v))
 	done(o, firstReply(replies))
 }
 
 func (c *client) get(p *process) {
 	key := c.key("r")
-	done := c.w.hist.begin(op{kind: opGet, key: key, at: p})
+	done := c.w.hist.begin(op{kind: opGet, key: key, process: p})
 	replies, o := c.send(p, command("GET", key))
 	done(o, firstReply(replies))
 }
@@ -123,7 +135,7 @@ func (c *client) del(p *process) {
 		return
 	}
 	key := c.key("r")
-	done := c.w.hist.begin(op{kind: opDel, key: key, at: p})
+	done := c.w.hist.begin(op{kind: opDel, key: key, process: p})
 	replies, o := c.send(p, command("DEL", key))
 	done(o, firstReply(replies))
 }
@@ -134,7 +146,7 @@ func (c *client) pipeline(p *process) {
 	var cmds []engine.Command
 	var dones []func(outcome, string)
 	for _, o := range []op{{kind: opGet, key: b}, {kind: opIncr, key: a}, {kind: opGet, key: a}, {kind: opIncr, key: b}, {kind: opGet, key: b}} {
-		o.at = p
+		o.process = p
 		word := "GET"
 		if o.kind == opIncr {
 			word = "INCR"
@@ -159,17 +171,17 @@ func (c *client) compareAndSwap(p *process) {
 	if o != replied {
 		return
 	}
-	got := c.w.hist.begin(op{kind: opGet, key: key, at: p})
+	getDone := c.w.hist.begin(op{kind: opGet, key: key, process: p})
 	replies, o := c.send(p, command("GET", key))
 	if o != replied {
-		got(o, "")
+		getDone(o, "")
 		return
 	}
-	got(o, replies[0])
+	getDone(o, replies[0])
 	old := bulkText(replies[0])
 	version, err := strconv.ParseUint(numberText(watched[0]), 10, 64)
 	if err != nil {
-		c.w.fail("PINGD.VERSION %s answers %q", key, watched[0])
+		c.w.fail("PINGD.VERSION %s returns %q", key, watched[0])
 		return
 	}
 	if version == 0 { // the key may have been created and deleted
@@ -178,7 +190,7 @@ func (c *client) compareAndSwap(p *process) {
 			return
 		}
 	}
-	done := c.w.hist.begin(op{kind: opSwap, key: key, old: old, arg: v, at: p})
+	done := c.w.hist.begin(op{kind: opSwap, key: key, old: old, arg: v, process: p})
 	txn := &engine.Txn{Watch: []engine.Watch{{Key: []byte(key), Version: version}}, Cmds: []engine.Command{command("SET", key, v)}}
 	replies, o = c.send(p, engine.Command{Proto: 2, Txn: txn})
 	done(o, firstReply(replies))
@@ -188,8 +200,8 @@ func (c *client) compareAndSwap(p *process) {
 func (c *client) once(p *process) {
 	c.valueCount++
 	key, token := c.key("o"), fmt.Sprintf("t%d.%d", c.id, c.valueCount)
-	done := c.w.hist.begin(op{kind: opIncr, key: key, at: p, token: token})
-	total, reply := refused, ""
+	done := c.w.hist.begin(op{kind: opIncr, key: key, process: p, token: token})
+	overall, reply := refused, ""
 	for range 4 {
 		if p == nil {
 			p = c.w.process(pick(c.rng, c.w.nodes...))
@@ -201,20 +213,20 @@ func (c *client) once(p *process) {
 		replies, o := c.send(p, command("ONCE", token, tokenLifetime, "INCR", key))
 		p = nil
 		if o == unknown {
-			total = unknown
+			overall = unknown
 		}
 		if o != replied {
 			continue
 		}
-		if total == replied && firstReply(replies) != reply {
+		if overall == replied && firstReply(replies) != reply {
 			c.w.fail("token %s got %q, then %q", token, reply, replies[0])
 		}
-		total, reply = replied, firstReply(replies)
+		overall, reply = replied, firstReply(replies)
 		if c.rng.IntN(2) == 0 {
 			break
 		}
 	}
-	done(total, reply)
+	done(overall, reply)
 }
 
 // onceIncr requests numbers for a batch of tokens, some of which were used before.
@@ -227,7 +239,8 @@ func (c *client) onceIncr(p *process) {
 	}
 	for i := range 1 + c.rng.IntN(3) {
 		t := fmt.Sprintf("u%d.%d.%d", c.id, c.valueCount, i)
-		words, c.tokens = append(words, t), append(c.tokens, t)
+		words = append(words, t)
+		c.tokens = append(c.tokens, t)
 	}
 	tokens := words[3:]
 	c.w.hist.beginTokens(key, tokens)
@@ -236,7 +249,7 @@ func (c *client) onceIncr(p *process) {
 	if o == replied {
 		numbers = strings.Split(strings.TrimSuffix(firstReply(replies), "\r\n"), "\r\n")[1:]
 		if len(numbers) != len(tokens) {
-			c.w.fail("ONCEINCR of %d tokens answers %q", len(tokens), replies[0])
+			c.w.fail("ONCEINCR of %d tokens returns %q", len(tokens), replies[0])
 			return
 		}
 	}
@@ -246,14 +259,14 @@ func (c *client) onceIncr(p *process) {
 // setExpiring sets a key that expires.
 func (c *client) setExpiring(p *process) {
 	key, v, ms := c.key("e"), c.value(), 20+c.rng.IntN(1500)
-	done := c.w.hist.begin(op{kind: opSet, key: key, arg: v, ms: ms, at: p})
+	done := c.w.hist.begin(op{kind: opSet, key: key, arg: v, ttlMillis: ms, process: p})
 	replies, o := c.send(p, command("SET", key, v, "PX", strconv.Itoa(ms)))
 	done(o, firstReply(replies))
 }
 
 func (c *client) getExpiring(p *process) {
 	key := c.key("e")
-	done := c.w.hist.begin(op{kind: opGet, key: key, at: p})
+	done := c.w.hist.begin(op{kind: opGet, key: key, process: p})
 	replies, o := c.send(p, command("GET", key))
 	done(o, firstReply(replies))
 }
@@ -269,7 +282,7 @@ func (c *client) readLocal(p *process) {
 	if err := p.r.ReadLocal([]engine.Command{command("GET", key)}, &out); err != nil || p.isGone() {
 		return
 	}
-	c.w.hist.addLocalRead(localRead{key: key, at: p, begun: begun, number: numberText(string(out.At(0)))})
+	c.w.hist.addLocalRead(localRead{key: key, process: p, begun: begun, number: numberText(string(out.At(0)))})
 }
 
 func firstReply(replies []string) string {

@@ -11,7 +11,7 @@ import (
 // compareInterval makes the nodes compare their data several times per run, while faults are
 // active. Plans with long election timeouts last much longer, so they use a longer interval.
 func (p *plan) compareInterval() time.Duration {
-	if p.election >= time.Second {
+	if p.electionTimeout >= time.Second {
 		return time.Minute
 	}
 	return time.Second

@@ -27,13 +27,15 @@ func TestReplacedNodeDoesNotVote(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			for seed := uint64(1); seed <= 2; seed++ { // these seeds cover both kinds of log store
 				p := healthyPlan(seed)
-				p.snapshotBytes, p.commit = 1<<30, 10*time.Millisecond // no snapshot has the successor's record
+				p.snapshotBytes, p.commitTimeout = 1<<30, 10*time.Millisecond // no snapshot has the successor's record
 				runScenario(t, seed, p, func(w *world) { replaceMember(w, c.suffix, c.empty) })
 			}
 		})
 	}
 }
 
+// replaceMember is the script of TestReplacedNodeDoesNotVote. suffix is appended to the host name
+// of the successor, and empty gives the successor an empty disk instead of a copy.
 func replaceMember(w *world, suffix string, empty bool) {
 	leader, former, other := w.awaitRoles()
 	next := former.cloneOnHost(former.host + suffix)
@@ -41,16 +43,16 @@ func replaceMember(w *world, suffix string, empty bool) {
 		next.disk.wipe()
 	}
 	w.locked(func() {
-		w.down[former] = time.Now().Add(time.Hour)
+		w.downUntil[former] = time.Now().Add(time.Hour)
 		former.proc.kill("kill -9")
 		next.start()
 	})
-	votes := func() bool {
+	successorVotes := func() bool {
 		return slices.ContainsFunc(w.process(leader).r.Members(), func(m replica.Member) bool {
 			return m.Name == next.name && m.Voter && m.Alive && w.process(next).r.Status().Voters == 3
 		})
 	}
-	for !votes() {
+	for !successorVotes() {
 		time.Sleep(5 * time.Millisecond)
 	}
 	w.isolateOnly(other)
@@ -58,7 +60,7 @@ func replaceMember(w *world, suffix string, empty bool) {
 		w.sendIncrement(leader)
 	}
 	w.locked(func() {
-		w.down[leader], w.down[former], w.down[other] = time.Now().Add(3*time.Second), time.Now(), time.Now()
+		w.downUntil[leader], w.downUntil[former], w.downUntil[other] = time.Now().Add(3*time.Second), time.Now(), time.Now()
 		leader.proc.kill("kill -9")
 		next.proc.kill("the successor is stopped")
 		other.proc.kill("kill -9")
@@ -94,7 +96,7 @@ func replaceMachine(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	w.incomplete, w.healthySince = v, time.Now()
 	next := v.cloneOnHost(v.host + "-next")
 	next.disk.wipe()
-	w.down[v] = time.Now().Add(time.Duration(rng.Int64N(int64(4 * time.Second))))
+	w.downUntil[v] = time.Now().Add(time.Duration(rng.Int64N(int64(4 * time.Second))))
 	if v.proc != nil {
 		v.proc.end("its machine is replaced", rng.IntN(2) == 0, true)
 	}
@@ -112,9 +114,9 @@ func (n *node) cloneOnHost(host string) *node {
 	w.eventsMu.Lock()
 	events := len(w.events)
 	w.eventsMu.Unlock()
-	cfg := simdisk.Config{Rand: randomStream(w.seed, "copy", events), SyncTime: n.disk.SyncTime(), SlowSyncTime: w.plan.slow}
+	cfg := simdisk.Config{Rand: randomStream(w.seed, "copy", events), SyncTime: n.disk.SyncTime(), SlowSyncTime: w.plan.slowSyncTime}
 	twin := &node{w: w, name: n.name, host: host, port: 1, skew: n.skew, disk: newDisk(n.disk.kind, cfg)}
 	twin.disk.restore(n.disk.image())
-	twin.disk.identity = "there"
+	twin.disk.identity = "copy"
 	return twin
 }

@@ -28,7 +28,7 @@ func checkCounter(ops []*op) string {
 		case o.outcome == replied:
 			n, err := strconv.Atoi(numberText(o.reply))
 			if err != nil {
-				return fmt.Sprintf("answer %q", o.reply)
+				return fmt.Sprintf("the reply %q is not a number", o.reply)
 			}
 			top = max(top, n)
 		case o.kind == opIncr && o.outcome == unknown:
@@ -50,7 +50,7 @@ func checkCounter(ops []*op) string {
 			continue
 		}
 		if v == 0 || returnedBy[v] != nil {
-			return fmt.Sprintf("%d was handed out twice: %s and %s", v, o, returnedBy[v])
+			return fmt.Sprintf("%d was returned twice: %s and %s", v, o, returnedBy[v])
 		}
 		returnedBy[v] = o
 		low[v], high[v] = max(low[v], o.call), min(high[v], o.end)
@@ -81,7 +81,7 @@ func checkCounter(ops []*op) string {
 // TestLinearCounterAgreesWithPorcupine compares the fast check with porcupine, on small
 // histories of which some are not linearizable.
 func TestLinearCounterAgreesWithPorcupine(t *testing.T) {
-	right, wrong := 0, 0
+	linearizable, notLinearizable := 0, 0
 	for seed := range uint64(4000) {
 		rng := randomStream(seed, "counter", 0)
 		var ops []*op
@@ -128,12 +128,12 @@ func TestLinearCounterAgreesWithPorcupine(t *testing.T) {
 			t.Fatalf("history %d: %q, want linearizable: %t", seed, why, want)
 		}
 		if want {
-			right++
+			linearizable++
 		} else {
-			wrong++
+			notLinearizable++
 		}
 	}
-	if right < 500 || wrong < 500 {
-		t.Errorf("%d right and %d wrong histories", right, wrong)
+	if linearizable < 500 || notLinearizable < 500 {
+		t.Errorf("%d histories are linearizable and %d are not, want at least 500 of each", linearizable, notLinearizable)
 	}
 }

@@ -40,7 +40,7 @@ func (s stores) clone() stores {
 }
 
 func newDisk(kind string, cfg simdisk.Config) *disk {
-	d := &disk{Disk: simdisk.New(cfg), kind: kind, identity: "here"}
+	d := &disk{Disk: simdisk.New(cfg), kind: kind, identity: "original"}
 	d.wipe()
 	return d
 }

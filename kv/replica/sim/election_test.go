@@ -15,11 +15,12 @@ import (
 func TestLoserFollowsTheWinner(t *testing.T) {
 	for seed := range uint64(testkit.Cases(2, 4)) {
 		p := calmPlan()
-		p.nodes, p.election = 5, time.Second
+		p.nodes, p.electionTimeout = 5, time.Second
 		runScenario(t, seed+1, p, killWinner)
 	}
 }
 
+// killWinner is the script of TestLoserFollowsTheWinner.
 func killWinner(w *world) {
 	for healthy := false; !healthy; {
 		time.Sleep(time.Millisecond)
@@ -35,7 +36,7 @@ func killWinner(w *world) {
 	}
 	kill := func(n *node) {
 		w.locked(func() {
-			w.down[n] = time.Now().Add(time.Minute)
+			w.downUntil[n] = time.Now().Add(time.Minute)
 			n.proc.kill("kill -9")
 		})
 	}
@@ -48,19 +49,19 @@ func killWinner(w *world) {
 	kill(leader)
 	winner := w.leaderWithin(time.Minute)
 	if winner == nil || winner == loser || w.process(winner).r.Status().Term != w.process(loser).r.Status().Term {
-		w.fail("the scenario does not work any more")
+		w.fail("the scenario is broken: another node should have won the loser's election")
 		return
 	}
 	w.isolateOnly()
 	time.Sleep(200 * time.Millisecond)
 	w.isolateOnly(loser)
 	for range 3 {
-		w.sendIncrement(winner) // entries that the loser lacks: it cannot lead itself
+		w.sendIncrement(winner) // the loser lacks these entries, so it cannot become the leader itself
 	}
 	kill(winner)
 	w.isolateOnly()
 	if w.leaderWithin(5*time.Second) == nil {
-		w.fail("no other node leads 5 s after the end of %s", winner.name)
+		w.fail("no other node leads 5 s after %s was killed", winner.name)
 	}
 }
 
@@ -88,7 +89,7 @@ func TestReturningNodeVotesForMemberThatItDoesNotKnow(t *testing.T) {
 		returning, removed, joining := others[0], others[1], w.nodes[3]
 		setAbsent := func(n *node, absent bool) {
 			w.locked(func() {
-				n.absent, w.down[n] = absent, time.Time{}
+				n.absent, w.downUntil[n] = absent, time.Time{}
 				if absent && n.proc != nil {
 					n.proc.kill("kill -9")
 				}

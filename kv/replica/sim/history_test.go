@@ -16,6 +16,7 @@ const (
 	refused         // it had no effect
 )
 
+// The kinds of operations. opSwap is a compare-and-swap, and opPush and opPop work on lists.
 const (
 	opIncr = iota
 	opGet
@@ -24,33 +25,34 @@ const (
 	opSwap
 	opPush
 	opPop
-	opAdd
-	opRead
-	opAck
+	opStreamAdd
+	opStreamRead
+	opStreamAck
 )
 
 // op is one operation on one key.
 type op struct {
-	kind     int
-	key      string
-	arg, old string
-	ms       int // SET ... PX
-	token    string
-	at       *process // the process it was sent to
+	kind      int
+	key       string
+	arg       string   // the value that is written
+	old       string   // the value that opSwap expects
+	ttlMillis int      // the PX argument of SET
+	token     string   // the token of ONCE or ONCEINCR
+	process   *process // the process it was sent to
 
-	call, end    int64 // logical times of call and return
-	begun, ended time.Time
+	call, end    int64     // logical times of call and return
+	begun, ended time.Time // the same by the fake clock
 	outcome      outcome
 	reply        string
 }
 
 // localRead is a READONLY read of a counter.
 type localRead struct {
-	key    string
-	at     *process
-	begun  time.Time
-	number string
-	order  int64
+	key     string
+	process *process
+	begun   time.Time
+	number  string
+	order   int64
 }
 
 // tokenRequest combines all ONCEINCR requests for one token into one operation.
@@ -83,7 +85,7 @@ func (h *history) begin(o op) func(outcome, string) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		o.ended, o.end, o.outcome, o.reply = time.Now(), h.w.clock.Add(1), out, reply
-		h.w.trace("%s %s", o.at.node.name, &o)
+		h.w.trace("%s %s", o.process.node.name, &o)
 	}
 }
 
@@ -92,8 +94,8 @@ func (o *op) String() string {
 	if o.arg != "" {
 		what += " " + o.old + ">" + o.arg
 	}
-	if o.ms > 0 {
-		what += " PX " + strconv.Itoa(o.ms)
+	if o.ttlMillis > 0 {
+		what += " PX " + strconv.Itoa(o.ttlMillis)
 	}
 	if o.token != "" {
 		what += " (" + o.token + ")"
@@ -128,18 +130,18 @@ func (h *history) endTokens(key string, tokens, numbers []string, o outcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i, t := range tokens {
-		a := h.tokens[t]
-		if a.outcome == replied {
-			if o == replied && numberText(numbers[i]) != a.number {
-				h.w.fail("token %s of %s got %s, then %q", t, key, a.number, numbers[i])
+		request := h.tokens[t]
+		if request.outcome == replied {
+			if o == replied && numberText(numbers[i]) != request.number {
+				h.w.fail("token %s of %s got %s, then %q", t, key, request.number, numbers[i])
 			}
 			continue
 		}
 		switch o {
 		case replied:
-			a.outcome, a.number, a.end, a.ended = replied, numberText(numbers[i]), h.w.clock.Add(1), time.Now()
+			request.outcome, request.number, request.end, request.ended = replied, numberText(numbers[i]), h.w.clock.Add(1), time.Now()
 		case unknown:
-			a.outcome = unknown
+			request.outcome = unknown
 		}
 	}
 	h.w.trace("ONCEINCR %s %v = %v, %d", key, tokens, numbers, o)
@@ -158,10 +160,10 @@ func (h *history) all() []*op {
 	defer h.mu.Unlock()
 	list := slices.Clone(h.ops)
 	for _, t := range h.order {
-		a := h.tokens[t]
+		request := h.tokens[t]
 		list = append(list, &op{
-			kind: opIncr, key: a.key, token: t, call: a.call, end: a.end, begun: a.begun, ended: a.ended,
-			outcome: a.outcome, reply: ":" + a.number + "\r\n",
+			kind: opIncr, key: request.key, token: t, call: request.call, end: request.end, begun: request.begun, ended: request.ended,
+			outcome: request.outcome, reply: ":" + request.number + "\r\n",
 		})
 	}
 	return list

@@ -22,6 +22,7 @@ func TestImageOfNewNode(t *testing.T) {
 }
 
 func restoreFirstImage(w *world) {
+	// Keep the last image of each disk from before any node has a log entry.
 	images := map[*node]diskImage{}
 	for empty := true; empty; time.Sleep(time.Millisecond) {
 		for _, n := range w.nodes {
@@ -32,15 +33,15 @@ func restoreFirstImage(w *world) {
 			}
 		}
 	}
-	leader, old, lacks := w.awaitRoles()
-	time.Sleep(time.Second) // the other nodes see its progress
-	w.isolateOnly(lacks)
+	leader, restored, lagging := w.awaitRoles()
+	time.Sleep(time.Second) // the other nodes see the progress of the node that will be restored
+	w.isolateOnly(lagging)
 	w.sendIncrement(leader)
 	w.locked(func() {
-		w.down[leader], w.down[old] = time.Now().Add(2*time.Second), time.Now().Add(20*time.Millisecond)
+		w.downUntil[leader], w.downUntil[restored] = time.Now().Add(2*time.Second), time.Now().Add(20*time.Millisecond)
 		leader.proc.cutPower("power cut")
-		old.proc.cutPower("the first image of its disk is restored")
-		old.disk.restore(images[old])
+		restored.proc.cutPower("the first image of its disk is restored")
+		restored.disk.restore(images[restored])
 	})
 	w.isolateOnly()
 	time.Sleep(2 * time.Second)
@@ -53,28 +54,28 @@ func TestImageWithoutPresentMember(t *testing.T) {
 }
 
 func restoreImageWithoutMember(w *world) {
-	lacks, old, joins := w.awaitRoles()
+	lagging, restored, rejoined := w.awaitRoles()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	w.trace("remove %s: %v", joins.name, w.process(lacks).r.Remove(ctx, joins.name))
-	for w.process(old).r.Status().Voters != 2 {
+	w.trace("remove %s: %v", rejoined.name, w.process(lagging).r.Remove(ctx, rejoined.name))
+	for w.process(restored).r.Status().Voters != 2 {
 		time.Sleep(time.Millisecond)
 	}
-	before := old.disk.image()
+	before := restored.disk.image()
 	w.awaitRoles() // the removed node has joined again, with an empty disk
-	w.isolateOnly(lacks)
+	w.isolateOnly(lagging)
 	time.Sleep(time.Second)
 	for range 5 {
-		w.sendIncrement(old)
+		w.sendIncrement(restored)
 	}
-	time.Sleep(time.Second) // the joined node sees the progress of old
+	time.Sleep(time.Second) // the rejoined node sees the progress of the node that will be restored
 	w.locked(func() {
-		w.down[lacks], w.down[old] = time.Now().Add(20*time.Millisecond), time.Now().Add(20*time.Millisecond)
-		lacks.proc.cutPower("power cut")
-		old.proc.cutPower("an old image of its disk is restored")
-		old.disk.restore(before)
+		w.downUntil[lagging], w.downUntil[restored] = time.Now().Add(20*time.Millisecond), time.Now().Add(20*time.Millisecond)
+		lagging.proc.cutPower("power cut")
+		restored.proc.cutPower("an old image of its disk is restored")
+		restored.disk.restore(before)
 	})
-	w.net.CutOnly([2]string{lacks.name, joins.name}, [2]string{joins.name, lacks.name})
+	w.net.CutOnly([2]string{lagging.name, rejoined.name}, [2]string{rejoined.name, lagging.name})
 	time.Sleep(2 * time.Second)
 	w.isolateOnly()
 }
@@ -86,22 +87,22 @@ func TestImageConfirmsNoFormerLeader(t *testing.T) {
 }
 
 func restoreImageOfFormerTerm(w *world) {
-	former, old, other := w.awaitRoles()
-	before := old.disk.image()
+	former, restored, other := w.awaitRoles()
+	before := restored.disk.image()
 	w.sendIncrement(former)
-	time.Sleep(time.Second) // the other nodes see its progress
+	time.Sleep(time.Second) // the other nodes see the progress of the node that will be restored
 	w.net.Freeze(former.name)
-	for !w.process(old).r.IsLeader() && !w.process(other).r.IsLeader() {
+	for !w.process(restored).r.IsLeader() && !w.process(other).r.IsLeader() {
 		time.Sleep(time.Millisecond)
 	}
-	w.sendRecorded(w.process(old), "INCR", "f")
+	w.sendRecorded(w.process(restored), "INCR", "f")
 	w.locked(func() {
-		w.down[old], w.down[other] = time.Now().Add(20*time.Millisecond), time.Now().Add(20*time.Millisecond)
+		w.downUntil[restored], w.downUntil[other] = time.Now().Add(20*time.Millisecond), time.Now().Add(20*time.Millisecond)
 		other.proc.cutPower("power cut")
-		old.proc.cutPower("an old image of its disk is restored")
-		old.disk.restore(before)
+		restored.proc.cutPower("an old image of its disk is restored")
+		restored.disk.restore(before)
 	})
-	for w.process(old) == nil {
+	for w.process(restored) == nil {
 		time.Sleep(time.Millisecond)
 	}
 	w.net.ThawAll()

@@ -44,7 +44,7 @@ func TestJoinInterruptsNoWrite(t *testing.T) {
 						via = p.node
 					}
 				}
-				w.down[w.nodes[3]] = time.Time{}
+				w.downUntil[w.nodes[3]] = time.Time{}
 			})
 			for len(w.process(via).r.Members()) < 4 {
 				time.Sleep(100 * time.Microsecond)
@@ -67,7 +67,7 @@ func TestFounderThatNeverAnnouncedIsNotOlder(t *testing.T) {
 			time.Sleep(100 * time.Microsecond)
 		}
 		w.locked(func() {
-			w.down[w.nodes[2]] = time.Now().Add(time.Minute)
+			w.downUntil[w.nodes[2]] = time.Now().Add(time.Minute)
 			w.nodes[2].proc.kill("kill -9")
 		})
 		time.Sleep(3 * time.Second)
@@ -76,7 +76,7 @@ func TestFounderThatNeverAnnouncedIsNotOlder(t *testing.T) {
 }
 
 // A node stops between its admission and its announcement. Commands that any version can run must
-// not wait for it for ever.
+// not wait for it forever.
 func TestMemberThatNeverAnnouncedBlocksNoOldCommand(t *testing.T) {
 	p := calmPlan()
 	p.spare, p.clients, p.length = 1, 0, 12*time.Second
@@ -89,19 +89,19 @@ func TestMemberThatNeverAnnouncedBlocksNoOldCommand(t *testing.T) {
 					leader = p
 				}
 			}
-			w.down[w.nodes[3]] = time.Time{}
+			w.downUntil[w.nodes[3]] = time.Time{}
 		})
 		for len(leader.r.Members()) < 4 {
 			time.Sleep(100 * time.Microsecond)
 		}
 		w.locked(func() {
-			w.down[w.nodes[3]] = time.Now().Add(time.Minute)
+			w.downUntil[w.nodes[3]] = time.Now().Add(time.Minute)
 			w.nodes[3].proc.kill("kill -9")
 		})
 		time.Sleep(time.Second)
 		for _, limit := range []time.Duration{5 * time.Second, 50 * time.Millisecond} {
 			if replies, err, _ := leader.do(oneCommand("SETRANGE", "text", "0", "a"), limit); err != nil || firstReply(replies) != ":1\r\n" {
-				w.fail("SETRANGE, which wants a budget, with %s to wait: %q, %v", limit, replies, err)
+				w.fail("SETRANGE, which prefers a log format with budgets, with a timeout of %s: %q, %v", limit, replies, err)
 			}
 		}
 	})

@@ -31,13 +31,15 @@ type logModel struct {
 	text                   map[uint64]string
 }
 
+// runLogCrashes runs several processes in turn on one disk. Each checks the log that the previous
+// one has left.
 func runLogCrashes(rng *rand.Rand) error {
 	// The disk gets its own source, because it draws random numbers on another goroutine.
 	d := newDisk(logstore.WAL, simdisk.Config{Rand: rand.New(rand.NewPCG(rng.Uint64(), 0))})
 	m := logModel{first: 1, text: map[uint64]string{}}
-	for life := range 8 {
+	for process := range 8 {
 		if err := m.runProcess(rng, d); err != nil {
-			return fmt.Errorf("life %d: %w", life, err)
+			return fmt.Errorf("process %d: %w", process, err)
 		}
 	}
 	return nil
@@ -98,9 +100,9 @@ func (m *logModel) check(w raft.LogStore) error {
 
 // change appends entries, or removes some at the end or the beginning.
 func (m *logModel) change(rng *rand.Rand, w raft.LogStore, p *mount) error {
-	has := m.last >= m.first
+	hasEntries := m.last >= m.first
 	switch n := rng.IntN(10); {
-	case n == 0 && has:
+	case n == 0 && hasEntries:
 		from := m.first + rng.Uint64N(m.last-m.first+1)
 		if from == m.first {
 			return nil // Raft never truncates the complete log
@@ -112,7 +114,7 @@ func (m *logModel) change(rng *rand.Rand, w raft.LogStore, p *mount) error {
 		if !p.Ended() {
 			m.last = from - 1
 		}
-	case n == 1 && has:
+	case n == 1 && hasEntries:
 		to := m.first + rng.Uint64N(m.last-m.first+1)
 		if to == m.last {
 			return nil

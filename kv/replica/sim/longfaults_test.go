@@ -32,17 +32,17 @@ const (
 // lengthen turns p into a long plan.
 func (p *plan) lengthen(rng *rand.Rand) {
 	p.nodes = pick(rng, 3, 3, 3, 3, 3, 3, 3, 5)
-	p.election = pick(rng, time.Second, 2*time.Second)
+	p.electionTimeout = pick(rng, time.Second, 2*time.Second)
 	for range 1 + rng.IntN(2) {
 		p.quiet = append(p.quiet, pick[time.Duration](rng, 2, 5, 13, 15)*time.Minute)
 	}
 	if rng.IntN(20) == 0 {
-		p.quiet[0], p.election = time.Hour+time.Duration(rng.Int64N(int64(time.Hour))), 2*time.Second
+		p.quiet[0], p.electionTimeout = time.Hour+time.Duration(rng.Int64N(int64(time.Hour))), 2*time.Second
 	}
-	if rng.IntN(3) > 0 { // else most long faults end with a snapshot
+	if rng.IntN(3) > 0 { // without snapshots, because otherwise most long faults would end with one
 		p.snapshotBytes = 1 << 30
 	}
-	p.commit, p.stale, p.pace = p.election/2, 3*p.election, 2*p.election
+	p.commitTimeout, p.staleBound, p.pace = p.electionTimeout/2, 3*p.electionTimeout, 2*p.electionTimeout
 	p.script = (*world).injectLongFaults
 }
 
@@ -77,10 +77,10 @@ func diskWithFreeBytes(v *node, free int64) longFault {
 func longFullDiskAfterIsolation(w *world, rng *rand.Rand, v *node) longFault {
 	w.trace("%s is cut off", v.name)
 	reconnect := w.cut(w.linksOf(v))
-	time.Sleep(w.plan.election)
+	time.Sleep(w.plan.electionTimeout)
 	f := diskWithFreeBytes(v, pick[int64](rng, 0, 50<<20))
 	w.locked(f.begin)
-	time.Sleep(3 * w.plan.election)
+	time.Sleep(3 * w.plan.electionTimeout)
 	reconnect()
 	return f
 }
@@ -90,7 +90,7 @@ func longSlowDisk(w *world, rng *rand.Rand, v *node) longFault {
 	return longFault{
 		name:  fmt.Sprintf("a sync of %s takes %s", v.name, took),
 		begin: func() { v.disk.SetSyncTime(took) },
-		end:   func() { v.disk.SetSyncTime(w.plan.sync) },
+		end:   func() { v.disk.SetSyncTime(w.plan.syncTime) },
 	}
 }
 
@@ -127,7 +127,7 @@ func (w *world) injectLongFaults() {
 	rng := randomStream(w.seed, "long faults", 0)
 	ctx, endFaults := context.WithCancel(context.Background())
 	var ends sync.WaitGroup
-	time.Sleep(4*w.plan.election + 2*time.Second) // the cluster forms, and its log grows
+	time.Sleep(4*w.plan.electionTimeout + 2*time.Second) // the cluster forms, and its log grows
 	for phase, quiet := range w.plan.quiet {
 		w.busyPhase(phase, func() {
 			var v *node
@@ -142,7 +142,7 @@ func (w *world) injectLongFaults() {
 					testkit.Sleep(ctx, lasts)
 					w.locked(func() { w.endLongFault(&f) })
 				})
-				time.Sleep(time.Duration(rng.Int64N(int64(w.plan.election))))
+				time.Sleep(time.Duration(rng.Int64N(int64(w.plan.electionTimeout))))
 			}
 		})
 		w.trace("quiet for %s", quiet)
@@ -160,7 +160,7 @@ func (w *world) busyPhase(phase int, first func()) {
 	var nemesis sync.WaitGroup
 	nemesis.Go(func() { w.injectFaults(ctx, randomStream(w.seed, "nemesis", phase)) })
 	first()
-	time.Sleep(3 * w.plan.election)
+	time.Sleep(3 * w.plan.electionTimeout)
 	stop()
 	nemesis.Wait()
 }
@@ -185,8 +185,8 @@ func (w *world) renewLongFaults() {
 	}
 }
 
-// nextPause returns busy. In a quiet phase it adds the time until that phase ends, but at most
-// quiet.
+// nextPause returns how long a periodic task sleeps. In a busy phase that is busy. In a quiet phase
+// it is longer by the time until that phase ends, but by at most quiet.
 func (w *world) nextPause(busy, quiet time.Duration) time.Duration {
 	var left time.Duration
 	w.locked(func() { left = time.Until(w.quietUntil) })

@@ -109,8 +109,8 @@ type snapshot struct {
 	data []byte
 }
 
-// retained is how many snapshots are kept, as in logstore.
-const retained = 2
+// retainedSnapshots is how many snapshots are kept, as in logstore.
+const retainedSnapshots = 2
 
 // snapshotStore implements raft.SnapshotStore.
 type snapshotStore struct {
@@ -149,7 +149,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return nil, nil, fmt.Errorf("no snapshot %q", id)
 }
 
-// sink is a snapshot that is being written. It exists once it is closed.
+// sink is a snapshot that is being written. Close stores it.
 type sink struct {
 	s    *snapshotStore
 	snap *snapshot
@@ -192,5 +192,5 @@ func (d *disk) addSnapshot(snap *snapshot) {
 		}
 		return int(b.meta.Index) - int(a.meta.Index)
 	})
-	d.snaps = d.snaps[:min(len(d.snaps), retained)]
+	d.snaps = d.snaps[:min(len(d.snaps), retainedSnapshots)]
 }

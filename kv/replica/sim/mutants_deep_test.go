@@ -210,14 +210,14 @@ func (r *mutantRunner) find(t *testing.T, mutant string, attempts []attempt) {
 				t.Fatalf("%s fails without the mutant too:\n%s", a.tests, control)
 			}
 		}
-		fmt.Printf("| %s | %s | %.1f | %s |\n", mutant, a.finder(out), total.Seconds(), firstFailure(out))
+		fmt.Printf("| %s | %s | %.1f | %s |\n", mutant, a.foundBy(out), total.Seconds(), firstFailure(out))
 		return
 	}
 	t.Errorf("the mutant was not found in %.0f CPU seconds", total.Seconds())
 }
 
-// finder returns the test or the seed that has failed, from the output of an attempt.
-func (a attempt) finder(out string) string {
+// foundBy returns the test or the seed that has failed, from the output of an attempt.
+func (a attempt) foundBy(out string) string {
 	if a.firstSeed == 0 {
 		if match := regexp.MustCompile(`--- FAIL: (\w+)`).FindStringSubmatch(out); match != nil {
 			return match[1]

@@ -11,8 +11,8 @@ type mutant struct {
 	edits []edit
 }
 
-// mutants are the bugs that the tests have to find. Each was a bug of pingd or of
-// another store, or looks like an improvement.
+// mutants are the bugs that the tests have to find. Each was once a bug of pingd or of another
+// store, or is a change that might be mistaken for an improvement.
 var mutants = []mutant{
 	{"reads need no entry of the leader's own term", []edit{
 		{"kv/replica/route.go", "return term != r.raftNode().CurrentTerm()", "return term > r.raftNode().CurrentTerm()"},

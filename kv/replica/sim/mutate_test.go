@@ -124,7 +124,8 @@ func parseSource(name, text string) (*sourceFile, error) {
 	from := parsed.FileStart
 	for _, decl := range parsed.Decls {
 		if function, ok := decl.(*ast.FuncDecl); ok {
-			f.functions, f.between = append(f.functions, function), append(f.between, f.slice(from, function.Pos()))
+			f.functions = append(f.functions, function)
+			f.between = append(f.between, f.slice(from, function.Pos()))
 			from = function.End()
 		}
 	}

@@ -106,6 +106,7 @@ var faults = []fault{
 	{name: "slow disk", maxDuration: 3 * time.Second, inject: slowDisk},
 }
 
+// partition splits the nodes into two random groups that cannot reach each other.
 func partition(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	var pairs [][2]string
 	left := map[string]bool{}
@@ -150,17 +151,18 @@ func (w *world) linksOf(v *node) (pairs [][2]string) {
 	return pairs
 }
 
+// cutOneWay cuts one direction of the links between a node and one peer or all peers.
 func cutOneWay(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
-	v, into := w.victim(rng), rng.IntN(2) == 0
-	one := pick(rng, w.nodes...)
-	all := rng.IntN(2) == 0
+	v, inbound := w.victim(rng), rng.IntN(2) == 0
+	peer := pick(rng, w.nodes...)
+	toAllPeers := rng.IntN(2) == 0
 	var pairs [][2]string
 	for _, n := range w.nodes {
-		if n == v || (!all && n != one) {
+		if n == v || (!toAllPeers && n != peer) {
 			continue
 		}
 		p := [2]string{v.name, n.name}
-		if into {
+		if inbound {
 			p[0], p[1] = p[1], p[0]
 		}
 		pairs = append(pairs, p)
@@ -180,12 +182,12 @@ func resetConnections(w *world, rng *rand.Rand, _ func(func())) (func(), string)
 func slowNetwork(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	base, jitter := pick[time.Duration](rng, 0, 20, 60)*time.Millisecond, pick[time.Duration](rng, 10, 100, 400)*time.Millisecond
 	w.net.SetLatency(base, jitter)
-	return func() { w.net.SetLatency(w.plan.base, w.plan.jitter) }, fmt.Sprintf("%s+%s", base, jitter)
+	return func() { w.net.SetLatency(w.plan.latency, w.plan.jitter) }, fmt.Sprintf("%s+%s", base, jitter)
 }
 
 // downFor keeps a node down for a random time.
 func (w *world) downFor(n *node, rng *rand.Rand) {
-	w.down[n] = time.Now().Add(time.Duration(rng.Int64N(int64(pick[time.Duration](rng, 10, 300, 1500) * time.Millisecond))))
+	w.downUntil[n] = time.Now().Add(time.Duration(rng.Int64N(int64(pick[time.Duration](rng, 10, 300, 1500) * time.Millisecond))))
 }
 
 func kill(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
@@ -230,17 +232,17 @@ func freeze(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 		spawn(func() { w.sendRecorded(p, "INCR", "f") })
 	}
 	v.disk.Freeze()
-	over := false // the fault may end before the disk has blocked a write
+	faultEnded := false // the fault may end before the disk has blocked a write
 	spawn(func() {
 		time.Sleep(2 * time.Millisecond)
 		w.reconfigure(func() {
-			if !over {
+			if !faultEnded {
 				w.net.Freeze(v.name)
 			}
 		})
 	})
 	return func() {
-		w.reconfigure(func() { over = true })
+		w.reconfigure(func() { faultEnded = true })
 		w.net.Thaw(v.name)
 		v.disk.Thaw()
 		if p := v.proc; p != nil {
@@ -253,7 +255,7 @@ func freeze(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 
 // sendRecorded sends one INCR or GET, and records it in the history.
 func (w *world) sendRecorded(p *process, word, key string) {
-	o := op{kind: opGet, key: key, at: p}
+	o := op{kind: opGet, key: key, process: p}
 	if word == "INCR" {
 		o.kind = opIncr
 	}
@@ -272,7 +274,7 @@ func slowDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v, sync := w.victim(rng), pick[time.Duration](rng, 110, 250, 800)*time.Millisecond
 	d := v.disk
 	d.SetSyncTime(sync)
-	return func() { d.SetSyncTime(w.plan.sync) }, fmt.Sprintf("a sync of %s takes %s", v.name, sync)
+	return func() { d.SetSyncTime(w.plan.syncTime) }, fmt.Sprintf("a sync of %s takes %s", v.name, sync)
 }
 
 func failDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
@@ -333,8 +335,8 @@ func (w *world) isHealthy() bool {
 }
 
 func removeMember(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
-	v, by := w.victim(rng), w.victim(rng)
-	p := by.proc
+	v, via := w.victim(rng), w.victim(rng)
+	p := via.proc
 	if !w.isHealthy() || w.incomplete != nil {
 		return nil, "not now"
 	}
@@ -343,10 +345,10 @@ func removeMember(w *world, rng *rand.Rand, spawn func(func())) (func(), string)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		err := p.r.Remove(ctx, v.name)
-		w.trace("remove %s by %s: %v", v.name, by.name, err)
+		w.trace("remove %s by %s: %v", v.name, via.name, err)
 		w.locked(func() { w.removing = false })
 	})
-	return nil, fmt.Sprintf("%s by %s", v.name, by.name)
+	return nil, fmt.Sprintf("%s by %s", v.name, via.name)
 }
 
 func wipeDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
@@ -368,9 +370,9 @@ func wipeDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 
 func jumpClock(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
-	by := time.Duration(rng.Int64N(int64(20*time.Second))) - 10*time.Second
-	w.reconfigure(func() { v.skew = by })
-	return nil, fmt.Sprintf("%s to %s", v.name, by)
+	skew := time.Duration(rng.Int64N(int64(20*time.Second))) - 10*time.Second
+	w.reconfigure(func() { v.skew = skew })
+	return nil, fmt.Sprintf("%s to %s", v.name, skew)
 }
 
 // moveNode restarts a node at another address.
@@ -394,20 +396,20 @@ func restoreImage(w *world, rng *rand.Rand, spawn func(func())) (func(), string)
 		return nil, "not now"
 	}
 	image, last := v.disk.image(), v.proc.r.Status().LastIndex
-	with := pick(rng, w.nodes...)
+	partner := pick(rng, w.nodes...)
 	spawn(func() {
 		time.Sleep(age)
 		var heal func()
 		w.locked(func() {
-			if with == v || !w.isHealthy() || w.incomplete != nil || !w.othersSawProgress(v, last) {
+			if partner == v || !w.isHealthy() || w.incomplete != nil || !w.othersSawProgress(v, last) {
 				return
 			}
 			w.incomplete, w.healthySince = v, time.Now()
 			w.calmUntil = time.Now().Add(1500 * time.Millisecond)
 			var pairs [][2]string
-			for _, a := range []*node{v, with} {
+			for _, a := range []*node{v, partner} {
 				for _, b := range w.nodes {
-					if b != v && b != with {
+					if b != v && b != partner {
 						pairs = append(pairs, [2]string{a.name, b.name}, [2]string{b.name, a.name})
 					}
 				}
@@ -420,16 +422,16 @@ func restoreImage(w *world, rng *rand.Rand, spawn func(func())) (func(), string)
 		time.Sleep(300 * time.Millisecond)
 		w.locked(func() {
 			heal()
-			if v.proc == nil || with.proc == nil {
+			if v.proc == nil || partner.proc == nil {
 				return
 			}
-			w.down[v], w.down[with] = time.Now().Add(20*time.Millisecond), time.Now().Add(800*time.Millisecond)
-			with.proc.cutPower("power cut")
+			w.downUntil[v], w.downUntil[partner] = time.Now().Add(20*time.Millisecond), time.Now().Add(800*time.Millisecond)
+			partner.proc.cutPower("power cut")
 			v.proc.cutPower("an old image of its disk is restored")
 			v.disk.restore(image)
 		})
 	})
-	return nil, fmt.Sprintf("of %s, %s old, with %s", v.name, age, with.name)
+	return nil, fmt.Sprintf("of %s, %s old, with %s", v.name, age, partner.name)
 }
 
 // othersSawProgress reports whether all other nodes are healthy and have seen v apply entries

@@ -67,7 +67,7 @@ func (n *node) start() {
 		if !errors.Is(err, syscall.ENOSPC) {
 			w.fail("%s does not start: %v", n.name, err)
 		}
-		w.down[n] = time.Now().Add(100 * time.Millisecond)
+		w.downUntil[n] = time.Now().Add(100 * time.Millisecond)
 		p.host.Kill()
 		p.mount.Kill()
 		return
@@ -80,16 +80,16 @@ func (n *node) start() {
 	n.proc = p
 	w.trace("%s starts at %s", n.name, n.addr())
 	w.procs.Go(func() {
-		waiting, stop := context.WithCancel(context.Background())
+		waitersCtx, stopWaiters := context.WithCancel(context.Background())
 		var group sync.WaitGroup
-		group.Go(func() { p.waiters.Run(waiting) })
+		group.Go(func() { p.waiters.Run(waitersCtx) })
 		group.Go(func() {
-			for range r.Changes(waiting) {
+			for range r.Changes(waitersCtx) {
 				p.waiters.LeaderChanged()
 			}
 		})
 		p.err = r.Run(ctx)
-		stop()
+		stopWaiters()
 		group.Wait()
 		close(p.ended)
 		w.locked(func() { p.handleExit() })
@@ -105,13 +105,13 @@ func (p *process) handleExit() {
 		return
 	}
 	if p.err != nil || !w.ending {
-		w.trace("%s left: %v", n.name, p.err)
+		w.trace("%s exited: %v", n.name, p.err)
 	}
 	if errors.Is(p.err, replica.ErrRemoved) || errors.Is(p.err, replica.ErrOutdated) {
 		n.removed = true
 	}
-	if errors.Is(p.err, replica.ErrOutdated) && !w.plan.has("old image") && !w.plan.has("copied directory") {
-		w.fail("%s is said to have confirmed what it never had on its disk: %v", n.name, p.err)
+	if errors.Is(p.err, replica.ErrOutdated) && !w.plan.hasFault("old image") && !w.plan.hasFault("copied directory") {
+		w.fail("%s was refused as outdated although no disk was restored, so it acknowledged entries that were not on its disk: %v", n.name, p.err)
 	}
 	p.markGone()
 }
@@ -122,10 +122,10 @@ func (n *node) config(p *process, ln net.Listener) replica.Config {
 	cfg := replica.Config{
 		Name: n.name, Dir: "sim", Listener: ln, Self: fsm.NodeInfo{Raft: n.addr(), Redis: "redis-" + n.name},
 		Join: w.joinAddrs(), Discover: w.discover, Expect: w.plan.nodes, Secrets: []string{"secret"},
-		LogStore: n.disk.kind, SnapshotBytes: w.plan.snapshotBytes, MinTrailing: w.plan.trailing,
-		ElectionTimeout: w.plan.election, CommitTimeout: w.plan.commit, StaleBound: w.plan.stale,
+		LogStore: n.disk.kind, SnapshotBytes: w.plan.snapshotBytes, MinTrailing: w.plan.minTrailing,
+		ElectionTimeout: w.plan.electionTimeout, CommitTimeout: w.plan.commitTimeout, StaleBound: w.plan.staleBound,
 		DiskSlow: w.plan.diskSlow, DiskStall: w.plan.diskStall,
-		LeaseReads: w.plan.lease, CompareInterval: w.plan.compareInterval(),
+		LeaseReads: w.plan.leaseReads, CompareInterval: w.plan.compareInterval(),
 		Dial:    p.host.Dial,
 		Clock:   func() time.Duration { return time.Since(epoch) },
 		Sleep:   p.sleep,
@@ -166,20 +166,20 @@ func (p *process) markGone() {
 	}
 }
 
-// end terminates the process. If silent is set, its connections stay open, as after a power cut. If
-// lost is set, unsynced writes may be lost. w.mu is held.
-func (p *process) end(why string, silent, lost bool) {
+// end terminates the process. If keepConns is set, its connections stay open, as after a power cut.
+// If loseUnsynced is set, unsynced writes may be lost. w.mu is held.
+func (p *process) end(why string, keepConns, loseUnsynced bool) {
 	if p.isGone() {
 		return
 	}
 	p.node.w.trace("%s ends: %s", p.node.name, why)
 	p.markGone()
-	if silent {
+	if keepConns {
 		p.host.PowerOff()
 	} else {
 		p.host.Kill()
 	}
-	p.mount.end(lost)
+	p.mount.end(loseUnsynced)
 	p.stop() // its goroutines continue for a moment, but can affect nothing else
 }
 

@@ -14,7 +14,7 @@ import (
 // push appends a unique value to a list.
 func (c *client) push(p *process) {
 	key, v := c.key("q"), c.value()
-	done := c.w.hist.begin(op{kind: opPush, key: key, arg: v, at: p})
+	done := c.w.hist.begin(op{kind: opPush, key: key, arg: v, process: p})
 	replies, o := c.send(p, command("RPUSH", key, v))
 	done(o, firstReply(replies))
 }
@@ -25,12 +25,12 @@ func (c *client) pop(p *process) {
 	key, limit := c.key("q"), time.Duration(1+c.rng.IntN(500))*time.Millisecond
 	wait := &blockedClient{p: p, wake: make(chan struct{}, 1)}
 	if c.rng.IntN(8) == 0 {
-		wait.leaves = time.After(time.Duration(c.rng.Int64N(int64(limit))))
+		wait.disconnects = time.After(time.Duration(c.rng.Int64N(int64(limit))))
 	}
 	if !p.awaitThaw() {
 		return
 	}
-	done := c.w.hist.begin(op{kind: opPop, key: key, at: p})
+	done := c.w.hist.begin(op{kind: opPop, key: key, process: p})
 	reply := make(chan string, 1)
 	c.w.procs.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), limit+5*time.Second)
@@ -57,9 +57,9 @@ func (c *client) pop(p *process) {
 
 // blockedClient is a client that is blocked at a process.
 type blockedClient struct {
-	p      *process
-	wake   chan struct{}
-	leaves <-chan time.Time
+	p           *process
+	wake        chan struct{}
+	disconnects <-chan time.Time
 }
 
 // Wake implements blocking.Client.
@@ -77,7 +77,7 @@ func (s *blockedClient) Sleep(limit time.Duration, _ func() bool) (gone bool, er
 		return false, nil
 	case <-t.C:
 		return false, nil
-	case <-s.leaves:
+	case <-s.disconnects:
 	case <-s.p.gone:
 	}
 	return true, nil
@@ -91,14 +91,14 @@ func poppedElement(reply string) string {
 	return bulkText(reply[len("*2\r\n$2\r\nq0\r\n"):])
 }
 
-// drainList pops what is left of a list.
+// drainList pops the remaining elements of a list, and reports whether that succeeded.
 func (w *world) drainList(n *node, key string) bool {
 	for {
 		p := w.process(n)
 		if p == nil {
 			return false
 		}
-		done := w.hist.begin(op{kind: opPop, key: key, at: p})
+		done := w.hist.begin(op{kind: opPop, key: key, process: p})
 		replies, err, ok := p.do(oneCommand("BLPOP", key, "0"), 5*time.Second)
 		o := outcomeOf(err, ok)
 		done(o, firstReply(replies))
@@ -113,8 +113,9 @@ func (w *world) drainList(n *node, key string) bool {
 
 // queueHistory is what happened to the elements of one list.
 type queueHistory struct {
-	pushes  map[string]*op // by element
-	pops    map[string]*op
+	pushes map[string]*op // by element
+	pops   map[string]*op
+	// pops that found the list empty
 	nulls   []*op
 	unknown int // number of pops with an unknown outcome
 }
@@ -135,13 +136,13 @@ func (w *world) checkQueues() {
 		case o.outcome == unknown:
 			q.unknown++
 		case !strings.HasPrefix(o.reply, "*"):
-			w.fail("BLPOP %s on %s answered %q", o.key, o.at.node.name, o.reply)
+			w.fail("BLPOP %s on %s returned %q", o.key, o.process.node.name, o.reply)
 		case poppedElement(o.reply) == "":
 			q.nulls = append(q.nulls, o)
 		default:
 			v := poppedElement(o.reply)
 			if was := q.pops[v]; was != nil {
-				w.fail("%s of %s was popped twice: on %s and %s", v, o.key, was.at.node.name, o.at.node.name)
+				w.fail("%s of %s was popped twice: on %s and %s", v, o.key, was.process.node.name, o.process.node.name)
 			}
 			q.pops[v] = o
 		}
@@ -153,6 +154,7 @@ func (w *world) checkQueues() {
 	}
 }
 
+// check returns why the history is impossible for a list, or "" if it is possible.
 func (q *queueHistory) check() string {
 	missing := 0
 	for v, push := range q.pushes {
@@ -176,7 +178,7 @@ func (q *queueHistory) check() string {
 			return v + " was popped, but not pushed before"
 		}
 		for other, later := range q.pops {
-			if end(push) < q.callOf(other) && later.end < pop.call {
+			if end(push) < q.pushCallOf(other) && later.end < pop.call {
 				return other + " was popped before " + v + ", which precedes it"
 			}
 		}
@@ -189,7 +191,8 @@ func (q *queueHistory) check() string {
 	return ""
 }
 
-func (q *queueHistory) callOf(element string) int64 {
+// pushCallOf returns the logical time at which the push of an element was called.
+func (q *queueHistory) pushCallOf(element string) int64 {
 	if push := q.pushes[element]; push != nil {
 		return push.call
 	}

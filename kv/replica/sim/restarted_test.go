@@ -13,23 +13,23 @@ import (
 // A node that was down for a long time must have all entries soon after it is back. Until then,
 // another failure would stop the cluster.
 func TestRestartedNodeCatchesUpSoon(t *testing.T) {
-	runScenario(t, 1, calmPlan(), catchUp)
+	runScenario(t, 1, calmPlan(), restartAfterAMinute)
 }
 
 // calmPlan returns the plan of a healthy cluster without faults.
 func calmPlan() plan {
 	return plan{
-		nodes: 3, kind: logstore.WAL, election: 150 * time.Millisecond, commit: 10 * time.Millisecond, stale: time.Second,
-		diskSlow: 2 * time.Second, diskStall: 20 * time.Second, snapshotBytes: 1 << 30, trailing: 64,
-		base: 100 * time.Microsecond, jitter: time.Millisecond, sync: time.Millisecond,
+		nodes: 3, logStore: logstore.WAL, electionTimeout: 150 * time.Millisecond, commitTimeout: 10 * time.Millisecond, staleBound: time.Second,
+		diskSlow: 2 * time.Second, diskStall: 20 * time.Second, snapshotBytes: 1 << 30, minTrailing: 64,
+		latency: 100 * time.Microsecond, jitter: time.Millisecond, syncTime: time.Millisecond,
 		clients: 1, length: time.Millisecond,
 	}
 }
 
-func catchUp(w *world) {
+func restartAfterAMinute(w *world) {
 	leader, down, _ := w.awaitRoles()
 	w.locked(func() {
-		w.down[down] = time.Now().Add(time.Minute)
+		w.downUntil[down] = time.Now().Add(time.Minute)
 		down.proc.kill("kill -9")
 	})
 	time.Sleep(time.Minute)
@@ -64,14 +64,14 @@ func killNewLeader(w *world) {
 	}
 	time.Sleep(20 * time.Millisecond)
 	w.locked(func() {
-		w.down[next] = time.Now().Add(time.Second)
+		w.downUntil[next] = time.Now().Add(time.Second)
 		next.proc.kill("kill -9")
 	})
 	ended := time.Now()
 	leads := func(n *node) bool { return n != next && w.process(n).r.IsLeader() }
 	for !slices.ContainsFunc(w.nodes, leads) {
 		if took := time.Since(ended); took > 100*time.Millisecond {
-			w.fail("no other leader %s after the end of %s", took, next.name)
+			w.fail("no other leader %s after %s was killed", took, next.name)
 			return
 		}
 		time.Sleep(time.Millisecond)
@@ -86,11 +86,11 @@ func TestNodeThatNeedsSnapshotCatchesUpSoon(t *testing.T) {
 	}
 	for _, absent := range []bool{false, true} {
 		p := calmPlan()
-		p.clients, p.snapshotBytes, p.trailing = 0, 256, 1
-		p.election, p.commit = 500*time.Millisecond, 200*time.Millisecond
+		p.clients, p.snapshotBytes, p.minTrailing = 0, 256, 1
+		p.electionTimeout, p.commitTimeout = 500*time.Millisecond, 200*time.Millisecond
 		runScenario(t, 1, p, func(w *world) {
-			leader, behind, _ := w.awaitRoles()
-			behind.disk.SetFree(0)
+			leader, lagging, _ := w.awaitRoles()
+			lagging.disk.SetFree(0)
 			for range 4 { // the leader takes several snapshots
 				for range 100 {
 					w.sendRecorded(w.process(leader), "INCR", "f")
@@ -98,18 +98,18 @@ func TestNodeThatNeedsSnapshotCatchesUpSoon(t *testing.T) {
 				time.Sleep(3 * time.Second)
 			}
 			w.locked(func() {
-				behind.absent = absent
+				lagging.absent = absent
 				if absent {
-					behind.proc.kill("kill -9")
+					lagging.proc.kill("kill -9")
 				}
 			})
 			time.Sleep(43 * time.Second)
-			behind.disk.SetFree(simdisk.Capacity)
-			w.locked(func() { behind.absent = false })
+			lagging.disk.SetFree(simdisk.Capacity)
+			w.locked(func() { lagging.absent = false })
 			written := w.process(leader).r.Status().Applied
 			time.Sleep(3 * time.Second)
-			if has := w.process(behind).r.Status().Applied; has < written {
-				w.fail("absent: %t; %s has applied %d of %d entries", absent, behind.name, has, written)
+			if has := w.process(lagging).r.Status().Applied; has < written {
+				w.fail("absent: %t; %s has applied %d of %d entries", absent, lagging.name, has, written)
 			}
 		})
 	}

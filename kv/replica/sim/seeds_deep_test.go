@@ -30,6 +30,7 @@ var (
 
 func init() { runRequestedSeeds = runSeedsOfFlags }
 
+// runSeedsOfFlags runs the seeds that the flags request, and reports whether they request any.
 func runSeedsOfFlags(t *testing.T) bool {
 	switch {
 	case *flagSeed != 0 && *flagHere:
@@ -55,14 +56,14 @@ const seedPassed = "seed passed\n"
 func runInProcess(t *testing.T, first, count uint64) {
 	for seed := first; seed < first+count; seed++ {
 		w := runPlan(t, seed, planOfFlags(t, seed))
-		again := seedCommand(seed)
+		rerunCommand := seedCommand(seed)
 		if *flagFaults != "" {
-			again += fmt.Sprintf(" -sim.faults='%s'", *flagFaults)
+			rerunCommand += fmt.Sprintf(" -sim.faults='%s'", *flagFaults)
 		}
 		if *flagLong {
-			again += " -sim.long"
+			rerunCommand += " -sim.long"
 		}
-		w.report(t, again)
+		w.report(t, rerunCommand)
 		if t.Failed() {
 			return
 		}

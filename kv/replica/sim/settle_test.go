@@ -13,15 +13,15 @@ func (w *world) heal() {
 	w.trace("all faults are over")
 	w.net.HealAll()
 	w.net.ThawAll()
-	w.net.SetLatency(w.plan.base, w.plan.jitter)
+	w.net.SetLatency(w.plan.latency, w.plan.jitter)
 	w.locked(func() {
 		for _, n := range w.nodes {
 			n.disk.Thaw()
 			n.disk.Repair()
-			w.down[n] = time.Time{}
+			w.downUntil[n] = time.Time{}
 		}
 	})
-	w.healed = time.Now()
+	w.healedAt = time.Now()
 }
 
 // How soon the cluster must make progress after heal.
@@ -32,34 +32,35 @@ const (
 	serveWithinElections = 10
 )
 
-// awaitRecovery waits until every node accepts writes and is a voter.
+// awaitRecovery waits until every node accepts writes and is a voter. It fails the run if that
+// takes too long.
 func (w *world) awaitRecovery() {
-	left := map[*node]string{}
+	notServing := map[*node]string{}
 	for _, n := range w.nodes {
-		left[n] = "nothing yet"
+		notServing[n] = "not checked yet"
 	}
 	served := false
-	for len(left) > 0 {
+	for len(notServing) > 0 {
 		for _, n := range w.nodes {
-			if _, ok := left[n]; !ok {
+			if _, ok := notServing[n]; !ok {
 				continue
 			}
 			if why := w.whyNotServing(n); why != "" {
-				left[n] = why
+				notServing[n] = why
 				continue
 			}
-			delete(left, n)
+			delete(notServing, n)
 			if !served {
 				served = true
-				w.trace("writes are accepted again after %s", time.Since(w.healed))
-				if took := time.Since(w.healed); took > max(serveWithin, serveWithinElections*w.plan.election) {
+				w.trace("writes are accepted again after %s", time.Since(w.healedAt))
+				if took := time.Since(w.healedAt); took > max(serveWithin, serveWithinElections*w.plan.electionTimeout) {
 					w.fail("no node accepted a write for %s after the faults", took)
 				}
 			}
 		}
-		if time.Since(w.healed) > settleWithin && len(left) > 0 {
+		if time.Since(w.healedAt) > settleWithin && len(notServing) > 0 {
 			for _, n := range w.nodes {
-				if why, ok := left[n]; ok {
+				if why, ok := notServing[n]; ok {
 					w.fail("%s does not serve %s after the faults: %s", n.name, settleWithin, why)
 				}
 			}
@@ -68,7 +69,7 @@ func (w *world) awaitRecovery() {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	w.trace("every node serves after %s", time.Since(w.healed))
+	w.trace("every node serves after %s", time.Since(w.healedAt))
 }
 
 // whyNotServing returns why a node does not serve writes yet, or "" if it does.
@@ -85,12 +86,12 @@ func (w *world) whyNotServing(n *node) string {
 	if s := p.r.Status(); !s.Voter || s.Voters != len(w.nodes) {
 		return fmt.Sprintf("it is %s, votes: %t, sees %d voters and leader %q", s.State, s.Voter, s.Voters, s.Leader)
 	}
-	done := w.hist.begin(op{kind: opIncr, key: "f", at: p})
+	done := w.hist.begin(op{kind: opIncr, key: "f", process: p})
 	replies, err, ok := p.do(oneCommand("INCR", "f"), time.Second)
 	done(outcomeOf(err, ok), firstReply(replies))
 	switch {
 	case !ok:
-		return "it ended"
+		return "it exited"
 	case err != nil:
 		return err.Error()
 	}
@@ -147,7 +148,7 @@ func (w *world) readFinalValue(n *node, key string) bool {
 	if p == nil {
 		return false
 	}
-	done := w.hist.begin(op{kind: opGet, key: key, at: p})
+	done := w.hist.begin(op{kind: opGet, key: key, process: p})
 	replies, err, ok := p.do(oneCommand("GET", key), 5*time.Second)
 	if !ok || err != nil {
 		done(refused, "")
@@ -175,7 +176,7 @@ func (w *world) compareNodes() {
 			return
 		}
 		if time.Now().After(deadline) {
-			if len(w.failed) == 0 {
+			if len(w.failures) == 0 {
 				w.fail("nodes differ in the end: applied %v, digests %x", indexes, digests)
 				w.locked(w.traceState)
 			}

@@ -23,18 +23,18 @@ func (w *world) writeFor(n *node, length, interval time.Duration) (longest time.
 
 // Every write waits for the leader's disk, so a leader with a slow disk must transfer its
 // leadership.
-func TestLeaderWithSlowDiskHandsOver(t *testing.T) {
+func TestLeaderWithSlowDiskTransfersLeadership(t *testing.T) {
 	for sync, within := range map[time.Duration]time.Duration{
 		120 * time.Millisecond: 2500 * time.Millisecond, time.Second: 6 * time.Second, 1900 * time.Millisecond: 11 * time.Second,
 	} {
 		runScenario(t, 1, calmPlan(), func(w *world) {
 			leader, other, _ := w.awaitRoles()
 			leader.disk.SetSyncTime(sync)
-			defer leader.disk.SetSyncTime(w.plan.sync)
+			defer leader.disk.SetSyncTime(w.plan.syncTime)
 			for _, n := range []*node{other, leader} { // the former leader has to store the new term first
 				w.writeFor(n, within, writeInterval)
 				if took := w.writeFor(n, time.Second, writeInterval); took > 50*time.Millisecond {
-					w.fail("a sync of %s takes %s, and a write through %s still %s", leader.name, sync, n.name, took)
+					w.fail("a sync of %s takes %s, and a write through %s still takes %s", leader.name, sync, n.name, took)
 				}
 				within = 3 * sync
 			}
@@ -50,16 +50,16 @@ func TestSlowDisksThatChangeNoLeader(t *testing.T) {
 				n.disk.SetSyncTime(300 * time.Millisecond)
 			}
 		},
-		"the fast ones are no majority": func(_ *world, leader, a, _ *node) {
+		"the fast disks are not a majority": func(_ *world, leader, a, _ *node) {
 			leader.disk.SetSyncTime(300 * time.Millisecond)
 			a.disk.SetSyncTime(300 * time.Millisecond)
 		},
 		"slow for a moment": func(w *world, leader, _, _ *node) {
 			leader.disk.SetSyncTime(200 * time.Millisecond)
 			w.writeFor(leader, 600*time.Millisecond, writeInterval)
-			leader.disk.SetSyncTime(w.plan.sync)
+			leader.disk.SetSyncTime(w.plan.syncTime)
 		},
-		"slower than the others, and fast enough": func(_ *world, leader, _, _ *node) { leader.disk.SetSyncTime(30 * time.Millisecond) },
+		"slower than the others, but fast enough": func(_ *world, leader, _, _ *node) { leader.disk.SetSyncTime(30 * time.Millisecond) },
 	} {
 		runScenario(t, 1, calmPlan(), func(w *world) {
 			leader, a, b := w.awaitRoles()
@@ -70,7 +70,7 @@ func TestSlowDisksThatChangeNoLeader(t *testing.T) {
 				w.fail("%s: term %d became %d", name, term, now)
 			}
 			for _, n := range w.nodes {
-				n.disk.SetSyncTime(w.plan.sync)
+				n.disk.SetSyncTime(w.plan.syncTime)
 			}
 		})
 	}
@@ -82,7 +82,7 @@ func TestTransferFromSlowDisk(t *testing.T) {
 	runScenario(t, 1, calmPlan(), func(w *world) {
 		leader, next, _ := w.awaitRoles()
 		leader.disk.SetSyncTime(1500 * time.Millisecond)
-		defer leader.disk.SetSyncTime(w.plan.sync)
+		defer leader.disk.SetSyncTime(w.plan.syncTime)
 		w.sendIncrement(leader)
 		p := w.process(leader)
 		w.procs.Go(func() { _ = p.r.Transfer(context.Background(), next.name) })
@@ -99,7 +99,7 @@ func TestFollowerWithSlowDiskKeepsUp(t *testing.T) {
 	runScenario(t, 1, calmPlan(), func(w *world) {
 		leader, slow, _ := w.awaitRoles()
 		slow.disk.SetSyncTime(time.Second)
-		defer slow.disk.SetSyncTime(w.plan.sync)
+		defer slow.disk.SetSyncTime(w.plan.syncTime)
 		longest := w.writeFor(leader, 5*time.Second, 0)
 		written := w.process(leader).r.Status().LastIndex
 		longest = max(longest, w.writeFor(leader, 5*time.Second, 0))

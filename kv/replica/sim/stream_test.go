@@ -14,7 +14,7 @@ import (
 // add appends a unique value to a stream.
 func (c *client) add(p *process) {
 	key, v := c.key("s"), c.value()
-	done := c.w.hist.begin(op{kind: opAdd, key: key, arg: v, at: p})
+	done := c.w.hist.begin(op{kind: opStreamAdd, key: key, arg: v, process: p})
 	replies, o := c.send(p, command("XADD", key, "*", "v", v))
 	done(o, firstReply(replies))
 }
@@ -22,7 +22,7 @@ func (c *client) add(p *process) {
 // consume reads an entry of a stream as a consumer of its group, and usually acknowledges it.
 func (c *client) consume(p *process) {
 	key := c.key("s")
-	done := c.w.hist.begin(op{kind: opRead, key: key, at: p})
+	done := c.w.hist.begin(op{kind: opStreamRead, key: key, process: p})
 	replies, o := c.send(p, command("XREADGROUP", "GROUP", "g", "c"+strconv.Itoa(c.id), "COUNT", "1", "STREAMS", key, ">"))
 	done(o, firstReply(replies))
 	if strings.HasPrefix(firstReply(replies), "-NOGROUP") {
@@ -33,7 +33,7 @@ func (c *client) consume(p *process) {
 	if id == (entryID{}) || c.rng.IntN(4) == 0 {
 		return
 	}
-	done = c.w.hist.begin(op{kind: opAck, key: key, arg: id.String(), at: p})
+	done = c.w.hist.begin(op{kind: opStreamAck, key: key, arg: id.String(), process: p})
 	replies, o = c.send(p, command("XACK", key, "g", id.String()))
 	done(o, firstReply(replies))
 }
@@ -60,14 +60,15 @@ func parseID(s string) (id entryID) {
 // is none.
 func deliveredEntry(reply string) (id entryID, value string) {
 	lines := strings.Split(reply, "\r\n")
+	// In the reply, line 7 is the ID of the entry and line 12 is its value.
 	if len(lines) < 13 {
 		return id, ""
 	}
 	return parseID(lines[7]), lines[12]
 }
 
-// streamEnd is the state of a stream after the last operation.
-type streamEnd struct {
+// finalStream is the state of a stream after the last operation.
+type finalStream struct {
 	entries map[entryID]string
 	pending map[entryID]bool // delivered and not acknowledged
 }
@@ -79,7 +80,7 @@ func (w *world) drainStream(n *node, key string) bool {
 		return false
 	}
 	for {
-		done := w.hist.begin(op{kind: opRead, key: key, at: p})
+		done := w.hist.begin(op{kind: opStreamRead, key: key, process: p})
 		replies, err, ok := p.do(oneCommand("XREADGROUP", "GROUP", "g", "last", "COUNT", "1", "STREAMS", key, ">"), 5*time.Second)
 		o := outcomeOf(err, ok)
 		done(o, firstReply(replies))
@@ -96,7 +97,7 @@ func (w *world) drainStream(n *node, key string) bool {
 	if outcomeOf(err, ok) != replied {
 		return false
 	}
-	end := streamEnd{map[entryID]string{}, map[entryID]bool{}}
+	end := finalStream{map[entryID]string{}, map[entryID]bool{}}
 	lines := strings.Split(replies[0], "\r\n")
 	for i := 1; i+7 < len(lines); i += 8 { // *2 $ ID *2 $1 v $ VALUE
 		end.entries[parseID(lines[i+2])] = lines[i+7]
@@ -115,7 +116,7 @@ func (w *world) drainStream(n *node, key string) bool {
 func (w *world) checkStreams() {
 	byKey := map[string][]*op{}
 	for _, o := range w.hist.all() {
-		if o.kind == opAdd || o.kind == opRead || o.kind == opAck {
+		if o.kind == opStreamAdd || o.kind == opStreamRead || o.kind == opStreamAck {
 			byKey[o.key] = append(byKey[o.key], o)
 		}
 	}
@@ -140,29 +141,29 @@ type entryOp struct {
 // check returns a contradiction between ops and the final state, or "". Each added entry must exist
 // and must have been delivered to one consumer, in order. An acknowledged entry must not be
 // pending.
-func (e *streamEnd) check(ops []*op) string {
+func (e *finalStream) check(ops []*op) string {
 	var adds, reads []entryOp
-	refusedAdds, acked, tried := map[string]bool{}, map[entryID]bool{}, map[entryID]bool{}
+	refusedAdds, acked, ackSent := map[string]bool{}, map[entryID]bool{}, map[entryID]bool{}
 	for _, o := range ops {
 		switch {
-		case o.kind == opAdd && o.outcome == refused:
+		case o.kind == opStreamAdd && o.outcome == refused:
 			refusedAdds[o.arg] = true
-		case o.kind == opAdd && o.outcome == replied:
+		case o.kind == opStreamAdd && o.outcome == replied:
 			id := parseID(bulkText(o.reply))
 			if e.entries[id] != o.arg {
 				return "the entry " + id.String() + " of " + o.arg + " is lost"
 			}
 			adds = append(adds, entryOp{id, o})
-		case o.kind == opRead && o.outcome == replied:
+		case o.kind == opStreamRead && o.outcome == replied:
 			if id, v := deliveredEntry(o.reply); id != (entryID{}) {
 				if e.entries[id] != v {
 					return "the entry " + id.String() + " was delivered with " + v
 				}
 				reads = append(reads, entryOp{id, o})
 			}
-		case o.kind == opAck && o.outcome != refused:
+		case o.kind == opStreamAck && o.outcome != refused:
 			id := parseID(o.arg)
-			tried[id] = true
+			ackSent[id] = true
 			acked[id] = acked[id] || (o.outcome == replied && o.reply == ":1\r\n")
 		}
 	}
@@ -173,13 +174,13 @@ func (e *streamEnd) check(ops []*op) string {
 	}
 	for what, list := range map[string][]entryOp{"added": adds, "delivered": reads} {
 		if why := checkOrder(list); why != "" {
-			return why + " " + what
+			return "among the " + what + " entries, " + why
 		}
 	}
 	known := map[entryID]bool{}
 	for _, r := range reads {
 		known[r.id] = true
-		if !e.pending[r.id] && !tried[r.id] {
+		if !e.pending[r.id] && !ackSent[r.id] {
 			return "the entry " + r.id.String() + " was delivered and not acknowledged, and is not pending"
 		}
 	}
@@ -201,10 +202,10 @@ func checkOrder(list []entryOp) string {
 	var latest entryOp // among the smaller IDs, the operation that began last
 	for i, t := range list {
 		if i > 0 && t.id == list[i-1].id {
-			return "the entry " + t.id.String() + " was twice"
+			return "the entry " + t.id.String() + " occurs twice"
 		}
 		if latest.op != nil && t.end < latest.call {
-			return "the entry " + latest.id.String() + " was after " + t.id.String()
+			return "the entry " + latest.id.String() + " came after " + t.id.String()
 		}
 		if latest.op == nil || t.call > latest.call {
 			latest = t
@@ -216,22 +217,22 @@ func checkOrder(list []entryOp) string {
 // TestStreamHistory tests the checker itself.
 func TestStreamHistory(t *testing.T) {
 	add := func(v, id string, call, end int64) *op {
-		return &op{kind: opAdd, arg: v, reply: "$3\r\n" + id + "\r\n", call: call, end: end}
+		return &op{kind: opStreamAdd, arg: v, reply: "$3\r\n" + id + "\r\n", call: call, end: end}
 	}
 	read := func(v, id string, call, end int64) *op {
-		return &op{kind: opRead, reply: "*1\r\n*2\r\n$2\r\ns0\r\n*1\r\n*2\r\n$3\r\n" + id + "\r\n*2\r\n$1\r\nv\r\n$1\r\n" + v + "\r\n", call: call, end: end}
+		return &op{kind: opStreamRead, reply: "*1\r\n*2\r\n$2\r\ns0\r\n*1\r\n*2\r\n$3\r\n" + id + "\r\n*2\r\n$1\r\nv\r\n$1\r\n" + v + "\r\n", call: call, end: end}
 	}
-	ack := func(id string, o outcome) *op { return &op{kind: opAck, arg: id, reply: ":1\r\n", outcome: o} }
-	both := streamEnd{map[entryID]string{{1, 0}: "a", {2, 0}: "b"}, map[entryID]bool{{2, 0}: true}}
+	ack := func(id string, o outcome) *op { return &op{kind: opStreamAck, arg: id, reply: ":1\r\n", outcome: o} }
+	both := finalStream{map[entryID]string{{1, 0}: "a", {2, 0}: "b"}, map[entryID]bool{{2, 0}: true}}
 	good := []*op{add("a", "1-0", 1, 2), add("b", "2-0", 3, 4), read("a", "1-0", 5, 6), ack("1-0", replied), read("b", "2-0", 7, 8)}
 	for name, c := range map[string]struct {
 		ops []*op
 		ok  bool
 	}{
-		"all well":              {good, true},
+		"consistent":            {good, true},
 		"unknown delivery":      {good[:4], true},
 		"lost":                  {append(slices.Clone(good), add("c", "3-0", 9, 10)), false},
-		"refused and there":     {[]*op{{kind: opAdd, arg: "a", outcome: refused}, good[2], good[3]}, false},
+		"refused and there":     {[]*op{{kind: opStreamAdd, arg: "a", outcome: refused}, good[2], good[3]}, false},
 		"added out of order":    {[]*op{add("a", "1-0", 5, 6), add("b", "2-0", 3, 4), good[2], good[3]}, false},
 		"delivered twice":       {append(slices.Clone(good), read("b", "2-0", 9, 10)), false},
 		"delivered to nobody":   {good[:2], false},

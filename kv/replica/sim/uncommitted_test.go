@@ -15,7 +15,7 @@ func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
 		t.Skip("simulates minutes")
 	}
 	p := calmPlan()
-	p.clients, p.election, p.commit = 0, 2*time.Second, time.Second
+	p.clients, p.electionTimeout, p.commitTimeout = 0, 2*time.Second, time.Second
 	runScenario(t, 1, p, func(w *world) {
 		former, next, _ := w.awaitRoles()
 		for range 100 {
@@ -24,7 +24,7 @@ func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
 		w.isolateOnly(former)
 		w.sendIncrement(former)
 		former.disk.SetFree(0)
-		time.Sleep(10 * w.plan.election)
+		time.Sleep(10 * w.plan.electionTimeout)
 		w.sendIncrement(next)
 		w.isolateOnly()
 		time.Sleep(12 * time.Minute)

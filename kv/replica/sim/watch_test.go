@@ -60,7 +60,7 @@ func (o *observedFSM) Apply(l *raft.Log) any {
 	}
 	o.v.checkEntry(o.p, l, entry.Version)
 	previous, _ := o.Applied()
-	// Raft's own entries, at whose indexes no node may apply a command
+	// The skipped indexes hold Raft's own entries. No node may apply a command at these indexes.
 	for index := previous + 1; index < l.Index; index++ {
 		o.v.checkEntry(o.p, &raft.Log{Index: index}, 0)
 	}
@@ -92,6 +92,7 @@ func (o *observedFSM) Restore(rc io.ReadCloser) error {
 	return err
 }
 
+// checkEntry compares an entry with the entry that other nodes applied at the same index.
 func (v *watcher) checkEntry(p *process, l *raft.Log, level uint8) {
 	r := appliedEntry{term: l.Term, sum: xxhash.Sum64(l.Data), by: p.node.name}
 	v.mu.Lock()
@@ -103,7 +104,7 @@ func (v *watcher) checkEntry(p *process, l *raft.Log, level uint8) {
 		return
 	}
 	if was.term != r.term || was.sum != r.sum {
-		v.w.fail("entry %d is of term %d on %s, and another one of term %d on %s", l.Index, r.term, r.by, was.term, was.by)
+		v.w.fail("entry %d differs between nodes: term %d on %s, term %d on %s", l.Index, r.term, r.by, was.term, was.by)
 	}
 }
 
@@ -118,6 +119,6 @@ func (v *watcher) checkDigest(p *process, index uint64) {
 		return
 	}
 	if was != digest {
-		v.w.fail("%s holds other data than another node after entry %d", p.node.name, index)
+		v.w.fail("%s has different data from another node after entry %d", p.node.name, index)
 	}
 }

@@ -22,25 +22,25 @@ import (
 
 // plan is everything that a seed decides in advance.
 type plan struct {
-	nodes, spare  int // nodes that form the cluster, and nodes that join later
-	clients       int
-	length        time.Duration // how long faults are injected
-	kind          string        // the kind of log store
-	election      time.Duration
-	commit        time.Duration
-	stale         time.Duration
-	diskSlow      time.Duration
-	diskStall     time.Duration
-	lease         bool
-	snapshotBytes int64
-	trailing      uint64
-	base, jitter  time.Duration // network latency
-	sync, slow    time.Duration // normal and occasional slow sync time of the disks
-	skew          time.Duration // maximum offset of a clock
-	faults        []fault
-	pace          time.Duration   // mean time between faults
-	script        func(*world)    // if set, runs instead of random faults
-	quiet         []time.Duration // the quiet phases of a long plan; nil for other plans
+	nodes, spare           int // nodes that form the cluster, and nodes that join later
+	clients                int
+	length                 time.Duration // how long faults are injected
+	logStore               string        // the kind of log store
+	electionTimeout        time.Duration
+	commitTimeout          time.Duration
+	staleBound             time.Duration
+	diskSlow               time.Duration
+	diskStall              time.Duration
+	leaseReads             bool
+	snapshotBytes          int64
+	minTrailing            uint64
+	latency, jitter        time.Duration // network latency
+	syncTime, slowSyncTime time.Duration // normal and occasional slow sync time of the disks
+	skew                   time.Duration // maximum offset of a clock
+	faults                 []fault
+	pace                   time.Duration   // mean time between faults
+	script                 func(*world)    // if set, runs instead of random faults
+	quiet                  []time.Duration // the quiet phases of a long plan; nil for other plans
 }
 
 // pick returns one of list.
@@ -49,18 +49,18 @@ func pick[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))]
 func makePlan(rng *rand.Rand) plan {
 	p := plan{
 		nodes: pick(rng, 3, 3, 3, 3, 3, 3, 5, 1), clients: 4 + rng.IntN(5),
-		length: time.Duration(2500+rng.IntN(3000)) * time.Millisecond,
-		kind:   pick(rng, logstore.WAL, logstore.WAL, logstore.Bolt),
+		length:   time.Duration(2500+rng.IntN(3000)) * time.Millisecond,
+		logStore: pick(rng, logstore.WAL, logstore.WAL, logstore.Bolt),
 
-		election: pick[time.Duration](rng, 100, 150, 150, 300) * time.Millisecond,
-		commit:   pick[time.Duration](rng, 10, 20, 50) * time.Millisecond,
-		stale:    pick[time.Duration](rng, 400, 700, 1500) * time.Millisecond,
-		diskSlow: pick[time.Duration](rng, 300, 600, 1000) * time.Millisecond, diskStall: pick[time.Duration](rng, 1500, 3000) * time.Millisecond,
-		lease:         rng.IntN(4) == 0,
+		electionTimeout: pick[time.Duration](rng, 100, 150, 150, 300) * time.Millisecond,
+		commitTimeout:   pick[time.Duration](rng, 10, 20, 50) * time.Millisecond,
+		staleBound:      pick[time.Duration](rng, 400, 700, 1500) * time.Millisecond,
+		diskSlow:        pick[time.Duration](rng, 300, 600, 1000) * time.Millisecond, diskStall: pick[time.Duration](rng, 1500, 3000) * time.Millisecond,
+		leaseReads:    rng.IntN(4) == 0,
 		snapshotBytes: pick(rng, int64(2<<10), 8<<10, 64<<10, 1<<30),
-		trailing:      pick(rng, uint64(1), 8, 64, 1024),
-		base:          pick[time.Duration](rng, 0, 100, 500, 3000) * time.Microsecond, jitter: pick[time.Duration](rng, 50, 500, 5000) * time.Microsecond,
-		sync: pick[time.Duration](rng, 0, 200, 1000, 4000) * time.Microsecond, slow: pick[time.Duration](rng, 0, 0, 20, 200) * time.Millisecond,
+		minTrailing:   pick(rng, uint64(1), 8, 64, 1024),
+		latency:       pick[time.Duration](rng, 0, 100, 500, 3000) * time.Microsecond, jitter: pick[time.Duration](rng, 50, 500, 5000) * time.Microsecond,
+		syncTime: pick[time.Duration](rng, 0, 200, 1000, 4000) * time.Microsecond, slowSyncTime: pick[time.Duration](rng, 0, 0, 20, 200) * time.Millisecond,
 		skew: pick[time.Duration](rng, 0, 0, 100, 5000) * time.Millisecond,
 		pace: pick[time.Duration](rng, 100, 300, 700) * time.Millisecond,
 	}
@@ -83,26 +83,28 @@ type world struct {
 	log   *slog.Logger // nil unless PINGD_TEST_LOG is set
 	start time.Time
 
-	mu           sync.Mutex // guards nodes, their processes, and the state of the nemesis
-	nodes        []*node
+	mu    sync.Mutex // guards nodes, their processes, and the state of the nemesis
+	nodes []*node
+	// shutdown has begun
 	ending       bool
 	procs        sync.WaitGroup      // processes, and calls to them
 	incomplete   *node               // may lack acknowledged writes, so no other node may lose its disk
 	removing     bool                // a member is being removed
 	healthySince time.Time           // when the cluster became healthy
-	down         map[*node]time.Time // nodes that stay down until a time
+	downUntil    map[*node]time.Time // nodes that stay down until a time
 	calmUntil    time.Time           // no new fault begins before this time
 	longFaults   []*longFault        // the active long faults
 	quietUntil   time.Time           // the end of the last quiet phase
-	healed       time.Time
-	finals       map[string]int // final values of the counters
-	streams      map[string]streamEnd
+	// when heal ended all faults
+	healedAt time.Time
+	finals   map[string]int // final values of the counters
+	streams  map[string]finalStream
 
 	machinesMu sync.Mutex // guards the port and the clock skew of every node
 
 	eventsMu sync.Mutex // guards the fields below
 	events   []string
-	failed   []string
+	failures []string
 
 	clock atomic.Int64 // counts calls and returns of operations: logical time
 }
@@ -110,7 +112,7 @@ type world struct {
 // randomStream returns a source of random numbers for one part of the world, independent of
 // the others.
 func randomStream(seed uint64, part string, i int) *rand.Rand {
-	h := uint64(14695981039346656037)
+	h := uint64(14695981039346656037) // FNV-1a
 	for _, c := range []byte(part) {
 		h = (h ^ uint64(c)) * 1099511628211
 	}
@@ -118,22 +120,22 @@ func randomStream(seed uint64, part string, i int) *rand.Rand {
 }
 
 func newWorld(seed uint64, p plan) *world {
-	w := &world{seed: seed, plan: p, start: time.Now(), down: map[*node]time.Time{}, streams: map[string]streamEnd{}}
+	w := &world{seed: seed, plan: p, start: time.Now(), downUntil: map[*node]time.Time{}, streams: map[string]finalStream{}}
 	if os.Getenv("PINGD_TEST_LOG") != "" {
 		w.log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	w.net = simnet.New(simnet.Config{Rand: randomStream(seed, "network", 0), Latency: w.plan.base, Jitter: w.plan.jitter})
+	w.net = simnet.New(simnet.Config{Rand: randomStream(seed, "network", 0), Latency: w.plan.latency, Jitter: w.plan.jitter})
 	w.watch, w.hist = newWatcher(w), &history{w: w}
 	for i := range w.plan.nodes + w.plan.spare {
 		n := &node{w: w, name: fmt.Sprintf("n%d", i+1), port: 1}
 		n.host = n.name
-		n.disk = newDisk(w.plan.kind, simdisk.Config{Rand: randomStream(seed, "disk", i), SyncTime: w.plan.sync, SlowSyncTime: w.plan.slow})
+		n.disk = newDisk(w.plan.logStore, simdisk.Config{Rand: randomStream(seed, "disk", i), SyncTime: w.plan.syncTime, SlowSyncTime: w.plan.slowSyncTime})
 		if w.plan.skew > 0 {
 			n.skew = time.Duration(randomStream(seed, "skew", i).Int64N(int64(2*w.plan.skew))) - w.plan.skew
 		}
 		w.nodes = append(w.nodes, n)
 		if i >= w.plan.nodes {
-			w.down[n] = w.start.Add(w.plan.length / 3) // it joins later
+			w.downUntil[n] = w.start.Add(w.plan.length / 3) // it joins later
 		}
 	}
 	return w
@@ -188,8 +190,8 @@ func (w *world) fail(format string, args ...any) {
 	w.trace("FAILURE: %s", text)
 	w.eventsMu.Lock()
 	defer w.eventsMu.Unlock()
-	if len(w.failed) < 20 {
-		w.failed = append(w.failed, text)
+	if len(w.failures) < 20 {
+		w.failures = append(w.failures, text)
 	}
 }
 
@@ -215,7 +217,7 @@ func (w *world) restartNodes(ctx context.Context) {
 	for testkit.Sleep(ctx, w.nextPause(20*time.Millisecond, quietRestart)) {
 		w.locked(func() {
 			for _, n := range w.nodes {
-				if n.proc == nil && !n.absent && time.Now().After(w.down[n]) {
+				if n.proc == nil && !n.absent && time.Now().After(w.downUntil[n]) {
 					if n.removed {
 						n.removed = false
 						n.disk.wipe()
@@ -239,6 +241,7 @@ func (w *world) checkComplete() {
 	}
 }
 
+// healthyFor is how long the cluster must be healthy before a node counts as complete again.
 const healthyFor = 400 * time.Millisecond
 
 // run runs the simulation. It must be called in a synctest bubble.
@@ -251,9 +254,9 @@ func (w *world) run() {
 	})
 	clientsCtx, stopClients := context.WithCancel(context.Background())
 	faultsCtx, stopFaults := context.WithCancel(context.Background())
-	keeperCtx, stopKeeper := context.WithCancel(context.Background())
-	var clients, nemesis, keeper sync.WaitGroup
-	keeper.Go(func() { w.restartNodes(keeperCtx) })
+	restartCtx, stopRestarts := context.WithCancel(context.Background())
+	var clients, nemesis, restarter sync.WaitGroup
+	restarter.Go(func() { w.restartNodes(restartCtx) })
 	for i := range w.plan.clients {
 		c := &client{w: w, id: i, rng: randomStream(w.seed, "client", i)}
 		clients.Go(func() { c.run(clientsCtx) })
@@ -273,12 +276,12 @@ func (w *world) run() {
 	stopClients()
 	clients.Wait()
 	w.readFinalState()
-	stopKeeper()
-	keeper.Wait()
+	stopRestarts()
+	restarter.Wait()
 	w.shutdown()
 }
 
-func (p plan) has(name string) bool {
+func (p plan) hasFault(name string) bool {
 	return slices.ContainsFunc(p.faults, func(f fault) bool { return f.name == name })
 }
 
@@ -291,8 +294,8 @@ func (p plan) String() string {
 		names = append(names, fmt.Sprint("long faults with quiet phases of ", p.quiet))
 	}
 	return fmt.Sprintf("%d+%d nodes, %d clients, log %s, election %s, commit %s, stale %s, disk slow %s stall %s, lease %t, snapshot %d trailing %d, network %s+%s, sync %s..%s, skew %s, a fault each %s of: %s",
-		p.nodes, p.spare, p.clients, p.kind, p.election, p.commit, p.stale, p.diskSlow, p.diskStall, p.lease, p.snapshotBytes, p.trailing,
-		p.base, p.jitter, p.sync, p.slow, p.skew, p.pace, strings.Join(names, ", "))
+		p.nodes, p.spare, p.clients, p.logStore, p.electionTimeout, p.commitTimeout, p.staleBound, p.diskSlow, p.diskStall, p.leaseReads, p.snapshotBytes, p.minTrailing,
+		p.latency, p.jitter, p.syncTime, p.slowSyncTime, p.skew, p.pace, strings.Join(names, ", "))
 }
 
 // shutdown stops all nodes, and waits for the goroutines of dead processes.
@@ -306,12 +309,12 @@ func (w *world) shutdown() {
 	w.procs.Wait()
 }
 
-// report fails t if there was a failure. again is the command that repeats the run.
-func (w *world) report(t *testing.T, again string) {
+// report fails t if there was a failure. rerunCommand is the command that repeats the run.
+func (w *world) report(t *testing.T, rerunCommand string) {
 	t.Helper()
-	if len(w.failed) == 0 {
+	if len(w.failures) == 0 {
 		return
 	}
 	t.Errorf("seed %d: %s\n%s\nrun it again: %s\nwhat happened here:\n%s",
-		w.seed, w.plan, strings.Join(w.failed, "\n"), again, strings.Join(w.events, "\n"))
+		w.seed, w.plan, strings.Join(w.failures, "\n"), rerunCommand, strings.Join(w.events, "\n"))
 }

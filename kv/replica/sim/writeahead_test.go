@@ -10,16 +10,16 @@ import (
 // lose such an entry at the worst moment.
 func TestLeaderLosesWhatItSent(t *testing.T) {
 	for name, script := range map[string]func(*world){
-		"one follower has it":          loseEntryInPowerCut,
-		"its disk fails before":        loseEntryInFailedWrite,
-		"it confirms it as a follower": loseConfirmedEntry,
-		"it is a change of members":    loseChangeOfMembers,
-		"a follower was to have it":    loseEntryOfFollower,
+		"only one follower has the entry":                 loseEntryInPowerCut,
+		"the leader's write fails first":                  loseEntryInFailedWrite,
+		"the leader acknowledges the entry as a follower": loseConfirmedEntry,
+		"the entry is a change of members":                loseChangeOfMembers,
+		"a follower loses the entry":                      loseEntryOfFollower,
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := uint64(1); seed <= 2; seed++ { // these seeds cover both kinds of log store
 				p := healthyPlan(seed)
-				p.commit = 10 * time.Millisecond
+				p.commitTimeout = 10 * time.Millisecond
 				runScenario(t, seed, p, script)
 			}
 		})
@@ -30,8 +30,8 @@ func TestLeaderLosesWhatItSent(t *testing.T) {
 func healthyPlan(seed uint64) plan {
 	p := makePlan(randomStream(seed, "plan", 0))
 	p.nodes, p.spare, p.clients, p.length, p.faults = 3, 0, 3, time.Millisecond, nil
-	p.election, p.diskSlow, p.diskStall = 150*time.Millisecond, 5*time.Second, 20*time.Second
-	p.base, p.jitter, p.sync, p.slow, p.skew = 100*time.Microsecond, 50*time.Microsecond, time.Millisecond, 0, 0
+	p.electionTimeout, p.diskSlow, p.diskStall = 150*time.Millisecond, 5*time.Second, 20*time.Second
+	p.latency, p.jitter, p.syncTime, p.slowSyncTime, p.skew = 100*time.Microsecond, 50*time.Microsecond, time.Millisecond, 0, 0
 	return p
 }
 
@@ -71,7 +71,7 @@ func (w *world) isolateOnly(list ...*node) {
 func (w *world) powerCycle(n, other, isolated *node) {
 	w.isolateOnly(other, isolated) // nothing that n has sent may still arrive
 	w.locked(func() {
-		w.down[n] = time.Now().Add(20 * time.Millisecond)
+		w.downUntil[n] = time.Now().Add(20 * time.Millisecond)
 		if n.proc != nil {
 			n.proc.cutPower("power cut")
 		}
@@ -97,9 +97,9 @@ func loseEntryInFailedWrite(w *world) { loseSentEntry(w, true) }
 // loseSentEntry makes the leader lose an entry that one follower has, in a power cut. If fails is
 // set, the write of the entry fails first. The follower must not have applied the entry.
 func loseSentEntry(w *world, fails bool) {
-	leader, has, lacks := w.awaitRoles()
+	leader, holder, lagging := w.awaitRoles()
 	leader.disk.freezeLog()
-	w.isolateOnly(lacks)
+	w.isolateOnly(lagging)
 	w.sendIncrement(leader)
 	time.Sleep(50 * time.Millisecond) // the leader sends its commit index
 	if fails {
@@ -107,10 +107,10 @@ func loseSentEntry(w *world, fails bool) {
 		leader.disk.Thaw()
 		time.Sleep(50 * time.Millisecond)
 	}
-	if applied := w.process(has).r.Status().Applied; !leader.disk.has(applied) {
-		w.fail("%s has applied entry %d, which is not on the disk of leader %s", has.name, applied, leader.name)
+	if applied := w.process(holder).r.Status().Applied; !leader.disk.has(applied) {
+		w.fail("%s has applied entry %d, which is not on the disk of leader %s", holder.name, applied, leader.name)
 	}
-	w.powerCycle(leader, lacks, has)
+	w.powerCycle(leader, lagging, holder)
 }
 
 // loseConfirmedEntry checks that a former leader does not acknowledge to the next leader an entry
@@ -140,17 +140,17 @@ func loseConfirmedEntry(w *world) {
 
 // loseEntryOfFollower checks that a follower acknowledges only entries that are on its disk.
 func loseEntryOfFollower(w *world) {
-	leader, loses, lacks := w.awaitRoles()
-	loses.disk.freezeLog()
-	w.isolateOnly(lacks)
+	leader, loser, lagging := w.awaitRoles()
+	loser.disk.freezeLog()
+	w.isolateOnly(lagging)
 	w.sendIncrement(leader)
-	w.powerCycle(loses, lacks, leader)
+	w.powerCycle(loser, lagging, leader)
 }
 
 // loseChangeOfMembers checks that no node acts on a configuration change that the leader may still
 // lose. A second change could follow, and then two disjoint majorities could commit.
 func loseChangeOfMembers(w *world) {
-	leader, has, removed := w.awaitRoles()
+	leader, other, removed := w.awaitRoles()
 	leader.disk.freezeLog()
 	p := w.process(leader)
 	w.procs.Go(func() {
@@ -159,10 +159,10 @@ func loseChangeOfMembers(w *world) {
 		w.trace("remove %s: %v", removed.name, p.r.Remove(ctx, removed.name))
 	})
 	time.Sleep(100 * time.Millisecond)
-	for _, n := range []*node{leader, has} {
+	for _, n := range []*node{leader, other} {
 		if voters := w.process(n).r.Status().Voters; voters != 3 {
 			w.fail("%s acts on a change to %d voters that is not on the leader's disk", n.name, voters)
 		}
 	}
-	w.powerCycle(leader, removed, has)
+	w.powerCycle(leader, removed, other)
 }
