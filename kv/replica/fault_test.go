@@ -18,12 +18,10 @@ import (
 
 // load sends INCR from many clients until it is stopped, and records the results.
 type load struct {
-	mu      sync.Mutex
-	results []int64 // the replies to acknowledged commands
-	// commands that failed with ErrUncertain
-	uncertain int
-	// commands that failed with any other error
-	notApplied int
+	mu         sync.Mutex
+	results    []int64 // the replies to acknowledged commands
+	uncertain  int     // commands that failed with ErrUncertain
+	notApplied int     // commands that failed with any other error
 	ackTimes   []time.Time
 
 	stop atomic.Bool

@@ -20,7 +20,7 @@ type testQuorum struct {
 	state leaderState
 	now   time.Duration
 	votes map[raft.ServerID]string // "yes" or "no"; otherwise no response before the round times out
-	// if it is set and returns true, it has responded, and votes is not consulted
+	// onAsk may be nil. If it returns true, it has responded, and votes is not consulted.
 	onAsk  func(vote func(bool)) (ok bool)
 	asked  atomic.Int32
 	spawns sync.WaitGroup

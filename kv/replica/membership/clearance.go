@@ -48,7 +48,7 @@ type ClearanceResponse struct {
 	Starting bool   `json:"starting,omitempty"` // the responder has not read its log yet; ask again
 	Replaced bool   `json:"replaced,omitempty"` // the log has another instance for the node; this may change
 	Runs     string `json:"runs,omitempty"`     // address of another process with the same instance
-	// if set, Term and Commit are the progress that the node's data directory has lost
+	// Term and Commit are set if the data directory is outdated. They say how far the node had got.
 	Term   uint64 `json:"term,omitempty"`
 	Commit uint64 `json:"commit,omitempty"`
 	Clock  int64  `json:"clock,omitempty"` // the responder's wall clock in Unix milliseconds

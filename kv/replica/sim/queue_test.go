@@ -113,11 +113,10 @@ func (w *world) drainList(n *node, key string) bool {
 
 // queueHistory is what happened to the elements of one list.
 type queueHistory struct {
-	pushes map[string]*op // by element
-	pops   map[string]*op
-	// pops that found the list empty
-	nulls   []*op
-	unknown int // number of pops with an unknown outcome
+	pushes  map[string]*op // by element
+	pops    map[string]*op
+	nulls   []*op // pops that found the list empty
+	unknown int   // number of pops with an unknown outcome
 }
 
 // checkQueues verifies the lists, which are empty at the end. Every element that was pushed must

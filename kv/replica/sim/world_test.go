@@ -83,10 +83,9 @@ type world struct {
 	log   *slog.Logger // nil unless PINGD_TEST_LOG is set
 	start time.Time
 
-	mu    sync.Mutex // guards nodes, their processes, and the state of the nemesis
-	nodes []*node
-	// shutdown has begun
-	ending       bool
+	mu           sync.Mutex // guards nodes, their processes, and the state of the nemesis
+	nodes        []*node
+	ending       bool                // shutdown has begun
 	procs        sync.WaitGroup      // processes, and calls to them
 	incomplete   *node               // may lack acknowledged writes, so no other node may lose its disk
 	removing     bool                // a member is being removed
@@ -95,10 +94,9 @@ type world struct {
 	calmUntil    time.Time           // no new fault begins before this time
 	longFaults   []*longFault        // the active long faults
 	quietUntil   time.Time           // the end of the last quiet phase
-	// when heal ended all faults
-	healedAt time.Time
-	finals   map[string]int // final values of the counters
-	streams  map[string]finalStream
+	healedAt     time.Time           // when heal ended all faults
+	finals       map[string]int      // final values of the counters
+	streams      map[string]finalStream
 
 	machinesMu sync.Mutex // guards the port and the clock skew of every node
 
