@@ -28,8 +28,9 @@ type accessControl struct {
 	users acl.Cache
 
 	guard *keyGuard // of the running command; nil if it may touch every key
-	// delegated is set while a function of an application's library runs. Its commands need the
-	// permissions of acl.Applications in addition to the permissions of the caller.
+	// delegated is set while a function from a library that belongs to applications runs. Its
+	// commands need the permissions of acl.Applications in addition to the permissions of the
+	// caller.
 	delegated bool
 	// refused is set when a command outside a script is refused. ONCE then leaves its token unused.
 	refused bool
@@ -37,7 +38,8 @@ type accessControl struct {
 	spare *keyGuard // reused by the next command
 }
 
-// reuse returns the state for the next Call: the caches, and nothing of a running command.
+// reuse returns the state for the next Call. It keeps the caches and drops the state of the running
+// command.
 func (a *accessControl) reuse() accessControl {
 	return accessControl{users: a.users, spare: a.spare}
 }
@@ -62,6 +64,8 @@ func (c *Call) runCommand(run func(*Call)) {
 	c.runGuarded(run)
 }
 
+// runGuarded authorizes the command and runs it under a keyGuard. A refused command gets an error
+// reply.
 func (c *Call) runGuarded(run func(*Call)) {
 	if c.Spec.Unwrap(c.Args) != nil {
 		// The inner command is checked when it runs. ONCE itself needs no permission here, because
@@ -137,7 +141,7 @@ func (g *keyGuard) require(key []byte, use spec.KeyFlags) {
 	}
 }
 
-// conceals reports whether the running command must leave a key out of a list of names.
+// conceals reports whether the running command must omit a key from a list of key names.
 func (c *Call) conceals(key []byte) bool {
 	g := c.access.guard
 	return g != nil && g.Conceals(key)

@@ -7,10 +7,11 @@ import (
 	"pingd/kv/spec"
 )
 
-// OutOfMemory is the error for a command that is refused because of the limit.
+// OutOfMemory is the error reply for a command that is refused because of the memory limit.
 const OutOfMemory = "OOM command not allowed when used memory > 'maxmemory'."
 
-// DiskPolicy says which writes the disks have space for. The reserve is available under every policy.
+// DiskPolicy says which writes the disks have space for. Under every policy, writes of system keys
+// may still use the reserve (see the type reserve).
 type DiskPolicy uint8
 
 const (
@@ -55,34 +56,34 @@ func (e *Engine) Admit(cmds []Command, level uint8) Admission {
 // A script is not refused, but runs with the knowledge that memory is full, so that it can still
 // remove data. Only before scriptLevel is a script refused if it names a command that needs memory.
 func (e *Engine) AdmitWithDisk(cmds []Command, level uint8, disk Disk) Admission {
-	g := gate{e: e, level: level, disk: disk, memoryFull: e.RefusesGrowth()}
+	g := admissionCheck{e: e, level: level, disk: disk, memoryFull: e.RefusesGrowth()}
 	if !g.memoryFull && disk.Policy == AllWrites {
 		return Admission{Cmds: cmds}
 	}
 	return g.admit(cmds, level >= BudgetLevel)
 }
 
-// gate holds the conditions of one admission.
-type gate struct {
+// admissionCheck holds the conditions under which one batch of commands is admitted.
+type admissionCheck struct {
 	e          *Engine
 	level      uint8
 	disk       Disk
 	memoryFull bool
 }
 
-// ruling is the decision about one command.
-type ruling uint8
+// decision is the outcome of admission for one command.
+type decision uint8
 
 const (
-	admitted       ruling = iota
-	admittedAsFull        // the command is wrapped in PINGD.FULL
+	admitted       decision = iota
+	admittedAsFull          // the command is wrapped in PINGD.FULL
 	lacksMemory
 	lacksDisk
 )
 
 // admit examines a pipeline or the commands of a transaction. mayPostpone is set only for a
 // pipeline, and only if the log format version supports postponed commands.
-func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
+func (g *admissionCheck) admit(cmds []Command, mayPostpone bool) Admission {
 	frees := false // an admitted command removes keys
 	a := Admission{Cmds: slices.Clone(cmds)}
 	refuse := func(c *Command, text string) {
@@ -130,8 +131,8 @@ func (g *gate) admit(cmds []Command, mayPostpone bool) Admission {
 	return a
 }
 
-// decide rules on one command. If the command uses the reserve, decide charges it.
-func (g *gate) decide(c *Command) ruling {
+// decide returns the decision for one command. If the command uses the reserve, decide charges it.
+func (g *admissionCheck) decide(c *Command) decision {
 	cmd := c.Resolve()
 	if cmd == nil || !cmd.ArityOK(len(c.Args)) || !cmd.Writes() {
 		return admitted
@@ -151,7 +152,7 @@ func (g *gate) decide(c *Command) ruling {
 }
 
 // diskAllows applies the disk policy to a write that does not use the reserve.
-func (g *gate) diskAllows(c *Command) bool {
+func (g *admissionCheck) diskAllows(c *Command) bool {
 	cmd, once := c.Resolve(), c.ResolveOnce()
 	switch {
 	case g.disk.Policy == AllWrites, cmd.Is(spec.Flushes):
@@ -161,7 +162,7 @@ func (g *gate) diskAllows(c *Command) bool {
 		// with ONCE, and their replies are no larger than what they remove.
 		inner := once.Inner.Spec
 		isPop := inner != nil && inner.Is(spec.Blocking) && inner.Writes() && !inner.Is(spec.DenyOOM)
-		return (isPop && g.disk.Policy == NoGrowth) || g.e.knowsToken(dedup.Hash(onceSpace, once.Token))
+		return (isPop && g.disk.Policy == NoGrowth) || g.e.knowsToken(dedup.Hash(onceNamespace, once.Token))
 	case g.disk.Policy == NoGrowth:
 		return !cmd.Is(spec.DenyOOM) && assignedPairs(c) == nil && !g.e.leavesReserve(c.DB, cmd, c.Args)
 	case g.disk.Policy == OnlyDeletes && cmd.Is(spec.DeletesKeys):
@@ -215,11 +216,11 @@ func (e *Engine) needsMemory(c *Command) bool {
 	}
 	if once := c.ResolveOnce(); once != nil {
 		// A call with a known token only returns the stored reply.
-		return !e.knowsToken(dedup.Hash(onceSpace, once.Token)) && e.needsMemory(&once.Inner)
+		return !e.knowsToken(dedup.Hash(onceNamespace, once.Token)) && e.needsMemory(&once.Inner)
 	}
 	if cmd == onceIncrCommand {
 		for _, token := range args[3:] {
-			if !e.knowsToken(dedup.Hash(onceIncrSpace, args[1], token)) {
+			if !e.knowsToken(dedup.Hash(onceIncrNamespace, args[1], token)) {
 				return true
 			}
 		}

@@ -54,7 +54,7 @@ func (c *Call) requireSetWork(sets []value.Value) bool {
 		}
 	}
 	n, scanned := 0, 0
-	switch name := c.Spec.Name[1:]; {
+	switch name := c.Spec.Name[1:]; { // without the leading s or z
 	case strings.HasPrefix(name, "union"):
 		for i := range sets {
 			n, scanned = n+sizes[i], scanned+weights[i]
@@ -237,15 +237,15 @@ func scanElements[V value.Value](c *Call, step func(v V, cursor uint64, count in
 }
 
 // sampleDistinct returns k distinct random elements out of n. If k is n, it returns all elements in
-// order. all lists the elements, one picks a random element, and id returns a key that identifies
-// an element.
-func sampleDistinct[T any, K int | string](c *Call, n, k int, all func() []T, one func() T, id func(T) K) []T {
+// order. all lists the elements, pickOne picks a random element, and id returns a key that
+// identifies an element.
+func sampleDistinct[T any, K int | string](c *Call, n, k int, all func() []T, pickOne func() T, id func(T) K) []T {
 	if k > n/3 {
 		list := all()
+		if k == n {
+			return list[:k]
+		}
 		for i := range k {
-			if k == n {
-				break
-			}
 			j := i + int(c.Random()%uint64(n-i))
 			list[i], list[j] = list[j], list[i]
 		}
@@ -253,7 +253,7 @@ func sampleDistinct[T any, K int | string](c *Call, n, k int, all func() []T, on
 	}
 	list, seen := make([]T, 0, k), make(map[K]bool, k)
 	for len(list) < k {
-		if element := one(); !seen[id(element)] {
+		if element := pickOne(); !seen[id(element)] {
 			seen[id(element)] = true
 			list = append(list, element)
 		}

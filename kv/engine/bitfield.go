@@ -37,7 +37,7 @@ type bitfieldOp struct {
 // cmdBitField implements BITFIELD key [GET encoding offset | [OVERFLOW WRAP|SAT|FAIL] SET encoding
 // offset value | INCRBY encoding offset increment ...].
 func cmdBitField(c *Call, readOnly bool) {
-	ops, writes, ok := parseBitfieldOps(c, readOnly)
+	ops, bitsNeeded, ok := parseBitfieldOps(c, readOnly)
 	if !ok {
 		return
 	}
@@ -46,7 +46,7 @@ func cmdBitField(c *Call, readOnly bool) {
 		return
 	}
 	c.Array(len(ops))
-	if writes == 0 {
+	if bitsNeeded == 0 {
 		for i := range ops {
 			c.Int(ops[i].get(b))
 		}
@@ -79,21 +79,21 @@ func cmdBitField(c *Call, readOnly bool) {
 	}, written...)
 }
 
-// parseBitfieldOps parses the operations of BITFIELD. writes is the length in bits that the string
-// needs for the writing operations, or 0 if there are none.
-func parseBitfieldOps(c *Call, readOnly bool) (ops []bitfieldOp, writes int64, ok bool) {
+// parseBitfieldOps parses the operations of BITFIELD. bitsNeeded is the length that the string must
+// have for the writing operations, or 0 if there are none.
+func parseBitfieldOps(c *Call, readOnly bool) (ops []bitfieldOp, bitsNeeded int64, ok bool) {
 	mode := overflowWrap
 	for i := 2; i < len(c.Args); {
-		left, arg := len(c.Args)-i-1, c.Args[i]
+		remaining, arg := len(c.Args)-i-1, c.Args[i]
 		op := bitfieldOp{overflow: mode}
 		switch {
-		case isWord(arg, "GET") && left >= 2:
+		case isWord(arg, "GET") && remaining >= 2:
 			op.kind = bitfieldGet
-		case isWord(arg, "SET") && left >= 3:
+		case isWord(arg, "SET") && remaining >= 3:
 			op.kind = bitfieldSet
-		case isWord(arg, "INCRBY") && left >= 3:
+		case isWord(arg, "INCRBY") && remaining >= 3:
 			op.kind = bitfieldIncrBy
-		case isWord(arg, "OVERFLOW") && left >= 1:
+		case isWord(arg, "OVERFLOW") && remaining >= 1:
 			switch word := c.Args[i+1]; {
 			case isWord(word, "WRAP"):
 				mode = overflowWrap
@@ -120,7 +120,7 @@ func parseBitfieldOps(c *Call, readOnly bool) (ops []bitfieldOp, writes int64, o
 		}
 		i += 3
 		if op.kind != bitfieldGet {
-			writes = max(writes, op.at+op.width)
+			bitsNeeded = max(bitsNeeded, op.at+op.width)
 			if op.operand, ok = c.ArgInt(i); !ok {
 				return nil, 0, false
 			}
@@ -128,11 +128,11 @@ func parseBitfieldOps(c *Call, readOnly bool) (ops []bitfieldOp, writes int64, o
 		}
 		ops = append(ops, op)
 	}
-	if readOnly && writes > 0 {
+	if readOnly && bitsNeeded > 0 {
 		c.Fail("ERR BITFIELD_RO only supports the GET subcommand")
 		return nil, 0, false
 	}
-	return ops, writes, true
+	return ops, bitsNeeded, true
 }
 
 // parseEncoding parses a type such as i16 or u8.
@@ -170,7 +170,7 @@ func (op *bitfieldOp) set(b []byte, n int64) {
 }
 
 // limits returns the smallest and the largest integer that the field can hold.
-func (op *bitfieldOp) limits() (least, most int64) {
+func (op *bitfieldOp) limits() (lowest, highest int64) {
 	if op.signed {
 		return math.MinInt64 >> (64 - op.width), math.MaxInt64 >> (64 - op.width)
 	}
@@ -180,16 +180,16 @@ func (op *bitfieldOp) limits() (least, most int64) {
 // result returns the integer that SET or INCRBY stores. fits is false if it overflows under
 // OVERFLOW FAIL.
 func (op *bitfieldOp) result(old int64) (n int64, fits bool) {
-	least, most := op.limits()
+	lowest, highest := op.limits()
 	n = op.operand
-	above, below := n > most, n < least
+	above, below := n > highest, n < lowest
 	if !op.signed && n < 0 { // Redis reads it as a large unsigned number
 		above, below = true, false
 	}
 	if op.kind == bitfieldIncrBy {
 		n = old + op.operand // modulo 2^64
-		above = op.operand > 0 && old > most-op.operand
-		below = op.operand < 0 && (old < least-op.operand || (op.operand == math.MinInt64 && !op.signed))
+		above = op.operand > 0 && old > highest-op.operand
+		below = op.operand < 0 && (old < lowest-op.operand || (op.operand == math.MinInt64 && !op.signed))
 	}
 	if !above && !below {
 		return n, true
@@ -197,14 +197,14 @@ func (op *bitfieldOp) result(old int64) (n int64, fits bool) {
 	switch op.overflow {
 	case overflowSaturate:
 		if above {
-			return most, true
+			return highest, true
 		}
-		return least, true
+		return lowest, true
 	case overflowFail:
 		return 0, false
 	}
 	if op.signed { // wrap around: keep the lowest bits
 		return n << (64 - op.width) >> (64 - op.width), true
 	}
-	return int64(uint64(n) & uint64(most)), true
+	return int64(uint64(n) & uint64(highest)), true
 }

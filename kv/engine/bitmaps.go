@@ -46,6 +46,8 @@ func viewBytes(c *Call, key []byte) (b []byte, ok bool) {
 	return b, true
 }
 
+// getBit returns the bit at the given offset. Bit 0 is the highest bit of the first byte, and bits
+// beyond the end of b are 0.
 func getBit(b []byte, at int64) int64 {
 	if at>>3 >= int64(len(b)) {
 		return 0
@@ -150,6 +152,7 @@ func cmdBitCount(c *Call) {
 	c.Int(countBits(b, from, to))
 }
 
+// countBits returns the number of set bits in the bit range [from, to).
 func countBits(b []byte, from, to int64) int64 {
 	n := int64(0)
 	for ; from < to && from&7 != 0; from++ {
@@ -183,7 +186,7 @@ func cmdBitPos(c *Call) {
 		return
 	}
 	if b == nil {
-		c.Int(-bit) // Redis treats a missing string as endless zeros
+		c.Int(-bit) // Redis treats a missing string as endless zeros: a 0 is at offset 0, and a 1 is not found (-1).
 		return
 	}
 	if len(c.Args) > 6 {
@@ -219,21 +222,21 @@ func findBit(b []byte, from, to, bit int64) int64 {
 
 // bitOperation is an operation of BITOP.
 type bitOperation struct {
-	join   func(a, b uint64) uint64        // folds all sources or, if first is set, all but the first
-	first  func(first, rest uint64) uint64 // if not nil, combines the first source with the folded rest
-	redis8 bool                            // introduced by Redis 8.2
+	fold      func(a, b uint64) uint64        // combines the sources; it skips the first source if withFirst is set
+	withFirst func(first, rest uint64) uint64 // if not nil, combines the first source with the result of fold
+	redis8    bool                            // introduced by Redis 8.2
 }
 
 func bitOr(a, b uint64) uint64 { return a | b }
 
 var bitOperations = map[string]bitOperation{
-	"and":   {join: func(a, b uint64) uint64 { return a & b }},
-	"or":    {join: bitOr},
-	"xor":   {join: func(a, b uint64) uint64 { return a ^ b }},
+	"and":   {fold: func(a, b uint64) uint64 { return a & b }},
+	"or":    {fold: bitOr},
+	"xor":   {fold: func(a, b uint64) uint64 { return a ^ b }},
 	"not":   {},
-	"diff":  {join: bitOr, first: func(first, rest uint64) uint64 { return first &^ rest }, redis8: true},
-	"diff1": {join: bitOr, first: func(first, rest uint64) uint64 { return rest &^ first }, redis8: true},
-	"andor": {join: bitOr, first: func(first, rest uint64) uint64 { return first & rest }, redis8: true},
+	"diff":  {fold: bitOr, withFirst: func(first, rest uint64) uint64 { return first &^ rest }, redis8: true},
+	"diff1": {fold: bitOr, withFirst: func(first, rest uint64) uint64 { return rest &^ first }, redis8: true},
+	"andor": {fold: bitOr, withFirst: func(first, rest uint64) uint64 { return first & rest }, redis8: true},
 	"one":   {redis8: true}, // the bits that are set in exactly one source
 }
 
@@ -248,7 +251,7 @@ func cmdBitOp(c *Call) {
 	case name == "not" && len(c.Args) != 4:
 		c.Fail("ERR BITOP NOT must be called with a single source key.")
 		return
-	case op.first != nil && len(c.Args) < 5:
+	case op.withFirst != nil && len(c.Args) < 5:
 		c.Fail("ERR BITOP " + strings.ToUpper(name) + " must be called with at least two source keys.")
 		return
 	}
@@ -285,7 +288,7 @@ func cmdBitOp(c *Call) {
 // apply computes the operation. size is the length of the longest source and of the result.
 func (op *bitOperation) apply(name string, sources [][]byte, size int) []byte {
 	result, rest := make([]byte, size), sources[1:]
-	if op.first != nil {
+	if op.withFirst != nil {
 		copy(result, rest[0])
 		rest = rest[1:]
 	} else {
@@ -305,11 +308,11 @@ func (op *bitOperation) apply(name string, sources [][]byte, size int) []byte {
 		combineBytes(result, several, func(a, b uint64) uint64 { return a &^ b })
 	default:
 		for _, b := range rest {
-			combineBytes(result, b, op.join)
+			combineBytes(result, b, op.fold)
 		}
 	}
-	if op.first != nil {
-		combineBytes(result, sources[0], func(rest, first uint64) uint64 { return op.first(first, rest) })
+	if op.withFirst != nil {
+		combineBytes(result, sources[0], func(rest, first uint64) uint64 { return op.withFirst(first, rest) })
 	}
 	return result
 }

@@ -111,7 +111,7 @@ type meter struct {
 	readTurn readTurn
 }
 
-// hasBudget reports whether there is a budget.
+// hasBudget reports whether the log entry or the read is limited by a Budget.
 func (m *meter) hasBudget() bool { return m.Steps > 0 }
 
 // remaining returns the part of the budget that is not used yet.
@@ -251,13 +251,13 @@ func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 	c.settleCost()
 	c.chargeReply(len(c.Out) - start)
 
-	atomic := c.Writes && c.Store.InSavepoint()
-	if c.TooLarge() && budgetLimitsReply && (atomic || !c.Writes) {
+	inSavepoint := c.Writes && c.Store.InSavepoint()
+	if c.TooLarge() && budgetLimitsReply && (inSavepoint || !c.Writes) {
 		m.exceeded = cmp.Or(m.exceeded, msgMemory)
 	}
 	switch {
 	case m.exceeded != "":
-		if atomic {
+		if inSavepoint {
 			c.rollback()
 		}
 		c.replaceReply(cmd, start)
@@ -265,7 +265,7 @@ func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 		c.Finish()
 		c.Fail(msgReplyMemory)
 	default:
-		if atomic {
+		if inSavepoint {
 			c.Store.Commit()
 		}
 		c.finishReply(out)
@@ -331,10 +331,9 @@ func (c *Call) addToEntry() {
 	m, e := &c.meter, c.meter.entry
 	e.steps += m.steps
 	e.bytes += m.bytes
-	e.full = e.full || m.exceeded != "" ||
-		e.steps >= m.Steps/entryStepsDivisor ||
-		e.bytes >= m.Bytes/entryBytesDivisor ||
-		(m.MaxMemory > 0 && e.bytes > m.room() && c.growth() > m.room())
+	usedShare := e.steps >= m.Steps/entryStepsDivisor || e.bytes >= m.Bytes/entryBytesDivisor
+	e.full = e.full || m.exceeded != "" || usedShare ||
+		(m.MaxMemory > 0 && e.bytes > m.room() && c.growth() > m.room()) // the entry has filled the store
 }
 
 // chargeCompilation charges for compiling a script or library, unless that was already charged in

@@ -34,7 +34,7 @@ type Call struct {
 	runtime    *lua.Runtime // reused from call to call; nil until a script runs
 	inScript   bool         // a script is running the command
 	inOnce     bool         // ONCE is running the command and will store its reply
-	fromSource bool         // the command was copied from the keyspace.Source
+	fromSource bool         // the command comes from the Redis server that is being copied; see cmdFollow
 	storeFull  bool         // the data is over its limit; see Engine.Admit
 	work       int          // units of work that the meter has yet to count; see requireWork
 	rights     string       // Command.Rights

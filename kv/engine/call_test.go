@@ -127,10 +127,10 @@ func TestNotify(t *testing.T) {
 // TestReplyMethods checks the exact bytes of the reply methods that Call adds to resp.Writer.
 func TestReplyMethods(t *testing.T) {
 	for want, do := range map[string]func(*Call){
-		"$20\r\n-9223372036854775808\r\n":                                  func(c *Call) { c.String(value.NewString([]byte("-9223372036854775808"))) },
-		"$3\r\n007\r\n":                                                    func(c *Call) { c.String(value.NewString([]byte("007"))) },
-		"-ERR wrong number of arguments for 'probe' command\r\n":           (*Call).WrongArity,
-		"-ERR invalid expire time in 'probe' command\r\n":                  (*Call).BadExpire,
+		"$20\r\n-9223372036854775808\r\n": func(c *Call) { c.replyString(value.NewString([]byte("-9223372036854775808"))) },
+		"$3\r\n007\r\n":                   func(c *Call) { c.replyString(value.NewString([]byte("007"))) },
+		"-ERR wrong number of arguments for 'probe' command\r\n":           (*Call).failWrongArity,
+		"-ERR invalid expire time in 'probe' command\r\n":                  (*Call).failInvalidExpiry,
 		"-ERR unknown command 'NO', with args beginning with: 'a' '' \r\n": func(c *Call) { c.Execute([][]byte{[]byte("NO"), []byte("a"), nil}) },
 	} {
 		c := newCall(spec.Write)

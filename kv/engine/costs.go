@@ -33,8 +33,8 @@ const (
 	eventBytes = 160 // the memory of a keyspace event, without its key
 )
 
-// slowArguments holds the steps per argument of the commands that need more than argumentSteps.
-var slowArguments = map[string]int{
+// slowArgumentSteps holds the steps per argument of the commands that need more than argumentSteps.
+var slowArgumentSteps = map[string]int{
 	"del": 8, "unlink": 8, "mset": 8, "msetex": 8, "msetnx": 8, "onceincr": 32,
 	"hdel": 12, "hmget": 12, "hmset": 8, "hset": 8, "hgetdel": 16, "hgetex": 32, "hsetex": 24, "hpersist": 24,
 	"hexpire": 32, "hexpireat": 32, "hpexpire": 32, "hpexpireat": 32,
@@ -75,7 +75,7 @@ var commandCosts = func() []commandCost {
 	list := make([]commandCost, spec.Len())
 	for _, cmd := range spec.All() {
 		list[cmd.Index] = commandCost{
-			argumentSteps:  max(slowArguments[cmd.Name], argumentSteps),
+			argumentSteps:  max(slowArgumentSteps[cmd.Name], argumentSteps),
 			bounded:        slices.Contains(boundedCommands, cmd.Name),
 			listsFunctions: strings.HasPrefix(cmd.Name, "function|"),
 		}

@@ -227,7 +227,7 @@ func TestEveryCommandChargesForItsWork(t *testing.T) {
 			t.Errorf("boundedCommands has the unknown command %s", name)
 		}
 	}
-	for name := range slowArguments {
+	for name := range slowArgumentSteps {
 		if spec.Named(name) == nil {
 			t.Errorf("slowArguments has the unknown command %s", name)
 		}

@@ -37,6 +37,7 @@ func (d *Digest) mixNumber(n uint32) { d.mix(binary.BigEndian.AppendUint32(nil, 
 // digestTypes are the numbers that Redis gives its types.
 var digestTypes = map[string]uint32{"string": 0, "list": 1, "set": 2, "zset": 3, "hash": 4, "stream": 6}
 
+// add adds a value. expires says whether its key has an expiry time.
 func (d *Digest) add(v value.Value, expires bool) {
 	d.mixNumber(digestTypes[v.Type().Name])
 	v.EachElement(func(a, b []byte) bool {
@@ -61,6 +62,7 @@ func (d *Digest) add(v value.Value, expires bool) {
 	}
 }
 
+// xorPair adds an ordered pair, such as a field and its value, to an unordered collection.
 func (d *Digest) xorPair(a, b []byte) {
 	var pair Digest
 	pair.mix(a)
@@ -68,6 +70,7 @@ func (d *Digest) xorPair(a, b []byte) {
 	d.xor(pair[:])
 }
 
+// digestScore formats a score as Redis does for its digest.
 func digestScore(score float64) []byte {
 	switch {
 	case math.IsInf(score, 1):
@@ -94,8 +97,8 @@ func (d *Digest) mixStreamEntry(a, b []byte) {
 // DatasetDigest accumulates the Digest of a complete dataset.
 type DatasetDigest struct {
 	Digest
-	db    uint8
-	begun bool
+	db      uint8 // the database of the latest key
+	hasKeys bool
 }
 
 // Add adds a key. Keys must arrive in the order of their databases. Add skips system keys and keys
@@ -104,9 +107,9 @@ func (d *DatasetDigest) Add(k keyspace.Stored, now int64) {
 	if keyspace.IsOwn(k.Name) || (k.ExpireAt != 0 && k.ExpireAt <= now) {
 		return
 	}
-	if !d.begun || k.DB != d.db {
+	if !d.hasKeys || k.DB != d.db {
 		d.mixNumber(uint32(k.DB))
-		d.db, d.begun = k.DB, true
+		d.db, d.hasKeys = k.DB, true
 	}
 	var key Digest
 	key.mix(k.Name)

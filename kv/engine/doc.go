@@ -30,8 +30,8 @@
 //
 // Only the leader enforces the memory limit. It writes evictions to the log as ordinary
 // transactions (Engine.Evictions), and refuses writes before they enter the log (Engine.Admit). A
-// full store still has a small reserve for pingd's system keys, such as the registrations of
-// backends.
+// full store still has a small reserve for the system keys. These are the keys that pingd itself
+// keeps in the store: the registrations of backends, and the state under /pingd/.
 //
 // # Commands
 //

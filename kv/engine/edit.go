@@ -60,6 +60,7 @@ func editOrCreate[V value.Value](c *Call, key []byte, event string, change func(
 	return true
 }
 
+// editEntry is like edit for an entry that exists and holds a value of type V.
 func editEntry[V value.Value](c *Call, ent *keyspace.Entry, key []byte, event string, change func(V) bool) {
 	c.guardChange(ent)
 	val, before := c.Store.Edit(c.DB, ent)

@@ -33,29 +33,29 @@ func (l *EncodingLimits) encodingOf(v value.Value) string {
 	return v.Encoding()
 }
 
-// packedEncodingOf is encodingOf for a hash or sorted set. count and size are this store's limits
-// for the packed form, and entries and bytes are the configured limits. large is the name of the
-// other encoding.
-func (l *EncodingLimits) packedEncodingOf(v value.Value, count, size int, entries, bytes int64, large string) string {
+// packedEncodingOf is encodingOf for a hash or sorted set. ownCount and ownSize are this store's
+// limits for the packed form, and maxEntries and maxBytes are the configured limits. large is the
+// name of the other encoding.
+func (l *EncodingLimits) packedEncodingOf(v value.Value, ownCount, ownSize int, maxEntries, maxBytes int64, large string) string {
 	n := v.Elements()
-	if int64(n) > min(entries, maxInspected) {
+	if int64(n) > min(maxEntries, maxInspected) {
 		return large
 	}
 	longest := 0
-	see := func(b []byte) { longest = max(longest, len(b)) }
+	measure := func(b []byte) { longest = max(longest, len(b)) }
 	if h, ok := v.(*value.Hash); ok {
 		h.Each(func(f value.Field) {
-			see(f.Name())
-			see(f.Value())
+			measure(f.Name())
+			measure(f.Value())
 		})
 	} else {
 		v.EachElement(func(a, _ []byte) bool {
-			see(a)
+			measure(a)
 			return true
 		})
 	}
-	shrunk := v.Encoding() == large && n <= count && longest <= size // a value that was large once stays large
-	if shrunk || int64(longest) > bytes {
+	shrunk := v.Encoding() == large && n <= ownCount && longest <= ownSize // a value that was large once stays large
+	if shrunk || int64(longest) > maxBytes {
 		return large
 	}
 	if v.Kind() == value.KindExpiringHash {

@@ -115,25 +115,25 @@ func (e *Engine) beginApply() hookVersions {
 
 // endApply unlocks the store, and calls the hooks for the changes since beginApply.
 func (e *Engine) endApply(before hookVersions) {
-	fired, sent := e.events, e.messages
+	events, messages := e.events, e.messages
 	e.messages = nil
-	now := hookVersions{e.store.Users.Version, e.store.Source.Version}
+	after := hookVersions{e.store.Users.Version, e.store.Source.Version}
 	allocated := max(e.entry.bytes, e.entry.peak)
 	e.store.Unlock()
 	defer e.collectAfter(allocated)
-	if now.users != before.users && e.onUsers != nil {
+	if after.users != before.users && e.onUsers != nil {
 		e.onUsers()
 	}
-	if now.source != before.source && e.onSource != nil {
+	if after.source != before.source && e.onSource != nil {
 		e.onSource()
 	}
-	if len(sent) > 0 {
-		e.onMessages(sent)
+	if len(messages) > 0 {
+		e.onMessages(messages)
 	}
-	if len(fired) > 0 {
-		e.onEvents(fired)
-		clear(fired)
-		e.events = fired[:0]
+	if len(events) > 0 {
+		e.onEvents(events)
+		clear(events)
+		e.events = events[:0]
 	}
 }
 
@@ -190,8 +190,9 @@ func (e *Engine) Read(now int64, cmds []Command, out *Replies) { e.read(now, cmd
 // that has expired on one node could reappear on a node whose clock is slower.
 func (e *Engine) ReadSettled(now int64, cmds []Command, out *Replies) { e.read(now, cmds, out, true) }
 
-// Overdue returns how long ago, by the wall clock now, the oldest key or field that has not been
-// removed yet expired.
+// Overdue returns how far the removal of expired keys and hash fields lags behind now, the wall
+// clock in unix milliseconds. The result is the time since the oldest of them expired, or 0 if
+// there are none.
 func (e *Engine) Overdue(now int64) time.Duration {
 	e.store.RLock()
 	defer e.store.RUnlock()
@@ -280,21 +281,21 @@ func (e *Engine) NextDue() (ms int64, ok bool) {
 // removeExpired removes a bounded number of expired keys, hash fields and tokens.
 func removeExpired(c *Call) {
 	c.Store.Tokens.Expire(c.Now, tokensPerApply)
-	budget := expirePerApply
+	remaining := expirePerApply
 	for c.DB = 0; c.DB < Databases; c.DB++ {
-		for ; budget > 0; budget-- {
+		for ; remaining > 0; remaining-- {
 			ent, ok := c.Store.NextExpiringKey(c.DB)
 			if !ok || !ent.Expired(c.Now) {
 				break
 			}
 			c.Expire(ent)
 		}
-		for budget > 0 {
+		for remaining > 0 {
 			ent, at, ok := c.Store.NextExpiringField(c.DB)
 			if !ok || at > c.Now {
 				break
 			}
-			budget -= c.expireFields(ent, budget)
+			remaining -= c.expireFields(ent, remaining)
 		}
 	}
 }

@@ -32,16 +32,16 @@ type candidate struct {
 	score int64
 }
 
-// Evictions returns the commands that make room for a log entry with more bytes of commands. It
-// returns none if there is enough room. The commands may not free enough, so call it again after
-// they were applied. now is the wall clock in unix milliseconds, and seed selects the samples.
-// Calls must not run concurrently with each other.
-func (e *Engine) Evictions(now int64, more int, seed uint64) []Command {
+// Evictions returns the commands that make room for a log entry of entrySize bytes. It returns none
+// if there is enough room. The commands may not free enough, so call it again after they were
+// applied. now is the wall clock in unix milliseconds, and seed selects the samples. Calls must not
+// run concurrently with each other.
+func (e *Engine) Evictions(now int64, entrySize int, seed uint64) []Command {
 	l := e.memory.limit.Load()
 	if l == nil || l.Bytes == 0 || !l.evicts() {
 		return nil
 	}
-	need := e.memory.used.Load() + int64(more) + min(l.Bytes/20, maxHeadroom) - l.Bytes
+	need := e.memory.used.Load() + int64(entrySize) + min(l.Bytes/20, maxHeadroom) - l.Bytes
 	if need <= 0 {
 		return nil
 	}
@@ -151,6 +151,7 @@ func (ev *evictor) sample() (db uint8, ent *keyspace.Entry) {
 	return 0, nil
 }
 
+// volatile reports whether the policy evicts only keys that have an expiry time.
 func (ev *evictor) volatile() bool { return strings.HasPrefix(ev.limit.Policy, "volatile-") }
 
 // removable reports whether a key may be removed and is not chosen yet.
@@ -162,7 +163,7 @@ func (ev *evictor) removable(db uint8, ent *keyspace.Entry) bool {
 	if ev.chosen[ent] || (ev.volatile() && ent.ExpireAt == 0) {
 		return false
 	}
-	return db != 0 || (!isState(ent.Name()) && !ev.e.isRegistration(ent.Name()))
+	return db != 0 || (!isStateKey(ent.Name()) && !ev.e.isRegistration(ent.Name()))
 }
 
 // score rates a key under the eviction policy. Keys with higher scores are evicted first.

@@ -78,7 +78,7 @@ func (c *Call) execute(cmd *spec.Command, args [][]byte) {
 	case run == nil:
 		c.Fail(resp.MsgUnknownCommand(args))
 	case !c.arityOK(cmd, args):
-		c.WrongArity()
+		c.failWrongArity()
 	case !c.Writes && cmd.Writes():
 		c.Fail(msgReadOnly)
 	case c.conflictsWithSource(cmd, args):

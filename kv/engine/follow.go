@@ -10,10 +10,11 @@ import (
 
 var followCommands = commandFuncs{"pingd.follow": cmdFollow}
 
-// These are the errors of PINGD.FOLLOW that a caller must distinguish.
+// These are the errors of PINGD.FOLLOW that a caller must distinguish. The name of the unknown
+// command follows followUnknownPrefix.
 const (
-	FollowOutdated = "OUTDATED the position of the copy has changed"
-	followUnknown  = "UNKNOWN "
+	FollowOutdated      = "OUTDATED the position of the copy has changed"
+	followUnknownPrefix = "UNKNOWN "
 )
 
 // msgFollowing is the error for client writes while the store is copying a Redis server.
@@ -40,7 +41,7 @@ func cmdFollow(c *Call) {
 		c.Fail(msgSyntax)
 		return
 	case unknown != "":
-		c.Fail(followUnknown + unknown)
+		c.Fail(followUnknownPrefix + unknown)
 		return
 	}
 	c.beginAtomic()
@@ -48,7 +49,7 @@ func cmdFollow(c *Call) {
 		c.Store.SetSource(string(args[2]))
 	}
 	start := len(c.Out)
-	failed, first := 0, ""
+	failed, firstError := 0, ""
 	c.fromSource = true
 	eachFollowedCommand(args, func(db uint8, words [][]byte) {
 		c.DB = db
@@ -56,7 +57,7 @@ func cmdFollow(c *Call) {
 		if c.Out[start] == '-' {
 			failed++
 			if failed == 1 {
-				first = string(words[0]) + ": " + string(c.Out[start+1:len(c.Out)-2])
+				firstError = string(words[0]) + ": " + string(c.Out[start+1:len(c.Out)-2])
 			}
 		}
 		c.charge((len(c.Out) - start) / copiedPerStep)
@@ -68,7 +69,7 @@ func cmdFollow(c *Call) {
 	}
 	c.Array(2)
 	c.Int(int64(failed))
-	c.BulkString(first)
+	c.BulkString(firstError)
 }
 
 // Follows reports whether PINGD.FOLLOW can run a command.

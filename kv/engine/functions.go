@@ -130,19 +130,19 @@ func cmdFunctionFlush(c *Call) {
 
 // cmdFunctionList implements FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE].
 func cmdFunctionList(c *Call) {
-	var withCode, named bool
+	var withCode, hasPattern bool
 	var pattern []byte
 	for i := 2; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
 		case !withCode && isWord(arg, "WITHCODE"):
 			withCode = true
-		case !named && isWord(arg, "LIBRARYNAME"):
+		case !hasPattern && isWord(arg, "LIBRARYNAME"):
 			i++
 			if i == len(c.Args) {
 				c.Fail("ERR library name argument was not given")
 				return
 			}
-			named, pattern = true, lowerBytes(c.Args[i])
+			hasPattern, pattern = true, lowerBytes(c.Args[i])
 		default:
 			c.Fail("ERR Unknown argument " + string(arg))
 			return
@@ -150,7 +150,7 @@ func cmdFunctionList(c *Call) {
 	}
 	start, n := len(c.Out), 0
 	for _, lib := range c.Store.Functions.All() {
-		if !named || c.matchPattern(pattern, lowerBytes([]byte(lib.Name))) {
+		if !hasPattern || c.matchPattern(pattern, lowerBytes([]byte(lib.Name))) {
 			n++
 			c.replyLibrary(lib, withCode)
 		}

@@ -5,16 +5,16 @@ import (
 	"pingd/kv/lua"
 )
 
-// A function runs with the rights of its caller, so whoever controls its code gains the rights of
-// every caller. Libraries therefore belong either to operators or to applications
+// A function runs with the rights of its caller, so anyone who controls its code gains the rights
+// of every caller. Libraries therefore belong either to operators or to applications
 // (lua.Library.Delegated):
 //
-//   - Applications cannot replace or remove a library of operators.
-//   - A function in a library of applications never has more permissions than Applications, even
-//     if an operator calls it.
+//   - Applications cannot replace or remove a library that belongs to operators.
+//   - A function in a library that belongs to applications never has more permissions than
+//     acl.Applications, even if an operator calls it.
 //
 // A library belongs to operators unless it is known that an application loaded it. Entries below
-// accessLevel, snapshots of 0.2 and Redis's formats do not record that.
+// accessLevel, snapshots of 0.2 and Redis's formats do not record who loaded a library.
 
 // cmdFunctionDelegate implements FUNCTION DELEGATE code: FUNCTION LOAD REPLACE on behalf of applications.
 func cmdFunctionDelegate(c *Call) {
@@ -36,7 +36,8 @@ func (c *Call) parseLibrary(source []byte) (*lua.Library, error) {
 	return lib, err
 }
 
-// isProtected reports whether a library, which may be nil, is out of the client's reach.
+// isProtected reports whether the client is forbidden to replace or remove a library, which may be
+// nil.
 func (c *Call) isProtected(lib *lua.Library) bool {
 	return lib != nil && !lib.Delegated && !c.actsAsOperator()
 }
@@ -46,9 +47,9 @@ func (c *Call) failProtected(lib *lua.Library) {
 		"An operator can hand it over to applications with FUNCTION DELEGATE <code>")
 }
 
-// withoutProtected returns the libraries that the client may install. It leaves out exact copies
-// of protected libraries, so that an application that loads the same code at each start keeps
-// working. It is not ok after replying that a protected library would change.
+// withoutProtected returns the libraries that the client may install. It leaves out exact copies of
+// protected libraries, so that an application that loads the same code at each start keeps working.
+// If a protected library would change, it replies with an error and ok is false.
 func (c *Call) withoutProtected(libs []*lua.Library) (allowed []*lua.Library, ok bool) {
 	for _, lib := range libs {
 		switch old := c.Store.Functions.Library(lib.Name); {

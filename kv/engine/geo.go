@@ -55,16 +55,16 @@ func cmdGeoAdd(c *Call) {
 	i := 2
 	for ; i < len(c.Args); i++ {
 		if isWord(c.Args[i], "NX") {
-			o.absent = true
+			o.onlyAbsent = true
 		} else if isWord(c.Args[i], "XX") {
-			o.present = true
+			o.onlyPresent = true
 		} else if isWord(c.Args[i], "CH") {
-			o.changed = true
+			o.countChanged = true
 		} else {
 			break
 		}
 	}
-	if rest := len(c.Args) - i; rest == 0 || rest%3 != 0 || (o.absent && o.present) {
+	if rest := len(c.Args) - i; rest == 0 || rest%3 != 0 || (o.onlyAbsent && o.onlyPresent) {
 		c.Fail(msgSyntax)
 		return
 	}
@@ -157,7 +157,7 @@ func cmdGeoDist(c *Call) {
 	c.Null()
 }
 
-// replyDistance replies with a distance.
+// replyDistance replies with a distance, rounded to four decimal places.
 func (c *Call) replyDistance(d float64) { c.Bulk(strconv.AppendFloat(nil, d, 'f', 4, 64)) }
 
 // geoSearch holds the parsed arguments of GEOSEARCH, GEORADIUS and their variants.
@@ -246,7 +246,8 @@ func cmdGeoRadius(c *Call) {
 		return
 	}
 	var s geoSearch
-	if s.centre, ok = c.argPoint(2); ok && s.parseCircle(c, 4) && s.parseOptions(c, z, 6) {
+	s.centre, ok = c.argPoint(2)
+	if ok && s.parseCircle(c, 4) && s.parseOptions(c, z, 6) {
 		s.run(c, z)
 	}
 }
@@ -263,20 +264,20 @@ func cmdGeoRadiusByMember(c *Call) {
 	}
 }
 
-// searchGeo implements GEOSEARCH key and GEOSEARCHSTORE destination key. key is the index of the
-// source key. The centre is FROMMEMBER member or FROMLONLAT longitude latitude, and the shape is
-// BYRADIUS radius unit or BYBOX width height unit. BYPOLYGON count longitude latitude [...] gives
-// both.
-func searchGeo(c *Call, key int) {
-	z, ok := view[*value.SortedSet](c, c.Args[key])
+// searchGeo implements GEOSEARCH key and GEOSEARCHSTORE destination key. keyIndex is the index of
+// the source key. The centre is FROMMEMBER member or FROMLONLAT longitude latitude, and the shape
+// is BYRADIUS radius unit or BYBOX width height unit. BYPOLYGON count longitude latitude [...]
+// gives both.
+func searchGeo(c *Call, keyIndex int) {
+	z, ok := view[*value.SortedSet](c, c.Args[keyIndex])
 	if !ok {
 		return
 	}
 	s := geoSearch{}
-	if key == 2 {
+	if keyIndex == 2 {
 		s.store = c.Args[1]
 	}
-	if !s.parseOptions(c, z, key+1) {
+	if !s.parseOptions(c, z, keyIndex+1) {
 		return
 	}
 	name := string(c.Args[0])
@@ -434,7 +435,7 @@ func (s *geoSearch) findMatches(c *Call, z *value.SortedSet) (list []geoMatch, o
 	return list, true
 }
 
-func (s *geoSearch) reply(c *Call, f *geoMatch) {
+func (s *geoSearch) reply(c *Call, match *geoMatch) {
 	options := 0
 	for _, on := range []bool{s.withDist, s.withHash, s.withCoord} {
 		if on {
@@ -444,25 +445,25 @@ func (s *geoSearch) reply(c *Call, f *geoMatch) {
 	if options > 0 {
 		c.Array(1 + options)
 	}
-	c.Bulk(f.name)
+	c.Bulk(match.name)
 	if s.withDist {
-		c.replyDistance(f.distance / s.unit)
+		c.replyDistance(match.distance / s.unit)
 	}
 	if s.withHash {
-		c.Int(int64(f.score))
+		c.Int(int64(match.score))
 	}
 	if s.withCoord {
-		c.replyPoint(pointOf(f.score))
+		c.replyPoint(pointOf(match.score))
 	}
 }
 
 func (s *geoSearch) storeMembers(c *Call, list []geoMatch) {
 	result := value.NewSortedSet()
-	for _, f := range list {
+	for _, match := range list {
 		if s.storeDistance {
-			f.score = f.distance / s.unit
+			match.score = match.distance / s.unit
 		}
-		c.setScore(result, f.name, f.score)
+		c.setScore(result, match.name, match.score)
 	}
 	event := "georadiusstore"
 	if c.Spec.Name == "geosearchstore" {

@@ -40,13 +40,13 @@ func (a *geoArea) bounds() (low, high geoPoint) {
 		width, height = a.width/2, a.height/2
 	}
 	c := a.centre
-	up := degrees(height / earthRadius)
-	widest := c.latitude + up // where the degrees of longitude are shortest
+	latitudeDelta := degrees(height / earthRadius)
+	widest := c.latitude + latitudeDelta // where the degrees of longitude are shortest
 	if c.latitude < 0 {
-		widest = c.latitude - up
+		widest = c.latitude - latitudeDelta
 	}
-	side := degrees(width / earthRadius / cosine(radians(widest)))
-	return geoPoint{c.longitude - side, c.latitude - up}, geoPoint{c.longitude + side, c.latitude + up}
+	longitudeDelta := degrees(width / earthRadius / cosine(radians(widest)))
+	return geoPoint{c.longitude - longitudeDelta, c.latitude - latitudeDelta}, geoPoint{c.longitude + longitudeDelta, c.latitude + latitudeDelta}
 }
 
 // gridSteps returns the precision of the finest grid in which a cell and its eight neighbours cover
@@ -64,9 +64,9 @@ func (a *geoArea) gridSteps() int {
 	for ; reach < half; reach *= 2 {
 		steps++
 	}
-	if north := math.Abs(a.centre.latitude); north > 80 {
+	if latitude := math.Abs(a.centre.latitude); latitude > 80 {
 		steps -= 2
-	} else if north > 66 {
+	} else if latitude > 66 {
 		steps--
 	}
 	return min(max(steps, 1), geoSteps)

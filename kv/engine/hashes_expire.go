@@ -8,20 +8,20 @@ import (
 )
 
 var hashExpireCommands = commandFuncs{
-	"hexpire":     func(c *Call) { hexpire(c, expireUnit{}) },
-	"hexpireat":   func(c *Call) { hexpire(c, expireUnit{absolute: true}) },
-	"hexpiretime": func(c *Call) { httl(c, expireUnit{absolute: true}) },
+	"hexpire":     func(c *Call) { expireHashFields(c, expireUnit{}) },
+	"hexpireat":   func(c *Call) { expireHashFields(c, expireUnit{absolute: true}) },
+	"hexpiretime": func(c *Call) { replyFieldTTLs(c, expireUnit{absolute: true}) },
 	"hgetdel":     cmdHGetDel,
 	"hgetex":      cmdHGetEx,
 	"hpersist":    cmdHPersist,
-	"hpexpire":    func(c *Call) { hexpire(c, expireUnit{millis: true}) },
-	"hpexpireat":  func(c *Call) { hexpire(c, expireUnit{millis: true, absolute: true}) },
+	"hpexpire":    func(c *Call) { expireHashFields(c, expireUnit{millis: true}) },
+	"hpexpireat":  func(c *Call) { expireHashFields(c, expireUnit{millis: true, absolute: true}) },
 	"hpexpiretime": func(c *Call) {
-		httl(c, expireUnit{millis: true, absolute: true})
+		replyFieldTTLs(c, expireUnit{millis: true, absolute: true})
 	},
-	"hpttl":  func(c *Call) { httl(c, expireUnit{millis: true}) },
+	"hpttl":  func(c *Call) { replyFieldTTLs(c, expireUnit{millis: true}) },
 	"hsetex": cmdHSetEx,
-	"httl":   func(c *Call) { httl(c, expireUnit{}) },
+	"httl":   func(c *Call) { replyFieldTTLs(c, expireUnit{}) },
 }
 
 // fieldExpiryLevel is the first log format version with expiring hash fields and HSCAN's NOVALUES.
@@ -115,7 +115,7 @@ func fieldExpiryTime(c *Call, n int64, unit expireUnit) (at int64, ok bool) {
 		limit /= 1000
 	}
 	if n > limit {
-		c.BadExpire()
+		c.failInvalidExpiry()
 		return 0, false
 	}
 	if !unit.millis {
@@ -127,9 +127,9 @@ func fieldExpiryTime(c *Call, n int64, unit expireUnit) (at int64, ok bool) {
 	return n, true
 }
 
-// hexpire implements HEXPIRE key time [NX|XX|GT|LT] FIELDS numfields field [field ...] and its
-// variants.
-func hexpire(c *Call, unit expireUnit) {
+// expireHashFields implements HEXPIRE key time [NX|XX|GT|LT] FIELDS numfields field [field ...] and
+// its variants.
+func expireHashFields(c *Call, unit expireUnit) {
 	if _, ok := view[*value.Hash](c, c.Args[1]); !ok {
 		return
 	}
@@ -192,11 +192,11 @@ next:
 
 // HEXPIRE and similar commands reply with one of these codes for each field.
 const (
-	fieldAbsent  = -2
-	fieldForever = -1 // the field has no expiry time
-	fieldRefused = 0  // the condition is not met
-	fieldExpires = 1  // the expiry time was set or, for HPERSIST, removed
-	fieldDeleted = 2  // the time has already passed
+	fieldAbsent   = -2
+	fieldNoExpiry = -1 // the field has no expiry time
+	fieldRefused  = 0  // the condition is not met
+	fieldExpires  = 1  // the expiry time was set or, for HPERSIST, removed
+	fieldDeleted  = 2  // the time has already passed
 )
 
 // expireField sets the expiry time of one field and returns the code for the reply.
@@ -215,8 +215,9 @@ func expireField(c *Call, h *value.Hash, name []byte, at int64, when expireCondi
 	return fieldExpires
 }
 
-// editFieldExpiries calls change for every field in fields, or absent if the key does not exist. It
-// records the hexpire and hdel events that the results of change call for.
+// editFieldExpiries calls change for every field in fields, or absent if the key does not exist.
+// step is as for parseFields. It records the event hexpire if change has set an expiry time, and
+// hdel if change has deleted a field.
 func editFieldExpiries(c *Call, fields [][]byte, step int, change func(h *value.Hash, i int, name []byte) (changed, deleted bool), absent func(i int)) {
 	key := c.Args[1]
 	found := false
@@ -259,9 +260,9 @@ func argFields(c *Call) ([][]byte, bool) {
 	return c.Args[4:], true
 }
 
-// httl implements HTTL key FIELDS numfields field [field ...] and its variants. Seconds are rounded
-// up.
-func httl(c *Call, unit expireUnit) {
+// replyFieldTTLs implements HTTL key FIELDS numfields field [field ...] and its variants. Seconds
+// are rounded up.
+func replyFieldTTLs(c *Call, unit expireUnit) {
 	h, ok := view[*value.Hash](c, c.Args[1])
 	if !ok {
 		return
@@ -282,7 +283,7 @@ func httl(c *Call, unit expireUnit) {
 		}
 		ms := h.Expiry(name)
 		if ms == 0 {
-			c.Int(fieldForever)
+			c.Int(fieldNoExpiry)
 			continue
 		}
 		if !unit.absolute {
@@ -316,7 +317,7 @@ func cmdHPersist(c *Call) {
 			if _, has := h.Get(name); !has {
 				c.Int(fieldAbsent)
 			} else if h.Expiry(name) == 0 {
-				c.Int(fieldForever)
+				c.Int(fieldNoExpiry)
 			} else {
 				h.Expire(name, 0)
 				changed = true
@@ -335,6 +336,8 @@ func replyFieldValues(c *Call, h *value.Hash, fields [][]byte) {
 	}
 }
 
+// replyFieldValue replies with the value of a field, or with null, and reports whether the field
+// exists. h may be nil.
 func replyFieldValue(c *Call, h *value.Hash, name []byte) (has bool) {
 	var val []byte
 	if h != nil {
@@ -461,7 +464,7 @@ func cmdHGetEx(c *Call) {
 	}
 }
 
-// applyExpiry sets the expiry time of those fields that exist. step is as for parseFields.
+// applyExpiry sets the expiry time of each listed field that exists. step is as for parseFields.
 func (o *fieldOptions) applyExpiry(c *Call, step int) {
 	editFieldExpiries(c, o.fields, step, func(h *value.Hash, _ int, name []byte) (changed, deleted bool) {
 		code := expireField(c, h, name, o.at, expireCondition{})
@@ -490,7 +493,7 @@ func cmdHSetEx(c *Call) {
 		if h != nil {
 			_, has = h.Get(o.fields[i])
 		}
-		if has == o.fnx {
+		if (o.fnx && has) || (o.fxx && !has) {
 			c.Int(0)
 			return
 		}

@@ -27,11 +27,7 @@ func cmdHGet(c *Call) {
 
 func cmdHExists(c *Call) {
 	if _, has, ok := viewField(c); ok {
-		n := int64(0)
-		if has {
-			n = 1
-		}
-		c.Int(n)
+		c.replyBool(has)
 	}
 }
 

@@ -24,7 +24,7 @@ func cmdHMSet(c *Call) {
 func hset(c *Call) (added int, ok bool) {
 	pairs := c.Args[2:]
 	if len(pairs)%2 != 0 {
-		c.WrongArity()
+		c.failWrongArity()
 		return 0, false
 	}
 	ok = editOrCreate(c, c.Args[1], "hset", func(h *value.Hash) bool {
@@ -47,28 +47,30 @@ func hset(c *Call) (added int, ok bool) {
 
 func cmdHSetNX(c *Call) {
 	added := int64(0)
-	if editOrCreate(c, c.Args[1], "hset", func(h *value.Hash) bool {
+	ok := editOrCreate(c, c.Args[1], "hset", func(h *value.Hash) bool {
 		if _, has := h.Get(c.Args[2]); has {
 			return false
 		}
 		h.Set(c.Args[2], c.Args[3])
 		added = 1
 		return true
-	}) {
+	})
+	if ok {
 		c.Int(added)
 	}
 }
 
 func cmdHDel(c *Call) {
 	n := 0
-	if edit(c, c.Args[1], "hdel", func(h *value.Hash) bool {
+	ok := edit(c, c.Args[1], "hdel", func(h *value.Hash) bool {
 		for _, field := range c.Args[2:] {
 			if h.Delete(field) {
 				n++
 			}
 		}
 		return n > 0
-	}) {
+	})
+	if ok {
 		c.Int(int64(n))
 	}
 }

@@ -189,36 +189,36 @@ func cmdPFDebug(c *Call) {
 // cmdPFSelfTest implements PFSELFTEST. It adds distinct elements to plain registers and to an
 // encoded HyperLogLog, and checks that both agree and that the estimate is close to the true count.
 func cmdPFSelfTest(c *Call) {
-	const elements, worst = 100_000, 0.05 // six times the standard error
+	const elements, maxError = 100_000, 0.05 // six times the standard error
 	if !c.requireWork(elements) {
 		return
 	}
-	sparse := hllEmpty()
+	hll := hllEmpty()
 	var r hllRegisterArray
-	next := 10
+	nextCheck := 10
 	for n := 1; n <= elements; n++ {
 		register, v := hllElement(strconv.AppendInt(nil, int64(n), 10))
 		r[register] = max(r[register], v)
-		changed, ok := hllSet(sparse, register, v, true)
+		changed, ok := hllSet(hll, register, v, true)
 		if !ok {
 			c.Fail("TESTFAILED an element could not be added")
 			return
 		}
 		if changed != nil {
-			sparse = changed
+			hll = changed
 		}
-		if n < next {
+		if n < nextCheck {
 			continue
 		}
-		next *= 10
-		var one, other hllHistogram
+		nextCheck *= 10
+		var plain, encoded hllHistogram
 		for _, v := range r {
-			one[v]++
+			plain[v]++
 		}
-		eachHLLRun(sparse, func(v uint8, n int) { other[v] += n })
-		got := one.estimate()
-		if one != other || math.Abs(float64(got-int64(n))) > max(worst*float64(n), 1) {
-			c.Fail(fmt.Sprintf("TESTFAILED %d elements are counted as %d, and as %d in the other form", n, got, other.estimate()))
+		eachHLLRun(hll, func(v uint8, n int) { encoded[v] += n })
+		got := plain.estimate()
+		if plain != encoded || math.Abs(float64(got-int64(n))) > max(maxError*float64(n), 1) {
+			c.Fail(fmt.Sprintf("TESTFAILED %d elements are counted as %d, and as %d in the other form", n, got, encoded.estimate()))
 			return
 		}
 	}

@@ -29,6 +29,7 @@ const (
 // hllRegisterArray holds the decoded registers of a HyperLogLog.
 type hllRegisterArray [hllRegisters]uint8
 
+// hllNew returns the header of a HyperLogLog with the given encoding.
 func hllNew(encoding byte) []byte {
 	return []byte{'H', 'Y', 'L', 'L', encoding, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80}
 }
@@ -104,6 +105,7 @@ func eachHLLRun(b []byte, fn func(v uint8, n int)) (ok bool) {
 	return left == 0 && len(b) == 0
 }
 
+// denseAt returns register i of a HyperLogLog in the dense encoding.
 func denseAt(b []byte, i int) uint8 {
 	at, shift := hllHeaderSize+i*6/8, i*6%8
 	v := b[at] >> shift
@@ -170,14 +172,14 @@ func hllSet(b []byte, register int, v uint8, owned bool) (changed []byte, ok boo
 	}
 	old, first := uint8(0), 0
 	w := hllRunWriter{b: append(make([]byte, 0, len(b)+8), hllNew(hllSparse)...)}
-	ok = eachHLLRun(b, func(has uint8, n int) {
+	ok = eachHLLRun(b, func(current uint8, n int) {
 		if before := register - first; before >= 0 && before < n {
-			old = has
-			w.add(has, before)
-			w.add(max(has, v), 1)
-			w.add(has, n-before-1)
+			old = current
+			w.add(current, before)
+			w.add(max(current, v), 1)
+			w.add(current, n-before-1)
 		} else {
-			w.add(has, n)
+			w.add(current, n)
 		}
 		first += n
 	})

@@ -173,8 +173,8 @@ func cmdCopy(c *Call) {
 	if old != nil {
 		c.Remove(old)
 	}
-	made := c.Create(to, ent.Val.Clone())
-	c.SetExpire(made, ent.ExpireAt)
+	copied := c.Create(to, ent.Val.Clone())
+	c.SetExpire(copied, ent.ExpireAt)
 	c.Notify(ClassGeneric, "copy_to", to)
 	c.DB = sourceDB
 	c.Int(1)

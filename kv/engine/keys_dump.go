@@ -91,7 +91,7 @@ func cmdRestore(c *Call) {
 	}
 	if ttl > 0 && !o.absolute {
 		if ttl > math.MaxInt64-c.Now {
-			c.BadExpire()
+			c.failInvalidExpiry()
 			return
 		}
 		ttl += c.Now
@@ -106,8 +106,8 @@ func cmdRestore(c *Call) {
 	}
 	ent := c.SetKey(key, val, false)
 	c.SetExpire(ent, ttl)
-	if c.usage != nil && o.used != nil {
-		o.used(c.usage, c.DB, key, c.Now)
+	if c.usage != nil && o.setUsage != nil {
+		o.setUsage(c.usage, c.DB, key, c.Now)
 	}
 	c.Notify(ClassGeneric, "restore", key)
 	c.OK()
@@ -116,7 +116,7 @@ func cmdRestore(c *Call) {
 // restoreOptions holds the options of RESTORE.
 type restoreOptions struct {
 	replace, absolute bool
-	used              func(u *usageTable, db uint8, key []byte, now int64) // applies IDLETIME or FREQ; nil without them
+	setUsage          func(u *usageTable, db uint8, key []byte, now int64) // applies IDLETIME or FREQ; nil without them
 }
 
 func parseRestoreOptions(c *Call) (o restoreOptions, ok bool) {
@@ -145,9 +145,9 @@ func parseRestoreOptions(c *Call) (o restoreOptions, ok bool) {
 				return o, false
 			}
 			if freq {
-				o.used = func(u *usageTable, db uint8, key []byte, now int64) { u.setFrequency(db, key, now, uint32(n)) }
+				o.setUsage = func(u *usageTable, db uint8, key []byte, now int64) { u.setFrequency(db, key, now, uint32(n)) }
 			} else {
-				o.used = func(u *usageTable, db uint8, key []byte, now int64) { u.setIdle(db, key, now, n) }
+				o.setUsage = func(u *usageTable, db uint8, key []byte, now int64) { u.setIdle(db, key, now, n) }
 			}
 		default:
 			c.Fail(msgSyntax)

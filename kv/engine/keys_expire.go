@@ -18,7 +18,7 @@ func argExpiry(c *Call, i int, unit expireUnit) (int64, bool) {
 		return 0, false
 	}
 	if n <= 0 || (!unit.millis && n > math.MaxInt64/1000) {
-		c.BadExpire()
+		c.failInvalidExpiry()
 		return 0, false
 	}
 	if !unit.millis {
@@ -26,7 +26,7 @@ func argExpiry(c *Call, i int, unit expireUnit) (int64, bool) {
 	}
 	if !unit.absolute {
 		if n > math.MaxInt64-c.Now {
-			c.BadExpire()
+			c.failInvalidExpiry()
 			return 0, false
 		}
 		n += c.Now
@@ -34,55 +34,55 @@ func argExpiry(c *Call, i int, unit expireUnit) (int64, bool) {
 	return n, true
 }
 
-func cmdExpire(c *Call)    { expireGeneric(c, expireUnit{}) }
-func cmdPExpire(c *Call)   { expireGeneric(c, expireUnit{millis: true}) }
-func cmdExpireAt(c *Call)  { expireGeneric(c, expireUnit{absolute: true}) }
-func cmdPExpireAt(c *Call) { expireGeneric(c, expireUnit{millis: true, absolute: true}) }
+func cmdExpire(c *Call)    { expireKey(c, expireUnit{}) }
+func cmdPExpire(c *Call)   { expireKey(c, expireUnit{millis: true}) }
+func cmdExpireAt(c *Call)  { expireKey(c, expireUnit{absolute: true}) }
+func cmdPExpireAt(c *Call) { expireKey(c, expireUnit{millis: true, absolute: true}) }
 
 // expireCondition holds the options NX, XX, GT and LT of EXPIRE.
 type expireCondition struct{ nx, xx, gt, lt bool }
 
-func parseExpireCondition(c *Call) (w expireCondition, ok bool) {
+func parseExpireCondition(c *Call) (cond expireCondition, ok bool) {
 	for _, arg := range c.Args[3:] {
 		switch {
 		case isWord(arg, "NX"):
-			w.nx = true
+			cond.nx = true
 		case isWord(arg, "XX"):
-			w.xx = true
+			cond.xx = true
 		case isWord(arg, "GT"):
-			w.gt = true
+			cond.gt = true
 		case isWord(arg, "LT"):
-			w.lt = true
+			cond.lt = true
 		default:
 			c.Fail("ERR Unsupported option " + string(arg))
-			return w, false
+			return cond, false
 		}
 	}
-	if w.nx && (w.xx || w.gt || w.lt) {
+	if cond.nx && (cond.xx || cond.gt || cond.lt) {
 		c.Fail("ERR NX and XX, GT or LT options at the same time are not compatible")
-		return w, false
+		return cond, false
 	}
-	if w.gt && w.lt {
+	if cond.gt && cond.lt {
 		c.Fail("ERR GT and LT options at the same time are not compatible")
-		return w, false
+		return cond, false
 	}
-	return w, true
+	return cond, true
 }
 
 // allows reports whether an expiry time may change from old to at. An old time of 0 means none.
-func (w expireCondition) allows(old, at int64) bool {
+func (cond expireCondition) allows(old, at int64) bool {
 	switch {
-	case w.nx && old != 0, w.xx && old == 0:
+	case cond.nx && old != 0, cond.xx && old == 0:
 		return false
-	case w.gt && (old == 0 || at <= old), w.lt && old != 0 && at >= old:
+	case cond.gt && (old == 0 || at <= old), cond.lt && old != 0 && at >= old:
 		return false
 	}
 	return true
 }
 
-// expireGeneric implements EXPIRE key time [NX|XX|GT|LT] and its variants.
-func expireGeneric(c *Call, unit expireUnit) {
-	w, ok := parseExpireCondition(c)
+// expireKey implements EXPIRE key time [NX|XX|GT|LT] and its variants.
+func expireKey(c *Call, unit expireUnit) {
+	cond, ok := parseExpireCondition(c)
 	if !ok {
 		return
 	}
@@ -92,20 +92,20 @@ func expireGeneric(c *Call, unit expireUnit) {
 	}
 	if !unit.millis {
 		if at > math.MaxInt64/1000 || at < math.MinInt64/1000 {
-			c.BadExpire()
+			c.failInvalidExpiry()
 			return
 		}
 		at *= 1000
 	}
 	if !unit.absolute {
 		if at > math.MaxInt64-c.Now {
-			c.BadExpire()
+			c.failInvalidExpiry()
 			return
 		}
 		at += c.Now
 	}
 	ent := c.Get(c.Args[1])
-	if ent == nil || !w.allows(ent.ExpireAt, at) {
+	if ent == nil || !cond.allows(ent.ExpireAt, at) {
 		c.Int(0)
 		return
 	}

@@ -111,7 +111,8 @@ func (e *Engine) LeaseExtensions(now int64) (cmds []Command) {
 		}
 	}
 	if slices.ContainsFunc(e.registryPrefixes(), func(prefix string) bool { return !keyspace.IsOwn([]byte(prefix)) }) {
-		e.store.EachExpiringBefore(now+maxLeaseExtension, extend) // such registrations have no index
+		// these registrations are not in the index of system keys
+		e.store.EachExpiringBefore(now+maxLeaseExtension, extend)
 	} else {
 		e.store.EachSystemKey(extend)
 	}

@@ -59,7 +59,7 @@ func (c *Call) arityOK(cmd *spec.Command, args [][]byte) bool {
 }
 
 // LevelOf returns the lowest log format version (see spec.Level) that can carry all of cmds.
-// Unknown commands need only version 1, because every program rejects them.
+// Unknown commands need only version 1, because every release rejects them.
 func LevelOf(cmds []Command) uint8 {
 	level := uint8(1)
 	for i := range cmds {
@@ -68,12 +68,12 @@ func LevelOf(cmds []Command) uint8 {
 			level = max(level, LevelOf(c.Txn.Cmds))
 			continue
 		}
-		level = max(level, levelOf(c))
+		level = max(level, levelOfCommand(c))
 	}
 	return level
 }
 
-func levelOf(c *Command) uint8 {
+func levelOfCommand(c *Command) uint8 {
 	cmd, args := c.Resolve(), c.Args
 	if cmd == nil || !Runs(cmd) {
 		return 1
@@ -83,7 +83,7 @@ func levelOf(c *Command) uint8 {
 	switch {
 	case !cmd.ArityOK(len(args)):
 	case cmd.Is(spec.TakesToken):
-		level = levelOf(c.WithoutOnce())
+		level = levelOfCommand(c.WithoutOnce())
 	case usesRedis8Option[cmd.Index] != nil && usesRedis8Option[cmd.Index](cmd, args):
 		level = redis8Level
 	case cmd.Name == "restore":
@@ -92,12 +92,12 @@ func levelOf(c *Command) uint8 {
 		}
 	case cmd.Name == "pingd.follow":
 		eachFollowedCommand(args, func(_ uint8, words [][]byte) {
-			level = max(level, levelOf(&Command{Spec: spec.Find(words), Args: words}))
+			level = max(level, levelOfCommand(&Command{Spec: spec.Find(words), Args: words}))
 		})
 	case cmd.Name == "pingd.load":
 		level = loadfmt.Level(args[1])
 	}
-	if level > spec.Level { // no program supports it, so all reject it in the same way
+	if level > spec.Level { // no release supports it, so all nodes reject it in the same way
 		level = 1
 	}
 	return max(cmd.Level, level)
@@ -112,13 +112,13 @@ func LevelWanted(cmds []Command) (level uint8) {
 		if c := &cmds[i]; c.Txn != nil {
 			level = max(level, LevelWanted(c.Txn.Cmds))
 		} else {
-			level = max(level, levelWanted(c), accessLevelWanted(c))
+			level = max(level, levelWantedByCommand(c), accessLevelWanted(c))
 		}
 	}
 	return level
 }
 
-func levelWanted(c *Command) uint8 {
+func levelWantedByCommand(c *Command) uint8 {
 	cmd, args := c.Resolve(), c.Args
 	switch {
 	case cmd == nil || !Runs(cmd):
@@ -132,7 +132,7 @@ func levelWanted(c *Command) uint8 {
 	case len(args) > 5 && (cmd.Name == "set" || cmd.Name == "getex") && repeatsExpiry(args):
 		return repeatedExpiryLevel
 	case c.ResolveOnce() != nil:
-		return levelWanted(c.WithoutOnce())
+		return levelWantedByCommand(c.WithoutOnce())
 	}
 	return 0
 }

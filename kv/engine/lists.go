@@ -41,22 +41,22 @@ const (
 	rightEnd listEnd = true
 )
 
-func (s listEnd) pushEvent() string {
-	if s == rightEnd {
+func (end listEnd) pushEvent() string {
+	if end == rightEnd {
 		return "rpush"
 	}
 	return "lpush"
 }
 
-func (s listEnd) popEvent() string {
-	if s == rightEnd {
+func (end listEnd) popEvent() string {
+	if end == rightEnd {
 		return "rpop"
 	}
 	return "lpop"
 }
 
-func (s listEnd) push(l *value.List, element []byte) {
-	if s == rightEnd {
+func (end listEnd) push(l *value.List, element []byte) {
+	if end == rightEnd {
 		l.Insert(l.Len(), element)
 	} else {
 		l.Insert(0, element)
@@ -64,7 +64,7 @@ func (s listEnd) push(l *value.List, element []byte) {
 }
 
 // argListEnd parses argument i as LEFT or RIGHT.
-func (c *Call) argListEnd(i int) (s listEnd, ok bool) {
+func (c *Call) argListEnd(i int) (end listEnd, ok bool) {
 	switch {
 	case isWord(c.Args[i], "LEFT"):
 		return leftEnd, true
@@ -76,11 +76,11 @@ func (c *Call) argListEnd(i int) (s listEnd, ok bool) {
 }
 
 // pushList implements LPUSH and RPUSH or, if create is false, LPUSHX and RPUSHX.
-func pushList(c *Call, s listEnd, create bool) {
+func pushList(c *Call, end listEnd, create bool) {
 	length := 0
 	push := func(l *value.List) bool {
 		for _, element := range c.Args[2:] {
-			s.push(l, element)
+			end.push(l, element)
 		}
 		length = l.Len()
 		return true
@@ -89,14 +89,14 @@ func pushList(c *Call, s listEnd, create bool) {
 	if create {
 		change = editOrCreate[*value.List]
 	}
-	if change(c, c.Args[1], s.pushEvent(), push) {
+	if change(c, c.Args[1], end.pushEvent(), push) {
 		c.Int(int64(length))
 	}
 }
 
 // popList implements LPOP and RPOP key [count].
-func popList(c *Call, s listEnd) {
-	count, ok := c.argPopCount(c.WrongArity)
+func popList(c *Call, end listEnd) {
+	count, ok := c.argPopCount(c.failWrongArity)
 	if !ok {
 		return
 	}
@@ -110,16 +110,16 @@ func popList(c *Call, s listEnd) {
 	case count == 0:
 		c.Array(0)
 	case count > 0:
-		popElements(c, c.Args[1], s, count)
+		popElements(c, c.Args[1], end, count)
 	default:
-		popElement(c, c.Args[1], s)
+		popElement(c, c.Args[1], end)
 	}
 }
 
 // takeEnd removes the element at an end and returns a copy of it.
-func takeEnd(l *value.List, s listEnd) []byte {
+func takeEnd(l *value.List, end listEnd) []byte {
 	i := 0
-	if s == rightEnd {
+	if end == rightEnd {
 		i = l.Len() - 1
 	}
 	element := bytes.Clone(l.At(i))
@@ -128,17 +128,17 @@ func takeEnd(l *value.List, s listEnd) []byte {
 }
 
 // popElement removes an element from an end of an existing list and replies with it.
-func popElement(c *Call, key []byte, s listEnd) {
-	edit(c, key, s.popEvent(), func(l *value.List) bool {
-		c.Bulk(takeEnd(l, s))
+func popElement(c *Call, key []byte, end listEnd) {
+	edit(c, key, end.popEvent(), func(l *value.List) bool {
+		c.Bulk(takeEnd(l, end))
 		return true
 	})
 }
 
 // popElements removes up to count elements from an end of an existing list and replies with
 // them.
-func popElements(c *Call, key []byte, s listEnd, count int64) {
-	edit(c, key, s.popEvent(), func(l *value.List) bool {
+func popElements(c *Call, key []byte, end listEnd, count int64) {
+	edit(c, key, end.popEvent(), func(l *value.List) bool {
 		c.requireElements(l, count)
 		n := int(min(count, int64(l.Len())))
 		c.Array(n)
@@ -150,7 +150,7 @@ func popElements(c *Call, key []byte, s listEnd, count int64) {
 			return n > 0
 		}
 		taken := n
-		if s == rightEnd {
+		if end == rightEnd {
 			l.EachBack(l.Len()-1, reply)
 			l.Delete(l.Len()-taken, l.Len())
 		} else {
@@ -163,7 +163,7 @@ func popElements(c *Call, key []byte, s listEnd, count int64) {
 
 // popFirstList implements BLPOP and BRPOP key [key ...] timeout, without blocking. It pops an
 // element from the first list that exists.
-func popFirstList(c *Call, s listEnd) {
+func popFirstList(c *Call, end listEnd) {
 	if !c.argTimeout(len(c.Args) - 1) {
 		return
 	}
@@ -175,7 +175,7 @@ func popFirstList(c *Call, s listEnd) {
 		if l != nil {
 			c.Array(2)
 			c.Bulk(key)
-			popElement(c, key, s)
+			popElement(c, key, end)
 			return
 		}
 	}
@@ -186,10 +186,8 @@ func popFirstList(c *Call, s listEnd) {
 // their blocking variants. i is the index of numkeys, which is 2 if a timeout precedes it. popMany
 // calls pop for each key until one is found or pop fails.
 func popMany(c *Call, i int, pop func(c *Call, key, where []byte, count int64) (found, ok bool)) {
-	if i == 2 {
-		if !c.argTimeout(1) {
-			return
-		}
+	if i == 2 && !c.argTimeout(1) {
+		return
 	}
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok || n <= 0 {
@@ -220,7 +218,8 @@ func popMany(c *Call, i int, pop func(c *Call, key, where []byte, count int64) (
 	c.NullArray()
 }
 
-// validEnd reports whether an argument names an end of the command's type.
+// validEnd reports whether an argument is LEFT or RIGHT for a list command, or MIN or MAX for a
+// sorted set command.
 func validEnd(c *Call, where []byte) bool {
 	if c.Spec.Group == spec.GroupList {
 		return isWord(where, "LEFT") || isWord(where, "RIGHT")
@@ -249,19 +248,15 @@ func cmdLMove(c *Call) {
 	if !ok {
 		return
 	}
-	if len(c.Args) == 6 { // BLMOVE
-		if !c.argTimeout(5) {
-			return
-		}
+	if len(c.Args) == 6 && !c.argTimeout(5) { // BLMOVE has a timeout
+		return
 	}
 	moveElement(c, from, to)
 }
 
 func cmdRPopLPush(c *Call) {
-	if len(c.Args) == 4 { // BRPOPLPUSH
-		if !c.argTimeout(3) {
-			return
-		}
+	if len(c.Args) == 4 && !c.argTimeout(3) { // BRPOPLPUSH has a timeout
+		return
 	}
 	moveElement(c, rightEnd, leftEnd)
 }
@@ -405,7 +400,7 @@ func cmdLInsert(c *Call) {
 		return
 	}
 	length := 0
-	if edit(c, c.Args[1], "linsert", func(l *value.List) bool {
+	ok := edit(c, c.Args[1], "linsert", func(l *value.List) bool {
 		c.chargeListSearch(l, c.Args[3])
 		at := l.Index(c.Args[3])
 		if at < 0 {
@@ -415,7 +410,8 @@ func cmdLInsert(c *Call) {
 		l.Insert(at+after, c.Args[4])
 		length = l.Len()
 		return true
-	}) {
+	})
+	if ok {
 		c.Int(int64(length))
 	}
 }
@@ -430,12 +426,13 @@ func cmdLRem(c *Call) {
 		limit = int(max(count, -count))
 	}
 	removed := 0
-	if edit(c, c.Args[1], "lrem", func(l *value.List) bool {
+	ok = edit(c, c.Args[1], "lrem", func(l *value.List) bool {
 		c.chargeListSearch(l, c.Args[3])
 		removed = l.DeleteValue(c.Args[3], limit, count < 0)
 		c.charge(removed * 2 * elementSteps)
 		return removed > 0
-	}) {
+	})
+	if ok {
 		c.Int(int64(removed))
 	}
 }
@@ -445,12 +442,13 @@ func cmdLTrim(c *Call) {
 	if !ok {
 		return
 	}
-	if edit(c, c.Args[1], "ltrim", func(l *value.List) bool {
+	ok = edit(c, c.Args[1], "ltrim", func(l *value.List) bool {
 		from, to := clampRange(start, stop, l.Len())
 		l.Delete(to, l.Len())
 		l.Delete(0, from)
 		return true
-	}) {
+	})
+	if ok {
 		c.OK()
 	}
 }

@@ -49,8 +49,8 @@ type memoryLimit struct {
 func (e *Engine) SetLimit(l Limit) {
 	e.store.Lock()
 	defer e.store.Unlock()
-	if frequent := strings.HasSuffix(l.Policy, "-lfu"); frequent != e.usage.lfu {
-		e.usage.lfu = frequent
+	if lfu := strings.HasSuffix(l.Policy, "-lfu"); lfu != e.usage.lfu {
+		e.usage.lfu = lfu
 		e.usage.clear(e.store)
 	}
 	e.memory.mu.Lock()
@@ -101,7 +101,7 @@ func ParseBytes(v string) (int64, bool) {
 }
 
 // evictedMark is the literal reply that marks a transaction as an eviction. Clients cannot create
-// such a transaction. A program that does not know the mark runs it as an ordinary transaction,
+// such a transaction. A release that does not know the mark runs it as an ordinary transaction,
 // which also removes the key but with the event "del".
 var (
 	evictedMark = []byte("+evicted\r\n")

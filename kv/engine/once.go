@@ -16,8 +16,8 @@ var onceCommands = commandFuncs{
 // These namespaces keep the tokens of ONCE and ONCEINCR apart, so that a client may use the same
 // token with both.
 var (
-	onceSpace     = []byte("once")
-	onceIncrSpace = []byte("onceincr")
+	onceNamespace     = []byte("once")
+	onceIncrNamespace = []byte("onceincr")
 )
 
 // msgReplyGone is the error for a retry whose command has already run, but whose reply was too long
@@ -32,7 +32,7 @@ func argTokenExpiry(c *Call, i int) (due int64, ok bool) {
 		return 0, false
 	}
 	if ms <= 0 || ms > math.MaxInt64/2-c.Now {
-		c.BadExpire()
+		c.failInvalidExpiry()
 		return 0, false
 	}
 	return c.Now + ms, true
@@ -63,7 +63,7 @@ func cmdOnce(c *Call) {
 		c.Fail(msgNotFromScript)
 		return
 	}
-	token := dedup.Hash(onceSpace, c.Args[1])
+	token := dedup.Hash(onceNamespace, c.Args[1])
 	if reply, ok := c.Store.Token(token, c.Now); ok {
 		if len(reply) == 0 {
 			c.Fail(msgReplyGone)
@@ -101,7 +101,7 @@ func cmdOnceIncr(c *Call) {
 	key, start := c.Args[1], len(c.Out)
 	c.Array(len(c.Args) - 3)
 	for _, arg := range c.Args[3:] {
-		token := dedup.Hash(onceIncrSpace, key, arg)
+		token := dedup.Hash(onceIncrNamespace, key, arg)
 		if reply, ok := c.Store.Token(token, c.Now); ok {
 			c.Out = append(c.Out, reply...)
 			continue

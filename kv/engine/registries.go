@@ -9,32 +9,33 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// RegistriesPrefix begins the keys in which processes declare the prefixes under which their backends
-// register, because a store node does not know the --prefix and --route flags of other processes.
-// The value is a list of prefixes, one on each line.
+// RegistriesPrefix is the prefix of the keys in which processes declare where their backends
+// register. A store node needs these declarations because it does not know the --prefix and --route
+// flags of other processes. The value of such a key is a list of key prefixes, one on each line.
 const RegistriesPrefix = keyspace.StatePrefix + "registries/"
 
 // Reading the declared prefixes visits all system keys, so the list is reused.
 const (
 	// registriesMaxAge is for how many milliseconds of log time the list is reused.
 	registriesMaxAge = 1000
-	// fewOwnKeys is the number of keys up to which the list is also read after a key was added or removed.
-	fewOwnKeys = 4096
+	// While there are fewer than maxTrackedSystemKeys system keys, the list is also read again
+	// whenever their number changes.
+	maxTrackedSystemKeys = 4096
 )
 
 // registryList holds the prefixes under which backends register.
 type registryList struct {
-	prefixes []string
-	readAt   int64 // log time
-	ownKeys  int   // at that time, up to fewOwnKeys
+	prefixes   []string
+	readAt     int64 // log time
+	systemKeys int   // the number of system keys at readAt, at most maxTrackedSystemKeys
 }
 
 // registryPrefixes returns the default prefix, Options.Keep and the declared prefixes. The caller
 // holds the store's lock.
 func (e *Engine) registryPrefixes() []string {
 	cache := &e.reserve.registries
-	now, ownKeys := e.store.Now, min(e.store.SystemKeys(0), fewOwnKeys)
-	if list := cache.Load(); list != nil && list.ownKeys == ownKeys && list.readAt <= now && now < list.readAt+registriesMaxAge {
+	now, systemKeys := e.store.Now, min(e.store.SystemKeys(0), maxTrackedSystemKeys)
+	if list := cache.Load(); list != nil && list.systemKeys == systemKeys && list.readAt <= now && now < list.readAt+registriesMaxAge {
 		return list.prefixes
 	}
 	prefixes := slices.Clone(e.memory.keep)
@@ -46,17 +47,18 @@ func (e *Engine) registryPrefixes() []string {
 	prefixes = slices.DeleteFunc(prefixes, func(p string) bool { return p == "" || p == keyspace.StatePrefix })
 	slices.Sort(prefixes)
 	prefixes = slices.Compact(prefixes)
-	cache.Store(&registryList{prefixes: prefixes, readAt: now, ownKeys: ownKeys})
+	cache.Store(&registryList{prefixes: prefixes, readAt: now, systemKeys: systemKeys})
 	return prefixes
 }
 
 // isRegistration reports whether a key of database 0 registers a backend. The caller holds the
 // store's lock.
 func (e *Engine) isRegistration(key []byte) bool {
-	return !isState(key) && slices.ContainsFunc(e.registryPrefixes(), func(prefix string) bool { return hasPrefix(key, prefix) })
+	return !isStateKey(key) && slices.ContainsFunc(e.registryPrefixes(), func(prefix string) bool { return hasPrefix(key, prefix) })
 }
 
-// isState reports whether a key of database 0 holds state that nodes share.
-func isState(key []byte) bool { return hasPrefix(key, keyspace.StatePrefix) }
+// isStateKey reports whether a key of database 0 is under /pingd/, where nodes keep their shared
+// state.
+func isStateKey(key []byte) bool { return hasPrefix(key, keyspace.StatePrefix) }
 
 func hasPrefix(key []byte, prefix string) bool { return bytes.HasPrefix(key, []byte(prefix)) }

@@ -29,21 +29,18 @@ const (
 	msgReadOnly  = "ERR a command that writes cannot be answered by a read"
 )
 
-// String replies with a string value.
-func (c *Call) String(v value.Value) {
+// replyString replies with a string value.
+func (c *Call) replyString(v value.Value) {
 	var buf [20]byte
 	c.Bulk(value.Bytes(v, buf[:]))
 }
 
-// The methods below that parse an argument or look up a key reply with an error themselves, and
-// then return false.
-
-// WrongArity replies that the number of arguments is wrong.
-func (c *Call) WrongArity() {
+// failWrongArity replies that the number of arguments is wrong.
+func (c *Call) failWrongArity() {
 	c.Fail(resp.MsgWrongArity(c.Spec.Name))
 }
 
-// ArgInt parses argument i as an integer.
+// ArgInt parses argument i as an integer. On failure it replies with the error.
 func (c *Call) ArgInt(i int) (int64, bool) {
 	n, ok := value.ParseInt(c.Args[i])
 	if !ok {
@@ -52,7 +49,8 @@ func (c *Call) ArgInt(i int) (int64, bool) {
 	return n, ok
 }
 
-// GetString returns the entry of a string key, or nil if the key is absent.
+// GetString returns the entry of a string key, or nil if the key is absent. If the key holds
+// another type, it replies with an error and ok is false.
 func (c *Call) GetString(key []byte) (ent *keyspace.Entry, ok bool) {
 	ent = c.Get(key)
 	if ent == nil {
@@ -82,13 +80,13 @@ func isWord(b []byte, word string) bool {
 	return true
 }
 
-// BadExpire replies that an expiry is invalid.
-func (c *Call) BadExpire() {
+// failInvalidExpiry replies that an expiry time is invalid.
+func (c *Call) failInvalidExpiry() {
 	c.Fail("ERR invalid expire time in '" + c.Spec.Name + "' command")
 }
 
-// AddFloat adds two decimal numbers. A nil old counts as 0. errOld is the error reply if old is not
-// a number.
+// AddFloat adds two decimal numbers. A nil old counts as 0. On failure it replies with an error,
+// which is errOld if old is not a number.
 func (c *Call) AddFloat(old, delta []byte, errOld string) ([]byte, bool) {
 	sum, err := value.AddFloat(old, delta)
 	c.chargeFloat(old)

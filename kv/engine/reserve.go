@@ -30,8 +30,8 @@ const (
 	// minStateValue is the smallest size at which a value under /pingd/ is counted. Leases contain
 	// counters, and one more digit must not depend on space in the reserve.
 	minStateValue = 512
-	// chargeSettleTime is after how many milliseconds of log time an admitted write is taken to be
-	// applied.
+	// chargeSettleTime is the log time, in milliseconds, after which an admitted write is assumed
+	// to have been applied.
 	chargeSettleTime = 2000
 )
 
@@ -78,7 +78,7 @@ type charge struct {
 
 // footprint returns the size at which the reserve counts a key with a string of the given length.
 func footprint(key []byte, length int) int {
-	if isState(key) {
+	if isStateKey(key) {
 		length = max(length, minStateValue)
 	}
 	return keyOverhead + len(key) + length
@@ -163,7 +163,7 @@ func (e *Engine) reservePairs(c *Command) [][]byte {
 	}
 	for i := 0; i < len(pairs); i += 2 {
 		key, val := pairs[i], pairs[i+1]
-		if !isState(key) && (len(key)+len(val) > maxRegistration || !e.isRegistration(key)) {
+		if !isStateKey(key) && (len(key)+len(val) > maxRegistration || !e.isRegistration(key)) {
 			return nil
 		}
 	}
@@ -171,7 +171,7 @@ func (e *Engine) reservePairs(c *Command) [][]byte {
 }
 
 // chargeReserve reports whether a command may use the reserve and fits into it, and charges it if
-// so. With limitRate, each registration is also held to maxRenewalsPerSecond.
+// so. If limitRate is set, each registration is also limited to maxRenewalsPerSecond.
 func (e *Engine) chargeReserve(c *Command, limitRate bool) bool {
 	if assignedPairs(c) == nil {
 		return false // without waiting for the lock
@@ -189,7 +189,7 @@ func (e *Engine) chargeReserve(c *Command, limitRate bool) bool {
 	for i := 0; i < len(pairs); i += 2 {
 		key, length := pairs[i], len(pairs[i+1])
 		var fits bool
-		if isState(key) {
+		if isStateKey(key) {
 			fits = r.state.charge(e.store, key, length, StateReserve)
 		} else {
 			fits = r.registry.charge(e.store, key, length, RegistryReserve) && (!limitRate || r.countRenewal(e.store.Now, key))
@@ -201,8 +201,8 @@ func (e *Engine) chargeReserve(c *Command, limitRate bool) bool {
 	return true
 }
 
-// keepsReservedKey reports whether a command prolongs or deletes one key of the reserve and does
-// nothing else. A registration must exist, and is held to maxRenewalsPerSecond.
+// keepsReservedKey reports whether a command only sets the expiry time of one system key, or
+// deletes that key. A registration must exist, and is limited to maxRenewalsPerSecond.
 func (e *Engine) keepsReservedKey(db uint8, cmd *spec.Command, args [][]byte) bool {
 	deletesOneKey := cmd.Is(spec.DeletesKeys) && len(args) == 2
 	if !cmd.Is(spec.SetsExpiry) && !deletesOneKey {
@@ -211,7 +211,7 @@ func (e *Engine) keepsReservedKey(db uint8, cmd *spec.Command, args [][]byte) bo
 	key := args[1]
 	e.store.RLock()
 	defer e.store.RUnlock()
-	if db != 0 || isState(key) {
+	if db != 0 || isStateKey(key) {
 		return db == 0
 	}
 	if !e.isRegistration(key) {
@@ -225,7 +225,7 @@ func (e *Engine) keepsReservedKey(db uint8, cmd *spec.Command, args [][]byte) bo
 	return (charged || e.store.Lookup(0, key) != nil) && r.countRenewal(e.store.Now, key)
 }
 
-// leavesReserve reports whether a command gives a key of the reserve another name or database. The
+// leavesReserve reports whether a command renames a system key or moves it to another database. The
 // key would be refunded although it still takes space.
 func (e *Engine) leavesReserve(db uint8, cmd *spec.Command, args [][]byte) bool {
 	if db != 0 || !cmd.Is(spec.MovesKey) {
@@ -233,7 +233,7 @@ func (e *Engine) leavesReserve(db uint8, cmd *spec.Command, args [][]byte) bool 
 	}
 	e.store.RLock()
 	defer e.store.RUnlock()
-	return isState(args[1]) || e.isRegistration(args[1])
+	return isStateKey(args[1]) || e.isRegistration(args[1])
 }
 
 // ResetReserve forgets all charges. Call it while neither memory nor disk is full: the keys that

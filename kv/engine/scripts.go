@@ -31,16 +31,16 @@ const (
 	msgNotFromScript = "ERR This Redis command is not allowed from script"
 )
 
-// eval implements EVAL script numkeys [key ...] [arg ...], EVALSHA (bySum) and their read-only
-// variants. The log holds the script and not its effects, so every replica runs the script and must
-// get the same result.
-func eval(c *Call, bySum, readOnly bool) {
+// eval implements EVAL script numkeys [key ...] [arg ...], EVALSHA (if bySHA is set) and their
+// read-only variants. The log holds the script and not its effects, so every replica runs the
+// script and must get the same result.
+func eval(c *Call, bySHA, readOnly bool) {
 	n, ok := c.ArgInt(2)
 	if !ok || !c.checkNumKeys(n) {
 		return
 	}
 	source, sum := c.Args[1], ""
-	if bySum {
+	if bySHA {
 		sum = strings.ToLower(string(source))
 		if source, ok = c.Store.Scripts.Get(sum); !ok {
 			c.Fail(msgNoScript)
@@ -53,7 +53,7 @@ func eval(c *Call, bySum, readOnly bool) {
 	if !ok {
 		return
 	}
-	if !bySum && c.Writes {
+	if !bySHA && c.Writes {
 		c.Store.Scripts.Add(sum, source)
 	}
 	host := c.newScriptHost(flags, len(body) < len(source), readOnly)
@@ -106,7 +106,8 @@ func (c *Call) newScriptHost(flags lua.Flags, declared, readOnly bool) *scriptHo
 	return host
 }
 
-// run runs a script or function.
+// run calls the given function, which runs a script or a library function, and does the bookkeeping
+// around it: the savepoint, the budget and the reports to the observer.
 func (h *scriptHost) run(call lua.Call, run func(lua.Call, *resp.Writer)) {
 	c := h.c
 	spec, args, db := c.Spec, c.Args, c.DB
@@ -284,7 +285,7 @@ func (h *scriptHost) reportCaughtError(reply []byte) {
 // checkCommand returns the error reply if the script may not run a command, and otherwise "".
 func (h *scriptHost) checkCommand(cmd *spec.Command, args [][]byte) string {
 	switch {
-	case cmd == nil || cmd.Level > h.c.Level: // reply as an older program would
+	case cmd == nil || cmd.Level > h.c.Level: // reply as an older release would
 		return "ERR Unknown Redis command called from script"
 	case !h.c.arityOK(cmd, args):
 		return "ERR Wrong number of args calling Redis command from script"

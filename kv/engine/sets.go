@@ -29,28 +29,30 @@ var setCommands = commandFuncs{
 
 func cmdSAdd(c *Call) {
 	added := 0
-	if editOrCreate(c, c.Args[1], "sadd", func(s *value.Set) bool {
+	ok := editOrCreate(c, c.Args[1], "sadd", func(s *value.Set) bool {
 		for _, m := range c.Args[2:] {
 			if s.Add(m) {
 				added++
 			}
 		}
 		return added > 0
-	}) {
+	})
+	if ok {
 		c.Int(int64(added))
 	}
 }
 
 func cmdSRem(c *Call) {
 	removed := 0
-	if edit(c, c.Args[1], "srem", func(s *value.Set) bool {
+	ok := edit(c, c.Args[1], "srem", func(s *value.Set) bool {
 		for _, m := range c.Args[2:] {
 			if s.Delete(m) {
 				removed++
 			}
 		}
 		return removed > 0
-	}) {
+	})
+	if ok {
 		c.Int(int64(removed))
 	}
 }
@@ -153,14 +155,17 @@ func cmdSPop(c *Call) {
 
 // sampleSet returns copies of up to n distinct random members.
 func sampleSet(c *Call, s *value.Set, n int64) [][]byte {
-	return sampleDistinct(c, s.Len(), int(min(n, int64(s.Len()))), func() [][]byte {
-		all := make([][]byte, 0, s.Len())
+	all := func() [][]byte {
+		members := make([][]byte, 0, s.Len())
 		s.Each(func(m []byte) bool {
-			all = append(all, bytes.Clone(m))
+			members = append(members, bytes.Clone(m))
 			return true
 		})
-		return all
-	}, func() []byte { return s.Random(c.Random) }, func(m []byte) string { return string(m) })
+		return members
+	}
+	pickOne := func() []byte { return s.Random(c.Random) }
+	id := func(m []byte) string { return string(m) }
+	return sampleDistinct(c, s.Len(), int(min(n, int64(s.Len()))), all, pickOne, id)
 }
 
 // cmdSRandMember implements SRANDMEMBER key [count]. With a negative count members may repeat.
@@ -251,9 +256,9 @@ func intersectionOf(sets []setOperand, emit func(m []byte) bool) {
 	if slices.Contains(sets, nil) {
 		return
 	}
-	least := slices.MinFunc(sets, func(a, b setOperand) int { return a.Len() - b.Len() })
-	least.Each(func(m []byte) bool {
-		return slices.ContainsFunc(sets, func(s setOperand) bool { return s != least && !s.Has(m) }) || emit(m)
+	smallest := slices.MinFunc(sets, func(a, b setOperand) int { return a.Len() - b.Len() })
+	smallest.Each(func(m []byte) bool {
+		return slices.ContainsFunc(sets, func(s setOperand) bool { return s != smallest && !s.Has(m) }) || emit(m)
 	})
 }
 

@@ -148,7 +148,8 @@ func sortedElements(c *Call, o *sortOptions) ([][]byte, bool) {
 			continue
 		}
 		var inRange, ok bool
-		if items[i].score, inRange, ok = strtod(text); !ok || !inRange || math.IsNaN(items[i].score) {
+		items[i].score, inRange, ok = strtod(text)
+		if !ok || !inRange || math.IsNaN(items[i].score) {
 			c.Fail("ERR One or more scores can't be converted into double")
 			return nil, false
 		}
@@ -176,6 +177,7 @@ func (o *sortOptions) compare(a, b *sortItem) int {
 	return cmp.Or(cmp.Compare(a.score, b.score), bytes.Compare(a.element, b.element))
 }
 
+// limit applies the LIMIT option.
 func (o *sortOptions) limit(list [][]byte) [][]byte {
 	from := int(min(max(o.offset, 0), int64(len(list))))
 	list = list[from:]

@@ -33,9 +33,9 @@ const msgScoreNaN = "ERR resulting score is not a number (NaN)"
 
 // zaddOptions are the options of ZADD.
 type zaddOptions struct {
-	absent, present bool // NX, XX
-	greater, less   bool // GT, LT
-	changed, incr   bool // CH, INCR
+	onlyAbsent, onlyPresent bool // NX, XX
+	greater, less           bool // GT, LT
+	countChanged, incr      bool // CH, INCR
 }
 
 // cmdZAdd implements ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...].
@@ -46,15 +46,15 @@ options:
 	for ; i < len(c.Args); i++ {
 		switch arg := c.Args[i]; {
 		case isWord(arg, "NX"):
-			o.absent = true
+			o.onlyAbsent = true
 		case isWord(arg, "XX"):
-			o.present = true
+			o.onlyPresent = true
 		case isWord(arg, "GT"):
 			o.greater = true
 		case isWord(arg, "LT"):
 			o.less = true
 		case isWord(arg, "CH"):
-			o.changed = true
+			o.countChanged = true
 		case isWord(arg, "INCR"):
 			o.incr = true
 		default:
@@ -65,9 +65,9 @@ options:
 	switch {
 	case len(pairs) == 0 || len(pairs)%2 != 0:
 		c.Fail(msgSyntax)
-	case o.absent && o.present:
+	case o.onlyAbsent && o.onlyPresent:
 		c.Fail("ERR XX and NX options at the same time are not compatible")
-	case (o.greater && o.less) || (o.absent && (o.greater || o.less)):
+	case (o.greater && o.less) || (o.onlyAbsent && (o.greater || o.less)):
 		c.Fail("ERR GT, LT, and/or NX options at the same time are not compatible")
 	case o.incr && len(pairs) > 2:
 		c.Fail("ERR INCR option supports a single increment-element pair")
@@ -97,7 +97,7 @@ func addScored(c *Call, pairs [][]byte, o zaddOptions) {
 	}
 	change := func(z *value.SortedSet) bool {
 		for i, score := range scores {
-			if z.Update(pairs[2*i+1], func(old float64, has bool) (float64, bool) {
+			isNew := z.Update(pairs[2*i+1], func(old float64, has bool) (float64, bool) {
 				if o.incr && has {
 					score += old
 					if math.IsNaN(score) {
@@ -105,9 +105,9 @@ func addScored(c *Call, pairs [][]byte, o zaddOptions) {
 						return 0, false
 					}
 				}
-				allowed := !o.present
+				allowed := !o.onlyPresent
 				if has {
-					allowed = !o.absent && (!o.greater || score > old) && (!o.less || score < old)
+					allowed = !o.onlyAbsent && (!o.greater || score > old) && (!o.less || score < old)
 				}
 				if !allowed {
 					skipped = true
@@ -118,21 +118,24 @@ func addScored(c *Call, pairs [][]byte, o zaddOptions) {
 					updated++
 				}
 				return score, true
-			}) {
+			})
+			if isNew {
 				added++
 			}
 		}
 		return added+updated > 0
 	}
+	if !editOrCreate(c, c.Args[1], event, change) {
+		return
+	}
 	switch {
-	case !editOrCreate(c, c.Args[1], event, change):
 	case failed:
 		c.Fail(msgScoreNaN)
 	case o.incr && skipped:
 		c.Null()
 	case o.incr:
 		c.Double(result)
-	case o.changed:
+	case o.countChanged:
 		c.Int(int64(added + updated))
 	default:
 		c.Int(int64(added))
@@ -206,14 +209,14 @@ func replyScore(c *Call, z *value.SortedSet, name []byte) {
 	c.Null()
 }
 
-// replyRank implements ZRANK and, if back is set, ZREVRANK key member [WITHSCORE].
-func replyRank(c *Call, back bool) {
-	scores := len(c.Args) == 4
+// replyRank implements ZRANK and, if reverse is set, ZREVRANK key member [WITHSCORE].
+func replyRank(c *Call, reverse bool) {
+	withScore := len(c.Args) == 4
 	switch {
 	case len(c.Args) > 4:
-		c.WrongArity()
+		c.failWrongArity()
 		return
-	case scores && !isWord(c.Args[3], "WITHSCORE"):
+	case withScore && !isWord(c.Args[3], "WITHSCORE"):
 		c.Fail(msgSyntax)
 		return
 	}
@@ -223,21 +226,21 @@ func replyRank(c *Call, back bool) {
 	}
 	if z != nil {
 		if rank, ok := z.Rank(c.Args[2]); ok {
-			if back {
+			if reverse {
 				rank = z.Len() - 1 - rank
 			}
-			if scores {
+			if withScore {
 				c.Array(2)
 			}
 			c.Int(int64(rank))
-			if scores {
+			if withScore {
 				score, _ := z.Score(c.Args[2])
 				c.Double(score)
 			}
 			return
 		}
 	}
-	if scores {
+	if withScore {
 		c.NullArray()
 	} else {
 		c.Null()
@@ -246,14 +249,15 @@ func replyRank(c *Call, back bool) {
 
 func cmdZRem(c *Call) {
 	removed := 0
-	if edit(c, c.Args[1], "zrem", func(z *value.SortedSet) bool {
+	ok := edit(c, c.Args[1], "zrem", func(z *value.SortedSet) bool {
 		for _, name := range c.Args[2:] {
 			if z.Delete(name) {
 				removed++
 			}
 		}
 		return removed > 0
-	}) {
+	})
+	if ok {
 		c.Int(int64(removed))
 	}
 }
@@ -294,13 +298,16 @@ func cmdZRandMember(c *Call) {
 		c.replyRepeated(start, -count, func() { p.add(z.At(randomRank(c, z))) })
 	default:
 		c.requireSample(z, count)
-		ranks := sampleDistinct(c, z.Len(), int(min(count, int64(z.Len()))), func() []int {
+		allRanks := func() []int {
 			all := make([]int, z.Len())
 			for i := range all {
 				all[i] = i
 			}
 			return all
-		}, func() int { return randomRank(c, z) }, func(rank int) int { return rank })
+		}
+		pickOne := func() int { return randomRank(c, z) }
+		id := func(rank int) int { return rank }
+		ranks := sampleDistinct(c, z.Len(), int(min(count, int64(z.Len()))), allRanks, pickOne, id)
 		p := beginMembers(c, len(ranks), scores)
 		for _, rank := range ranks {
 			p.add(z.At(rank))

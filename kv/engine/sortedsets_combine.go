@@ -108,6 +108,7 @@ func (s *zsetOperand) score(name []byte) (float64, bool) {
 	return 0, false
 }
 
+// each calls fn with each member and its weighted score, until fn returns false.
 func (s *zsetOperand) each(fn func(name []byte, score float64) bool) {
 	switch {
 	case s.sorted != nil:
@@ -176,10 +177,10 @@ func smallestOperand(list []zsetOperand) *zsetOperand {
 
 // eachCommonMember calls fn with each member that all operands have, and its aggregated score.
 func eachCommonMember(list []zsetOperand, join aggregate, fn func(name []byte, score float64) bool) {
-	driver := smallestOperand(list)
-	driver.each(func(name []byte, score float64) bool {
+	smallest := smallestOperand(list)
+	smallest.each(func(name []byte, score float64) bool {
 		for i := range list {
-			if s := &list[i]; s != driver {
+			if s := &list[i]; s != smallest {
 				other, has := s.score(name)
 				if !has {
 					return true

@@ -75,18 +75,18 @@ func parseScoreBound(b []byte) (s scoreBound, ok bool) {
 }
 
 func scoreBounds(c *Call, low, high []byte) (rankRangeFunc, bool) {
-	least, ok := parseScoreBound(low)
-	most, ok2 := parseScoreBound(high)
+	lower, ok := parseScoreBound(low)
+	upper, ok2 := parseScoreBound(high)
 	if !ok || !ok2 {
 		c.Fail(msgScoreRange)
 		return nil, false
 	}
 	return func(z *value.SortedSet) (from, to int) {
 		from = z.Search(func(_ []byte, score float64) bool {
-			return score > least.score || (score == least.score && !least.exclusive)
+			return score > lower.score || (score == lower.score && !lower.exclusive)
 		})
 		to = z.Search(func(_ []byte, score float64) bool {
-			return score > most.score || (score == most.score && most.exclusive)
+			return score > upper.score || (score == upper.score && upper.exclusive)
 		})
 		return from, max(from, to)
 	}, true
@@ -120,20 +120,20 @@ func (l *lexBound) compare(name []byte) int {
 }
 
 func lexBounds(c *Call, low, high []byte) (rankRangeFunc, bool) {
-	least, ok := parseLexBound(low)
-	most, ok2 := parseLexBound(high)
+	lower, ok := parseLexBound(low)
+	upper, ok2 := parseLexBound(high)
 	if !ok || !ok2 {
 		c.Fail(msgLexRange)
 		return nil, false
 	}
 	return func(z *value.SortedSet) (from, to int) {
 		from = z.Search(func(name []byte, _ float64) bool {
-			n := least.compare(name)
-			return n > 0 || (n == 0 && !least.exclusive)
+			n := lower.compare(name)
+			return n > 0 || (n == 0 && !lower.exclusive)
 		})
 		to = z.Search(func(name []byte, _ float64) bool {
-			n := most.compare(name)
-			return n > 0 || (n == 0 && most.exclusive)
+			n := upper.compare(name)
+			return n > 0 || (n == 0 && upper.exclusive)
 		})
 		return from, max(from, to)
 	}, true
@@ -164,14 +164,15 @@ func removeRange(c *Call, by rangeKind, event string) {
 		return
 	}
 	removed := 0
-	if edit(c, c.Args[1], event, func(z *value.SortedSet) bool {
+	ok = edit(c, c.Args[1], event, func(z *value.SortedSet) bool {
 		from, to := resolve(z)
 		removed = to - from
 		before := value.Weight(z)
 		z.DeleteRange(from, to)
 		c.charge(removed*elementSteps + (before-value.Weight(z))/scannedPerStep)
 		return removed > 0
-	}) {
+	})
+	if ok {
 		c.Int(int64(removed))
 	}
 }
@@ -247,7 +248,7 @@ func (r *rangeArgs) ranks(z *value.SortedSet, resolve rankRangeFunc) (from, n in
 	return from, n
 }
 
-// each calls fn with n members from a rank on.
+// each calls fn with n members, starting at the rank from.
 func (r *rangeArgs) each(z *value.SortedSet, from, n int, fn func(name []byte, score float64)) {
 	if n == 0 {
 		return
@@ -264,13 +265,13 @@ func (r *rangeArgs) each(z *value.SortedSet, from, n int, fn func(name []byte, s
 	}
 }
 
-// rangeCommand implements ZRANGE and similar commands. key is the index of the source key, which
-// the bounds follow.
-func rangeCommand(c *Call, r rangeArgs, key int) {
-	if !r.parse(c, key+3) {
+// rangeCommand implements ZRANGE and similar commands. keyIndex is the index of the source key. The
+// bounds are the next two arguments.
+func rangeCommand(c *Call, r rangeArgs, keyIndex int) {
+	if !r.parse(c, keyIndex+3) {
 		return
 	}
-	low, high := c.Args[key+1], c.Args[key+2]
+	low, high := c.Args[keyIndex+1], c.Args[keyIndex+2]
 	if r.reverse && r.by != byRank {
 		low, high = high, low
 	}
@@ -278,7 +279,7 @@ func rangeCommand(c *Call, r rangeArgs, key int) {
 	if !ok {
 		return
 	}
-	z, ok := view[*value.SortedSet](c, c.Args[key])
+	z, ok := view[*value.SortedSet](c, c.Args[keyIndex])
 	if !ok {
 		return
 	}

@@ -23,8 +23,8 @@ var streamCommands = commandFuncs{
 
 const msgStreamID = "ERR Invalid stream ID specified as stream command argument"
 
-// StreamID replies with an ID.
-func (c *Call) StreamID(id value.StreamID) {
+// replyStreamID replies with an ID.
+func (c *Call) replyStreamID(id value.StreamID) {
 	var buf [41]byte
 	c.Bulk(id.AppendText(buf[:0]))
 }
@@ -36,7 +36,8 @@ func parseStreamID(arg []byte, seq uint64) (id value.StreamID, ok bool) {
 		return id, false
 	}
 	ms, seqText, has := bytes.Cut(arg, []byte("-"))
-	if id.MS, ok = parseUint(ms); !ok || !has {
+	id.MS, ok = parseUint(ms)
+	if !ok || !has {
 		id.Seq = seq
 		return id, ok
 	}
@@ -190,7 +191,8 @@ func (c *Call) parseTrimThreshold(t *streamTrim, i int) (ok bool) {
 		t.minID, ok = c.argStreamID(i)
 		return ok
 	}
-	if t.maxLen, ok = c.ArgInt(i); ok && t.maxLen < 0 {
+	t.maxLen, ok = c.ArgInt(i)
+	if ok && t.maxLen < 0 {
 		c.Fail("ERR The MAXLEN argument must be >= 0.")
 		return false
 	}
@@ -268,15 +270,15 @@ func cmdXAdd(c *Call) {
 	trimmed := 0
 	add := func(v *value.Stream) bool {
 		c.requireTrim(v, &a.trim)
-		if id, has := v.Producers.Find(a.producer, a.name, c.Now); has && a.producer != nil {
-			c.StreamID(id)
+		if id, has := v.Producers.Find(a.producer, a.idempotentID, c.Now); has && a.producer != nil {
+			c.replyStreamID(id)
 			return false
 		}
 		if v.Last == value.MaxStreamID {
 			c.Fail("ERR The stream has exhausted the last possible ID, unable to add more items")
 			return false
 		}
-		id := a.next.after(v.Last, c.Now)
+		id := a.requested.after(v.Last, c.Now)
 		if id.Compare(v.Last) <= 0 {
 			c.Fail("ERR The ID specified in XADD is equal or smaller than the target stream top item")
 			return false
@@ -285,10 +287,10 @@ func cmdXAdd(c *Call) {
 		v.Last = id
 		v.Added++
 		if a.producer != nil {
-			v.Producers.Add(a.producer, a.name, id, c.Now)
+			v.Producers.Add(a.producer, a.idempotentID, id, c.Now)
 		}
 		trimmed = a.trim.apply(c, v)
-		c.StreamID(id)
+		c.replyStreamID(id)
 		return true
 	}
 	key := c.Args[1]
@@ -309,13 +311,13 @@ func cmdXAdd(c *Call) {
 
 // xaddArgs holds the parsed arguments of XADD.
 type xaddArgs struct {
-	noCreate bool // NOMKSTREAM
-	trim     streamTrim
-	next     requestedID
-	fields   [][]byte
+	noCreate  bool // NOMKSTREAM
+	trim      streamTrim
+	requested requestedID
+	fields    [][]byte
 
-	producer, name []byte // the producer ID and the idempotent ID of IDMP
-	autoName       bool   // IDMPAUTO: name is derived from the fields
+	producer, idempotentID []byte // the producer ID and the idempotent ID of IDMP
+	autoID                 bool   // IDMPAUTO: idempotentID is derived from the fields
 }
 
 // parseXAdd parses the arguments of XADD. On failure it replies with the error.
@@ -331,10 +333,10 @@ func (c *Call) parseXAdd() (a xaddArgs, ok bool) {
 		return a, false
 	}
 	if at < len(c.Args) {
-		if a.next, ok = c.parseRequestedID(c.Args[at]); !ok {
+		if a.requested, ok = c.parseRequestedID(c.Args[at]); !ok {
 			return a, false
 		}
-		if a.producer != nil && (a.next.complete || a.next.timeOnly) && !c.fromSource {
+		if a.producer != nil && (a.requested.complete || a.requested.timeOnly) && !c.fromSource {
 			c.Fail("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs")
 			return a, false
 		}
@@ -345,13 +347,13 @@ func (c *Call) parseXAdd() (a xaddArgs, ok bool) {
 	a.trim = t
 	a.fields = c.Args[min(at+1, len(c.Args)):]
 	if len(a.fields) == 0 || len(a.fields)%2 != 0 {
-		c.WrongArity()
+		c.failWrongArity()
 		return a, false
 	}
-	if a.autoName {
-		a.name = autoEntryName(a.fields)
+	if a.autoID {
+		a.idempotentID = autoIdempotentID(a.fields)
 	}
-	if a.next.complete && a.next.id.IsZero() {
+	if a.requested.complete && a.requested.id.IsZero() {
 		c.Fail("ERR The ID specified in XADD must be greater than 0-0")
 		return a, false
 	}
@@ -414,11 +416,12 @@ func cmdXTrim(c *Call) {
 		return
 	}
 	n := 0
-	if edit(c, c.Args[1], "xtrim", func(v *value.Stream) bool {
+	ok = edit(c, c.Args[1], "xtrim", func(v *value.Stream) bool {
 		c.requireTrim(v, &t)
 		n = t.apply(c, v)
 		return n > 0
-	}) {
+	})
+	if ok {
 		c.Int(int64(n))
 	}
 }
@@ -431,6 +434,8 @@ func cmdXLen(c *Call) {
 	}
 }
 
+// deleteEntry deletes an entry and updates the stream's highest deleted ID. It reports whether the
+// entry existed.
 func deleteEntry(v *value.Stream, id value.StreamID) bool {
 	deleted := v.Delete(id)
 	if deleted && id.Compare(v.MaxDeleted) > 0 {
@@ -520,8 +525,8 @@ func cmdXSetID(c *Call) {
 	}
 }
 
-// replyRange implements XRANGE and, if back is set, XREVRANGE key from to [COUNT n].
-func replyRange(c *Call, from, to []byte, back bool) {
+// replyRange implements XRANGE and, if reverse is set, XREVRANGE key from to [COUNT n].
+func replyRange(c *Call, from, to []byte, reverse bool) {
 	start, end, ok := c.parseIDRange(from, to)
 	if !ok {
 		return
@@ -545,13 +550,13 @@ func replyRange(c *Call, from, to []byte, back bool) {
 	case count == 0:
 		c.NullArray()
 	default:
-		c.replyEntries(v, start, end, count, back)
+		c.replyEntries(v, start, end, count, reverse)
 	}
 }
 
 // replyEntries replies with the entries from start to end, inclusive. A count that is not negative
 // limits their number.
-func (c *Call) replyEntries(v *value.Stream, start, end value.StreamID, count int64, back bool) {
+func (c *Call) replyEntries(v *value.Stream, start, end value.StreamID, count int64, reverse bool) {
 	n := int64(max(v.RankAfter(end)-v.Rank(start), 0))
 	if count >= 0 {
 		n = min(n, count)
@@ -565,7 +570,7 @@ func (c *Call) replyEntries(v *value.Stream, start, end value.StreamID, count in
 		n--
 		return n > 0 && !c.TooLarge()
 	}
-	if back {
+	if reverse {
 		v.EachBack(end, each)
 	} else {
 		v.Each(start, each)
@@ -579,7 +584,7 @@ func (c *Call) replyEntry(e *value.StreamEntry) {
 
 // replyIDAndFields replies with the ID and the fields of an entry, without an enclosing array.
 func (c *Call) replyIDAndFields(e *value.StreamEntry) {
-	c.StreamID(e.ID)
+	c.replyStreamID(e.ID)
 	c.Array(2 * e.Fields)
 	e.EachField(func(name, val []byte) {
 		c.Bulk(name)

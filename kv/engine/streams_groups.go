@@ -239,27 +239,29 @@ func cmdXClaim(c *Call) {
 	if o.idle, ok = c.argIntOrFail(4, "ERR Invalid min-idle-time argument for XCLAIM"); !ok {
 		return
 	}
-	at := 5
-	for ; at < len(c.Args); at++ {
-		if _, ok := parseStreamID(c.Args[at], 0); !ok {
+	optionsAt := 5 // the IDs begin at argument 5, and the options follow them
+	for ; optionsAt < len(c.Args); optionsAt++ {
+		if _, ok := parseStreamID(c.Args[optionsAt], 0); !ok {
 			break
 		}
 	}
-	if !c.parseClaim(&o, at) {
+	if !c.parseClaim(&o, optionsAt) {
 		return
 	}
 	edit(c, c.Args[1], "", func(v *value.Stream) bool {
-		c.requireElements(v, int64(at-5))
+		c.requireElements(v, int64(optionsAt-5))
 		g := v.Group(c.Args[2])
 		if o.last.Compare(g.Last) > 0 {
 			g.Last = o.last
 		}
 		start, n := len(c.Out), 0
-		for _, arg := range c.Args[5:at] {
+		for _, arg := range c.Args[5:optionsAt] {
 			id, _ := parseStreamID(arg, 0)
-			if p, pending := g.FindPending(id); !v.Has(id) {
-				g.Acknowledge(id)
-			} else if (pending && c.isIdle(p, o.idle)) || (!pending && o.force) {
+			p, pending := g.FindPending(id)
+			switch {
+			case !v.Has(id):
+				g.Acknowledge(id) // the entry was deleted, so it is no longer pending
+			case pending && c.isIdle(p, o.idle), !pending && o.force:
 				c.claimEntry(v, g, id, &o)
 				n++
 			}
@@ -274,6 +276,7 @@ func (c *Call) isIdle(p value.Pending, minIdle int64) bool {
 	return minIdle <= 0 || c.Now-p.Delivered >= minIdle
 }
 
+// parseClaim parses the options of XCLAIM from argument i on.
 func (c *Call) parseClaim(o *claimOptions, i int) (ok bool) {
 	for ; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
@@ -331,7 +334,7 @@ func (c *Call) claimEntry(v *value.Stream, g *value.StreamGroup, id value.Stream
 	}
 	g.SetPending(consumer, p)
 	if o.justID {
-		c.StreamID(id)
+		c.replyStreamID(id)
 	} else {
 		c.replyEntryByID(v, id)
 	}
@@ -398,7 +401,7 @@ func (c *Call) autoClaim(v *value.Stream, start value.StreamID, count int64, o *
 		return true
 	})
 	c.Array(3)
-	c.StreamID(next)
+	c.replyStreamID(next)
 	c.Array(len(found))
 	for _, id := range found {
 		c.claimEntry(v, g, id, o)
@@ -406,7 +409,7 @@ func (c *Call) autoClaim(v *value.Stream, start value.StreamID, count int64, o *
 	c.Array(len(deleted))
 	for _, id := range deleted {
 		g.Acknowledge(id)
-		c.StreamID(id)
+		c.replyStreamID(id)
 	}
 }
 
@@ -434,10 +437,10 @@ func replyPendingSummary(c *Call, g *value.StreamGroup) {
 		return
 	}
 	g.EachPending(value.StreamID{}, func(p value.Pending) bool {
-		c.StreamID(p.ID)
+		c.replyStreamID(p.ID)
 		return false
 	})
-	c.StreamID(g.LastPending())
+	c.replyStreamID(g.LastPending())
 	c.charge(len(g.Consumers()))
 	busy := slices.DeleteFunc(slices.Clone(g.Consumers()), func(consumer *value.StreamConsumer) bool { return consumer.Pending() == 0 })
 	c.Array(len(busy))
@@ -482,7 +485,7 @@ func replyPending(c *Call) {
 		if c.isIdle(p, idle) {
 			n++
 			c.Array(4)
-			c.StreamID(p.ID)
+			c.replyStreamID(p.ID)
 			c.BulkString(p.Consumer())
 			if p.Released() {
 				c.Int(-1)

@@ -53,7 +53,7 @@ func (c *Call) replyNamedInt(name string, n int64) {
 
 func (c *Call) replyNamedID(name string, id value.StreamID) {
 	c.BulkString(name)
-	c.StreamID(id)
+	c.replyStreamID(id)
 }
 
 // replyNamedIntOrNull is like replyNamedInt, but replies with null if the number is not known.
@@ -190,7 +190,7 @@ func (c *Call) replyFullGroup(v *value.Stream, g *value.StreamGroup, count int64
 			return false
 		}
 		c.Array(4)
-		c.StreamID(p.ID)
+		c.replyStreamID(p.ID)
 		c.BulkString(p.Consumer())
 		c.Int(max(p.Delivered, 0))
 		c.Int(int64(p.Deliveries))
@@ -214,7 +214,7 @@ func (c *Call) replyFullGroup(v *value.Stream, g *value.StreamGroup, count int64
 			}
 			p, _ := g.FindPending(id)
 			c.Array(3)
-			c.StreamID(id)
+			c.replyStreamID(id)
 			c.Int(p.Delivered)
 			c.Int(int64(p.Deliveries))
 			return true

@@ -18,9 +18,9 @@ func (c *Call) parseProducer(a *xaddArgs, i int) (words int) {
 		return 0
 	case isWord(arg, "IDMP") && more > 1:
 		option, words = "IDMP", 3
-		a.name = c.Args[i+2]
+		a.idempotentID = c.Args[i+2]
 	case isWord(arg, "IDMPAUTO") && more > 0:
-		a.autoName, words = true, 2
+		a.autoID, words = true, 2
 	default:
 		return 0
 	}
@@ -31,7 +31,7 @@ func (c *Call) parseProducer(a *xaddArgs, i int) (words int) {
 		return -1
 	case len(c.Args[i+1]) == 0:
 		missing = "producer"
-	case words == 3 && len(a.name) == 0:
+	case words == 3 && len(a.idempotentID) == 0:
 		missing = "idempotent"
 	}
 	if missing != "" {
@@ -42,9 +42,9 @@ func (c *Call) parseProducer(a *xaddArgs, i int) (words int) {
 	return words
 }
 
-// autoEntryName returns the idempotent ID that IDMPAUTO gives to an entry. It does not depend on
+// autoIdempotentID returns the idempotent ID that IDMPAUTO gives to an entry. It does not depend on
 // the order of the fields.
-func autoEntryName(fields [][]byte) []byte {
+func autoIdempotentID(fields [][]byte) []byte {
 	pairs := make([][]byte, 0, len(fields)/2)
 	for i := 0; i < len(fields); i += 2 {
 		pairs = append(pairs, value.AppendBytes(value.AppendBytes(nil, fields[i]), fields[i+1]))
@@ -90,18 +90,19 @@ func cmdXCfgSet(c *Call) {
 	c.OK()
 }
 
-// argProducerLimit parses the number that follows option i of XCFGSET, and stores it in to.
-func (c *Call) argProducerLimit(i int, to *int64, most int64, unit string) bool {
+// argProducerLimit parses the number that follows option i of XCFGSET, and stores it in dst. The
+// number must be between 1 and limit.
+func (c *Call) argProducerLimit(i int, dst *int64, limit int64, unit string) bool {
 	option := string(bytes.ToUpper(c.Args[i]))
-	if *to != 0 {
+	if *dst != 0 {
 		c.Fail("ERR " + option + " specified multiple times")
 		return false
 	}
 	n, ok := c.ArgInt(i + 1)
-	if ok && (n < 1 || n > most) {
-		c.Fail("ERR " + option + " must be between 1 and " + strconv.FormatInt(most, 10) + " " + unit)
+	if ok && (n < 1 || n > limit) {
+		c.Fail("ERR " + option + " must be between 1 and " + strconv.FormatInt(limit, 10) + " " + unit)
 		return false
 	}
-	*to = n
+	*dst = n
 	return ok
 }

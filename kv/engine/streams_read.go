@@ -44,7 +44,7 @@ type WaitingRead struct {
 // ParseWaitingRead parses a command. It returns nil unless the command is a valid XREAD or
 // XREADGROUP with BLOCK. It is cheap for all other commands.
 func ParseWaitingRead(cmd *spec.Command, args [][]byte) *WaitingRead {
-	if !cmd.Is(spec.Blocking) || cmd.Group != spec.GroupStream { // of each command that a client sends
+	if !cmd.Is(spec.Blocking) || cmd.Group != spec.GroupStream { // this runs for every command of every client
 		return nil
 	}
 	c := Call{Spec: cmd, Args: args, Level: spec.Level}
@@ -66,7 +66,8 @@ func ParseWaitingRead(cmd *spec.Command, args [][]byte) *WaitingRead {
 // CLAIM, or the ID + for the last entry.
 func hasRedis8ReadOption(cmd *spec.Command, args [][]byte) bool {
 	isLast := func(id []byte) bool { return string(id) == "+" }
-	if !slices.ContainsFunc(args[3:], func(arg []byte) bool { return isLast(arg) || isWord(arg, "CLAIM") }) { // a quick test that may also match a key
+	mayUse := func(arg []byte) bool { return isLast(arg) || isWord(arg, "CLAIM") }
+	if !slices.ContainsFunc(args[3:], mayUse) { // a quick test that may also match a key
 		return false
 	}
 	c := Call{Spec: cmd, Args: args, Level: redis8Level}
@@ -86,7 +87,7 @@ func cmdStream(c *Call) {
 				last = v.Last
 			}
 		}
-		c.StreamID(last)
+		c.replyStreamID(last)
 		return
 	}
 	if ent != nil {
@@ -216,7 +217,7 @@ func (c *Call) finishStreamsReply(start, n int) {
 	switch {
 	case n == 0:
 		c.NullArray()
-	case c.Proto < resp.RESP3: // each is a pair
+	case c.Proto < resp.RESP3: // RESP2 has an array of pairs
 		c.ArrayFrom(start, n)
 	default:
 		c.MapFrom(start, n)
@@ -312,18 +313,18 @@ func cmdXReadGroup(c *Call) {
 		edit(c, key, "", func(v *value.Stream) bool {
 			g := v.Group(r.group)
 			isNew := after[i] == value.MaxStreamID
-			var old []value.Pending
+			var claimed []value.Pending
 			if isNew && r.claims {
-				old = c.idleEntries(v, g, &r)
+				claimed = c.idleEntries(v, g, &r)
 			}
-			if isNew && len(old) == 0 && v.Top().Compare(g.Last) <= 0 {
+			if isNew && len(claimed) == 0 && v.Top().Compare(g.Last) <= 0 {
 				return false
 			}
 			n++
 			c.beginStreamReply(key)
 			consumer := c.touchConsumer(key, g, r.consumer)
 			if isNew {
-				c.deliver(v, g, consumer, &r, old)
+				c.deliver(v, g, consumer, &r, claimed)
 			} else {
 				c.deliverAgain(v, g, consumer, after[i], r.count)
 			}
@@ -390,16 +391,16 @@ func (c *Call) idleEntries(v *value.Stream, g *value.StreamGroup, r *streamRead)
 	})
 }
 
-// deliver replies with the claimed entries in old, which the consumer takes over, followed by
-// entries that the group has not read yet.
-func (c *Call) deliver(v *value.Stream, g *value.StreamGroup, consumer *value.StreamConsumer, r *streamRead, old []value.Pending) {
+// deliver replies with the claimed entries, which the consumer takes over, followed by entries that
+// the group has not read yet.
+func (c *Call) deliver(v *value.Stream, g *value.StreamGroup, consumer *value.StreamConsumer, r *streamRead, claimed []value.Pending) {
 	start, _ := g.Last.Next()
 	n := int64(v.Len() - v.RankAfter(g.Last))
 	if r.count > 0 {
-		n = min(n, r.count-int64(len(old)))
+		n = min(n, r.count-int64(len(claimed)))
 	}
-	c.Array(int(n) + len(old))
-	for _, p := range old {
+	c.Array(int(n) + len(claimed))
+	for _, p := range claimed {
 		v.Each(p.ID, func(e *value.StreamEntry) bool {
 			c.replyClaimedEntry(e, max(c.Now-max(p.Delivered, 0), 0), int64(p.Deliveries))
 			return false
@@ -455,7 +456,7 @@ func (c *Call) deliverAgain(v *value.Stream, g *value.StreamGroup, consumer *val
 		c.work++
 		if !c.replyEntryByID(v, id) { // deleted meanwhile
 			c.Array(2)
-			c.StreamID(id)
+			c.replyStreamID(id)
 			c.NullArray()
 			continue
 		}
@@ -488,13 +489,13 @@ func hasGapsFrom(v *value.Stream, id value.StreamID) bool {
 // entriesAddedUpTo returns how many entries were ever added up to and including id. It returns
 // value.UnknownRead if that cannot be determined, for example because of deleted entries.
 func entriesAddedUpTo(v *value.Stream, id value.StreamID) int64 {
-	last := id.Compare(v.Last)
+	comparedWithLast := id.Compare(v.Last)
 	switch {
 	case v.Added == 0:
 		return 0
-	case v.Len() == 0 && last <= 0, last == 0:
+	case v.Len() == 0 && comparedWithLast <= 0, comparedWithLast == 0:
 		return int64(v.Added)
-	case last > 0:
+	case comparedWithLast > 0:
 		return value.UnknownRead
 	}
 	if first := v.First(); v.MaxDeleted.IsZero() || v.MaxDeleted.Compare(first) < 0 {

@@ -99,7 +99,7 @@ func (t *streamTrim) applyWithReferences(c *Call, v *value.Stream) int {
 		examined++
 		return len(ids) < excess
 	})
-	c.charge(examined*elementSteps*(1+len(v.Groups())) + (len(ids)-first)*slowArguments["xdel"])
+	c.charge(examined*elementSteps*(1+len(v.Groups())) + (len(ids)-first)*slowArgumentSteps["xdel"])
 	v.DeleteFirst(first)
 	for i, id := range ids {
 		if t.refs == dropReferences {

@@ -13,7 +13,7 @@ func cmdGet(c *Call) {
 	case ent == nil:
 		c.Null()
 	default:
-		c.String(ent.Val)
+		c.replyString(ent.Val)
 	}
 }
 
@@ -36,7 +36,7 @@ func cmdGetEX(c *Call) {
 	if !ok {
 		return
 	}
-	c.String(ent.Val)
+	c.replyString(ent.Val)
 	switch {
 	case at != 0 && c.hasPassed(at):
 		c.Remove(ent)
@@ -59,7 +59,7 @@ func cmdGetDel(c *Call) {
 	case ent == nil:
 		c.Null()
 	default:
-		c.String(ent.Val)
+		c.replyString(ent.Val)
 		c.Remove(ent)
 		c.Notify(ClassGeneric, "del", c.Args[1])
 	}
@@ -73,7 +73,7 @@ func cmdMGet(c *Call) {
 			c.Null()
 			continue
 		}
-		c.String(ent.Val)
+		c.replyString(ent.Val)
 	}
 }
 

@@ -13,10 +13,11 @@ import (
 // stringCondition is the option IFEQ, IFNE, IFDEQ or IFDNE. It compares a string value, or its
 // digest, with an argument.
 type stringCondition struct {
-	is  comparison
-	arg []byte
+	comparison comparison
+	arg        []byte
 }
 
+// comparison is the kind of a stringCondition.
 type comparison uint8
 
 const (
@@ -44,20 +45,20 @@ func comparisonOf(word []byte) comparison {
 // parse sets the condition from an option and its argument. It returns false if word is not a
 // comparison, or conflicts with an earlier comparison.
 func (w *stringCondition) parse(word, arg []byte) bool {
-	is := comparisonOf(word)
-	if is == noComparison || (w.is != noComparison && w.is != is) {
+	kind := comparisonOf(word)
+	if kind == noComparison || (w.comparison != noComparison && w.comparison != kind) {
 		return false
 	}
-	w.is, w.arg = is, arg
+	w.comparison, w.arg = kind, arg
 	return true
 }
 
 // checkCondition reports whether the condition holds for an entry, which is nil for an absent key.
 // If ok is false, it has replied with an error.
 func (c *Call) checkCondition(w *stringCondition, ent *keyspace.Entry) (holds, ok bool) {
-	negated := w.is == ifNotEqual || w.is == ifDigestNotEqual
+	negated := w.comparison == ifNotEqual || w.comparison == ifDigestNotEqual
 	switch {
-	case w.is == noComparison:
+	case w.comparison == noComparison:
 		return true, true
 	case ent == nil:
 		return negated, true
@@ -68,7 +69,7 @@ func (c *Call) checkCondition(w *stringCondition, ent *keyspace.Entry) (holds, o
 	}
 	var buf [20]byte
 	old := value.Bytes(ent.Val, buf[:])
-	if w.is == ifEqual || w.is == ifNotEqual {
+	if w.comparison == ifEqual || w.comparison == ifNotEqual {
 		return bytes.Equal(old, w.arg) != negated, true
 	}
 	if len(w.arg) != digestLength {
@@ -78,6 +79,7 @@ func (c *Call) checkCondition(w *stringCondition, ent *keyspace.Entry) (holds, o
 	return bytes.EqualFold(c.digest(old), w.arg) != negated, true
 }
 
+// digestLength is the number of hexadecimal digits in the reply of DIGEST.
 const digestLength = 16
 
 func digestOf(b []byte) []byte { return fmt.Appendf(nil, "%016x", xxh3.Hash(b)) }
@@ -104,7 +106,7 @@ func cmdDigest(c *Call) {
 // cmdDelEX implements DELEX key [IFEQ|IFNE|IFDEQ|IFDNE value].
 func cmdDelEX(c *Call) {
 	if len(c.Args) != 2 && len(c.Args) != 4 {
-		c.WrongArity()
+		c.failWrongArity()
 		return
 	}
 	ent, w := c.Get(c.Args[1]), stringCondition{}

@@ -53,15 +53,14 @@ func addToKey(c *Call, key []byte, delta int64) (sum int64, ok bool) {
 		c.Fail(msgOverflow)
 		return 0, false
 	}
-	if ent == nil {
+	if _, isNumber := valueOf(ent).(*value.Number); !isNumber {
 		putString(c, ent, key, &value.Number{N: sum}, "incrby")
-	} else if _, is := ent.Val.(*value.Number); !is {
-		putString(c, ent, key, &value.Number{N: sum}, "incrby")
-	} else { // in place: no allocation
-		c.Touch(ent)
-		c.Store.Own(c.DB, ent).(*value.Number).N = sum
-		c.Notify(ClassString, "incrby", key)
+		return sum, true
 	}
+	// Change the number in place, which needs no allocation.
+	c.Touch(ent)
+	c.Store.Own(c.DB, ent).(*value.Number).N = sum
+	c.Notify(ClassString, "incrby", key)
 	return sum, true
 }
 

@@ -10,17 +10,17 @@ import (
 
 // increxArgs holds the parsed arguments of INCREX.
 type increxArgs struct {
-	given     bool // BYINT or BYFLOAT was given
-	by        int64
-	byFloat   *big.Float // if not nil, replaces by
-	low, high int        // argument indexes of the bounds, or 0 if absent
-	saturate  bool       // clamp the sum to the bounds instead of leaving the value unchanged
+	hasIncrement    bool // BYINT or BYFLOAT was given
+	by              int64
+	byFloat         *big.Float // if not nil, replaces by
+	lowArg, highArg int        // argument indexes of the bounds, or 0 if absent
+	saturate        bool       // clamp the sum to the bounds instead of leaving the value unchanged
 
-	expiry  int // argument index of the expiry time, or 0 if absent
-	unit    expireUnit
-	enx     bool // set the expiry time only if the key has none
-	persist bool
-	at      int64 // the parsed expiry time in unix ms, or 0
+	expiryArg int // argument index of the expiry time, or 0 if absent
+	unit      expireUnit
+	enx       bool // set the expiry time only if the key has none
+	persist   bool
+	at        int64 // the parsed expiry time in unix ms, or 0
 }
 
 // cmdIncrEX implements INCREX key [BYFLOAT|BYINT increment] [SATURATE] [LBOUND n] [UBOUND n]
@@ -49,25 +49,26 @@ func (c *Call) parseIncrEX() (o increxArgs, ok bool) {
 			o.saturate = true
 		case isWord(arg, "ENX") && !o.enx && !o.persist:
 			o.enx = true
-		case isWord(arg, "PERSIST") && o.expiry == 0 && !o.persist && !o.enx:
+		case isWord(arg, "PERSIST") && o.expiryArg == 0 && !o.persist && !o.enx:
 			o.persist = true
-		case isExpiry && more && o.expiry == 0 && !o.persist:
+		case isExpiry && more && o.expiryArg == 0 && !o.persist:
 			i++
-			o.expiry, o.unit = i, unit
-		case isWord(arg, "LBOUND") && more && o.low == 0:
+			o.expiryArg, o.unit = i, unit
+		case isWord(arg, "LBOUND") && more && o.lowArg == 0:
 			i++
-			o.low = i
-		case isWord(arg, "UBOUND") && more && o.high == 0:
+			o.lowArg = i
+		case isWord(arg, "UBOUND") && more && o.highArg == 0:
 			i++
-			o.high = i
-		case isWord(arg, "BYINT") && more && !o.given:
+			o.highArg = i
+		case isWord(arg, "BYINT") && more && !o.hasIncrement:
 			i++
-			o.given = true
+			o.hasIncrement = true
 			o.by, ok = c.optionalInt(i, 0, "Increment")
-		case isWord(arg, "BYFLOAT") && more && !o.given:
+		case isWord(arg, "BYFLOAT") && more && !o.hasIncrement:
 			i++
-			o.given = true
-			if o.byFloat, ok = c.optionalFloat(i, nil, "Increment"); ok && o.byFloat.IsInf() {
+			o.hasIncrement = true
+			o.byFloat, ok = c.optionalFloat(i, nil, "Increment")
+			if ok && o.byFloat.IsInf() {
 				c.Fail("ERR BYFLOAT increment cannot be Infinity")
 				return o, false
 			}
@@ -91,12 +92,13 @@ func (c *Call) optionalInt(i int, fallback int64, name string) (n int64, ok bool
 	return c.argIntOrFail(i, "ERR "+name+" is not an integer or out of range")
 }
 
+// incrIntWithin implements INCREX for an integer.
 func (c *Call) incrIntWithin(o *increxArgs) {
-	low, ok := c.optionalInt(o.low, math.MinInt64, "LBOUND")
+	low, ok := c.optionalInt(o.lowArg, math.MinInt64, "LBOUND")
 	if !ok {
 		return
 	}
-	high, ok := c.optionalInt(o.high, math.MaxInt64, "UBOUND")
+	high, ok := c.optionalInt(o.highArg, math.MaxInt64, "UBOUND")
 	if !ok {
 		return
 	}
@@ -140,14 +142,15 @@ func (c *Call) optionalFloat(i int, fallback *big.Float, name string) (f *big.Fl
 	return f, ok
 }
 
+// incrFloatWithin implements INCREX with BYFLOAT.
 func (c *Call) incrFloatWithin(o *increxArgs) {
 	largest := value.LargestFloat()
 	least := new(big.Float).Neg(largest)
-	low, ok := c.optionalFloat(o.low, least, "LBOUND")
+	low, ok := c.optionalFloat(o.lowArg, least, "LBOUND")
 	if !ok {
 		return
 	}
-	high, ok := c.optionalFloat(o.high, largest, "UBOUND")
+	high, ok := c.optionalFloat(o.highArg, largest, "UBOUND")
 	if !ok {
 		return
 	}
@@ -205,12 +208,12 @@ func (c *Call) prepareIncrement(o *increxArgs, crossed bool) (ent *keyspace.Entr
 		c.Fail("ERR LBOUND can't be greater than UBOUND")
 		return nil, false
 	}
-	if o.enx && o.expiry == 0 {
+	if o.enx && o.expiryArg == 0 {
 		c.Fail("ERR ENX flag requires an expiration")
 		return nil, false
 	}
-	if o.expiry != 0 {
-		if o.at, ok = argExpiry(c, o.expiry, o.unit); !ok {
+	if o.expiryArg != 0 {
+		if o.at, ok = argExpiry(c, o.expiryArg, o.unit); !ok {
 			return nil, false
 		}
 	}

@@ -11,7 +11,7 @@ import (
 type setOptions struct {
 	nx, xx, get, keepTTL, persist bool
 	when                          stringCondition
-	expiry                        int // argument index of the expiry time, or 0 if absent
+	expiryArg                     int // argument index of the expiry time, or 0 if absent
 	unit                          expireUnit
 }
 
@@ -56,28 +56,28 @@ const (
 )
 
 // parseSet parses the options of SET, MSETEX or GETEX, starting at argument from.
-func parseSet(c *Call, from int, of setSyntax) (o setOptions, ok bool) {
-	sets := of != syntaxGetEX
+func parseSet(c *Call, from int, syntax setSyntax) (o setOptions, ok bool) {
+	setsValue := syntax != syntaxGetEX
 	for i := from; i < len(c.Args); i++ {
 		arg := c.Args[i]
 		u, isExpiry := parseExpiryUnit(arg)
 		hasValue := i+1 < len(c.Args)
-		expiryAllowed := o.expiry == 0 || (u == o.unit && c.Level >= repeatedExpiryLevel)
+		expiryAllowed := o.expiryArg == 0 || (u == o.unit && c.Level >= repeatedExpiryLevel)
 		switch {
 		case isExpiry && hasValue && expiryAllowed && !o.keepTTL && !o.persist:
 			i++
-			o.unit, o.expiry = u, i
-		case of == syntaxSet && !o.nx && !o.xx && c.Level >= redis8Level && hasValue && o.when.parse(arg, c.Args[i+1]):
+			o.unit, o.expiryArg = u, i
+		case syntax == syntaxSet && !o.nx && !o.xx && c.Level >= redis8Level && hasValue && o.when.parse(arg, c.Args[i+1]):
 			i++
-		case sets && !o.xx && isWord(arg, "NX"):
+		case setsValue && !o.xx && isWord(arg, "NX"):
 			o.nx = true
-		case sets && !o.nx && isWord(arg, "XX"):
+		case setsValue && !o.nx && isWord(arg, "XX"):
 			o.xx = true
-		case of == syntaxSet && isWord(arg, "GET"):
+		case syntax == syntaxSet && isWord(arg, "GET"):
 			o.get = true
-		case sets && o.expiry == 0 && isWord(arg, "KEEPTTL"):
+		case setsValue && o.expiryArg == 0 && isWord(arg, "KEEPTTL"):
 			o.keepTTL = true
-		case !sets && o.expiry == 0 && isWord(arg, "PERSIST"):
+		case !setsValue && o.expiryArg == 0 && isWord(arg, "PERSIST"):
 			o.persist = true
 		default:
 			c.Fail(msgSyntax)
@@ -89,10 +89,10 @@ func parseSet(c *Call, from int, of setSyntax) (o setOptions, ok bool) {
 
 // expireAt returns the expiry time that the options set, or 0 for none.
 func expireAt(c *Call, o setOptions) (at int64, ok bool) {
-	if o.expiry == 0 {
+	if o.expiryArg == 0 {
 		return 0, true
 	}
-	return argExpiry(c, o.expiry, o.unit)
+	return argExpiry(c, o.expiryArg, o.unit)
 }
 
 // cmdSet implements SET key value [NX|XX|IFEQ|IFNE|IFDEQ|IFDNE value] [GET] [EX|PX|EXAT|PXAT time|KEEPTTL].
@@ -123,7 +123,7 @@ func cmdSet(c *Call) {
 	}
 	switch {
 	case o.get && ent != nil:
-		c.String(ent.Val)
+		c.replyString(ent.Val)
 	case o.get || !changes:
 		c.Null()
 	}
@@ -174,7 +174,7 @@ func cmdGetSet(c *Call) {
 	if ent == nil {
 		c.Null()
 	} else {
-		c.String(ent.Val)
+		c.replyString(ent.Val)
 	}
 	c.SetString(c.Args[1], c.Args[2], false)
 	c.Notify(ClassString, "set", c.Args[1])
@@ -182,7 +182,7 @@ func cmdGetSet(c *Call) {
 
 func cmdMSet(c *Call) {
 	if len(c.Args)%2 == 0 {
-		c.WrongArity()
+		c.failWrongArity()
 		return
 	}
 	msetAll(c)
@@ -191,7 +191,7 @@ func cmdMSet(c *Call) {
 
 func cmdMSetNX(c *Call) {
 	if len(c.Args)%2 == 0 {
-		c.WrongArity()
+		c.failWrongArity()
 		return
 	}
 	for i := 1; i < len(c.Args); i += 2 {
@@ -232,7 +232,8 @@ func cmdMSetEX(c *Call) {
 		return
 	}
 	for i := 2; i < end && (o.nx || o.xx); i += 2 {
-		if (c.Get(c.Args[i]) == nil) == o.xx {
+		exists := c.Get(c.Args[i]) != nil
+		if exists != o.xx { // XX needs every key to exist, and NX needs every key to be absent
 			c.Int(0)
 			return
 		}

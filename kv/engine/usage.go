@@ -91,20 +91,20 @@ func (c *Call) noteUse(hash uint64, exists bool) {
 		u.keyEstimate++
 	}
 	slot := u.slot(c.DB, hash)
-	was := atomic.LoadUint32(slot)
-	is := usageTime(c.Now)
+	old := atomic.LoadUint32(slot)
+	updated := usageTime(c.Now)
 	if u.lfu {
-		is = c.countUse(was, exists)
+		updated = c.countUse(old, exists)
 	}
-	if is != was {
-		atomic.StoreUint32(slot, is)
+	if updated != old {
+		atomic.StoreUint32(slot, updated)
 	}
 }
 
 // countUse returns the value of an LFU slot after another use. It must not call c.Random, because
 // it would advance the generator on only some replicas.
-func (c *Call) countUse(was uint32, exists bool) uint32 {
-	n := uint64(c.usage.decayed(was, c.Now))
+func (c *Call) countUse(old uint32, exists bool) uint32 {
+	n := uint64(c.usage.decayed(old, c.Now))
 	if !exists {
 		n = max(n, newFrequency)
 	} else if n < maxFrequency {

@@ -83,7 +83,7 @@ func parseNumber(s string) (float64, bool) {
 		s += "p0"
 	}
 	f, err := strconv.ParseFloat(s, 64)
-	overflowed := math.IsInf(f, 0) && digits != "" && digits[0] < 'a'
+	overflowed := math.IsInf(f, 0) && digits != "" && digits[0] < 'a' // digits, not the word "inf"
 	return f, err == nil || overflowed
 }
 
@@ -100,7 +100,10 @@ func formatG(f float64, digits int) string {
 	case math.IsInf(f, -1):
 		return "-inf"
 	}
-	if i := int(f); f > -1e14 && f < 1e14 && digits >= 14 && float64(i) == f && (i != 0 || !math.Signbit(f)) {
+	i := int(f)
+	isShortInteger := f > -1e14 && f < 1e14 && float64(i) == f
+	isNegativeZero := i == 0 && math.Signbit(f)
+	if isShortInteger && !isNegativeZero && digits >= 14 {
 		return strconv.Itoa(i)
 	}
 	return strconv.FormatFloat(f, 'g', digits, 64)
@@ -135,7 +138,7 @@ func rawToString(v value) string {
 func (r *Runtime) baseLibrary() library {
 	zero := func(*nativeCall) []value { return valueList(0.0) }
 	next := &function{native: next}
-	step := &function{native: func(l *nativeCall) []value {
+	ipairsNext := &function{native: func(l *nativeCall) []value {
 		i := l.checkInt(2) + 1
 		if v := l.checkTable(1).at(i); v != nil {
 			return valueList(number(float64(i)), v)
@@ -148,7 +151,7 @@ func (r *Runtime) baseLibrary() library {
 		"error":          r.raise,
 		"gcinfo":         zero,
 		"getmetatable":   getMetatable,
-		"ipairs":         func(l *nativeCall) []value { return valueList(step, l.checkTable(1), 0.0) },
+		"ipairs":         func(l *nativeCall) []value { return valueList(ipairsNext, l.checkTable(1), 0.0) },
 		"load":           load,
 		"loadstring":     func(l *nativeCall) []value { return loadText(l, l.checkString(1)) },
 		"next":           next.native,
@@ -166,7 +169,7 @@ func (r *Runtime) baseLibrary() library {
 		"tostring":     func(l *nativeCall) []value { return l.returnOne(l.r.toString(l.checkAny(1))) },
 		"type":         func(l *nativeCall) []value { return l.returnOne(typeName(l.checkAny(1))) },
 		"unpack":       unpack,
-		"xpcall":       handledCall,
+		"xpcall":       protectedCallWithHandler,
 	}
 }
 
@@ -241,8 +244,8 @@ func protectedCall(l *nativeCall) []value {
 // itself.
 const maxHandlerErrors = 200
 
-// handledCall implements xpcall(function, handler).
-func handledCall(l *nativeCall) []value {
+// protectedCallWithHandler implements xpcall(function, handler).
+func protectedCallWithHandler(l *nativeCall) []value {
 	fn, handler := l.checkAny(1), l.checkAny(2)
 	list, failure := l.r.catch(func() []value { return l.r.call(fn) })
 	if failure == nil {
@@ -385,6 +388,8 @@ func load(l *nativeCall) []value {
 	}
 }
 
+// loadText compiles source for load and loadstring. It returns the function, or nil and the error
+// message.
 func loadText(l *nativeCall, source string) []value {
 	cost := CompileCost(len(source))
 	l.charge(1000 + cost.Steps)

@@ -56,5 +56,5 @@ func toHex(l *nativeCall) []value {
 		layout, n = "%08X", -max(n, -8)
 	}
 	s := fmt.Sprintf(layout, bitArg(l, 1))
-	return valueList(string(s[8-min(n, 8):]))
+	return valueList(s[8-min(n, 8):])
 }

@@ -14,8 +14,8 @@ import (
 // frames are credited, when they return.
 type Cost struct{ Steps, Bytes int }
 
-// MaxSteps is the step limit of a script without a budget, that is, from a log entry below format
-// version 6.
+// MaxSteps is the step limit of a script without a budget, that is, a script from a log entry below
+// format version 6.
 const MaxSteps = 20_000_000
 
 // These errors end a script that exceeds its budget. The script cannot catch them.

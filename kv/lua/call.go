@@ -7,14 +7,14 @@ import (
 
 // frame is the state of one call of a Lua function.
 type frame struct {
-	r       *Runtime
-	fn      *function
-	slots   []value // local variables; a variable that a closure captures is held in a *cell
-	varargs []value
-	caller  *frame
-	site    *callSite // where this function was called; nil if by a library function
-	line    int       // the line of the latest call that this function made
-	inGo    bool      // Go code in this coroutine is waiting for the call, so it cannot yield
+	r           *Runtime
+	fn          *function
+	slots       []value // local variables; a variable that a closure captures is held in a *cell
+	varargs     []value
+	caller      *frame
+	site        *callSite // where this function was called; nil if by a library function
+	line        int       // the line of the latest call that this function made
+	cannotYield bool      // Go code in this coroutine is waiting for the call to return
 
 	result   []value   // the returned values or, if tailSite is set, the arguments of the tail call
 	one      [1]value  // backs result for a single value
@@ -24,16 +24,16 @@ type frame struct {
 
 // callSite describes a place in a script where a function is called.
 type callSite struct {
-	line int
-	name string // describes the function in error messages, such as "local 'f'"
-	inGo bool   // the call is a metamethod or the iterator of a for loop
+	line   int
+	name   string // describes the function in error messages, such as "local 'f'"
+	fromGo bool   // the call is a metamethod or the iterator of a for loop
 
 	discards bool // the call is a statement, so its results are garbage at once
 }
 
 // define begins the scope of a local variable.
 func (f *frame) define(v *local, x value) {
-	if v.shared {
+	if v.captured {
 		x = &cell{v: x}
 	}
 	f.slots[v.slot] = x
@@ -41,7 +41,7 @@ func (f *frame) define(v *local, x value) {
 
 // assign changes a local variable.
 func (f *frame) assign(v *local, x value) {
-	if v.shared {
+	if v.captured {
 		f.slots[v.slot].(*cell).v = x
 		return
 	}
@@ -69,7 +69,7 @@ func (r *Runtime) callAt(f *frame, fn value, args []value, at *callSite) []value
 
 // callMetamethod calls a metamethod for an operation at the given line.
 func (r *Runtime) callMetamethod(line int, fn value, args []value) []value {
-	return r.callFromGo(fn, args, &callSite{line: line, inGo: true})
+	return r.callFromGo(fn, args, &callSite{line: line, fromGo: true})
 }
 
 // call calls a function on behalf of a library function.
@@ -112,24 +112,24 @@ func (r *Runtime) invoke(v value, args []value, at *callSite) []value {
 		return r.callNative(fn, args, at)
 	}
 	f := &frame{r: r, caller: r.top, site: at}
-	f.inGo = r.top != nil && (r.top.inGo || at == nil || at.inGo)
+	f.cannotYield = r.top != nil && (r.top.cannotYield || at == nil || at.fromGo)
 	r.top = f
-	used, held := 0, 0 // this frame's share of r.stack and r.bytes
+	stackUsed, bytesHeld := 0, 0 // this frame's share of r.stack and r.bytes
 	defer func() {
 		r.top = f.caller
-		r.stack -= used
-		r.bytes -= held
+		r.stack -= stackUsed
+		r.bytes -= bytesHeld
 	}()
 	for {
-		more := fn.proto.nesting + stackPerCall
-		used += more
-		r.stack += more
+		frameStack := fn.proto.nesting + stackPerCall
+		stackUsed += frameStack
+		r.stack += frameStack
 		if r.stack > maxStack {
 			r.fail(f.caller.currentLine(), "stack overflow")
 		}
-		size := more*stackBytes + (len(args)+fn.proto.slots)*variableBytes
+		size := frameStack*stackBytes + (len(args)+fn.proto.slots)*variableBytes
 		r.allocate(size)
-		held = size
+		bytesHeld = size
 		f.enter(fn, args)
 		if runBlock(f, fn.proto.body) != returns {
 			return nil
@@ -144,9 +144,9 @@ func (r *Runtime) invoke(v value, args []value, at *callSite) []value {
 		if !isFunction || next.native != nil {
 			return r.invoke(v, args, at)
 		}
-		r.stack -= used
-		r.bytes -= held
-		used, held = 0, 0
+		r.stack -= stackUsed
+		r.bytes -= bytesHeld
+		stackUsed, bytesHeld = 0, 0
 		fn, f.site = next, nil
 	}
 }
@@ -167,7 +167,7 @@ func (f *frame) enter(fn *function, args []value) {
 		args = append(make([]value, 0, p.slots), args...)
 	}
 	f.slots = args[:p.slots]
-	for _, slot := range p.shared {
+	for _, slot := range p.capturedParams {
 		f.slots[slot] = &cell{v: f.slots[slot]}
 	}
 }

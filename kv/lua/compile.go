@@ -37,8 +37,9 @@ type (
 	execute func(f *frame) outcome
 )
 
-// outcome says where control goes after a statement. A loop passes on outcome & returns, which ends
-// a break at the loop but keeps a return.
+// outcome says where control goes after a statement. A loop whose body does not continue returns
+// "result & returns". That turns a break into continues, because the break ends at this loop, and
+// leaves a return unchanged.
 type outcome uint8
 
 const (
@@ -56,14 +57,14 @@ type statement struct {
 
 // proto is a compiled function.
 type proto struct {
-	params   int
-	variadic bool
-	slots    int   // number of local variables, with the parameters first
-	shared   []int // slots of the parameters that closures capture
-	up       []upvalue
-	body     []statement
-	nesting  int  // the deepest nesting of its syntax tree
-	isolated bool // set only for a complete script; see Host.Stop
+	params         int
+	variadic       bool
+	slots          int   // number of local variables, with the parameters first
+	capturedParams []int // slots of the parameters that closures capture
+	upvalues       []upvalue
+	body           []statement
+	nesting        int  // the deepest nesting of its syntax tree
+	isolated       bool // set only for a complete script; see Host.Stop
 }
 
 // upvalue is a variable that a function captures. It is either a local variable of the enclosing
@@ -76,9 +77,9 @@ type upvalue struct {
 
 // local is a local variable.
 type local struct {
-	name   string
-	slot   int
-	shared bool // a closure captures it; final only once the script is compiled
+	name     string
+	slot     int
+	captured bool // a closure captures it; final only once the script is compiled
 }
 
 // compile compiles the source of a script. chunk is the script's name in error messages, and old
@@ -115,19 +116,19 @@ func compile(source []byte, chunk string, old bool) (p *proto, err error) {
 // versions used.
 func parseOld(source []byte) ([]ast.Stmt, error) {
 	chunk, err := oldparser.Parse(bytes.NewReader(source), scriptChunk)
-	var at *oldparser.Error
+	var parseErr *oldparser.Error
 	switch {
 	case err == nil:
 		return chunk, nil
-	case !errors.As(err, &at):
+	case !errors.As(err, &parseErr):
 		return nil, fmt.Errorf("%s:1: %w", scriptChunk, err)
-	case strings.HasPrefix(at.Message, "unterminated"):
-		return nil, fmt.Errorf("%s:%d: unfinished string near '<eof>'", scriptChunk, max(at.Pos.Line, 1))
-	case at.Pos.Line == oldparser.EOF:
+	case strings.HasPrefix(parseErr.Message, "unterminated"):
+		return nil, fmt.Errorf("%s:%d: unfinished string near '<eof>'", scriptChunk, max(parseErr.Pos.Line, 1))
+	case parseErr.Pos.Line == oldparser.EOF:
 		return nil, fmt.Errorf("%s:%d: unexpected symbol near '<eof>'", scriptChunk, 1+bytes.Count(source, []byte("\n")))
 	}
-	problem := strings.Replace(at.Message, "syntax error", "unexpected symbol", 1)
-	return nil, fmt.Errorf("%s:%d: %s near '%s'", scriptChunk, at.Pos.Line, problem, at.Token)
+	problem := strings.Replace(parseErr.Message, "syntax error", "unexpected symbol", 1)
+	return nil, fmt.Errorf("%s:%d: %s near '%s'", scriptChunk, parseErr.Pos.Line, problem, parseErr.Token)
 }
 
 // syntaxError is the panic with which the lexer, the parser and the compiler reject a script.
@@ -192,8 +193,8 @@ func (c *compiler) statements(list []ast.Stmt) []statement {
 func runBlock(f *frame, code []statement) outcome {
 	for i := range code {
 		f.r.charge(code[i].steps)
-		if to := code[i].run(f); to != continues {
-			return to
+		if result := code[i].run(f); result != continues {
+			return result
 		}
 	}
 	return continues
@@ -260,8 +261,8 @@ func (c *compiler) whileLoop(s *ast.WhileStmt) execute {
 	return func(f *frame) outcome {
 		for isTruthy(condition(f)) {
 			f.r.charge(steps)
-			if to := runBlock(f, body); to != continues {
-				return to & returns
+			if result := runBlock(f, body); result != continues {
+				return result & returns
 			}
 		}
 		return continues
@@ -277,8 +278,8 @@ func (c *compiler) repeatLoop(s *ast.RepeatStmt) execute {
 	return func(f *frame) outcome {
 		for {
 			f.r.charge(steps)
-			if to := runBlock(f, body); to != continues {
-				return to & returns
+			if result := runBlock(f, body); result != continues {
+				return result & returns
 			}
 			if isTruthy(condition(f)) {
 				return continues
@@ -305,8 +306,8 @@ func (c *compiler) numericFor(s *ast.NumberForStmt) execute {
 		for i := from - step + step; (step > 0 && i <= to) || (step <= 0 && i >= to); i += step {
 			f.r.charge(1)
 			f.define(v, number(i))
-			if to := runBlock(f, body); to != continues {
-				return to & returns
+			if result := runBlock(f, body); result != continues {
+				return result & returns
 			}
 		}
 		return continues
@@ -333,7 +334,7 @@ func (c *compiler) genericFor(s *ast.GenericForStmt) execute {
 	}
 	body := c.loopBody(s.Stmts)
 	c.locals = c.locals[:scope]
-	at := &callSite{line: s.Line(), inGo: true}
+	at := &callSite{line: s.Line(), fromGo: true}
 	return func(f *frame) outcome {
 		start := append(source(f, nil), nil, nil, nil)
 		next, state, key := start[0], start[1], start[2]
@@ -347,8 +348,8 @@ func (c *compiler) genericFor(s *ast.GenericForStmt) execute {
 			for i, v := range vars {
 				f.define(v, valueAt(values, i))
 			}
-			if to := runBlock(f, body); to != continues {
-				return to & returns
+			if result := runBlock(f, body); result != continues {
+				return result & returns
 			}
 		}
 	}
@@ -448,7 +449,7 @@ func (c *compiler) target(e ast.Expr) assignTarget {
 			return assignTarget{store: func(f *frame, x value) { f.assign(v, x) }}
 		case up >= 0:
 			return assignTarget{store: func(f *frame, x value) {
-				c := f.fn.up[up]
+				c := f.fn.upvalues[up]
 				f.r.libraryChanged = f.r.libraryChanged || c.libraryState
 				c.v = x
 			}}
@@ -462,16 +463,16 @@ func (c *compiler) target(e ast.Expr) assignTarget {
 
 func (c *compiler) assignment(s *ast.AssignStmt) execute {
 	if len(s.Lhs) == 1 && len(s.Rhs) == 1 {
-		to, from := c.target(s.Lhs[0]), c.expr(s.Rhs[0])
-		if to.store != nil {
+		target, source := c.target(s.Lhs[0]), c.expr(s.Rhs[0])
+		if target.store != nil {
 			return func(f *frame) outcome {
-				to.store(f, from(f))
+				target.store(f, source(f))
 				return continues
 			}
 		}
 		return func(f *frame) outcome {
-			object, key := to.object(f), to.key(f)
-			f.r.setIndex(to.line, object, key, from(f), to.name)
+			object, key := target.object(f), target.key(f)
+			f.r.setIndex(target.line, object, key, source(f), target.name)
 			return continues
 		}
 	}
@@ -525,8 +526,8 @@ func (c *compiler) resolve(name string) (v *local, up int) {
 			return v, -1
 		}
 	}
-	for i := range c.up {
-		if c.up[i].name == name {
+	for i := range c.upvalues {
+		if c.upvalues[i].name == name {
 			return nil, i
 		}
 	}
@@ -536,10 +537,10 @@ func (c *compiler) resolve(name string) (v *local, up int) {
 	v, i := c.outer.resolve(name)
 	switch {
 	case v != nil:
-		v.shared = true
+		v.captured = true
 	case i < 0:
 		return nil, -1
 	}
-	c.up = append(c.up, upvalue{name: name, local: v, index: i})
-	return nil, len(c.up) - 1
+	c.upvalues = append(c.upvalues, upvalue{name: name, local: v, index: i})
+	return nil, len(c.upvalues) - 1
 }

@@ -9,17 +9,17 @@ const threadSteps = 200
 
 // thread is a coroutine. It runs as an iter.Pull iterator.
 type thread struct {
-	fn        *function
-	resume    func() ([]value, bool) // runs to the next yield; nil before the first run
-	stop      func()                 // stops the iterator
-	yield     func([]value) bool
-	in        []value // passed by resume
-	result    []value // returned by fn
-	failed    *luaError
-	dead      bool    // fn has returned or failed
-	outer     *thread // the coroutine that resumed it
-	active    bool    // it is running, or has resumed another coroutine
-	maxValues int     // the most values that were passed to or from it
+	fn         *function
+	resume     func() ([]value, bool) // runs to the next yield; nil before the first run
+	stop       func()                 // stops the iterator
+	yield      func([]value) bool
+	resumeArgs []value // passed by resume
+	result     []value // returned by fn
+	failure    *luaError
+	dead       bool    // fn has returned or failed
+	outer      *thread // the coroutine that resumed it
+	active     bool    // it is running, or has resumed another coroutine
+	maxValues  int     // the most values that were passed to or from it
 }
 
 func (r *Runtime) coroutineLibrary() library {
@@ -88,7 +88,7 @@ func (r *Runtime) coroutineLibrary() library {
 // arguments of the next resume.
 func (r *Runtime) yield(l *nativeCall) []value {
 	t := r.thread
-	if t == nil || l.at == nil || (r.top != nil && r.top.inGo) {
+	if t == nil || l.at == nil || (r.top != nil && r.top.cannotYield) {
 		r.fail(0, "attempt to yield across metamethod/C-call boundary")
 	}
 	top := r.top
@@ -96,7 +96,7 @@ func (r *Runtime) yield(l *nativeCall) []value {
 		panic(errScriptFinished)
 	}
 	r.top = top
-	return t.in
+	return t.resumeArgs
 }
 
 // resume runs a coroutine until it yields or ends.
@@ -110,11 +110,11 @@ func (r *Runtime) resume(t *thread, args []value) ([]value, *luaError) {
 	if t.resume == nil {
 		t.resume, t.stop = iter.Pull(func(yield func([]value) bool) {
 			t.yield = yield
-			t.result, t.failed = r.catch(func() []value { return r.invoke(t.fn, t.in, nil) })
+			t.result, t.failure = r.catch(func() []value { return r.invoke(t.fn, t.resumeArgs, nil) })
 		})
 	}
 	top := r.top
-	t.in = args
+	t.resumeArgs = args
 	t.active = true
 	t.outer = r.thread
 	r.thread, r.top = t, nil
@@ -132,7 +132,7 @@ func (r *Runtime) resume(t *thread, args []value) ([]value, *luaError) {
 	}
 	r.chargeTransfer(t, len(t.result))
 	t.dead = true
-	return t.result, t.failed
+	return t.result, t.failure
 }
 
 // chargeTransfer counts n values that are passed to or from a coroutine, which may keep them until

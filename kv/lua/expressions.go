@@ -119,18 +119,18 @@ func (c *compiler) variable(e *ast.IdentExpr) evaluate {
 	case v != nil:
 		slot := v.slot
 		return func(f *frame) value {
-			if v.shared {
+			if v.captured {
 				return f.slots[slot].(*cell).v
 			}
 			return f.slots[slot]
 		}
 	case up >= 0:
-		return func(f *frame) value { return f.fn.up[up].v }
+		return func(f *frame) value { return f.fn.upvalues[up].v }
 	}
 	var name value = e.Value
-	line, at := e.Line(), new(hint)
+	line, keyHint := e.Line(), new(hint)
 	return func(f *frame) value {
-		if x := f.r.globals.getHinted(name, at); x != nil {
+		if x := f.r.globals.getHinted(name, keyHint); x != nil {
 			return x
 		}
 		return f.r.index(line, f.r.globals, name, "")
@@ -172,20 +172,20 @@ func (c *compiler) function(e *ast.FunctionExpr, self string) evaluate {
 	inner.params = len(params)
 	inner.body = inner.block(e.Stmts)
 	for _, v := range params[:inner.params] {
-		if v.shared {
-			inner.shared = append(inner.shared, v.slot)
+		if v.captured {
+			inner.capturedParams = append(inner.capturedParams, v.slot)
 		}
 	}
 	p := inner.proto
-	c.steps += 1 + len(p.up)
+	c.steps += 1 + len(p.upvalues)
 	return func(f *frame) value {
-		f.r.allocate(closureBytes + len(p.up)*cellBytes)
-		fn := &function{proto: p, up: make([]*cell, len(p.up))}
-		for i, u := range p.up {
+		f.r.allocate(closureBytes + len(p.upvalues)*cellBytes)
+		fn := &function{proto: p, upvalues: make([]*cell, len(p.upvalues))}
+		for i, u := range p.upvalues {
 			if u.local != nil {
-				fn.up[i] = f.slots[u.local.slot].(*cell)
+				fn.upvalues[i] = f.slots[u.local.slot].(*cell)
 			} else {
-				fn.up[i] = f.fn.up[u.index]
+				fn.upvalues[i] = f.fn.upvalues[u.index]
 			}
 		}
 		return fn
@@ -218,11 +218,11 @@ func (c *compiler) callOperands(e *ast.FuncCallExpr) (prepare func(f *frame) (fn
 			return callee, args(f, make([]value, 0, argCapacity(callee, n)))
 		}, at
 	}
-	object, name, of, line := c.expr(e.Receiver), e.Method, c.describe(e.Receiver), e.Line()
+	object, name, receiverName, line := c.expr(e.Receiver), e.Method, c.describe(e.Receiver), e.Line()
 	at = &callSite{line: line, name: "method '" + name + "'"}
 	return func(f *frame) (value, []value) {
 		self := object(f)
-		callee := f.r.index(line, self, name, of)
+		callee := f.r.index(line, self, name, receiverName)
 		return callee, args(f, append(make([]value, 0, argCapacity(callee, n)), self))
 	}, at
 }
@@ -243,9 +243,9 @@ func (c *compiler) operation(e ast.Expr) evaluate {
 	case *ast.TableExpr:
 		return c.constructor(e)
 	case *ast.LogicalOpExpr:
-		a, b, and := c.expr(e.Lhs), c.expr(e.Rhs), e.Operator == "and"
+		a, b, isAnd := c.expr(e.Lhs), c.expr(e.Rhs), e.Operator == "and"
 		return func(f *frame) value {
-			if v := a(f); isTruthy(v) != and {
+			if v := a(f); isTruthy(v) != isAnd { // short circuit: a false operand of "and", or a true operand of "or"
 				return v
 			}
 			return b(f)
@@ -309,11 +309,11 @@ func (c *compiler) indexing(e *ast.AttrGetExpr) evaluate {
 // constantIndex compiles object.key.
 func constantIndex(object evaluate, key, name string, line int) evaluate {
 	var k value = key
-	at := new(hint)
+	keyHint := new(hint)
 	return func(f *frame) value {
 		o := object(f)
 		if t, ok := o.(*table); ok {
-			if v := t.getHinted(k, at); v != nil {
+			if v := t.getHinted(k, keyHint); v != nil {
 				f.r.chargeCompare(len(key))
 				return v
 			}

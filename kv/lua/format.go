@@ -18,6 +18,7 @@ const (
 	longFormatString = 100 // without a precision, a string of at least this length is copied verbatim
 )
 
+// format implements string.format.
 func format(l *nativeCall) []value {
 	layout := l.checkString(1)
 	l.r.allocate(len(layout))
@@ -93,6 +94,7 @@ func twoDigits(s string) (n int, rest string) {
 	return n, s
 }
 
+// write formats argument arg according to the directive and its verb.
 func (d *directive) write(l *nativeCall, b *strings.Builder, verb byte, arg int) {
 	switch verb {
 	case 'c':
@@ -195,6 +197,7 @@ func (d *directive) writeFloat(b *strings.Builder, verb byte, f float64) {
 		precision = 6
 	}
 	var s string
+	lowerVerb := verb | 0x20
 	f = math.Abs(f)
 	switch {
 	case math.IsNaN(f):
@@ -205,10 +208,10 @@ func (d *directive) writeFloat(b *strings.Builder, verb byte, f float64) {
 		precision = max(precision, 1)
 		s = strconv.FormatFloat(f, 'g', precision, 64)
 	default:
-		s = strconv.FormatFloat(f, verb|' ', precision, 64)
+		s = strconv.FormatFloat(f, lowerVerb, precision, 64)
 	}
 	if d.alternate && s != "nan" && s != "inf" {
-		s = withPoint(s, verb|' ' == 'g', precision)
+		s = withPoint(s, lowerVerb == 'g', precision)
 	}
 	if verb < 'a' {
 		s = strings.ToUpper(s)

@@ -198,13 +198,13 @@ func (r *Runtime) RunFunction(lib *Library, i int, call Call, out *resp.Writer) 
 	budgeted := call.Budget.Steps > 0
 	state, err := r.compileLibrary(lib)
 	if err == nil && (state.functions == nil || (budgeted && state.cost == Cost{})) {
-		known := *lib // a copy, because the code registers its functions again
-		known.Functions = nil
+		reloaded := *lib // a copy, because the code registers its functions again
+		reloaded.Functions = nil
 		budget := Cost{}
 		if budgeted {
 			budget = reloadBudget
 		}
-		err = r.runLibraryCode(&known, state, budget, maxLoadSteps)
+		err = r.runLibraryCode(&reloaded, state, budget, maxLoadSteps)
 	}
 	if err != nil {
 		r.begin(call.Budget, r.defaultStepLimit)
@@ -229,7 +229,7 @@ func markLibraryState(v value) {
 		v, todo = todo[len(todo)-1], todo[:len(todo)-1]
 		switch v := v.(type) {
 		case *function:
-			for _, c := range v.up {
+			for _, c := range v.upvalues {
 				if !c.libraryState {
 					c.libraryState = true
 					todo = append(todo, c.v)
@@ -268,15 +268,15 @@ func (r *Runtime) checkReadOnly(t *table) bool {
 // openFunctionGlobals builds the global environments for functions and for the top-level code of
 // libraries.
 func (r *Runtime) openFunctionGlobals() {
-	onlyScripts := map[value]bool{"breakpoint": true, "debug": true, "replicate_commands": true}
-	whileLoading := map[value]bool{"log": true, "REDIS_VERSION": true, "REDIS_VERSION_NUM": true}
+	scriptOnlyMembers := map[value]bool{"breakpoint": true, "debug": true, "replicate_commands": true}
+	loadTimeMembers := map[value]bool{"log": true, "REDIS_VERSION": true, "REDIS_VERSION_NUM": true}
 	api, loadAPI := &table{}, &table{meta: r.scriptGlobals.meta}
 	loadAPI.set("register_function", &function{native: r.registerFunction})
 	r.scriptGlobals.get("redis").(*table).each(func(key, v value) bool {
-		if !onlyScripts[key] {
+		if !scriptOnlyMembers[key] {
 			api.set(key, v)
 		}
-		if name, _ := key.(string); whileLoading[key] || strings.HasPrefix(name, "LOG_") {
+		if name, _ := key.(string); loadTimeMembers[key] || strings.HasPrefix(name, "LOG_") {
 			loadAPI.set(key, v)
 		}
 		return true

@@ -27,14 +27,14 @@ var jsonDefaults = jsonSettings{sparseRatio: 2, sparseSafe: 10, encodeDepth: 100
 
 // jsonLibrary returns the library cjson.
 func (r *Runtime) jsonLibrary() library {
-	depth := func(at *int) func(l *nativeCall) []value {
+	depthSetter := func(setting *int) func(l *nativeCall) []value {
 		return func(l *nativeCall) []value {
-			if n := l.optInteger(1, *at); n < 1 || n > 1000 {
+			if n := l.optInteger(1, *setting); n < 1 || n > 1000 {
 				l.argError(1, "expected integer between 1 and 1000")
 			} else {
-				*at = n
+				*setting = n
 			}
-			return valueList(float64(*at))
+			return valueList(float64(*setting))
 		}
 	}
 	s := &r.jsonSettings
@@ -43,9 +43,9 @@ func (r *Runtime) jsonLibrary() library {
 		"decode":                 r.decodeJSON,
 		"new":                    func(l *nativeCall) []value { return valueList(r.globals.get("cjson")) },
 		"encode_keep_buffer":     func(l *nativeCall) []value { return valueList(true) },
-		"encode_max_depth":       depth(&s.encodeDepth),
-		"decode_max_depth":       depth(&s.decodeDepth),
-		"encode_invalid_numbers": s.invalidNumbers,
+		"encode_max_depth":       depthSetter(&s.encodeDepth),
+		"decode_max_depth":       depthSetter(&s.decodeDepth),
+		"encode_invalid_numbers": s.setEncodeInvalid,
 		"encode_number_precision": func(l *nativeCall) []value {
 			s.digits = l.optInteger(1, s.digits)
 			if s.digits < 1 || s.digits > 16 {
@@ -59,23 +59,24 @@ func (r *Runtime) jsonLibrary() library {
 				s.convertSparse = isTruthy(l.arg(1))
 			}
 			s.sparseRatio, s.sparseSafe = l.optInteger(2, s.sparseRatio), l.optInteger(3, s.sparseSafe)
-			return valueList(bool(s.convertSparse), float64(s.sparseRatio), float64(s.sparseSafe))
+			return valueList(s.convertSparse, float64(s.sparseRatio), float64(s.sparseSafe))
 		},
 		"decode_invalid_numbers": func(l *nativeCall) []value {
 			if l.arg(1) != nil {
 				s.decodeInvalid = isTruthy(l.arg(1))
 			}
-			return valueList(bool(s.decodeInvalid))
+			return valueList(s.decodeInvalid)
 		},
 	}
 }
 
-func (s *jsonSettings) invalidNumbers(l *nativeCall) []value {
+// setEncodeInvalid implements cjson.encode_invalid_numbers.
+func (s *jsonSettings) setEncodeInvalid(l *nativeCall) []value {
 	switch v := l.arg(1).(type) {
 	case bool, string:
 		s.encodeInvalid = rawToString(v)
 	}
-	return valueList(string(s.encodeInvalid))
+	return valueList(s.encodeInvalid)
 }
 
 func (r *Runtime) encodeJSON(l *nativeCall) []value {
@@ -87,6 +88,7 @@ func (r *Runtime) encodeJSON(l *nativeCall) []value {
 	return valueList(w.b.String())
 }
 
+// jsonWriter encodes a Lua value as JSON.
 type jsonWriter struct {
 	r *Runtime
 	l *nativeCall
@@ -98,9 +100,9 @@ func (w *jsonWriter) value(v value, depth int) {
 	w.r.allocate(scalarBytes)
 	switch v := v.(type) {
 	case string:
-		w.string(string(v))
+		w.string(v)
 	case float64:
-		w.number(float64(v))
+		w.number(v)
 	case bool:
 		w.b.WriteString(rawToString(v))
 	case *table:
@@ -248,28 +250,29 @@ func (r *Runtime) decodeJSON(l *nativeCall) []value {
 	}
 	v := d.value(0)
 	d.skipSpace()
-	if d.at < len(d.s) {
+	if d.pos < len(d.s) {
 		d.expected("the end")
 	}
 	return valueList(v)
 }
 
+// jsonReader decodes the JSON text s into Lua values.
 type jsonReader struct {
-	r  *Runtime
-	l  *nativeCall
-	s  string
-	at int
+	r   *Runtime
+	l   *nativeCall
+	s   string
+	pos int
 }
 
 func (d *jsonReader) skipSpace() {
-	for d.at < len(d.s) && strings.IndexByte(" \t\r\n", d.s[d.at]) >= 0 {
-		d.at++
+	for d.pos < len(d.s) && strings.IndexByte(" \t\r\n", d.s[d.pos]) >= 0 {
+		d.pos++
 	}
 }
 
 // expected raises an error that names the expected token and the actual token.
 func (d *jsonReader) expected(what string) {
-	d.l.fail("Expected %s but found %s at character %d", what, tokenAt(d.s[d.at:]), d.at+1)
+	d.l.fail("Expected %s but found %s at character %d", what, tokenAt(d.s[d.pos:]), d.pos+1)
 }
 
 // tokenAt returns cjson's name for the token at the start of s.
@@ -297,8 +300,8 @@ func tokenAt(s string) string {
 // accept skips whitespace, consumes c if it is the next character, and reports whether it was.
 func (d *jsonReader) accept(c byte) bool {
 	d.skipSpace()
-	if d.at < len(d.s) && d.s[d.at] == c {
-		d.at++
+	if d.pos < len(d.s) && d.s[d.pos] == c {
+		d.pos++
 		return true
 	}
 	return false
@@ -307,26 +310,26 @@ func (d *jsonReader) accept(c byte) bool {
 func (d *jsonReader) value(depth int) value {
 	d.r.charge(itemSteps)
 	d.skipSpace()
-	if d.at == len(d.s) {
+	if d.pos == len(d.s) {
 		d.expected("value")
 	}
-	switch c := d.s[d.at]; c {
+	switch c := d.s[d.pos]; c {
 	case '"':
-		return string(d.string())
+		return d.string()
 	case '[', '{':
 		depth++
 		if depth > d.r.jsonSettings.decodeDepth {
-			d.l.fail("Found too many nested data structures (%d) at character %d", depth, d.at+1)
+			d.l.fail("Found too many nested data structures (%d) at character %d", depth, d.pos+1)
 		}
-		d.at++
+		d.pos++
 		if c == '[' {
 			return d.array(depth)
 		}
 		return d.object(depth)
 	}
 	for word, v := range map[string]value{"true": true, "false": false, "null": null} {
-		if strings.HasPrefix(d.s[d.at:], word) {
-			d.at += len(word)
+		if strings.HasPrefix(d.s[d.pos:], word) {
+			d.pos += len(word)
 			return v
 		}
 	}
@@ -360,7 +363,7 @@ func (d *jsonReader) object(depth int) value {
 	for {
 		d.r.allocate(itemBytes)
 		d.skipSpace()
-		if d.at == len(d.s) || d.s[d.at] != '"' {
+		if d.pos == len(d.s) || d.s[d.pos] != '"' {
 			d.expected("object key string")
 		}
 		key := d.string()
@@ -378,23 +381,25 @@ func (d *jsonReader) object(depth int) value {
 }
 
 func (d *jsonReader) number() value {
-	start := d.at
-	for d.at < len(d.s) && strings.IndexByte(" \t\r\n,]}:", d.s[d.at]) < 0 {
-		d.at++
+	start := d.pos
+	for d.pos < len(d.s) && strings.IndexByte(" \t\r\n,]}:", d.s[d.pos]) < 0 {
+		d.pos++
 	}
-	word := d.s[start:d.at]
+	word := d.s[start:d.pos]
 	f, ok := parseNumber(word)
 	if n := numberEnd(word); !ok && n > 0 { // only a prefix is a number; the rest is the next token
-		word, d.at = word[:n], start+n
+		word, d.pos = word[:n], start+n
 		f, ok = parseNumber(word)
 	}
 	digits := strings.TrimLeft(word, "-")
-	strict := digits != "" && '0' <= digits[0] && digits[0] <= '9' && (digits[0] != '0' || len(digits) == 1 || strings.IndexByte(".eE", digits[1]) >= 0)
+	startsWithDigit := digits != "" && isDigit(digits[0])
+	// Strict JSON allows a leading zero only before a fraction or an exponent.
+	strict := startsWithDigit && (digits[0] != '0' || len(digits) == 1 || strings.IndexByte(".eE", digits[1]) >= 0)
 	if !ok || word[0] == '.' || (!strict && !d.r.jsonSettings.decodeInvalid) {
-		d.at = start
+		d.pos = start
 		d.expected("value")
 	}
-	return float64(f)
+	return f
 }
 
 // numberEnd returns the length of the number at the start of s, or 0 if there is none.
@@ -418,53 +423,53 @@ func numberEnd(s string) int {
 
 // string reads a string whose opening quote comes next.
 func (d *jsonReader) string() string {
-	start := d.at
-	d.at++
-	plain := strings.IndexAny(d.s[d.at:], `"\`)
-	if plain >= 0 && d.s[d.at+plain] == '"' { // most strings have no escapes
-		s := d.s[d.at : d.at+plain]
-		d.at += plain + 1
+	start := d.pos
+	d.pos++
+	plain := strings.IndexAny(d.s[d.pos:], `"\`)
+	if plain >= 0 && d.s[d.pos+plain] == '"' { // most strings have no escapes
+		s := d.s[d.pos : d.pos+plain]
+		d.pos += plain + 1
 		return s
 	}
 	var b []byte
-	for d.at < len(d.s) {
-		c := d.s[d.at]
-		d.at++
+	for d.pos < len(d.s) {
+		c := d.s[d.pos]
+		d.pos++
 		switch {
 		case c == '"':
 			return string(b)
 		case c != '\\':
 			b = append(b, c)
 			continue
-		case d.at == len(d.s):
+		case d.pos == len(d.s):
 			continue
 		}
-		c = d.s[d.at]
-		d.at++
+		c = d.s[d.pos]
+		d.pos++
 		if i := strings.IndexByte(`"\/bfnrt`, c); i >= 0 {
 			b = append(b, "\"\\/\b\f\n\r\t"[i])
 			continue
 		}
 		if c != 'u' {
-			d.at--
-			d.l.fail("Expected value but found invalid escape code at character %d", d.at)
+			d.pos--
+			d.l.fail("Expected value but found invalid escape code at character %d", d.pos)
 		}
 		b = utf8.AppendRune(b, d.codepoint())
 	}
-	d.at = start
+	d.pos = start
 	d.l.fail("Expected value but found unexpected end of string at character %d", len(d.s)+1)
 	return ""
 }
 
 // codepoint reads the digits after \u and, for a surrogate pair, the second escape.
 func (d *jsonReader) codepoint() rune {
-	escape := d.at - 2
+	escape := d.pos - 2
 	c, ok := d.hex()
-	if ok && c>>11 != 0xd800>>11 {
+	if ok && c>>11 != 0xd800>>11 { // not a surrogate
 		return c
 	}
-	if ok && c>>10 == 0xd800>>10 && strings.HasPrefix(d.s[d.at:], `\u`) {
-		d.at += 2
+	if ok && c>>10 == 0xd800>>10 && strings.HasPrefix(d.s[d.pos:], `\u`) { // a high surrogate, which a low one must follow
+		d.pos += 2
 		if low, ok := d.hex(); ok && low>>10 == 0xdc00>>10 {
 			return 0x10000 + (c&0x3ff)<<10 | low&0x3ff
 		}
@@ -474,10 +479,10 @@ func (d *jsonReader) codepoint() rune {
 }
 
 func (d *jsonReader) hex() (c rune, ok bool) {
-	if d.at+4 > len(d.s) {
+	if d.pos+4 > len(d.s) {
 		return 0, false
 	}
-	n, err := strconv.ParseUint(d.s[d.at:d.at+4], 16, 32)
-	d.at += 4
+	n, err := strconv.ParseUint(d.s[d.pos:d.pos+4], 16, 32)
+	d.pos += 4
 	return rune(n), err == nil
 }

@@ -39,8 +39,8 @@ func (t *token) is(text string) bool {
 // lexer splits a script into tokens. It reports errors by panicking with a syntaxError.
 type lexer struct {
 	source string
-	chunk  string // see compile
-	at     int
+	chunk  string // the script's name in error messages
+	pos    int
 	line   int
 }
 
@@ -55,20 +55,20 @@ func (l *lexer) fail(problem, near string) {
 
 // peek returns the character at an offset from the current position, or 0 beyond the end.
 func (l *lexer) peek(offset int) byte {
-	if l.at+offset < len(l.source) {
-		return l.source[l.at+offset]
+	if l.pos+offset < len(l.source) {
+		return l.source[l.pos+offset]
 	}
 	return 0
 }
 
-func (l *lexer) ended() bool { return l.at >= len(l.source) }
+func (l *lexer) atEnd() bool { return l.pos >= len(l.source) }
 
 // newline skips a line ending, which may have two characters.
 func (l *lexer) newline() {
-	c := l.source[l.at]
-	l.at++
-	if next := l.peek(0); !l.ended() && isNewline(next) && next != c {
-		l.at++
+	c := l.source[l.pos]
+	l.pos++
+	if next := l.peek(0); !l.atEnd() && isNewline(next) && next != c {
+		l.pos++
 	}
 	l.line++
 }
@@ -88,19 +88,19 @@ func (l *lexer) next() token {
 }
 
 func (l *lexer) read() token {
-	l.skip()
-	if l.ended() {
+	l.skipSpace()
+	if l.atEnd() {
 		return token{kind: kindEnd, raw: "<eof>"}
 	}
-	start, c := l.at, l.source[l.at]
+	start, c := l.pos, l.source[l.pos]
 	switch {
 	case isDigit(c), c == '.' && isDigit(l.peek(1)):
 		return l.number()
 	case isWordPart(c):
 		for isWordPart(l.peek(0)) {
-			l.at++
+			l.pos++
 		}
-		text := l.source[start:l.at]
+		text := l.source[start:l.pos]
 		if reserved[text] {
 			return token{kind: kindWord, text: text, raw: text}
 		}
@@ -111,42 +111,42 @@ func (l *lexer) read() token {
 		if level := l.bracketLevel('['); level >= 0 {
 			return l.longString(level, "string")
 		} else if level < -1 {
-			l.at += -level
-			l.fail("invalid long string delimiter", l.source[start:l.at])
+			l.pos += -level
+			l.fail("invalid long string delimiter", l.source[start:l.pos])
 		}
 	}
 	for _, operator := range [...]string{"...", "..", "==", "~=", "<=", ">="} {
 		if strings.HasPrefix(l.source[start:], operator) {
-			l.at += len(operator)
+			l.pos += len(operator)
 			return token{kind: kindWord, text: operator, raw: operator}
 		}
 	}
-	l.at++
-	t := token{kind: tokenKind(c), text: l.source[start:l.at], raw: l.source[start:l.at]}
+	l.pos++
+	t := token{kind: tokenKind(c), text: l.source[start:l.pos], raw: l.source[start:l.pos]}
 	if c < ' ' || c == 0x7f {
 		t.raw = fmt.Sprintf("char(%d)", c)
 	}
 	return t
 }
 
-// skip skips spaces and comments.
-func (l *lexer) skip() {
-	for !l.ended() {
-		switch c := l.source[l.at]; {
+// skipSpace skips whitespace and comments.
+func (l *lexer) skipSpace() {
+	for !l.atEnd() {
+		switch c := l.source[l.pos]; {
 		case isNewline(c):
 			l.newline()
 		case c == ' ', c == '\t', c == '\v', c == '\f':
-			l.at++
+			l.pos++
 		case c == '-' && l.peek(1) == '-':
-			l.at += 2
+			l.pos += 2
 			if l.peek(0) == '[' {
 				if level := l.bracketLevel('['); level >= 0 {
 					l.longString(level, "comment")
 					continue
 				}
 			}
-			for !l.ended() && !isNewline(l.source[l.at]) {
-				l.at++
+			for !l.atEnd() && !isNewline(l.source[l.pos]) {
+				l.pos++
 			}
 		default:
 			return
@@ -170,27 +170,27 @@ func (l *lexer) bracketLevel(c byte) int {
 
 // longString reads a long string or comment. what names it in error messages.
 func (l *lexer) longString(level int, what string) token {
-	begin := l.source[l.at : l.at+level+2]
-	l.at += len(begin)
-	if !l.ended() && isNewline(l.source[l.at]) {
+	begin := l.source[l.pos : l.pos+level+2]
+	l.pos += len(begin)
+	if !l.atEnd() && isNewline(l.source[l.pos]) {
 		l.newline()
 	}
 	var b strings.Builder
 	for {
-		if l.ended() {
+		if l.atEnd() {
 			l.fail("unfinished long "+what, "<eof>")
 		}
-		switch c := l.source[l.at]; {
+		switch c := l.source[l.pos]; {
 		case c == ']' && l.bracketLevel(']') == level:
-			l.at += level + 2
-			end := l.source[l.at-len(begin) : l.at]
+			l.pos += level + 2
+			end := l.source[l.pos-len(begin) : l.pos]
 			return token{kind: kindString, text: b.String(), raw: begin + b.String() + end}
 		case isNewline(c):
 			b.WriteByte('\n')
 			l.newline()
 		default:
 			b.WriteByte(c)
-			l.at++
+			l.pos++
 		}
 	}
 }
@@ -199,34 +199,34 @@ var escapes = map[byte]byte{'a': '\a', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r
 
 // quoted reads a quoted string. Error messages show it with its escape sequences replaced.
 func (l *lexer) quoted(quote byte) token {
-	l.at++
+	l.pos++
 	b := []byte{quote}
-	for l.ended() || l.source[l.at] != quote {
-		if l.ended() {
+	for l.atEnd() || l.source[l.pos] != quote {
+		if l.atEnd() {
 			l.fail("unfinished string", "<eof>")
 		}
-		c := l.source[l.at]
+		c := l.source[l.pos]
 		switch {
 		case isNewline(c):
 			l.fail("unfinished string", string(b))
 		case c == '\\':
-			l.at++
+			l.pos++
 			b = l.escape(b)
 		default:
 			b = append(b, c)
-			l.at++
+			l.pos++
 		}
 	}
-	l.at++
+	l.pos++
 	return token{kind: kindString, text: string(b[1:]), raw: string(append(b, quote))}
 }
 
 // escape reads the escape sequence after a backslash and appends its value to b.
 func (l *lexer) escape(b []byte) []byte {
-	if l.ended() {
+	if l.atEnd() {
 		return b
 	}
-	c := l.source[l.at]
+	c := l.source[l.pos]
 	switch {
 	case isNewline(c):
 		l.newline()
@@ -234,15 +234,15 @@ func (l *lexer) escape(b []byte) []byte {
 	case isDigit(c):
 		n := 0
 		for i := 0; i < 3 && isDigit(l.peek(0)); i++ {
-			n = 10*n + int(l.source[l.at]-'0')
-			l.at++
+			n = 10*n + int(l.source[l.pos]-'0')
+			l.pos++
 		}
 		if n > 255 {
 			l.fail("escape sequence too large", string(b))
 		}
 		return append(b, byte(n))
 	}
-	l.at++
+	l.pos++
 	if e, ok := escapes[c]; ok {
 		c = e
 	}
@@ -252,20 +252,20 @@ func (l *lexer) escape(b []byte) []byte {
 // number reads a number. Like Lua's own lexer, it first takes all characters that may belong to a
 // number and then validates them.
 func (l *lexer) number() token {
-	start := l.at
+	start := l.pos
 	for isDigit(l.peek(0)) || l.peek(0) == '.' {
-		l.at++
+		l.pos++
 	}
 	if c := l.peek(0); c == 'e' || c == 'E' {
-		l.at++
+		l.pos++
 		if c := l.peek(0); c == '+' || c == '-' {
-			l.at++
+			l.pos++
 		}
 	}
 	for isWordPart(l.peek(0)) {
-		l.at++
+		l.pos++
 	}
-	text := l.source[start:l.at]
+	text := l.source[start:l.pos]
 	if _, ok := parseNumber(text); !ok {
 		l.fail("malformed number", text)
 	}

@@ -137,10 +137,10 @@ func (l *nativeCall) checkInteger(i int) int { return toInt(l.checkNumber(i)) }
 // checkInt is like checkInteger, but keeps only 32 bits, for functions that take a C int in Lua.
 func (l *nativeCall) checkInt(i int) int { return int(int32(l.checkInteger(i))) }
 
-// optInteger is like checkInteger, but returns otherwise if the argument is nil or missing.
-func (l *nativeCall) optInteger(i, otherwise int) int {
+// optInteger is like checkInteger, but returns fallback if the argument is nil or missing.
+func (l *nativeCall) optInteger(i, fallback int) int {
 	if l.arg(i) == nil {
-		return otherwise
+		return fallback
 	}
 	return l.checkInteger(i)
 }

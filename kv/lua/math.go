@@ -4,11 +4,12 @@ import (
 	"math"
 )
 
+// mathLibrary returns the library math.
 func (r *Runtime) mathLibrary() library {
 	lib := library{
 		"frexp": func(l *nativeCall) []value {
 			m, e := math.Frexp(l.checkNumber(1))
-			return valueList(float64(m), float64(e))
+			return valueList(m, float64(e))
 		},
 		"ldexp": func(l *nativeCall) []value {
 			return valueList(float64(math.Ldexp(l.checkNumber(1), max(min(l.checkInt(2), 5000), -5000))))
@@ -57,7 +58,7 @@ func extreme(l *nativeCall, better func(a, b float64) bool) []value {
 			best = f
 		}
 	}
-	return valueList(float64(best))
+	return valueList(best)
 }
 
 func pow(l *nativeCall) []value {
@@ -80,12 +81,13 @@ func (r *randomSource) next() uint64 {
 	return (z ^ z>>31) >> 11
 }
 
+// randomNumber implements math.random([[low,] high]).
 func (r *Runtime) randomNumber(l *nativeCall) []value {
 	f := float64(r.random.next()) / (1 << 53)
 	low, high := 1, 0
 	switch l.argCount() {
 	case 0:
-		return valueList(float64(f))
+		return valueList(f)
 	case 1:
 		high = l.checkInt(1)
 	case 2:

@@ -92,7 +92,7 @@ func bigExp(x *big.Float) float64 {
 func power(x, y float64) float64 {
 	isInteger := math.Trunc(y) == y
 	odd := isInteger && math.Mod(y, 2) != 0
-	size, sign := math.Abs(x), 1.0
+	magnitude, sign := math.Abs(x), 1.0
 	if odd && math.Signbit(x) {
 		sign = -1
 	}
@@ -101,10 +101,10 @@ func power(x, y float64) float64 {
 		return 1
 	case math.IsNaN(x) || math.IsNaN(y):
 		return math.NaN()
-	case math.IsInf(y, 0) && size == 1:
+	case math.IsInf(y, 0) && magnitude == 1:
 		return 1
 	case math.IsInf(y, 0):
-		return infOrZero((size > 1) == (y > 0))
+		return infOrZero((magnitude > 1) == (y > 0))
 	case x == 0 || math.IsInf(x, 0):
 		return sign * infOrZero((x != 0) == (y > 0))
 	case x < 0 && !isInteger:
@@ -112,7 +112,7 @@ func power(x, y float64) float64 {
 	case isInteger && math.Abs(y) <= 64:
 		return integerPower(x, int(y))
 	}
-	return sign * bigExp(mul(bigFloat(y), bigLog(size)))
+	return sign * bigExp(mul(bigFloat(y), bigLog(magnitude)))
 }
 
 // infOrZero returns +Inf if infinite is set, and otherwise 0.
@@ -136,8 +136,8 @@ func integerPower(x float64, n int) float64 {
 	return f
 }
 
-// sinCos returns the sine and cosine of x. Beyond 2^60 the result is meaningless, and it returns
-// sin 0 and cos 0.
+// sinCos returns the sine and cosine of x. If x is beyond 2^60, a result would be meaningless, so
+// it returns 0 and 1.
 func sinCos(x float64) (sin, cos float64) {
 	if math.IsNaN(x) || math.IsInf(x, 0) {
 		return math.NaN(), math.NaN()
@@ -145,10 +145,10 @@ func sinCos(x float64) (sin, cos float64) {
 	if math.Abs(x) > 1<<60 {
 		return 0, 1
 	}
-	half := quo(pi(), bigFloat(2))
-	turns, _ := quo(bigFloat(x), half).Float64()
-	k := math.Round(turns)
-	r := sub(bigFloat(x), mul(bigFloat(k), half))
+	halfPi := quo(pi(), bigFloat(2))
+	quarterTurns, _ := quo(bigFloat(x), halfPi).Float64()
+	k := math.Round(quarterTurns)
+	r := sub(bigFloat(x), mul(bigFloat(k), halfPi))
 	s, c := bigFloat(0), bigFloat(1)
 	term := bigFloat(1)
 	for n := 1; ; n++ {

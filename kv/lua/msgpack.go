@@ -38,7 +38,7 @@ func (r *Runtime) appendMessage(l *nativeCall, b []byte, v value, depth int) []b
 		r.chargeBytes(len(v))
 		return append(appendSize(b, len(v), 0xa0, 32, 0xd9, 0xda, 0xdb), v...)
 	case float64:
-		return appendNumber(b, float64(v))
+		return appendNumber(b, v)
 	case bool:
 		if v {
 			return append(b, 0xc3)
@@ -99,16 +99,16 @@ func appendNumber(b []byte, f float64) []byte {
 
 // appendTable writes an array if the keys are 1 to n, else a map.
 func (r *Runtime) appendTable(l *nativeCall, b []byte, t *table, depth int) []byte {
-	n, list := 0, true
+	n, isList := 0, true
 	r.chargeTraversal(t)
 	t.each(func(key, _ value) bool {
 		n++
 		f, ok := key.(float64)
-		list = list && ok && f >= 1 && math.Trunc(f) == f
+		isList = isList && ok && f >= 1 && math.Trunc(f) == f
 		r.charge(1)
 		return true
 	})
-	if list && len(t.list) == n {
+	if isList && len(t.list) == n {
 		b = appendSize(b, n, 0x90, 16, 0, 0xdc, 0xdd)
 		for i := 1; i <= n; i++ {
 			b = r.appendMessage(l, b, t.at(i), depth)
@@ -187,7 +187,7 @@ func (m *msgpackReader) value(depth int) value {
 	case c < 0xa0:
 		return m.array(uint64(c&15), depth)
 	case c < 0xc0:
-		return string(m.take(uint64(c & 31)))
+		return m.take(uint64(c & 31))
 	case c >= 0xe0:
 		return float64(int8(c))
 	}
@@ -195,9 +195,9 @@ func (m *msgpackReader) value(depth int) value {
 	case 0xc0:
 		return nil
 	case 0xc2, 0xc3:
-		return bool(c == 0xc3)
+		return c == 0xc3
 	case 0xc4, 0xc5, 0xc6: // binary
-		return string(m.take(m.uint(1 << (c - 0xc4))))
+		return m.take(m.uint(1 << (c - 0xc4)))
 	case 0xca:
 		return float64(math.Float32frombits(uint32(m.uint(4))))
 	case 0xcb:
@@ -208,7 +208,7 @@ func (m *msgpackReader) value(depth int) value {
 		size := uint64(1) << (c - 0xd0)
 		return float64(int64(m.uint(size)<<(64-8*size)) >> (64 - 8*size))
 	case 0xd9, 0xda, 0xdb:
-		return string(m.take(m.uint(1 << (c - 0xd9))))
+		return m.take(m.uint(1 << (c - 0xd9)))
 	case 0xdc, 0xdd:
 		return m.array(m.uint(2<<(c-0xdc)), depth)
 	case 0xde, 0xdf:

@@ -164,7 +164,7 @@ func (p *parser) statement() ast.Stmt {
 		p.advance()
 		condition := p.expression()
 		p.expect("do")
-		s := atLine(&ast.WhileStmt{Condition: condition, Stmts: p.loop()}, line)
+		s := atLine(&ast.WhileStmt{Condition: condition, Stmts: p.loopBody()}, line)
 		p.expectClosing("end", "while", line)
 		return s
 	case "do":
@@ -176,15 +176,15 @@ func (p *parser) statement() ast.Stmt {
 		return p.forLoop(line)
 	case "repeat":
 		p.advance()
-		s := atLine(&ast.RepeatStmt{Stmts: p.loop()}, line)
+		s := atLine(&ast.RepeatStmt{Stmts: p.loopBody()}, line)
 		p.expectClosing("until", "repeat", line)
 		s.Condition = p.expression()
 		return s
 	case "function":
-		return p.definition(line)
+		return p.functionDefinition(line)
 	case "local":
 		p.advance()
-		return p.local(line)
+		return p.localStatement(line)
 	case "return":
 		p.advance()
 		s := atLine(&ast.ReturnStmt{}, line)
@@ -202,7 +202,7 @@ func (p *parser) statement() ast.Stmt {
 	return p.expressionStatement(line)
 }
 
-func (p *parser) loop() []ast.Stmt {
+func (p *parser) loopBody() []ast.Stmt {
 	p.fn.loops++
 	defer func() { p.fn.loops-- }()
 	return p.block()
@@ -235,7 +235,8 @@ func (p *parser) forLoop(line int) ast.Stmt {
 			s.Step = p.expression()
 		}
 		p.expect("do")
-		atLine(s, p.lastLine).Stmts = p.loop()
+		s.SetLine(p.lastLine)
+		s.Stmts = p.loopBody()
 		p.expectClosing("end", "for", line)
 		return s
 	}
@@ -249,13 +250,13 @@ func (p *parser) forLoop(line int) ast.Stmt {
 	s := atLine(&ast.GenericForStmt{Names: names}, p.line)
 	s.Exprs = p.expressions()
 	p.expect("do")
-	s.Stmts = p.loop()
+	s.Stmts = p.loopBody()
 	p.expectClosing("end", "for", line)
 	return s
 }
 
-// definition parses "function a.b.c()" or "function a.b:c()".
-func (p *parser) definition(line int) ast.Stmt {
+// functionDefinition parses "function a.b.c()" or "function a.b:c()".
+func (p *parser) functionDefinition(line int) ast.Stmt {
 	p.advance()
 	name := &ast.FuncName{Func: p.variable()}
 	for p.accept(".") {
@@ -270,7 +271,7 @@ func (p *parser) definition(line int) ast.Stmt {
 	return atLine(&ast.FuncDefStmt{Name: name, Func: p.function(line)}, line)
 }
 
-func (p *parser) local(line int) ast.Stmt {
+func (p *parser) localStatement(line int) ast.Stmt {
 	if p.accept("function") {
 		s := atLine(&ast.LocalAssignStmt{Names: []string{p.name()}}, line)
 		s.Exprs = []ast.Expr{p.function(p.line)}
@@ -345,7 +346,7 @@ func (p *parser) operation(limit int) ast.Expr {
 		a := p.operation(unaryPriority)
 		e = atLine(&ast.UnaryLenOpExpr{Expr: a}, p.lastLine)
 	default:
-		e = p.simple()
+		e = p.operand()
 	}
 	for {
 		operator := p.token.text
@@ -371,8 +372,8 @@ func operatorOf(operator string, a, b ast.Expr) ast.Expr {
 	return &ast.ArithmeticOpExpr{Operator: operator, Lhs: a, Rhs: b}
 }
 
-// simple parses an operand.
-func (p *parser) simple() ast.Expr {
+// operand parses a literal, a table constructor, a function or a primary expression.
+func (p *parser) operand() ast.Expr {
 	var e ast.Expr
 	switch t := &p.token; {
 	case t.kind == kindNumber:
@@ -480,7 +481,7 @@ func (p *parser) call(e *ast.FuncCallExpr) ast.Expr {
 	case p.token.is("{"):
 		e.Args = []ast.Expr{p.constructor()}
 	case p.token.kind == kindString:
-		e.Args = []ast.Expr{p.simple()}
+		e.Args = []ast.Expr{p.operand()}
 	default:
 		p.failAtToken("function arguments expected")
 	}

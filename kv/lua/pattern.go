@@ -19,14 +19,15 @@ const (
 
 type capture struct{ start, length int }
 
-// matcher matches a Lua pattern p against a string s. In its methods, the parameters s and p are
-// offsets into these two strings, and a result of -1 means that there is no match.
+// matcher matches a Lua pattern against a subject string. In its methods, the parameter s is an
+// offset into the subject and p is an offset into the pattern. A result of -1 means that there is
+// no match.
 type matcher struct {
-	l        *nativeCall
-	s, p     string
-	captures []capture
-	depth    int
-	work     int // comparisons that are not charged yet
+	l                *nativeCall
+	subject, pattern string
+	captures         []capture
+	depth            int
+	work             int // comparisons that are not charged yet
 }
 
 // step counts one comparison. Without this, a pattern such as .-.-.- could run for an unbounded
@@ -52,17 +53,17 @@ func (m *matcher) match(s, p int) int {
 	for {
 		m.step()
 		switch {
-		case p == len(m.p):
+		case p == len(m.pattern):
 			return s
-		case m.p[p] == '(':
-			if strings.HasPrefix(m.p[p:], "()") {
+		case m.pattern[p] == '(':
+			if strings.HasPrefix(m.pattern[p:], "()") {
 				return m.openCapture(s, p+2, capturePosition)
 			}
 			return m.openCapture(s, p+1, captureOpen)
-		case m.p[p] == ')':
+		case m.pattern[p] == ')':
 			return m.closeCapture(s, p+1)
-		case m.p[p:] == "$":
-			if s == len(m.s) {
+		case m.pattern[p:] == "$":
+			if s == len(m.subject) {
 				return s
 			}
 			return -1
@@ -76,8 +77,8 @@ func (m *matcher) match(s, p int) int {
 		}
 		next := m.classEnd(p)
 		suffix := byte(0)
-		if next < len(m.p) {
-			suffix = m.p[next]
+		if next < len(m.pattern) {
+			suffix = m.pattern[next]
 		}
 		switch suffix {
 		case '?':
@@ -108,10 +109,10 @@ func (m *matcher) match(s, p int) int {
 // matchEscape matches %b, %f or a back reference such as %1. It returns the next offsets in the
 // string (or -1) and in the pattern. ok is false if the pattern has something else at p.
 func (m *matcher) matchEscape(s, p int) (next, q int, ok bool) {
-	if m.p[p] != '%' || p+1 == len(m.p) {
+	if m.pattern[p] != '%' || p+1 == len(m.pattern) {
 		return 0, 0, false
 	}
-	switch c := m.p[p+1]; {
+	switch c := m.pattern[p+1]; {
 	case c == 'b':
 		return m.matchBalanced(s, p+2), p + 4, true
 	case c == 'f':
@@ -128,23 +129,23 @@ func (m *matcher) matchEscape(s, p int) (next, q int, ok bool) {
 
 // classEnd returns where the class that begins at p ends.
 func (m *matcher) classEnd(p int) int {
-	c, start := m.p[p], p
+	c, start := m.pattern[p], p
 	p++
 	switch c {
 	case '%':
-		if p == len(m.p) {
+		if p == len(m.pattern) {
 			m.fail("malformed pattern (ends with '%')")
 		}
 		return p + 1
 	case '[':
-		if p < len(m.p) && m.p[p] == '^' {
+		if p < len(m.pattern) && m.pattern[p] == '^' {
 			p++
 		}
-		for first := true; first || p >= len(m.p) || m.p[p] != ']'; first = false {
-			if p >= len(m.p) {
+		for first := true; first || p >= len(m.pattern) || m.pattern[p] != ']'; first = false {
+			if p >= len(m.pattern) {
 				m.fail("malformed pattern (missing ']')")
 			}
-			if m.p[p] == '%' {
+			if m.pattern[p] == '%' {
 				p++
 			}
 			p++
@@ -166,19 +167,19 @@ func (m *matcher) chargeSet(n int) {
 // p to end.
 func (m *matcher) matchesClass(s, p, end int) bool {
 	m.step()
-	if s >= len(m.s) {
+	if s >= len(m.subject) {
 		return false
 	}
-	c := m.s[s]
-	switch m.p[p] {
+	c := m.subject[s]
+	switch m.pattern[p] {
 	case '.':
 		return true
 	case '%':
-		return inClass(c, m.p[p+1])
+		return inClass(c, m.pattern[p+1])
 	case '[':
 		return m.inSet(c, p, end-1)
 	}
-	return m.p[p] == c
+	return m.pattern[p] == c
 }
 
 // inSet reports whether a character is in the set between the brackets at p and end.
@@ -186,23 +187,23 @@ func (m *matcher) inSet(c byte, p, end int) bool {
 	m.chargeSet(end - p)
 	p++
 	want := true
-	if m.p[p] == '^' {
+	if m.pattern[p] == '^' {
 		want = false
 		p++
 	}
 	for ; p < end; p++ {
 		switch {
-		case m.p[p] == '%' && p+1 < end:
+		case m.pattern[p] == '%' && p+1 < end:
 			p++
-			if inClass(c, m.p[p]) {
+			if inClass(c, m.pattern[p]) {
 				return want
 			}
-		case p+2 < end && m.p[p+1] == '-':
-			if m.p[p] <= c && c <= m.p[p+2] {
+		case p+2 < end && m.pattern[p+1] == '-':
+			if m.pattern[p] <= c && c <= m.pattern[p+2] {
 				return want
 			}
 			p += 2
-		case m.p[p] == c:
+		case m.pattern[p] == c:
 			return want
 		}
 	}
@@ -242,7 +243,7 @@ func inClass(c, class byte) bool {
 	if !letter(class) {
 		return class == c
 	}
-	return in == (class >= 'a')
+	return in == (class >= 'a') // an upper-case letter negates the class
 }
 
 // matchGreedy matches as many characters of a class as the rest of the pattern allows.
@@ -302,22 +303,22 @@ func (m *matcher) closeCapture(s, p int) int {
 
 // matchBalanced matches %bxy: an x and the text up to the y that balances it.
 func (m *matcher) matchBalanced(s, p int) int {
-	if p+1 >= len(m.p) {
+	if p+1 >= len(m.pattern) {
 		m.fail("unbalanced pattern")
 	}
-	if s >= len(m.s) || m.s[s] != m.p[p] {
+	if s >= len(m.subject) || m.subject[s] != m.pattern[p] {
 		return -1
 	}
 	depth := 1
-	for i := s + 1; i < len(m.s); i++ {
+	for i := s + 1; i < len(m.subject); i++ {
 		m.step()
-		switch m.s[i] {
-		case m.p[p+1]:
+		switch m.subject[i] {
+		case m.pattern[p+1]:
 			depth--
 			if depth == 0 {
 				return i + 1
 			}
-		case m.p[p]:
+		case m.pattern[p]:
 			depth++
 		}
 	}
@@ -327,15 +328,15 @@ func (m *matcher) matchBalanced(s, p int) int {
 // matchFrontier matches %f[set]: the position between a character that is not in the set and a
 // character that is.
 func (m *matcher) matchFrontier(s, p int) (next int, ok bool) {
-	if p >= len(m.p) || m.p[p] != '[' {
+	if p >= len(m.pattern) || m.pattern[p] != '[' {
 		m.fail("missing '[' after '%f' in pattern")
 	}
 	next = m.classEnd(p)
 	at := func(i int) byte {
-		if i < 0 || i >= len(m.s) {
+		if i < 0 || i >= len(m.subject) {
 			return 0
 		}
-		return m.s[i]
+		return m.subject[i]
 	}
 	return next, !m.inSet(at(s-1), p, next-1) && m.inSet(at(s), p, next-1)
 }
@@ -350,9 +351,9 @@ func (m *matcher) matchBackReference(s int, digit byte) int {
 	if c.length < 0 {
 		return -1
 	}
-	text := m.s[c.start : c.start+c.length]
+	text := m.subject[c.start : c.start+c.length]
 	m.l.chargeRead(len(text))
-	if len(m.s)-s < len(text) || m.s[s:s+len(text)] != text {
+	if len(m.subject)-s < len(text) || m.subject[s:s+len(text)] != text {
 		return -1
 	}
 	return s + len(text)
@@ -365,7 +366,7 @@ func (m *matcher) capture(i, start, end int) value {
 		if i > 0 {
 			m.fail("invalid capture index")
 		}
-		return string(m.s[start:end])
+		return m.subject[start:end]
 	}
 	c := m.captures[i]
 	switch c.length {
@@ -374,7 +375,7 @@ func (m *matcher) capture(i, start, end int) value {
 	case captureOpen:
 		m.fail("unfinished capture")
 	}
-	return string(m.s[c.start : c.start+c.length])
+	return m.subject[c.start : c.start+c.length]
 }
 
 // captureValues returns the first n captures.
@@ -389,11 +390,11 @@ func (m *matcher) captureValues(n, start, end int) []value {
 // search returns the start and end of the first match at or after init, or -1 and -1.
 func (m *matcher) search(init int) (start, end int) {
 	p := 0
-	anchored := m.p != "" && m.p[0] == '^'
+	anchored := m.pattern != "" && m.pattern[0] == '^'
 	if anchored {
 		p = 1
 	}
-	for s := init; s <= len(m.s); s++ {
+	for s := init; s <= len(m.subject); s++ {
 		m.captures = m.captures[:0]
 		if end := m.match(s, p); end >= 0 {
 			return s, end

@@ -172,6 +172,7 @@ const (
 	arenaWords = 64
 )
 
+// text returns a copy of s.
 func (a *arena) text(s string) []byte {
 	if len(s) > arenaBytes/4 {
 		return []byte(s)
@@ -184,6 +185,7 @@ func (a *arena) text(s string) []byte {
 	return a.bytes[from:len(a.bytes):len(a.bytes)]
 }
 
+// list returns a slice for n arguments.
 func (a *arena) list(n int) [][]byte {
 	if n > arenaWords/4 {
 		return make([][]byte, n)
@@ -208,14 +210,14 @@ func (r *Runtime) reply(v value, depth int) {
 	switch v := v.(type) {
 	case string:
 		r.chargeBytes(len(v))
-		out.BulkString(string(v))
+		out.BulkString(v)
 	case float64:
 		out.Int(int64(toInt(v)))
 	case bool:
 		switch {
 		case r.respVersion >= resp.RESP3:
-			out.Bool(bool(v))
-		case bool(v):
+			out.Bool(v)
+		case v:
 			out.Int(1)
 		default:
 			out.Null()
@@ -227,6 +229,8 @@ func (r *Runtime) reply(v value, depth int) {
 	}
 }
 
+// replyTable converts a table to a reply. A field such as err, ok or map selects the type of the
+// reply, and a table without such a field becomes an array.
 func (r *Runtime) replyTable(t *table, depth int) {
 	out := r.out
 	if err, ok := t.get("err").(string); ok {
@@ -243,7 +247,7 @@ func (r *Runtime) replyTable(t *table, depth int) {
 		return
 	}
 	if f, ok := t.get("double").(float64); ok {
-		out.Double(float64(f))
+		out.Double(f)
 		return
 	}
 	if !r.old && r.replyText(t) {

@@ -61,9 +61,9 @@ func (p *replyReader) value() value {
 		t.set("string", text[4:])
 		return singleField("verbatim_string", t)
 	case '%', '~':
-		return p.keyed(e.Kind, e.Len)
+		return p.mapOrSet(e.Kind, e.Len)
 	case '|': // an attribute, which precedes the reply and is skipped
-		p.keyed('%', e.Len)
+		p.mapOrSet('%', e.Len)
 		return p.value()
 	case '>': // a push message, which precedes the reply and is skipped
 		p.list(e.Len)
@@ -81,8 +81,8 @@ func (p *replyReader) list(n int) *table {
 	return t
 }
 
-// keyed converts a RESP3 map or set. The members of a set become keys with the value true.
-func (p *replyReader) keyed(kind byte, n int) *table {
+// mapOrSet converts a RESP3 map or set. The members of a set become keys with the value true.
+func (p *replyReader) mapOrSet(kind byte, n int) *table {
 	p.r.allocate(tableBytes + n*itemBytes)
 	t := &table{}
 	for range n {
@@ -90,7 +90,9 @@ func (p *replyReader) keyed(kind byte, n int) *table {
 		if kind == '%' {
 			v = p.value()
 		}
-		if f, ok := key.(float64); key != nil && (!ok || !math.IsNaN(float64(f))) {
+		f, isNumber := key.(float64)
+		isNaN := isNumber && math.IsNaN(f)
+		if key != nil && !isNaN { // Lua allows neither as a key
 			t.set(key, v)
 		}
 	}

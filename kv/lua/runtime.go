@@ -37,7 +37,7 @@ type Runtime struct {
 	stringMeta *table
 
 	scriptGlobals, functionGlobals, loadGlobals *table
-	chunk                                       string // see compile
+	chunk                                       string // the name of the running code in error messages
 
 	libraries      map[*Library]*loadedLibrary
 	loading        *Library    // the library whose top-level code is running
@@ -61,7 +61,7 @@ type Runtime struct {
 	jsonSettings jsonSettings
 	compiled     map[scriptKey]*function
 	cachedBytes  int  // the source size of all cached scripts and libraries
-	old          bool // Call.Old
+	old          bool // the log entry is below format version 4
 	host         Host
 	spareCall    *nativeCall // reused from call to call
 	argArena     arena       // allocates the arguments of commands
@@ -168,7 +168,7 @@ func (r *Runtime) protected(fn func() []value) (list []value, failure string) {
 		line := r.top.currentLine()
 		switch v := v.(type) {
 		case *luaError:
-			failure, line = uncaught(v.v), v.line
+			failure, line = uncaughtErrorText(v.v), v.line
 		case error:
 			failure = "ERR " + v.Error()
 			if r.exceeded == nil && !errors.Is(v, errKilled) && !errors.Is(v, errFunctionKilled) {
@@ -182,8 +182,8 @@ func (r *Runtime) protected(fn func() []value) (list []value, failure string) {
 	return fn(), ""
 }
 
-// uncaught returns the text of an error that the script did not catch.
-func uncaught(v value) string {
+// uncaughtErrorText returns the text of an error that the script did not catch.
+func uncaughtErrorText(v value) string {
 	if t, ok := v.(*table); ok {
 		if s, ok := toText(t.get("err")); ok && s != "" {
 			return s
@@ -223,8 +223,8 @@ func (t *inputTable) empty() {
 
 // Load compiles a script unless it is cached. A syntax error has Redis's text.
 func (r *Runtime) Load(sum string, source []byte, old bool) error {
-	v := scriptKey{sum, old}
-	if r.compiled[v] != nil {
+	key := scriptKey{sum, old}
+	if r.compiled[key] != nil {
 		return nil
 	}
 	p, err := compile(source, scriptChunk, old)
@@ -232,6 +232,6 @@ func (r *Runtime) Load(sum string, source []byte, old bool) error {
 		return fmt.Errorf("ERR Error compiling script (new function): %w", err)
 	}
 	r.makeRoom(len(source))
-	r.compiled[v] = &function{proto: p}
+	r.compiled[key] = &function{proto: p}
 	return nil
 }

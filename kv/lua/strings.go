@@ -15,18 +15,18 @@ func (r *Runtime) stringLibrary() library {
 		"gmatch":  gmatch,
 		"gsub":    gsub,
 		"len":     func(l *nativeCall) []value { return valueList(float64(len(l.checkString(1)))) },
-		"lower":   transformBytes(lower),
+		"lower":   transformBytes(lowerBytes),
 		"match":   func(l *nativeCall) []value { return find(l, false) },
 		"rep":     rep,
-		"reverse": transformBytes(reversed),
+		"reverse": transformBytes(reverseBytes),
 		"sub":     substring,
-		"upper":   transformBytes(upper),
+		"upper":   transformBytes(upperBytes),
 	}
 }
 
 // Only ASCII letters have a case, as in the C locale.
 
-func lower(b []byte) {
+func lowerBytes(b []byte) {
 	for i, c := range b {
 		if 'A' <= c && c <= 'Z' {
 			b[i] = c + 'a' - 'A'
@@ -34,7 +34,7 @@ func lower(b []byte) {
 	}
 }
 
-func upper(b []byte) {
+func upperBytes(b []byte) {
 	for i, c := range b {
 		if 'a' <= c && c <= 'z' {
 			b[i] = c - 'a' + 'A'
@@ -42,7 +42,7 @@ func upper(b []byte) {
 	}
 }
 
-func reversed(b []byte) {
+func reverseBytes(b []byte) {
 	for i, j := 0, len(b)-1; i < j; i, j = i+1, j-1 {
 		b[i], b[j] = b[j], b[i]
 	}
@@ -78,7 +78,7 @@ func byteRange(from, to, n int) (int, int) {
 func substring(l *nativeCall) []value {
 	s := l.checkString(1)
 	from, to := byteRange(l.checkInteger(2), l.optInteger(3, -1), len(s))
-	return valueList(string(s[from:to]))
+	return valueList(s[from:to])
 }
 
 func byteValues(l *nativeCall) []value {
@@ -112,7 +112,7 @@ func char(l *nativeCall) []value {
 func rep(l *nativeCall) []value {
 	s, n := l.checkString(1), l.checkInt(2)
 	if n <= 0 || s == "" {
-		return valueList(string(""))
+		return valueList("")
 	}
 	if n > l.r.stepLimit*bytesPerStep/len(s) {
 		l.charge(l.r.stepLimit)
@@ -146,7 +146,7 @@ func find(l *nativeCall, positions bool) []value {
 		}
 		return valueList(float64(init+i+1), float64(init+i+len(p)))
 	}
-	m := matcher{l: l, s: s, p: cString(p)}
+	m := matcher{l: l, subject: s, pattern: cString(p)}
 	start, end := m.search(init)
 	if start < 0 {
 		return valueList(nil)
@@ -162,7 +162,7 @@ func gmatch(l *nativeCall) []value {
 	at, p := 0, cString(p)
 	l.r.allocate(closureBytes + 2*cellBytes)
 	return valueList(&function{native: func(l *nativeCall) []value {
-		m := matcher{l: l, s: s, p: p}
+		m := matcher{l: l, subject: s, pattern: p}
 		for ; at <= len(s); at++ {
 			m.captures = m.captures[:0]
 			end := m.match(at, 0)
@@ -181,11 +181,11 @@ func gmatch(l *nativeCall) []value {
 }
 
 func gsub(l *nativeCall) []value {
-	s, p, with := l.checkString(1), l.checkString(2), l.arg(3)
-	if n, ok := with.(float64); ok {
-		with = string(formatNumber(float64(n)))
+	s, p, replacement := l.checkString(1), l.checkString(2), l.arg(3)
+	if n, ok := replacement.(float64); ok {
+		replacement = formatNumber(n)
 	}
-	switch with.(type) {
+	switch replacement.(type) {
 	case string, *table, *function:
 	default:
 		l.argError(3, "string/function/table expected")
@@ -193,18 +193,18 @@ func gsub(l *nativeCall) []value {
 	limit := int(int32(l.optInteger(4, len(s)+1)))
 	l.r.allocate(len(s)) // for the parts that are not replaced
 	var b strings.Builder
-	m := matcher{l: l, s: s, p: cString(p)}
-	from := 0
+	m := matcher{l: l, subject: s, pattern: cString(p)}
+	patternStart := 0
 	if strings.HasPrefix(p, "^") {
-		from = 1
+		patternStart = 1
 	}
 	at, n := 0, 0
 	for n < limit {
 		m.captures = m.captures[:0]
-		end := m.match(at, from)
+		end := m.match(at, patternStart)
 		if end >= 0 {
 			n++
-			writeReplacement(&m, &b, with, at, end)
+			writeReplacement(&m, &b, replacement, at, end)
 		}
 		switch {
 		case end > at:
@@ -215,7 +215,7 @@ func gsub(l *nativeCall) []value {
 		default:
 			at = len(s) + 1
 		}
-		if at > len(s) || from == 1 {
+		if at > len(s) || patternStart == 1 {
 			break
 		}
 	}
@@ -227,12 +227,12 @@ func gsub(l *nativeCall) []value {
 }
 
 // writeReplacement writes the replacement for one match of gsub.
-func writeReplacement(m *matcher, b *strings.Builder, with value, start, end int) {
-	l, matched := m.l, m.s[start:end]
+func writeReplacement(m *matcher, b *strings.Builder, replacement value, start, end int) {
+	l, matched := m.l, m.subject[start:end]
 	var v value
-	switch with := with.(type) {
+	switch with := replacement.(type) {
 	case string:
-		expandReplacement(m, b, string(with), start, end)
+		expandReplacement(m, b, with, start, end)
 		return
 	case *table:
 		v = l.r.index(0, with, m.capture(0, start, end), "")
@@ -253,16 +253,16 @@ func writeReplacement(m *matcher, b *strings.Builder, with value, start, end int
 
 // expandReplacement writes a replacement string, in which %1 to %9 stand for captures and %0 for
 // the match.
-func expandReplacement(m *matcher, b *strings.Builder, with string, start, end int) {
-	for i := 0; i < len(with); i++ {
-		if with[i] != '%' || i+1 == len(with) {
-			b.WriteByte(with[i])
+func expandReplacement(m *matcher, b *strings.Builder, replacement string, start, end int) {
+	for i := 0; i < len(replacement); i++ {
+		if replacement[i] != '%' || i+1 == len(replacement) {
+			b.WriteByte(replacement[i])
 			continue
 		}
 		i++
-		switch c := with[i]; {
+		switch c := replacement[i]; {
 		case c == '0':
-			b.WriteString(m.s[start:end])
+			b.WriteString(m.subject[start:end])
 		case '1' <= c && c <= '9':
 			s, _ := toText(m.capture(int(c-'1'), start, end))
 			b.WriteString(s)
@@ -271,7 +271,7 @@ func expandReplacement(m *matcher, b *strings.Builder, with string, start, end i
 		}
 		m.l.chargeBytes(end - start)
 	}
-	m.l.chargeBytes(len(with))
+	m.l.chargeBytes(len(replacement))
 }
 
 // dump implements string.dump. It returns only a header, because, as in Redis, a script cannot load

@@ -12,10 +12,10 @@ var structLibrary = library{"pack": packStruct, "unpack": unpackStruct, "size": 
 // structFormat is a reader of a format string. The characters <, > and = set the byte order, !n
 // sets the alignment, and each letter is a field.
 type structFormat struct {
-	l      *nativeCall
-	format string // the unread rest of the format
-	big    bool   // big endian
-	align  int
+	l         *nativeCall
+	format    string // the unread rest of the format
+	bigEndian bool
+	align     int
 }
 
 // structField is one letter of a format, with the size of its field in bytes.
@@ -24,8 +24,8 @@ type structField struct {
 	size int
 }
 
-// readSize reads the number that follows a letter. It returns otherwise if there is none.
-func (f *structFormat) readSize(otherwise int) int {
+// readSize reads the number that follows a letter. It returns fallback if there is none.
+func (f *structFormat) readSize(fallback int) int {
 	n, found := 0, false
 	for f.format != "" && '0' <= f.format[0] && f.format[0] <= '9' {
 		n = n*10 + int(f.format[0]-'0')
@@ -36,7 +36,7 @@ func (f *structFormat) readSize(otherwise int) int {
 		f.format = f.format[1:]
 	}
 	if !found {
-		return otherwise
+		return fallback
 	}
 	return n
 }
@@ -50,9 +50,9 @@ func (f *structFormat) next() (structField, bool) {
 		switch c {
 		case ' ':
 		case '>':
-			f.big = true
+			f.bigEndian = true
 		case '<', '=':
-			f.big = false
+			f.bigEndian = false
 		case '!':
 			f.align = f.readSize(8)
 			if f.align == 0 || f.align&(f.align-1) != 0 {
@@ -95,6 +95,7 @@ func (f *structFormat) padding(fd structField, at int) int {
 	return (align - at&(align-1)) & (align - 1)
 }
 
+// packStruct implements struct.pack(format, value ...).
 func packStruct(l *nativeCall) []value {
 	f := structFormat{l: l, format: l.checkString(1), align: 1}
 	var b []byte
@@ -150,16 +151,16 @@ func (f *structFormat) appendInt(b []byte, n uint64, size int, negative bool) []
 		}
 		b = append(b, c)
 	}
-	if f.big {
-		reversed(b[start:])
+	if f.bigEndian {
+		reverseBytes(b[start:])
 	}
 	return b
 }
 
-func (f *structFormat) int(s string) (n uint64) {
+func (f *structFormat) decodeUint(s string) (n uint64) {
 	for i := range min(len(s), 8) {
 		c := s[i]
-		if f.big {
+		if f.bigEndian {
 			c = s[len(s)-1-i]
 		}
 		n |= uint64(c) << (8 * i)
@@ -184,7 +185,9 @@ func unpackStruct(l *nativeCall) []value {
 		at += f.padding(fd, at)
 		size := fd.size
 		if fd.kind == 's' {
-			for size = 0; at+size < len(data) && data[at+size] != 0; size++ {
+			size = 0
+			for at+size < len(data) && data[at+size] != 0 {
+				size++
 			}
 			l.r.chargeExtra(size / bytesPerStep)
 			if at+size >= len(data) {
@@ -194,7 +197,7 @@ func unpackStruct(l *nativeCall) []value {
 			if len(list) == 0 || typeName(list[len(list)-1]) != "number" {
 				l.fail("format 'c0' needs a previous size")
 			}
-			size = toInt(float64(list[len(list)-1].(float64)))
+			size = toInt(list[len(list)-1].(float64))
 			list = list[:len(list)-1]
 		}
 		if size < 0 || size > len(data)-at {
@@ -202,7 +205,7 @@ func unpackStruct(l *nativeCall) []value {
 		}
 		l.chargeRead(size)
 		if fd.kind != 'x' {
-			list = append(list, f.value(fd, data[at:at+size]))
+			list = append(list, f.decodeField(fd, data[at:at+size]))
 		}
 		at += size
 		if fd.kind == 's' {
@@ -215,21 +218,22 @@ func unpackStruct(l *nativeCall) []value {
 	return valueList(append(list, float64(at+1))...)
 }
 
-func (f *structFormat) value(fd structField, s string) value {
+func (f *structFormat) decodeField(fd structField, s string) value {
 	switch fd.kind {
 	case 's', 'c':
-		return string(s)
+		return s
 	case 'f':
-		return float64(math.Float32frombits(uint32(f.int(s))))
+		return float64(math.Float32frombits(uint32(f.decodeUint(s))))
 	case 'd':
-		return float64(math.Float64frombits(f.int(s)))
+		return float64(math.Float64frombits(f.decodeUint(s)))
 	case 'b', 'h', 'l', 'i':
 		shift := 64 - 8*min(fd.size, 8)
-		return float64(int64(f.int(s)<<shift) >> shift)
+		return float64(int64(f.decodeUint(s)<<shift) >> shift)
 	}
-	return float64(f.int(s))
+	return float64(f.decodeUint(s))
 }
 
+// structSize implements struct.size(format).
 func structSize(l *nativeCall) []value {
 	f := structFormat{l: l, format: l.checkString(1), align: 1}
 	n := 0

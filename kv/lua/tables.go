@@ -19,9 +19,9 @@ func (r *Runtime) tableLibrary() library {
 }
 
 func tableConcat(l *nativeCall) []value {
-	between := ""
+	separator := ""
 	if l.arg(2) != nil {
-		between = l.checkString(2)
+		separator = l.checkString(2)
 	}
 	t := l.checkTable(1)
 	from, to := int(int32(l.optInteger(3, 1))), int(int32(l.optInteger(4, len(t.list))))
@@ -32,10 +32,10 @@ func tableConcat(l *nativeCall) []value {
 		if !ok {
 			l.fail("invalid value (%s) at index %d in table for 'concat'", typeName(t.at(i)), i)
 		}
-		l.chargeBytes(len(s) + len(between))
+		l.chargeBytes(len(s) + len(separator))
 		b.WriteString(s)
 		if i < to {
-			b.WriteString(between)
+			b.WriteString(separator)
 		}
 	}
 	return valueList(b.String())
@@ -47,14 +47,14 @@ const movesPerStep = 16
 func tableInsert(l *nativeCall) []value {
 	t := l.checkTable(1)
 	n := len(t.list)
-	if top := l.argCount(); top != 2 && top != 3 {
+	if count := l.argCount(); count != 2 && count != 3 {
 		l.fail("wrong number of arguments to 'insert'")
 	}
 	at, v := n+1, l.arg(l.argCount())
 	if l.argCount() == 3 {
 		at = l.checkInt(2)
 	}
-	if at < 1 || at > n || v == nil || l.r.checkReadOnly(t) {
+	if at < 1 || at > n || v == nil || l.r.checkReadOnly(t) { // the general case; rawSet rejects a read-only table
 		for i := n + 1; i > at; i-- {
 			l.charge(1)
 			l.r.rawSet(0, t, float64(i), t.at(i-1))
@@ -80,7 +80,7 @@ func tableRemove(l *nativeCall) []value {
 	}
 	v := t.list[at-1]
 	if l.r.checkReadOnly(t) {
-		l.r.rawSet(0, t, float64(at), nil)
+		l.r.rawSet(0, t, float64(at), nil) // raises the error for a read-only table
 	}
 	l.charge((n - at) / movesPerStep)
 	copy(t.list[at-1:], t.list[at:])
@@ -142,14 +142,14 @@ func sortTable(l *nativeCall) []value {
 		s.less = l.checkFunction(2)
 	}
 	if l.r.checkReadOnly(t) {
-		l.r.rawSet(0, t, 1.0, nil)
+		l.r.rawSet(0, t, 1.0, nil) // raises the error for a read-only table
 	}
 	s.sort(0, len(t.list)-1)
 	t.trim() // the comparison function may have changed the table
 	return nil
 }
 
-func (s *sorter) before(a, b value) bool {
+func (s *sorter) sortsBefore(a, b value) bool {
 	s.l.charge(1)
 	if s.less == nil {
 		return s.l.r.less(0, a, b)
@@ -157,9 +157,9 @@ func (s *sorter) before(a, b value) bool {
 	return isTruthy(valueAt(s.l.r.call(s.less, a, b), 0))
 }
 
-// order swaps two elements if the second sorts before the first.
-func (s *sorter) order(i, j int) {
-	if s.before(s.at(j), s.at(i)) {
+// orderPair swaps two elements if the second sorts before the first.
+func (s *sorter) orderPair(i, j int) {
+	if s.sortsBefore(s.at(j), s.at(i)) {
 		s.swap(i, j)
 	}
 }
@@ -178,15 +178,15 @@ func (s *sorter) swap(i, j int) { s.list[i], s.list[j] = s.list[j], s.list[i] }
 // sort is a quicksort whose pivot is the median of the first, middle and last elements.
 func (s *sorter) sort(low, high int) {
 	for low < high {
-		s.order(low, high)
+		s.orderPair(low, high)
 		if high-low == 1 {
 			return
 		}
 		middle := (low+high+2)/2 - 1 // Lua counts from 1
-		if s.before(s.at(middle), s.at(low)) {
+		if s.sortsBefore(s.at(middle), s.at(low)) {
 			s.swap(middle, low)
 		} else {
-			s.order(middle, high)
+			s.orderPair(middle, high)
 		}
 		if high-low == 2 {
 			return
@@ -195,12 +195,12 @@ func (s *sorter) sort(low, high int) {
 		s.swap(middle, high-1)
 		i, j := low, high-1
 		for {
-			for i++; s.before(s.at(i), pivot); i++ {
+			for i++; s.sortsBefore(s.at(i), pivot); i++ {
 				if i > high {
 					s.l.fail("invalid order function for sorting")
 				}
 			}
-			for j--; s.before(pivot, s.at(j)); j-- {
+			for j--; s.sortsBefore(pivot, s.at(j)); j-- {
 				if j < low {
 					s.l.fail("invalid order function for sorting")
 				}

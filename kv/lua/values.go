@@ -13,9 +13,9 @@ type userdata struct{}
 
 // function is a Lua function with its upvalues, or a library function (native).
 type function struct {
-	native func(l *nativeCall) []value
-	proto  *proto
-	up     []*cell
+	native   func(l *nativeCall) []value
+	proto    *proto
+	upvalues []*cell
 
 	unscanned argumentSet // for a library function; see the variable unscanned
 }

@@ -160,8 +160,8 @@ func TestChunksFillUp(t *testing.T) {
 // TestBytesAreBounded stores the longest replies until there is no room for them: all tokens
 // must stay, and short replies must still be stored.
 func TestBytesAreBounded(t *testing.T) {
-	table, long, short := New(0), make([]byte, MaxReply), make([]byte, shortReply)
-	const fit = maxLong / MaxReply
+	table, long, short := New(0), make([]byte, MaxReply), make([]byte, maxShortReply)
+	const fit = maxLongBytes / MaxReply
 	for i := range fit + 3 {
 		table.Put(token(i), int64(1000+i), long)
 	}
@@ -169,10 +169,10 @@ func TestBytesAreBounded(t *testing.T) {
 	table.Put(token(-2), 1, short)
 	check := func(table *Table) {
 		t.Helper()
-		if want := maxLong + shortReply; table.Bytes() != want || table.Len() != fit+5 {
+		if want := maxLongBytes + maxShortReply; table.Bytes() != want || table.Len() != fit+5 {
 			t.Errorf("%d records of %d bytes, want %d of %d", table.Len(), table.Bytes(), fit+5, want)
 		}
-		for id, want := range map[int]int{-1: 0, -2: shortReply, 0: MaxReply, fit - 1: MaxReply, fit: 0, fit + 2: 0} {
+		for id, want := range map[int]int{-1: 0, -2: maxShortReply, 0: MaxReply, fit - 1: MaxReply, fit: 0, fit + 2: 0} {
 			if reply, ok := table.Get(token(id), 0); !ok || len(reply) != want {
 				t.Errorf("token %d: a reply of %d bytes, %v, want %d", id, len(reply), ok, want)
 			}

@@ -14,12 +14,12 @@ const (
 	// stored.
 	MaxReply = 1 << 20
 	// MaxBytes is the limit of all stored replies together, in bytes.
-	MaxBytes = maxLong + shortReply*DefaultMax
+	MaxBytes = maxLongBytes + maxShortReply*DefaultMax
 
-	// Only replies longer than shortReply count towards maxLong, so that the short replies of the
-	// visit counter can always be stored.
-	shortReply = 64
-	maxLong    = 192 << 20
+	// Only replies longer than maxShortReply count towards maxLongBytes, so that the short replies
+	// of the visit counter can always be stored.
+	maxShortReply = 64
+	maxLongBytes  = 192 << 20
 
 	slotMillis = 1 << 13 // tokens that expire within the same 8 s share a slot
 	chunkMax   = 1 << 12 // records in a chunk; must fit in the low bits of a location
@@ -46,19 +46,19 @@ func Hash(parts ...[]byte) Token {
 // million records cost the garbage collector nothing and Freeze does not copy them. Create it with
 // New. It is not safe for concurrent use, but a View of it is.
 type Table struct {
-	max    int
-	index  map[Token]location
-	chunks map[uint32]*chunk
-	lastID uint32
-	slots  slots // keyed by the time at which all records of the slot have expired
-	n      int
-	bytes  int
-	long   int // bytes of replies that are longer than shortReply
+	max       int
+	index     map[Token]location
+	chunks    map[uint32]*chunk
+	lastID    uint32
+	slots     slotMap // keyed by the time at which all records of the slot have expired
+	n         int
+	bytes     int
+	longBytes int // total size of the replies that are longer than maxShortReply
 }
 
-// slots is a *btree.Map. The interface saves compile time: Go compiles all methods of a generic
+// slotMap is a *btree.Map. The interface saves compile time: Go compiles all methods of a generic
 // type again in each package that uses a struct with a field of that type.
-type slots interface {
+type slotMap interface {
 	Get(end int64) (*slot, bool)
 	Set(end int64, s *slot) (*slot, bool)
 	Delete(end int64) (*slot, bool)
@@ -76,6 +76,7 @@ type slot struct {
 	from   int // index of the first record of chunks[0] that was not removed
 }
 
+// chunk is an append-only run of records, with their replies back to back in one slice.
 type chunk struct {
 	id      uint32
 	records []record
@@ -150,14 +151,14 @@ func (t *Table) Put(token Token, due int64, reply []byte) {
 // fits reports whether a reply of size bytes is stored. It depends only on the size of the
 // other long replies, so that a table is rebuilt identically in any order.
 func (t *Table) fits(size int) bool {
-	return size <= shortReply || (size <= MaxReply && t.long+size <= maxLong)
+	return size <= maxShortReply || (size <= MaxReply && t.longBytes+size <= maxLongBytes)
 }
 
 // addReplySize adds the size of a reply to the totals, or subtracts it if sign is -1.
 func (t *Table) addReplySize(size, sign int) {
 	t.bytes += sign * size
-	if size > shortReply {
-		t.long += sign * size
+	if size > maxShortReply {
+		t.longBytes += sign * size
 	}
 }
 
@@ -224,6 +225,7 @@ type View struct {
 	n     int
 }
 
+// part is one chunk of a View. Its records before index from have been removed.
 type part struct {
 	chunk // a copy of the slice headers: later records are beyond their length
 	from  int

@@ -25,11 +25,11 @@ func (t *Table[T]) ownBucket(h uint64) *bucket[T] {
 	if b.owner == t.owner {
 		return b
 	}
-	mine := &bucket[T]{depth: b.depth, owner: t.owner, hashes: b.hashes, items: b.items}
-	mine.resize(len(b.hashes) + bucketStep)
+	copied := &bucket[T]{depth: b.depth, owner: t.owner, hashes: b.hashes, items: b.items}
+	copied.resize(len(b.hashes) + bucketStep)
 	start, _ := b.bounds(h)
-	t.setBucket(mine, start)
-	return mine
+	t.setBucket(copied, start)
+	return copied
 }
 
 // Replace stores item in place of the item with the same name. h is the hash of the name.

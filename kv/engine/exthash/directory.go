@@ -47,9 +47,9 @@ func (t *Table[T]) ownPage(h uint64) *page[T] {
 	if p.owner == t.owner {
 		return p
 	}
-	mine := newPage(slices.Clone(p.buckets), p.depth, p.bits)
-	t.setPage(mine, h&^(^uint64(0)>>p.depth))
-	return mine
+	copied := newPage(slices.Clone(p.buckets), p.depth, p.bits)
+	t.setPage(copied, h&^(^uint64(0)>>p.depth))
+	return copied
 }
 
 // setBucket points the directory to b for the range of hashes that begins at start.

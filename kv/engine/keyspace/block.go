@@ -20,8 +20,10 @@ type blockWriter struct {
 	err error
 }
 
+// begin starts a new block.
 func (b *blockWriter) begin() { b.buf = append(b.buf[:0], make([]byte, blockHeaderSize)...) }
 
+// writeRaw writes p as it is. After the first error it does nothing.
 func (b *blockWriter) writeRaw(p []byte) {
 	if b.err != nil {
 		return
@@ -53,17 +55,17 @@ func (b *blockWriter) writeLargeEntry(ent *Entry) error {
 		return err
 	}
 	size, sum := 0, xxhash.New()
-	first := value.Encoder{Flush: func(p []byte) {
+	measure := value.Encoder{Flush: func(p []byte) {
 		size += len(p)
 		_, _ = sum.Write(p)
 	}}
-	ent.encode(&first)
-	first.Close()
-	head := binary.LittleEndian.AppendUint64(nil, uint64(size))
-	b.writeRaw(binary.LittleEndian.AppendUint64(head, sum.Sum64()))
-	second := value.Encoder{B: first.B, Flush: b.writeRaw}
-	ent.encode(&second)
-	second.Close()
+	ent.encode(&measure)
+	measure.Close()
+	header := binary.LittleEndian.AppendUint64(nil, uint64(size))
+	b.writeRaw(binary.LittleEndian.AppendUint64(header, sum.Sum64()))
+	write := value.Encoder{B: measure.B, Flush: b.writeRaw}
+	ent.encode(&write)
+	write.Close()
 	return b.err
 }
 
@@ -79,12 +81,12 @@ type blockReader struct {
 // large block is decoded as it is read, and finishBlock verifies it. Memory is allocated only for
 // bytes that were read, so a corrupt length is harmless.
 func (b *blockReader) next() (*value.Decoder, error) {
-	var head [blockHeaderSize]byte
-	if _, err := io.ReadFull(b.r, head[:]); err != nil {
+	var header [blockHeaderSize]byte
+	if _, err := io.ReadFull(b.r, header[:]); err != nil {
 		return nil, wrapReadError(err)
 	}
-	size := binary.LittleEndian.Uint64(head[:])
-	b.sum, b.digest = binary.LittleEndian.Uint64(head[8:]), nil
+	size := binary.LittleEndian.Uint64(header[:])
+	b.sum, b.digest = binary.LittleEndian.Uint64(header[8:]), nil
 	if size == 0 || size > 1<<40 {
 		return nil, fmt.Errorf("%w: block of %d bytes", ErrSnapshotCorrupt, size)
 	}

@@ -23,6 +23,7 @@ const (
 	recordDelegatedLibrary = 'F' // like recordLibrary, but owned by applications; since version 6
 )
 
+// append appends the snapshot record of the entry.
 func (ent *Entry) append(dst []byte) []byte {
 	e := value.Encoder{B: dst}
 	ent.encode(&e)

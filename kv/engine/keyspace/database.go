@@ -62,84 +62,84 @@ func newExpiryQueue() expiryQueue {
 }
 
 // queueFor returns the queue in which the expiry of an entry belongs.
-func (sp *database) queueFor(ent *Entry) expiryQueue {
-	if sp.suspended != nil && !IsOwn(ent.Name()) {
-		return sp.suspended
+func (d *database) queueFor(ent *Entry) expiryQueue {
+	if d.suspended != nil && !IsOwn(ent.Name()) {
+		return d.suspended
 	}
-	return sp.expiries
+	return d.expiries
 }
 
-func (sp *database) nextKeyExpiry() (expiry, bool) {
-	if sp == nil {
+func (d *database) nextKeyExpiry() (expiry, bool) {
+	if d == nil {
 		return expiry{}, false
 	}
-	return sp.expiries.Min()
+	return d.expiries.Min()
 }
 
-func (sp *database) lookup(h uint64, key []byte) *Entry {
-	if sp == nil {
+func (d *database) lookup(h uint64, key []byte) *Entry {
+	if d == nil {
 		return nil
 	}
-	ent, _ := sp.table.Get(h, key)
+	ent, _ := d.table.Get(h, key)
 	return ent
 }
 
-func (sp *database) len() int {
-	if sp == nil {
+func (d *database) len() int {
+	if d == nil {
 		return 0
 	}
-	return sp.table.Len()
+	return d.table.Len()
 }
 
 // saveForSnapshots saves the current state of an entry for snap and for all older open snapshots
 // that still need it.
-func (sp *database) saveForSnapshots(ent *Entry, snap *Snapshot) {
+func (d *database) saveForSnapshots(ent *Entry, snap *Snapshot) {
 	for ; snap != nil; snap = snap.older {
-		snap.save(sp, ent)
+		snap.save(d, ent)
 	}
 }
 
 // insert adds an entry whose key does not exist yet.
-func (sp *database) insert(ent *Entry) {
+func (d *database) insert(ent *Entry) {
 	if IsOwn(ent.Name()) {
-		if sp.systemKeys == nil {
-			sp.systemKeys = map[*Entry]struct{}{}
+		if d.systemKeys == nil {
+			d.systemKeys = map[*Entry]struct{}{}
 		}
-		sp.systemKeys[ent] = struct{}{}
+		d.systemKeys[ent] = struct{}{}
 	}
-	sp.table.Put(ent.hash(), ent)
-	sp.bytes += ent.Size()
-	sp.weight += ent.weight()
+	d.table.Put(ent.hash(), ent)
+	d.bytes += ent.Size()
+	d.weight += ent.weight()
 	if ent.ExpireAt != 0 {
-		sp.queueFor(ent).Set(expiry{ent.ExpireAt, ent})
+		d.queueFor(ent).Set(expiry{ent.ExpireAt, ent})
 	}
-	sp.updateFieldExpiry(ent, false)
+	d.updateFieldExpiry(ent, false)
 }
 
 // delete removes an entry. The caller must have called saveForSnapshots.
-func (sp *database) delete(ent *Entry) {
-	delete(sp.systemKeys, ent)
-	sp.updateFieldExpiry(ent, true)
+func (d *database) delete(ent *Entry) {
+	delete(d.systemKeys, ent)
+	d.updateFieldExpiry(ent, true)
 	if ent.ExpireAt != 0 {
-		sp.queueFor(ent).Delete(expiry{ent.ExpireAt, ent})
+		d.queueFor(ent).Delete(expiry{ent.ExpireAt, ent})
 	}
-	sp.bytes -= ent.Size()
-	sp.weight -= ent.weight()
-	sp.table.Delete(ent.hash(), ent.Name())
+	d.bytes -= ent.Size()
+	d.weight -= ent.weight()
+	d.table.Delete(ent.hash(), ent.Name())
 }
 
 // setExpire sets the expiry time of an entry. The caller must have called saveForSnapshots.
-func (sp *database) setExpire(ent *Entry, at int64) {
+func (d *database) setExpire(ent *Entry, at int64) {
 	if ent.ExpireAt == at {
 		return
 	}
 	if ent.ExpireAt != 0 {
-		sp.queueFor(ent).Delete(expiry{ent.ExpireAt, ent})
-		sp.bytes -= expiryOverhead
+		d.queueFor(ent).Delete(expiry{ent.ExpireAt, ent})
+		d.bytes -= expiryOverhead
 	}
 	ent.ExpireAt = at
 	if at != 0 {
-		sp.queueFor(ent).Set(expiry{at, ent})
-		sp.bytes += expiryOverhead
+		d.queueFor(ent).Set(expiry{at, ent})
+		d.bytes += expiryOverhead
 	}
 }

@@ -4,45 +4,45 @@ import "pingd/kv/engine/value"
 
 // updateFieldExpiry updates the position of a hash in fieldExpiries. It must be called after every
 // change of a value. removed is set if the entry is being removed.
-func (sp *database) updateFieldExpiry(ent *Entry, removed bool) {
+func (d *database) updateFieldExpiry(ent *Entry, removed bool) {
 	at := int64(0)
 	if h, ok := ent.Val.(*value.Hash); ok && !removed {
 		at = h.NextExpiry()
 	}
-	if at == 0 && len(sp.fieldExpiryOf) == 0 {
+	if at == 0 && len(d.fieldExpiryOf) == 0 {
 		return
 	}
-	old := sp.fieldExpiryOf[ent]
+	old := d.fieldExpiryOf[ent]
 	if at == old {
 		return
 	}
 	if old != 0 {
-		sp.fieldExpiries.Delete(expiry{old, ent})
-		delete(sp.fieldExpiryOf, ent)
+		d.fieldExpiries.Delete(expiry{old, ent})
+		delete(d.fieldExpiryOf, ent)
 	}
 	if at == 0 {
 		return
 	}
-	if sp.fieldExpiryOf == nil {
-		sp.fieldExpiries, sp.fieldExpiryOf = newExpiryQueue(), map[*Entry]int64{}
+	if d.fieldExpiryOf == nil {
+		d.fieldExpiries, d.fieldExpiryOf = newExpiryQueue(), map[*Entry]int64{}
 	}
-	sp.fieldExpiries.Set(expiry{at, ent})
-	sp.fieldExpiryOf[ent] = at
+	d.fieldExpiries.Set(expiry{at, ent})
+	d.fieldExpiryOf[ent] = at
 }
 
 // nextFieldExpiry returns the hash whose field expires first. It returns false while there is a
 // Source, because the source then decides when fields expire.
-func (sp *database) nextFieldExpiry() (expiry, bool) {
-	if sp == nil || len(sp.fieldExpiryOf) == 0 || sp.suspended != nil {
+func (d *database) nextFieldExpiry() (expiry, bool) {
+	if d == nil || len(d.fieldExpiryOf) == 0 || d.suspended != nil {
 		return expiry{}, false
 	}
-	return sp.fieldExpiries.Min()
+	return d.fieldExpiries.Min()
 }
 
 // nextExpiry returns the earliest expiry of a key or a hash field.
-func (sp *database) nextExpiry() (expiry, bool) {
-	key, ok := sp.nextKeyExpiry()
-	if field, has := sp.nextFieldExpiry(); has && (!ok || field.at < key.at) {
+func (d *database) nextExpiry() (expiry, bool) {
+	key, ok := d.nextKeyExpiry()
+	if field, has := d.nextFieldExpiry(); has && (!ok || field.at < key.at) {
 		return field, true
 	}
 	return key, ok
@@ -50,8 +50,8 @@ func (sp *database) nextExpiry() (expiry, bool) {
 
 // NextExpiringField returns the hash whose field expires first, and the expiry time of that field.
 func (s *Store) NextExpiringField(db uint8) (ent *Entry, at int64, ok bool) {
-	d, ok := s.databases[db].nextFieldExpiry()
-	return d.ent, d.at, ok
+	next, ok := s.databases[db].nextFieldExpiry()
+	return next.ent, next.at, ok
 }
 
 // FieldExpires returns the number of hashes with fields that expire.

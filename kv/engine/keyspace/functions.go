@@ -81,6 +81,7 @@ func (f *Functions) Delete(name string) bool {
 	return true
 }
 
+// drop removes a library in place. The caller must have cloned the maps.
 func (f *Functions) drop(name string) {
 	lib := f.libraries[name]
 	if lib == nil {
@@ -111,6 +112,7 @@ func libraryBytes(lib *lua.Library) int {
 // Bytes returns the approximate memory of the libraries.
 func (f *Functions) Bytes() int { return f.bytes }
 
+// appendLibrary appends the snapshot record of a library.
 func appendLibrary(dst []byte, lib *lua.Library) []byte {
 	record := byte(recordLibrary)
 	if lib.Delegated {
@@ -130,6 +132,7 @@ func appendLibrary(dst []byte, lib *lua.Library) []byte {
 	return dst
 }
 
+// decodeLibrary reads the record that appendLibrary wrote. record is its tag.
 func decodeLibrary(d *value.Decoder, record byte) *lua.Library {
 	lib := &lua.Library{Name: string(d.Bytes()), Source: string(d.Bytes()), Delegated: record == recordDelegatedLibrary}
 	for n := d.Uvarint(); n > 0 && !d.Bad; n-- {

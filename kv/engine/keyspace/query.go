@@ -10,8 +10,8 @@ func (s *Store) Expires(db uint8) int {
 		return 0
 	}
 	n := s.databases[db].expiries.Len()
-	if held := s.databases[db].suspended; held != nil {
-		n += held.Len()
+	if suspended := s.databases[db].suspended; suspended != nil {
+		n += suspended.Len()
 	}
 	return n
 }
@@ -26,17 +26,17 @@ func (s *Store) Bytes(db uint8) int64 {
 
 // NextExpiringKey returns the key in a database that expires first.
 func (s *Store) NextExpiringKey(db uint8) (ent *Entry, ok bool) {
-	d, ok := s.databases[db].nextKeyExpiry()
-	return d.ent, ok
+	next, ok := s.databases[db].nextKeyExpiry()
+	return next.ent, ok
 }
 
 // NextDue returns the earliest expiry time of any key, hash field or token, in unix ms. ok is false
 // if nothing expires.
 func (s *Store) NextDue() (ms int64, ok bool) {
 	ms, ok = s.Tokens.NextDue()
-	for _, sp := range s.databases {
-		if d, has := sp.nextExpiry(); has && (!ok || d.at < ms) {
-			ms, ok = d.at, true
+	for _, d := range s.databases {
+		if next, has := d.nextExpiry(); has && (!ok || next.at < ms) {
+			ms, ok = next.at, true
 		}
 	}
 	return ms, ok
@@ -45,9 +45,9 @@ func (s *Store) NextDue() (ms int64, ok bool) {
 // Settled returns the latest time, no later than now, at which none of the stored keys and hash
 // fields has expired.
 func (s *Store) Settled(now int64) int64 {
-	for _, sp := range s.databases {
-		if d, has := sp.nextExpiry(); has && d.at <= now {
-			now = d.at - 1
+	for _, d := range s.databases {
+		if next, has := d.nextExpiry(); has && next.at <= now {
+			now = next.at - 1
 		}
 	}
 	return now
@@ -55,24 +55,24 @@ func (s *Store) Settled(now int64) int64 {
 
 // Each calls fn for every key in order until fn returns false.
 func (s *Store) Each(db uint8, fn func(*Entry) bool) {
-	if sp := s.databases[db]; sp != nil {
-		sp.table.Each(fn)
+	if d := s.databases[db]; d != nil {
+		d.table.Each(fn)
 	}
 }
 
 // Scan appends about limit entries to dst, starting at the cursor. It returns the next cursor, or 0
 // at the end. A cursor is valid on every replica.
 func (s *Store) Scan(db uint8, dst []*Entry, cursor uint64, limit int) (entries []*Entry, next uint64) {
-	if sp := s.databases[db]; sp != nil {
-		return sp.table.Scan(dst, cursor, limit)
+	if d := s.databases[db]; d != nil {
+		return d.table.Scan(dst, cursor, limit)
 	}
 	return dst, 0
 }
 
 // Random returns a random entry. random must return 64 random bits.
 func (s *Store) Random(db uint8, random func() uint64) (ent *Entry, ok bool) {
-	if sp := s.databases[db]; sp != nil {
-		return sp.table.Random(random)
+	if d := s.databases[db]; d != nil {
+		return d.table.Random(random)
 	}
 	return nil, false
 }

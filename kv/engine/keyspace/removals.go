@@ -37,15 +37,15 @@ func (r *removals) record(db uint8, hash, version uint64) {
 
 func (r *removals) recordAll(version uint64) { r.all = version }
 
-// noteDatabase records a removal from database number db for every key of sp. It is used when sp is
-// flushed or swapped.
-func (r *removals) noteDatabase(db uint8, sp *database, version uint64) {
+// recordDatabase records a removal from database number db for every key of d. It is used when d
+// is flushed or swapped.
+func (r *removals) recordDatabase(db uint8, d *database, version uint64) {
 	switch {
-	case sp == nil:
-	case sp.len() > len(r.slots): // more keys than slots
+	case d == nil:
+	case d.len() > len(r.slots): // more keys than slots
 		r.recordAll(version)
 	default:
-		sp.table.Each(func(ent *Entry) bool {
+		d.table.Each(func(ent *Entry) bool {
 			r.record(db, ent.hash(), version)
 			return true
 		})

@@ -48,7 +48,7 @@ func (s *Store) Restore(r io.Reader) error {
 	return nil
 }
 
-// loader is the sink that builds a state from a snapshot.
+// loader is the recordSink that builds a state from a snapshot.
 type loader struct {
 	state
 	epoch uint32
@@ -60,11 +60,11 @@ func (l *loader) key(k Stored) error {
 	if l.databases[k.DB] == nil {
 		l.databases[k.DB] = newDatabase()
 	}
-	sp := l.databases[k.DB]
-	if sp.lookup(xxhash.Sum64(k.Name), k.Name) != nil {
+	d := l.databases[k.DB]
+	if d.lookup(xxhash.Sum64(k.Name), k.Name) != nil {
 		return fmt.Errorf("%w: duplicate key", ErrSnapshotCorrupt)
 	}
-	sp.insert(ent)
+	d.insert(ent)
 	return nil
 }
 

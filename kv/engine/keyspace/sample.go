@@ -6,12 +6,12 @@ func (s *Store) RandomExpiring(db uint8, n uint64) (ent *Entry, ok bool) {
 	if s.Expires(db) == 0 {
 		return nil, false
 	}
-	list := s.databases[db].expiries
-	if held := s.databases[db].suspended; held != nil && held.Len() > 0 {
-		list = held
+	queue := s.databases[db].expiries
+	if suspended := s.databases[db].suspended; suspended != nil && suspended.Len() > 0 {
+		queue = suspended
 	}
-	d, ok := list.GetAt(int(n % uint64(list.Len())))
-	return d.ent, ok
+	chosen, ok := queue.GetAt(int(n % uint64(queue.Len())))
+	return chosen.ent, ok
 }
 
 // LookupHash is like Lookup for a key whose xxhash64 is already known.

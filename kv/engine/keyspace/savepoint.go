@@ -93,9 +93,9 @@ func (s *Store) Savepoint() {
 	p := &s.savepoint
 	p.active, p.version, p.databases = true, s.version, s.databases
 	p.functions, p.users, p.source = s.Functions, s.Users, s.Source
-	for db, sp := range s.databases {
-		if sp != nil {
-			p.sizes[db] = sp.databaseSize
+	for db, d := range s.databases {
+		if d != nil {
+			p.sizes[db] = d.databaseSize
 		}
 	}
 }
@@ -122,6 +122,7 @@ func (s *Store) Rollback() {
 	entries, texts := p.entries, p.texts
 	for i := len(p.log) - 1; i >= 0; i-- {
 		u := p.log[i]
+		// DropGarbage has freed the value
 		dropped := u.entry.Val == nil
 		switch u.kind {
 		case undoCreated:
@@ -149,16 +150,16 @@ func (s *Store) Rollback() {
 	}
 	s.databases = p.databases
 	s.Functions, s.Users, s.Source = p.functions, p.users, p.source
-	for db, sp := range s.databases {
-		if sp == nil {
+	for db, d := range s.databases {
+		if d == nil {
 			continue
 		}
-		sp.databaseSize = p.sizes[db]
-		switch held := s.Source.State != ""; {
-		case held && sp.suspended == nil:
-			sp.suspendExpiry()
-		case !held && sp.suspended != nil:
-			sp.resumeExpiry()
+		d.databaseSize = p.sizes[db]
+		switch hasSource := s.Source.State != ""; {
+		case hasSource && d.suspended == nil:
+			d.suspendExpiry()
+		case !hasSource && d.suspended != nil:
+			d.resumeExpiry()
 		}
 	}
 	p.reset()
@@ -166,10 +167,10 @@ func (s *Store) Rollback() {
 
 // reinsert puts an entry back. If an open snapshot will find the entry in the table again, it drops
 // the copy that was saved for that snapshot.
-func (s *Store) reinsert(sp *database, ent *Entry) {
-	sp.insert(ent)
+func (s *Store) reinsert(d *database, ent *Entry) {
+	d.insert(ent)
 	for snap := s.snap; snap != nil; snap = snap.older {
-		snap.forget(sp, ent)
+		snap.forget(d, ent)
 	}
 }
 

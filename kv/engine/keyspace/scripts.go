@@ -67,10 +67,13 @@ func (s *Scripts) sources() [][]byte {
 	return list
 }
 
+// appendScript appends the snapshot record of a script.
 func appendScript(dst, source []byte) []byte {
 	return value.AppendBytes(append(dst, recordScript), source)
 }
 
+// script implements recordSink.
 func (l *loader) script(source []byte) { l.Scripts.Add(lua.Sum(source), source) }
 
+// script implements recordSink. Walk ignores scripts.
 func (w *walker) script([]byte) {}

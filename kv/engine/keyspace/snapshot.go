@@ -95,16 +95,17 @@ func (s *Store) freeze(p purpose) *Snapshot {
 		store: s, purpose: p, older: s.snap, epoch: s.epoch, now: s.Now, version: s.version,
 		tokens: s.Tokens.Freeze(), scripts: s.Scripts.sources(), users: s.Users, functions: s.Functions, source: s.Source,
 	}
-	for db, sp := range s.databases {
-		if sp != nil {
-			snap.databases[db] = frozenDatabase{live: sp, saved: exthash.New[*Entry]()}
+	for db, d := range s.databases {
+		if d != nil {
+			snap.databases[db] = frozenDatabase{live: d, saved: exthash.New[*Entry]()}
 		}
 	}
 	s.snap = snap
 	return snap
 }
 
-// Close releases what the snapshot holds. It may be called more than once.
+// Close releases the saved entries, and stops the store from saving more. It may be called more
+// than once.
 func (s *Snapshot) Close() {
 	s.store.Lock()
 	defer s.store.Unlock()
@@ -129,31 +130,31 @@ func (s *Snapshot) isUnchanged(ent *Entry) bool {
 	return ent.Version <= s.version && ent.text.Mark < s.epoch
 }
 
-// pendingDatabase returns the snapshot's view of sp if the snapshot has yet to read the entry in
+// pendingDatabase returns the snapshot's view of d if the snapshot has yet to read the entry in
 // its current state. Otherwise it returns nil.
-func (s *Snapshot) pendingDatabase(sp *database, ent *Entry) *frozenDatabase {
+func (s *Snapshot) pendingDatabase(d *database, ent *Entry) *frozenDatabase {
 	if !s.isUnchanged(ent) {
 		return nil
 	}
-	for db := range s.databases { // SWAPDB may have moved sp to another number
-		if frozen := &s.databases[db]; frozen.live == sp && !frozen.fullyRead && ent.hash() >= frozen.readUpTo {
+	for db := range s.databases { // SWAPDB may have moved d to another number
+		if frozen := &s.databases[db]; frozen.live == d && !frozen.fullyRead && ent.hash() >= frozen.readUpTo {
 			return frozen
 		}
 	}
 	return nil
 }
 
-// save keeps an entry of sp that is about to change, if the snapshot has yet to read it.
-func (s *Snapshot) save(sp *database, ent *Entry) {
-	if frozen := s.pendingDatabase(sp, ent); frozen != nil {
+// save keeps an entry of d that is about to change, if the snapshot has yet to read it.
+func (s *Snapshot) save(d *database, ent *Entry) {
+	if frozen := s.pendingDatabase(d, ent); frozen != nil {
 		old := ent.frozenCopy()
 		frozen.saved.Put(ent.hash(), &old)
 	}
 }
 
-// forget undoes save for an entry that is back in sp, unchanged.
-func (s *Snapshot) forget(sp *database, ent *Entry) {
-	if frozen := s.pendingDatabase(sp, ent); frozen != nil {
+// forget undoes save for an entry that is back in d, unchanged.
+func (s *Snapshot) forget(d *database, ent *Entry) {
+	if frozen := s.pendingDatabase(d, ent); frozen != nil {
 		frozen.saved.Delete(ent.hash(), ent.Name())
 	}
 }
@@ -239,15 +240,15 @@ func (s *Snapshot) copySpan(db uint8, pos uint64) (batch []Entry, next uint64, e
 	if s.closed {
 		return nil, 0, ErrSnapshotClosed
 	}
-	sp := &s.databases[db]
-	if sp.live == nil {
+	frozen := &s.databases[db]
+	if frozen.live == nil {
 		return nil, 0, nil
 	}
 	batch = s.scratch[:0]
 	next = pos
 	for {
 		var entries []*Entry
-		entries, next = sp.live.table.Span(next)
+		entries, next = frozen.live.table.Span(next)
 		for _, ent := range entries {
 			if s.isUnchanged(ent) {
 				batch = append(batch, ent.frozenCopy())
@@ -257,18 +258,19 @@ func (s *Snapshot) copySpan(db uint8, pos uint64) (batch []Entry, next uint64, e
 			break
 		}
 	}
-	if saved := sp.saved.AppendRange(nil, pos, next); len(saved) > 0 {
-		batch = merge(make([]Entry, 0, len(batch)+len(saved)), batch, saved)
+	if saved := frozen.saved.AppendRange(nil, pos, next); len(saved) > 0 {
+		batch = mergeEntries(make([]Entry, 0, len(batch)+len(saved)), batch, saved)
 	}
 	// The read lock is enough for this update. These fields are used only by the goroutine that
 	// reads this snapshot and by writers, which hold the write lock.
-	sp.readUpTo, sp.fullyRead = next, next == 0
+	frozen.readUpTo, frozen.fullyRead = next, next == 0
 	s.scratch = batch
 	return batch, next, nil
 }
 
-// merge appends the entries of a and b to dst in table order. Both must already be in that order.
-func merge(dst, a []Entry, b []*Entry) []Entry {
+// mergeEntries appends the entries of a and b to dst in table order. Both must already be in that
+// order.
+func mergeEntries(dst, a []Entry, b []*Entry) []Entry {
 	for _, next := range b {
 		h := next.hash()
 		for len(a) > 0 {
@@ -288,23 +290,23 @@ func merge(dst, a []Entry, b []*Entry) []Entry {
 func (s *Store) Digest() uint64 {
 	s.RLock()
 	defer s.RUnlock()
-	d := xxhash.New()
+	digest := xxhash.New()
 	buf := appendHeader(nil, s.Now, s.version)
-	for db, sp := range s.databases {
-		if sp.len() == 0 {
+	for db, d := range s.databases {
+		if d.len() == 0 {
 			continue
 		}
 		buf = append(buf, recordDB, byte(db))
-		sp.table.Each(func(ent *Entry) bool {
+		d.table.Each(func(ent *Entry) bool {
 			buf = ent.append(buf)
-			_, _ = d.Write(buf)
+			_, _ = digest.Write(buf)
 			buf = buf[:0]
 			return true
 		})
 	}
 	_ = s.Tokens.Freeze().Each(func(token dedup.Token, due int64, reply []byte) error {
 		buf = appendToken(buf, token, due, reply)
-		_, _ = d.Write(buf)
+		_, _ = digest.Write(buf)
 		buf = buf[:0]
 		return nil
 	})
@@ -314,6 +316,6 @@ func (s *Store) Digest() uint64 {
 	for _, lib := range s.Functions.All() {
 		buf = appendLibrary(buf, lib)
 	}
-	_, _ = d.Write(appendSource(appendUsers(buf, s.Users), s.Source))
-	return d.Sum64()
+	_, _ = digest.Write(appendSource(appendUsers(buf, s.Users), s.Source))
+	return digest.Sum64()
 }

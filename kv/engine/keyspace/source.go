@@ -31,36 +31,36 @@ func (s *Store) ExpirySuspended(ent *Entry) bool { return s.Source.State != "" &
 
 // setExpirySuspended suspends or resumes the expiry of user keys in all databases.
 func (s *state) setExpirySuspended(on bool) {
-	for _, sp := range s.databases {
+	for _, d := range s.databases {
 		switch {
-		case sp == nil:
+		case d == nil:
 		case on:
-			sp.suspendExpiry()
+			d.suspendExpiry()
 		default:
-			sp.resumeExpiry()
+			d.resumeExpiry()
 		}
 	}
 }
 
 // suspendExpiry moves user keys to the suspended queue. System keys keep expiring, because pingd's
 // processes renew them.
-func (sp *database) suspendExpiry() {
-	sp.suspended, sp.expiries = sp.expiries, newExpiryQueue()
-	for ent := range sp.systemKeys {
+func (d *database) suspendExpiry() {
+	d.suspended, d.expiries = d.expiries, newExpiryQueue()
+	for ent := range d.systemKeys {
 		if ent.ExpireAt != 0 {
-			sp.suspended.Delete(expiry{ent.ExpireAt, ent})
-			sp.expiries.Set(expiry{ent.ExpireAt, ent})
+			d.suspended.Delete(expiry{ent.ExpireAt, ent})
+			d.expiries.Set(expiry{ent.ExpireAt, ent})
 		}
 	}
 }
 
 // resumeExpiry reverses suspendExpiry.
-func (sp *database) resumeExpiry() {
-	sp.expiries.Scan(func(d expiry) bool {
-		sp.suspended.Set(d)
+func (d *database) resumeExpiry() {
+	d.expiries.Scan(func(e expiry) bool {
+		d.suspended.Set(e)
 		return true
 	})
-	sp.expiries, sp.suspended = sp.suspended, nil
+	d.expiries, d.suspended = d.suspended, nil
 }
 
 // appendSource appends the snapshot record of the source. It appends nothing if there never was a

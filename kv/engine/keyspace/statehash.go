@@ -29,7 +29,7 @@ type Frozen struct{ snapshot *Snapshot }
 // the result.
 func (s *Store) Freeze() *Frozen { return &Frozen{s.freeze(forHashing)} }
 
-// Close releases what f holds. It may be called more than once.
+// Close releases the frozen state. It may be called more than once.
 func (f *Frozen) Close() { f.snapshot.Close() }
 
 // Hash returns the hash that replicas compare. It may run while the store changes, and can be
@@ -95,6 +95,7 @@ func combine(a, b uint64) uint64 {
 	return x ^ x>>31
 }
 
+// charge counts work, and pauses once workPerPause has accumulated.
 func (h *hasher) charge(work int) {
 	h.work += work
 	if h.work >= workPerPause && h.err == nil {

@@ -117,11 +117,11 @@ func sizeOf(v value.Value) ValueSize { return ValueSize{v.Size(), value.Weight(v
 // accountResize updates the size of the database after the value of an entry has changed. It
 // returns the change in weight.
 func (s *Store) accountResize(db uint8, ent *Entry, before ValueSize) (grown int64) {
-	sp, now := s.databases[db], sizeOf(ent.Val)
-	grown = int64(now.weight - before.weight)
-	sp.bytes += int64(now.bytes - before.bytes)
-	sp.weight += grown
-	sp.updateFieldExpiry(ent, false)
+	d, after := s.databases[db], sizeOf(ent.Val)
+	grown = int64(after.weight - before.weight)
+	d.bytes += int64(after.bytes - before.bytes)
+	d.weight += grown
+	d.updateFieldExpiry(ent, false)
 	return grown
 }
 
@@ -150,9 +150,9 @@ func (s *Store) unshare(ent *Entry) value.Value {
 
 // clone replaces the value of an entry by a copy that nothing else refers to.
 func (s *Store) clone(ent *Entry) {
-	inside := ent.isInline()
+	wasInline := ent.isInline()
 	ent.Val, ent.text.Mark = ent.Val.Clone(), s.epoch
-	if inside {
+	if wasInline {
 		ent.setBytes(ent.Name(), nil)
 	}
 }
@@ -189,9 +189,9 @@ func (s *Store) Allocated() int64 { return s.allocated }
 
 // Weight returns the approximate memory of all keys and values. It is the same on every replica.
 func (s *Store) Weight() (weight int64) {
-	for _, sp := range s.databases {
-		if sp != nil {
-			weight += sp.weight
+	for _, d := range s.databases {
+		if d != nil {
+			weight += d.weight
 		}
 	}
 	return weight
@@ -223,15 +223,15 @@ func (s *Store) Move(ent *Entry, db uint8, key []byte) {
 
 // Swap exchanges two databases.
 func (s *Store) Swap(a, b uint8) {
-	for _, sp := range []*database{s.databases[a], s.databases[b]} {
-		s.removed.noteDatabase(a, sp, s.version)
-		s.removed.noteDatabase(b, sp, s.version)
+	for _, d := range []*database{s.databases[a], s.databases[b]} {
+		s.removed.recordDatabase(a, d, s.version)
+		s.removed.recordDatabase(b, d, s.version)
 	}
 	s.databases[a], s.databases[b] = s.databases[b], s.databases[a]
 }
 
 // Flush empties a database in constant time. An open snapshot keeps the old contents.
 func (s *Store) Flush(db uint8) {
-	s.removed.noteDatabase(db, s.databases[db], s.version)
+	s.removed.recordDatabase(db, s.databases[db], s.version)
 	s.databases[db] = nil
 }

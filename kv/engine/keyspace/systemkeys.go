@@ -49,12 +49,12 @@ func (s *Store) SystemExpires(db uint8) (n int) {
 
 // takeSystemKeys removes the system keys from a database and returns them, sorted by name.
 func (s *Store) takeSystemKeys(db uint8) []*Entry {
-	sp := s.databases[db]
-	if sp == nil || len(sp.systemKeys) == 0 {
+	d := s.databases[db]
+	if d == nil || len(d.systemKeys) == 0 {
 		return nil
 	}
-	list := make([]*Entry, 0, len(sp.systemKeys))
-	for ent := range sp.systemKeys {
+	list := make([]*Entry, 0, len(d.systemKeys))
+	for ent := range d.systemKeys {
 		list = append(list, ent)
 	}
 	slices.SortFunc(list, func(a, b *Entry) int { return bytes.Compare(a.Name(), b.Name()) })
@@ -72,9 +72,9 @@ func (s *Store) putSystemKeys(db uint8, list []*Entry) {
 
 // FlushUserKeys is like Flush, but keeps the system keys.
 func (s *Store) FlushUserKeys(db uint8) {
-	own := s.takeSystemKeys(db)
+	systemKeys := s.takeSystemKeys(db)
 	s.Flush(db)
-	s.putSystemKeys(db, own)
+	s.putSystemKeys(db, systemKeys)
 }
 
 // SwapUserKeys is like Swap, but the system keys stay in their database.
@@ -82,16 +82,16 @@ func (s *Store) SwapUserKeys(a, b uint8) {
 	if a == b {
 		return
 	}
-	ownA, ownB := s.takeSystemKeys(a), s.takeSystemKeys(b)
+	systemKeysA, systemKeysB := s.takeSystemKeys(a), s.takeSystemKeys(b)
 	s.Swap(a, b)
-	s.putSystemKeys(a, ownA)
-	s.putSystemKeys(b, ownB)
+	s.putSystemKeys(a, systemKeysA)
+	s.putSystemKeys(b, systemKeysB)
 }
 
 // EachSystemKey calls fn for each system key in database 0, in no particular order.
 func (s *Store) EachSystemKey(fn func(*Entry)) {
-	if sp := s.databases[0]; sp != nil {
-		for ent := range sp.systemKeys {
+	if d := s.databases[0]; d != nil {
+		for ent := range d.systemKeys {
 			fn(ent)
 		}
 	}
@@ -100,12 +100,12 @@ func (s *Store) EachSystemKey(fn func(*Entry)) {
 // EachExpiringBefore calls fn for each key in database 0 that expires before the given time in unix
 // milliseconds.
 func (s *Store) EachExpiringBefore(end int64, fn func(*Entry)) {
-	if sp := s.databases[0]; sp != nil {
-		sp.expiries.Scan(func(d expiry) bool {
-			if d.at < end {
-				fn(d.ent)
+	if d := s.databases[0]; d != nil {
+		d.expiries.Scan(func(e expiry) bool {
+			if e.at < end {
+				fn(e.ent)
 			}
-			return d.at < end
+			return e.at < end
 		})
 	}
 }

@@ -47,7 +47,7 @@ func Walk(r io.Reader, fn func(Stored) error) (Scanned, error) {
 	return s, nil
 }
 
-// walker is a sink for Walk.
+// walker is the recordSink of Walk.
 type walker struct {
 	fn  func(Stored) error
 	err error // returned by fn
@@ -60,8 +60,8 @@ func (w *walker) key(k Stored) error {
 
 func (w *walker) token(dedup.Token, int64, []byte) {}
 
-// sink receives the keys, tokens and scripts of a snapshot.
-type sink interface {
+// recordSink receives the keys, tokens and scripts of a snapshot.
+type recordSink interface {
 	key(Stored) error
 	token(token dedup.Token, due int64, reply []byte)
 	script(source []byte)
@@ -70,7 +70,7 @@ type sink interface {
 // scanner reads the records of a snapshot and validates their order and counts.
 type scanner struct {
 	Scanned
-	sink             sink
+	sink             recordSink
 	db               uint8
 	libraries        []*lua.Library
 	sawHeader, ended bool
@@ -78,7 +78,7 @@ type scanner struct {
 }
 
 // scan reads a complete snapshot into a sink.
-func scan(r io.Reader, to sink) (Scanned, error) {
+func scan(r io.Reader, to recordSink) (Scanned, error) {
 	s := scanner{sink: to}
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(r, magic); err != nil {
@@ -106,6 +106,7 @@ func scan(r io.Reader, to sink) (Scanned, error) {
 	return s.Scanned, nil
 }
 
+// record reads the next record. It marks d as bad if the record is invalid.
 func (s *scanner) record(d *value.Decoder) {
 	tag := d.Byte()
 	if s.ended || s.sawHeader == (tag == recordHeader) {

@@ -1,5 +1,6 @@
-// Package loadfmt encodes and decodes the payload of PINGD.LOAD, which writes many complete
-// keys through one log entry in place of the commands that would build them.
+// Package loadfmt encodes and decodes the payload of PINGD.LOAD. That command writes many complete
+// keys in one log entry, instead of running the commands that would build them. A payload is a
+// version byte, followed by records:
 //
 //	version | 'f' keys to keep | 'd' database | 'k' kind key expiry value | 'm' kind key value | ...
 //

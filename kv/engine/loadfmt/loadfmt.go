@@ -77,7 +77,7 @@ func (p *Payload) selectDB(db uint8) {
 	}
 }
 
-// Flush adds the removal of all keys, except those of database 0 in keep.
+// Flush adds a record that removes all keys, except the keys of database 0 that are listed in keep.
 func (p *Payload) Flush(keep [][]byte) {
 	p.begin(Flush)
 	p.b = binary.AppendUvarint(p.b, uint64(len(keep)))
@@ -109,7 +109,7 @@ func Decode(b []byte, level uint8) ([]Record, error) {
 	d := value.Decoder{B: b}
 	version := d.Byte()
 	if d.Bad || version < firstVersion || version > level {
-		if level == 2 { // version 2 added no type, so its programs support only firstVersion
+		if level == 2 { // Version 2 added no type, so a release with that version supports only firstVersion.
 			level = firstVersion
 		}
 		return nil, fmt.Errorf("%w: version %d, known is %d", ErrFormat, version, level)

@@ -41,7 +41,8 @@ func (n *node[T]) findItem(pos int) (i, before int) {
 	return len(n.items), before
 }
 
-// own returns n if it belongs to the given owner, and otherwise a copy that does.
+// own returns n if it belongs to the given owner. Otherwise it returns a copy of n that belongs to
+// that owner.
 func (n *node[T]) own(by *owner) *node[T] {
 	if n.owner == by {
 		return n
@@ -88,6 +89,8 @@ func (n *node[T]) split(by *owner) *node[T] {
 	return right
 }
 
+// insert adds an item at pos within the subtree. n must belong to the owner by, as must every node
+// that is modified.
 func (n *node[T]) insert(pos int, item T, by *owner) {
 	if n.children == nil {
 		i, _ := n.findItem(pos)
@@ -144,9 +147,9 @@ func (n *node[T]) delete(from, to int, by *owner) {
 			first += count
 			continue
 		case from < first+count && first < to:
-			own := k.own(by)
-			own.delete(max(from-first, 0), min(to-first, count), by)
-			k = own.asChild()
+			owned := k.own(by)
+			owned.delete(max(from-first, 0), min(to-first, count), by)
+			k = owned.asChild()
 		}
 		kept = append(kept, k)
 		first += count

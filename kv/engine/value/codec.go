@@ -6,9 +6,9 @@ import (
 	"io"
 )
 
-// chunk is the number of bytes that an Encoder buffers before it flushes, and that a Decoder reads
-// at once.
-const chunk = 64 << 10
+// bufferSize is the number of bytes that an Encoder buffers before it flushes, and that a Decoder
+// reads at once.
+const bufferSize = 64 << 10
 
 // AppendBytes appends b, prefixed with its length.
 func AppendBytes(dst, b []byte) []byte {
@@ -19,7 +19,7 @@ func AppendBytes(dst, b []byte) []byte {
 // Encoder writes the stored form of values.
 type Encoder struct {
 	B []byte
-	// Flush, if not nil, is called with B whenever B has grown to chunk bytes, so that a large
+	// Flush, if not nil, is called with B whenever B has grown to bufferSize bytes, so that a large
 	// value is never buffered completely. The bytes are valid only during the call.
 	Flush func([]byte)
 }
@@ -50,7 +50,7 @@ func (e *Encoder) Byte(b byte) { e.B = append(e.B, b) }
 
 // Bytes writes b, prefixed with its length.
 func (e *Encoder) Bytes(b []byte) {
-	if e.Flush != nil && len(b) >= chunk { // pass b on without copying it
+	if e.Flush != nil && len(b) >= bufferSize { // pass b on without copying it
 		e.Uvarint(uint64(len(b)))
 		e.Close()
 		e.Flush(b)
@@ -67,7 +67,7 @@ func (e *Encoder) String(s string) {
 }
 
 func (e *Encoder) flush() {
-	if e.Flush != nil && len(e.B) >= chunk {
+	if e.Flush != nil && len(e.B) >= bufferSize {
 		e.Flush(e.B)
 		e.B = e.B[:0]
 	}
@@ -106,8 +106,8 @@ func (d *Decoder) fill(n uint64) bool {
 	if d.left == 0 || n-uint64(len(d.B)) > d.left {
 		return false
 	}
-	more := min(max(n-uint64(len(d.B)), chunk), d.left)
-	buf := bytes.NewBuffer(append(make([]byte, 0, len(d.B)+chunk), d.B...))
+	more := min(max(n-uint64(len(d.B)), bufferSize), d.left)
+	buf := bytes.NewBuffer(append(make([]byte, 0, len(d.B)+bufferSize), d.B...))
 	if _, err := io.CopyN(buf, d.src, int64(more)); err != nil {
 		d.Fail()
 		d.err = err
@@ -173,7 +173,7 @@ func (d *Decoder) Bytes() []byte { return d.Take(d.Uvarint()) }
 // ownBytes is like Bytes, but the caller owns the result.
 func (d *Decoder) ownBytes() []byte {
 	b := d.Bytes()
-	if d.src != nil && len(b) >= chunk { // b fills most of a buffer that is not reused
+	if d.src != nil && len(b) >= bufferSize { // b fills most of a buffer that is not reused
 		return b
 	}
 	return append([]byte(nil), b...)

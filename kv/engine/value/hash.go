@@ -408,8 +408,10 @@ func decodeHash(d *Decoder) Value { return readHash(d, NewHash()) }
 
 func decodeExpiringHash(d *Decoder) Value { return readHash(d, newExpiringHash()) }
 
+// readHash reads the fields into the empty hash v. If v.expiries is set, each field is followed by
+// its expiry time.
 func readHash(d *Decoder, v *Hash) Value {
-	switch d.Byte() {
+	switch d.Byte() { // 0 for a packed hash, 1 for a hash table
 	case 0:
 	case 1:
 		v.MakeLarge()

@@ -12,15 +12,15 @@ import (
 // MaxFieldExpiry is the latest time at which a field may expire, in unix ms, as in Redis.
 const MaxFieldExpiry = 1<<46 - 1
 
-// fewExpiries is the most expiry times that a hash keeps in a sorted slice. Beyond that it uses two
-// B-trees.
-const fewExpiries = 64
+// maxSliceExpiries is the most expiry times that a hash keeps in a sorted slice. Beyond that it
+// uses two B-trees.
+const maxSliceExpiries = 64
 
 // These are the approximate overheads of field expiry, in bytes.
 const (
-	expiriesOverhead = 160 // per hash, including its slot in the database's expiry queue
-	expiryOverhead   = 16  // per field in the slice
-	manyOverhead     = 48  // per field in the trees
+	expiriesOverhead   = 160 // per hash, including its slot in the database's expiry queue
+	expiryOverhead     = 16  // per field in the slice
+	treeExpiryOverhead = 48  // per field in the trees
 )
 
 // expiry is the expiry time of a field (8 bytes, big endian), followed by the field's name. Sorting
@@ -47,10 +47,10 @@ func (e expiry) name() string { return string(e[8:]) }
 
 // expiries holds the expiry times of the fields of a hash. A nil *expiries is empty.
 type expiries struct {
-	few    []expiry // sorted; used while byTime is nil
-	byTime *btree.BTreeG[expiry]
-	byName *btree.BTreeG[expiry]
-	names  int // total length of the expiry strings
+	few         []expiry // sorted; used while byTime is nil
+	byTime      *btree.BTreeG[expiry]
+	byName      *btree.BTreeG[expiry]
+	stringBytes int // total length of the expiry strings
 
 	// These are set only in a view that Hash.At returned. The view hides the fields that have
 	// expired at now, and hidden is their number.
@@ -70,9 +70,9 @@ func (e *expiries) size() int {
 	case e == nil:
 		return 0
 	case e.byTime != nil:
-		return expiriesOverhead + e.names + manyOverhead*e.len()
+		return expiriesOverhead + e.stringBytes + treeExpiryOverhead*e.len()
 	}
-	return expiriesOverhead + e.names + expiryOverhead*len(e.few)
+	return expiriesOverhead + e.stringBytes + expiryOverhead*len(e.few)
 }
 
 func (e *expiries) clone() *expiries {
@@ -114,7 +114,7 @@ func (e *expiries) get(name []byte) int64 {
 // set changes when a field expires, 0 for never.
 func (e *expiries) set(name []byte, at int64) {
 	if old, ok := e.find(name); ok {
-		e.names -= len(old)
+		e.stringBytes -= len(old)
 		if e.byTime != nil {
 			e.byTime.Delete(old)
 			e.byName.Delete(old)
@@ -127,8 +127,8 @@ func (e *expiries) set(name []byte, at int64) {
 		return
 	}
 	added := newExpiry(at, name)
-	e.names += len(added)
-	if e.byTime == nil && len(e.few) == fewExpiries {
+	e.stringBytes += len(added)
+	if e.byTime == nil && len(e.few) == maxSliceExpiries {
 		e.convertToTrees()
 	}
 	if e.byTime != nil {
@@ -152,6 +152,7 @@ func (e *expiries) convertToTrees() {
 	e.few = nil
 }
 
+// nth returns the expiry at index i, in the order of time.
 func (e *expiries) nth(i int) expiry {
 	if e.byTime != nil {
 		found, _ := e.byTime.GetAt(i)
@@ -234,9 +235,9 @@ func (v *Hash) At(now int64) *Hash {
 	if !v.HasExpiredField(now) {
 		return v
 	}
-	c, ends := *v, *v.expiries
-	ends.now = now
-	ends.hidden = sort.Search(ends.len(), func(i int) bool { return ends.nth(i).at() > now })
-	c.expiries = &ends
-	return &c
+	view, viewExpiries := *v, *v.expiries
+	viewExpiries.now = now
+	viewExpiries.hidden = sort.Search(viewExpiries.len(), func(i int) bool { return viewExpiries.nth(i).at() > now })
+	view.expiries = &viewExpiries
+	return &view
 }

@@ -163,9 +163,9 @@ func (v *List) Insert(i int, s []byte) {
 			return
 		}
 	}
-	b, own := v.own(c)
+	b, chunkOwner := v.own(c)
 	b = insertPacked(b, c.offset(i-first), s)
-	v.chunks.Replace(first, &listChunk{b: b, n: c.n + 1, owner: own})
+	v.chunks.Replace(first, &listChunk{b: b, n: c.n + 1, owner: chunkOwner})
 }
 
 // hasRoom reports whether s can be added to a chunk.
@@ -218,14 +218,14 @@ func (v *List) Delete(from, to int) {
 // deleteFromChunk removes the elements in [i, j) from the chunk that begins at position first. At
 // least one element must remain.
 func (v *List) deleteFromChunk(first int, c *listChunk, i, j int) {
-	b, own := v.own(c)
+	b, chunkOwner := v.own(c)
 	from, to := c.offset(i), c.offset(j)
 	if i == 0 { // popping from the front of a queue moves no bytes
 		b = b[to:]
 	} else {
 		b = deletePacked(b, from, to)
 	}
-	v.chunks.Replace(first, &listChunk{b: b, n: c.n - (j - i), owner: own})
+	v.chunks.Replace(first, &listChunk{b: b, n: c.n - (j - i), owner: chunkOwner})
 }
 
 // mergeAround merges the chunk at pos with the next chunk, if it is at most half full and both fit
@@ -242,8 +242,8 @@ func (v *List) mergeAround(pos int) {
 		next, _ := v.chunks.Find(end)
 		v.mergeChunks(first, c, next)
 	} else if first > 0 {
-		last, start := v.chunks.Find(first - 1)
-		v.mergeChunks(start, last, c)
+		previous, start := v.chunks.Find(first - 1)
+		v.mergeChunks(start, previous, c)
 	}
 }
 
@@ -252,10 +252,10 @@ func (v *List) mergeChunks(first int, c, next *listChunk) {
 	if c.n+next.n > chunkElements || len(c.b)+len(next.b) > chunkBytes {
 		return
 	}
-	b, own := v.own(c)
+	b, chunkOwner := v.own(c)
 	end := first + c.n
 	v.chunks.Delete(end, end+next.n)
-	v.chunks.Replace(first, &listChunk{b: append(b, next.b...), n: c.n + next.n, owner: own})
+	v.chunks.Replace(first, &listChunk{b: append(b, next.b...), n: c.n + next.n, owner: chunkOwner})
 }
 
 // Each calls fn for the elements from position i on, until it returns false.

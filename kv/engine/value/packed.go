@@ -11,12 +11,12 @@ import (
 
 // packedString returns the first string of b and the bytes after it.
 func packedString(b []byte) (s, rest []byte) {
-	n, head := uint64(b[0]), 1
+	n, prefixSize := uint64(b[0]), 1
 	if n >= 0x80 {
-		n, head = binary.Uvarint(b)
+		n, prefixSize = binary.Uvarint(b)
 	}
-	end := head + int(n)
-	return b[head:end:end], b[end:]
+	end := prefixSize + int(n)
+	return b[prefixSize:end:end], b[end:]
 }
 
 // packedSize returns the packed size of a string of n bytes.

@@ -94,12 +94,16 @@ func (v *SortedSet) Len() int {
 // eight bytes of the float.
 
 func appendScore(dst []byte, score float64) []byte {
-	if n := int64(score); float64(n) == score && n > -1<<50 && n < 1<<50 && (n != 0 || !math.Signbit(score)) {
+	n := int64(score)
+	isInteger := float64(n) == score && n > -1<<50 && n < 1<<50
+	isNegativeZero := n == 0 && math.Signbit(score)
+	if isInteger && !isNegativeZero {
 		return binary.AppendUvarint(dst, uint64(n<<1^n>>63)<<1)
 	}
 	return binary.LittleEndian.AppendUint64(append(dst, 1), math.Float64bits(score))
 }
 
+// packedScore returns the score at the start of b and the bytes after it.
 func packedScore(b []byte) (score float64, rest []byte) {
 	if b[0] == 1 {
 		return math.Float64frombits(binary.LittleEndian.Uint64(b[1:])), b[9:]
@@ -191,7 +195,7 @@ func (v *SortedSet) Update(name []byte, next func(old float64, has bool) (score 
 		old = m.score
 	}
 	score, ok := next(old, has)
-	score += 0
+	score += 0 // -0 becomes 0
 	if !ok || (has && math.Float64bits(old) == math.Float64bits(score)) {
 		return false
 	}

@@ -166,19 +166,19 @@ func (c *streamChunk) first() StreamID {
 // appendEntry appends the encoding of an entry to b. fields has names and values, alternating.
 func (c *streamChunk) appendEntry(b []byte, id StreamID, fields [][]byte) []byte {
 	ms, seq := (id.MS-c.base.MS)<<1, id.Seq
-	same := c.hasNames(fields)
+	sameNames := c.hasNames(fields)
 	if ms == 0 {
 		seq -= c.base.Seq
 	}
-	if !same {
+	if !sameNames {
 		ms |= 1
 	}
 	b = binary.AppendUvarint(binary.AppendUvarint(b, ms), seq)
-	if !same {
+	if !sameNames {
 		b = binary.AppendUvarint(b, uint64(len(fields)/2))
 	}
 	for i, s := range fields {
-		if i%2 == 1 || !same {
+		if i%2 == 1 || !sameNames {
 			b = AppendBytes(b, s)
 		}
 	}
@@ -372,28 +372,28 @@ func (v *Stream) Delete(id StreamID) bool {
 		return false
 	}
 	c, _ := v.chunks.Find(pos)
-	left := streamChunk{base: c.base, names: c.names, fields: c.fields, owner: v.owner}
+	remaining := streamChunk{base: c.base, names: c.names, fields: c.fields, owner: v.owner}
 	found := false
 	for b := c.b; len(b) > 0; {
 		e, rest := c.decodeEntry(b)
 		if e.ID == id {
 			found = true
 		} else {
-			left.b = append(left.b, b[:len(b)-len(rest)]...)
-			left.n++
-			left.weight += e.weight()
-			left.last = e.ID
+			remaining.b = append(remaining.b, b[:len(b)-len(rest)]...)
+			remaining.n++
+			remaining.weight += e.weight()
+			remaining.last = e.ID
 		}
 		b = rest
 	}
 	switch {
 	case !found:
 		return false
-	case left.n == 0:
+	case remaining.n == 0:
 		v.chunks.Delete(pos, pos+1)
 	default:
-		v.chunks.Replace(pos, &left)
+		v.chunks.Replace(pos, &remaining)
 	}
-	v.entryWeight -= c.weight - left.weight
+	v.entryWeight -= c.weight - remaining.weight
 	return true
 }

@@ -70,9 +70,9 @@ const firstRelease = -1 << 62
 // first.
 func (g *StreamGroup) Release(id StreamID, deliveries uint64) {
 	p := Pending{ID: id, Delivered: firstRelease, Deliveries: deliveries}
-	old := g.deliveryIndex()
-	if n := old.Search(func(d delivery) bool { return d.at >= 0 }); n > 0 {
-		last, _ := old.Find(n - 1)
+	index := g.deliveryIndex()
+	if n := index.Search(func(d delivery) bool { return d.at >= 0 }); n > 0 {
+		last, _ := index.Find(n - 1)
 		p.Delivered = last.at + 1
 	}
 	g.release(p)

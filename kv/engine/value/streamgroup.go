@@ -70,12 +70,12 @@ const (
 )
 
 // clone returns a copy that belongs to another stream.
-func (g *StreamGroup) clone(of *Stream) *StreamGroup {
+func (g *StreamGroup) clone(stream *Stream) *StreamGroup {
 	c := *g
-	c.stream, c.pending = of, g.pending.Clone()
+	c.stream, c.pending = stream, g.pending.Clone()
 	if g.byDelivery != nil {
-		oldest := g.byDelivery.Clone()
-		c.byDelivery = &oldest
+		index := g.byDelivery.Clone()
+		c.byDelivery = &index
 	}
 	c.consumers = make([]*StreamConsumer, len(g.consumers))
 	for i, consumer := range g.consumers {
@@ -84,11 +84,11 @@ func (g *StreamGroup) clone(of *Stream) *StreamGroup {
 	return &c
 }
 
-// accountGroupItems records that groups, consumers or pending entries of the given size each were
-// added. members is negative for a removal.
-func (v *Stream) accountGroupItems(members, size int) {
-	v.groupItems += members
-	v.groupBytes += members * size
+// accountGroupItems records that count groups, consumers or pending entries were added, each of the
+// given size. count is negative for a removal.
+func (v *Stream) accountGroupItems(count, size int) {
+	v.groupItems += count
+	v.groupBytes += count * size
 }
 
 // Groups returns the groups in the order of their names. The slice must not be changed.

@@ -26,12 +26,12 @@ const (
 func (p *Producers) hasCustomLimits() bool { return p.Seconds != 0 }
 
 // setLimits sets the limits. It returns false if they are out of range.
-func (p *Producers) setLimits(seconds, most int64) bool {
-	if seconds < 1 || seconds > MaxSeconds || most < 1 || most > MaxNames {
+func (p *Producers) setLimits(seconds, names int64) bool {
+	if seconds < 1 || seconds > MaxSeconds || names < 1 || names > MaxNames {
 		return false
 	}
-	p.Seconds, p.NamesPerProducer = seconds, most
-	if seconds == defaultSeconds && most == defaultNames {
+	p.Seconds, p.NamesPerProducer = seconds, names
+	if seconds == defaultSeconds && names == defaultNames {
 		p.Seconds, p.NamesPerProducer = 0, 0
 	}
 	return true
@@ -141,9 +141,9 @@ func (p *Producers) prune(producer string, now int64) (next int) {
 
 // Configure sets the limits. An argument of 0 keeps that limit. If a limit changes, all names are
 // forgotten.
-func (p *Producers) Configure(seconds, most int64) {
+func (p *Producers) Configure(seconds, names int64) {
 	old := *p
-	p.setLimits(cmp.Or(seconds, p.Seconds, defaultSeconds), cmp.Or(most, p.NamesPerProducer, defaultNames))
+	p.setLimits(cmp.Or(seconds, p.Seconds, defaultSeconds), cmp.Or(names, p.NamesPerProducer, defaultNames))
 	if p.Seconds != old.Seconds || p.NamesPerProducer != old.NamesPerProducer {
 		*p = Producers{Seconds: p.Seconds, NamesPerProducer: p.NamesPerProducer}
 	}

@@ -2,7 +2,8 @@ package value
 
 import "pingd/kv/rdb"
 
-// Type is a data type as users see it. To add one, implement Value and add it to types and kinds.
+// Type is a data type as users see it. To add a type, implement Value and list the type in the
+// variables types and kinds.
 type Type struct {
 	Name  string   // the reply of TYPE
 	RDB   rdb.Kind // the kind in RDB files and dumps

@@ -12,7 +12,7 @@ func Weight(v Value) int {
 	case *Hash:
 		weight := v.Size() - v.expiries.size()
 		if v.expiries != nil {
-			weight += v.expiries.names + manyOverhead*v.expiries.len()
+			weight += v.expiries.stringBytes + treeExpiryOverhead*v.expiries.len()
 		}
 		return weight
 	case *Set:
