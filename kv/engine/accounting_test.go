@@ -22,7 +22,7 @@ func TestCountedMemoryMatchesRecount(t *testing.T) {
 	now := int64(1_000_000)
 	for step := range testkit.Cases(120, 1000) {
 		now += int64(g.Intn(300))
-		cmds := []Command{{Proto: 2, Args: args(g.large()...)}}
+		cmds := []Command{{Proto: 2, Args: args(g.bulkAddCommand()...)}}
 		for range 30 {
 			words := g.command(list)
 			if (words[0] == "FLUSHALL" || words[0] == "FLUSHDB") && g.Intn(20) > 0 {
@@ -41,8 +41,10 @@ func TestCountedMemoryMatchesRecount(t *testing.T) {
 				// The running size of a value must match its elements. A new value with the same
 				// elements has the same size, except for the spare room in lists and integer sets.
 				d := value.Decoder{B: value.Append(nil, ent.Val)}
-				again := d.Value(ent.Val.Kind())
-				if got, want := ent.Val.Size(), again.Size(); got != want && (ent.Val.Kind() != value.KindList && ent.Val.Encoding() != "intset" || got > 4*want+1000) {
+				rebuilt := d.Value(ent.Val.Kind())
+				got, want := ent.Val.Size(), rebuilt.Size()
+				hasSpareRoom := ent.Val.Kind() == value.KindList || ent.Val.Encoding() == "intset"
+				if got != want && (!hasSpareRoom || got > 4*want+1000) {
 					t.Fatalf("step %d: %s counts as %d bytes, a new one as %d", step, ent.Name(), got, want)
 				}
 				return true
@@ -59,48 +61,48 @@ func TestCountedMemoryMatchesRecount(t *testing.T) {
 func TestCountedMemoryIsCloseToHeap(t *testing.T) {
 	skipIfShort(t)
 	total := testkit.Cases(10_000, 50_000) // keys or elements
-	many := func(n int, command, key string, formats ...string) func(*Engine) {
+	fillContainers := func(n int, command, key string, formats ...string) func(*Engine) {
 		return func(e *Engine) {
 			for i := range n {
-				apply(e, 1, 2, 0, elements(command, key+strconv.Itoa(i), total/n, formats...)...)
+				applyAt(e, 1, commandWithElements(command, key+strconv.Itoa(i), total/n, formats...)...)
 			}
 		}
 	}
 	for name, fill := range map[string]func(*Engine){
 		"numbers": func(e *Engine) {
 			for i := range total {
-				apply(e, 1, 2, 0, "SET", "key:"+strconv.Itoa(i), strconv.Itoa(i))
+				applyAt(e, 1, "SET", "key:"+strconv.Itoa(i), strconv.Itoa(i))
 			}
 		},
 		"keys that expire": func(e *Engine) {
 			for i := range total {
-				apply(e, 1, 2, 0, "SET", "key:"+strconv.Itoa(i), "value", "PX", strconv.Itoa(1000+i))
+				applyAt(e, 1, "SET", "key:"+strconv.Itoa(i), "value", "PX", strconv.Itoa(1000+i))
 			}
 		},
 		"large strings": func(e *Engine) {
 			for i := range total / 100 {
-				apply(e, 1, 2, 0, "SET", "key:"+strconv.Itoa(i), string(make([]byte, 10_000)))
+				applyAt(e, 1, "SET", "key:"+strconv.Itoa(i), string(make([]byte, 10_000)))
 			}
 		},
 		"tokens": func(e *Engine) {
 			for i := range total {
-				apply(e, 1, 2, 0, "ONCE", strconv.Itoa(i), "60000", "INCR", "n")
+				applyAt(e, 1, "ONCE", strconv.Itoa(i), "60000", "INCR", "n")
 			}
 		},
 		"scripts": func(e *Engine) {
 			for i := range total / 40 {
-				apply(e, 1, 2, 0, "EVAL", "return '"+string(make([]byte, 2000))+strconv.Itoa(i)+"'", "0")
+				applyAt(e, 1, "EVAL", "return '"+string(make([]byte, 2000))+strconv.Itoa(i)+"'", "0")
 			}
 		},
-		"small hashes":      many(total/10, "HSET", "key:", "field%d", "value%d"),
-		"large hashes":      many(total/10_000, "HSET", "key:", "field%d", "value%d"),
-		"small lists":       many(total/10, "RPUSH", "key:", "element%d"),
-		"large lists":       many(total/10_000, "RPUSH", "key:", "element%d"),
-		"small sets":        many(total/10, "SADD", "key:", "element%d"),
-		"large sets":        many(total/10_000, "SADD", "key:", "element%d"),
-		"sets of integers":  many(total/10, "SADD", "key:", "%d"),
-		"small sorted sets": many(total/10, "ZADD", "key:", "%d", "element%d"),
-		"large sorted sets": many(total/10_000, "ZADD", "key:", "%d", "element%d"),
+		"small hashes":      fillContainers(total/10, "HSET", "key:", "field%d", "value%d"),
+		"large hashes":      fillContainers(total/10_000, "HSET", "key:", "field%d", "value%d"),
+		"small lists":       fillContainers(total/10, "RPUSH", "key:", "element%d"),
+		"large lists":       fillContainers(total/10_000, "RPUSH", "key:", "element%d"),
+		"small sets":        fillContainers(total/10, "SADD", "key:", "element%d"),
+		"large sets":        fillContainers(total/10_000, "SADD", "key:", "element%d"),
+		"sets of integers":  fillContainers(total/10, "SADD", "key:", "%d"),
+		"small sorted sets": fillContainers(total/10, "ZADD", "key:", "%d", "element%d"),
+		"large sorted sets": fillContainers(total/10_000, "ZADD", "key:", "%d", "element%d"),
 	} {
 		e := New(Options{})
 		before := liveHeap()

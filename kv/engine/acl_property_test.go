@@ -74,7 +74,8 @@ type callGenerator struct {
 	succeeded [][]string
 }
 
-// startingCalls returns the examples of a command, or else its keys followed by ones, for each kind of key.
+// startingCalls returns the example calls of a command. For a command without examples it builds
+// one call for each kind of key, with 1 for every argument that is not a key.
 func startingCalls(cmd *spec.Command) (calls [][]string) {
 	for example := range strings.FieldsFuncSeq(exampleCalls, func(r rune) bool { return r == '|' || r == '\n' }) {
 		if call := strings.Fields(example); spec.Find(args(call...)) == cmd {
@@ -142,7 +143,7 @@ func withPrefixes(call []string, pick func() string) []string {
 	return call
 }
 
-// accessFixture is an engine that returns to its first state after each call.
+// accessFixture is an engine that is restored to its initial state after each call.
 type accessFixture struct {
 	*Engine
 	image  []byte
@@ -152,12 +153,12 @@ type accessFixture struct {
 func newAccessFixture(t *testing.T, prefixes []string) *accessFixture {
 	t.Helper()
 	f := &accessFixture{Engine: New(Options{})}
-	apply(f.Engine, 1, 2, 0, "FUNCTION", "LOAD", "#!lua name=l\nlocal function f(_, a) return redis.call(unpack(a)) end\n"+
+	applyAt(f.Engine, 1, "FUNCTION", "LOAD", "#!lua name=l\nlocal function f(_, a) return redis.call(unpack(a)) end\n"+
 		"redis.register_function('run', f) redis.register_function{function_name='read', callback=f, flags={'no-writes'}}")
 	for _, prefix := range prefixes {
 		for _, setup := range keySetup {
 			call := strings.Fields(strings.Replace(setup[1], " K", " "+prefix+setup[0], 1))
-			if reply := apply(f.Engine, 1, 2, 0, call...); reply[0] == '-' {
+			if reply := applyAt(f.Engine, 1, call...); reply[0] == '-' {
 				t.Fatalf("%q: %s", call, reply)
 			}
 		}
@@ -183,7 +184,7 @@ func (f *accessFixture) versions() (list []uint64) {
 // a refused call changes anything.
 func (f *accessFixture) run(t *testing.T, call []string) string {
 	t.Helper()
-	versions, entries := f.versions(), apply(f.Engine, 1, 2, 0, "XRANGE", "r:stream", "-", "+")
+	versions, entries := f.versions(), applyAt(f.Engine, 1, "XRANGE", "r:stream", "-", "+")
 	reply := applyAs(f.Engine, spec.Level, propertyRules, call...)
 	if f.Digest() == f.digest {
 		return reply
@@ -191,7 +192,7 @@ func (f *accessFixture) run(t *testing.T, call []string) string {
 	if strings.HasPrefix(reply, "-NOPERM") {
 		t.Errorf("%q was refused, but has changed the data", call)
 	}
-	if !slices.Equal(versions, f.versions()) || entries != apply(f.Engine, 1, 2, 0, "XRANGE", "r:stream", "-", "+") {
+	if !slices.Equal(versions, f.versions()) || entries != applyAt(f.Engine, 1, "XRANGE", "r:stream", "-", "+") {
 		t.Errorf("%q has changed a key without the permission to write it", call)
 	}
 	if err := f.Restore(bytes.NewReader(f.image)); err != nil {
@@ -204,8 +205,8 @@ func (f *accessFixture) run(t *testing.T, call []string) string {
 //
 //   - No call changes a key that the user may not write, and a refused call changes nothing.
 //   - No reply depends on whether the forbidden keys exist.
-//   - The engine refuses exactly the calls that the client's node refuses. So the keys that a command
-//     touches are among those that package spec finds.
+//   - The engine refuses exactly the calls that the client's node refuses. So package spec finds
+//     every key that a command touches.
 //   - The first two properties also hold if the keys are predicted as inexactly as in 0.2, so that
 //     only the keyGuard protects them.
 func TestCommandsTouchOnlyPermittedKeys(t *testing.T) {
@@ -226,7 +227,7 @@ func TestCommandsTouchOnlyPermittedKeys(t *testing.T) {
 		g := callGenerator{Rand: rand.New(rand.NewPCG(*accessSeed, uint64(cmd.Index)))}
 		starts := startingCalls(cmd)
 		if cmd.Name == "restore" {
-			dump := apply(complete.Engine, 1, 2, 0, "DUMP", "m:str")
+			dump := applyAt(complete.Engine, 1, "DUMP", "m:str")
 			starts = [][]string{{"restore", ":none", "0", dump[strings.Index(dump, "\n")+1 : len(dump)-2], "REPLACE"}}
 		}
 		for _, call := range starts {

@@ -16,9 +16,10 @@ import (
 // smallBudget aborts endless scripts quickly.
 var smallBudget = Budget{Steps: 1_000_000, Bytes: 8 << 20}
 
-func call(words ...string) Command { return Command{Proto: 2, Args: args(words...)} }
+// newCommand returns a RESP2 command for database 0.
+func newCommand(words ...string) Command { return Command{Proto: 2, Args: args(words...)} }
 
-func multi(cmds ...Command) Command { return Command{Proto: 2, Txn: &Txn{Cmds: cmds}} }
+func newTransaction(cmds ...Command) Command { return Command{Proto: 2, Txn: &Txn{Cmds: cmds}} }
 
 // applyEntry applies one entry with a budget and returns its replies.
 func applyEntry(e *Engine, budget Budget, cmds ...Command) []string {
@@ -31,8 +32,9 @@ func applyEntry(e *Engine, budget Budget, cmds ...Command) []string {
 	return replies
 }
 
-// contents returns the keys with their values, versions and expiry, the tokens and the functions.
-func contents(e *Engine) string {
+// describeData returns a string for comparisons. It covers the keys with their values, versions and
+// expiry times, the number of tokens and libraries, and the migration state.
+func describeData(e *Engine) string {
 	var b []byte
 	for db := range uint8(Databases) {
 		e.store.Each(db, func(ent *keyspace.Entry) bool {
@@ -53,7 +55,7 @@ func filledEngine() *Engine {
 		"SET n 1", "SET text abc PX 5000", "SETRANGE big 1000000 x", "HSET h a 1 b 2", "HPEXPIRE h 5000 FIELDS 1 a", "RPUSH l a b c", "SADD s a b", "ZADD z 1 a",
 		"XADD x 1-1 f v", "XGROUP CREATE x g 0", "SET /pingd/own 1",
 	} {
-		apply(e, 1000, 2, 0, strings.Fields(line)...)
+		applyAt(e, 1000, strings.Fields(line)...)
 	}
 	return e
 }
@@ -69,83 +71,83 @@ redis.call('swapdb', 0, 1) redis.call('copy', 'big', 'kept') redis.call('flushal
 
 func TestCommandOverBudgetChangesNothing(t *testing.T) {
 	skipIfShort(t)
-	script := func(source string) Command { return call("EVAL", changeEverything+source, "0") }
+	script := func(source string) Command { return newCommand("EVAL", changeEverything+source, "0") }
 	library := "#!lua name=lib\nredis.register_function('f', function() " + changeEverything + " while true do end end)"
-	set := call("SET", "n", "2")
+	set := newCommand("SET", "n", "2")
 	for name, c := range map[string]struct {
 		cmd  Command
 		want string
 	}{
-		"endless loop":        {script("while true do end"), msgScriptSteps},
-		"endless commands":    {script("while true do pcall(redis.call, 'incr', 'n') end"), msgScriptSteps},
-		"copies":              {script("for i = 1, 1e5 do redis.call('copy', 'big', 'big' .. i) end"), msgMemory},
-		"replaced copies":     {script("while true do redis.pcall('copy', 'big', 'other', 'replace') end"), msgMemory},
-		"string of Lua":       {script("return string.rep('x', 2e7)"), msgMemory},
-		"in a coroutine":      {script("coroutine.resume(coroutine.create(function() redis.call('setbit', 'b', 4e9, 1) end))"), msgMemory},
-		"reply of a command":  {script("return #redis.call('mget', unpack({'big', 'big', 'big', 'big', 'big', 'big', 'big', 'big'}))"), msgMemory},
-		"messages":            {script("local s = string.rep('x', 1e6) while true do redis.call('publish', 'c', s) end"), msgMemory},
-		"ONCE":                {call("ONCE", "outer", "9000", "EVAL", changeEverything+"while true do end", "0"), msgScriptSteps},
-		"function":            {multi(call("FUNCTION", "LOAD", library), call("FCALL", "f", "0")), msgScriptSteps},
-		"transaction":         {multi(set, call("DEL", "h"), call("SETBIT", "b", "4000000000", "1")), msgMemory},
-		"transaction of work": {multi(append([]Command{set}, slices.Repeat([]Command{call("DIGEST", "big")}, 100)...)...), msgSteps},
-		"its replies":         {multi(append([]Command{set}, slices.Repeat([]Command{call("GET", "big")}, 100)...)...), msgMemory},
-		"copy of a server":    {call("PINGD.FOLLOW", "0", "state", "0", "2", "DEL", "n", "0", "4", "SETBIT", "b", "4000000000", "1"), msgMemory},
-		"SETRANGE":            {call("SETRANGE", "text", "500000000", "x"), msgMemory},
-		"BITFIELD":            {call("BITFIELD", "n", "SET", "u8", "0", "1", "SET", "u8", "4000000000", "1"), msgMemory},
-		"BITOP":               {call(append([]string{"BITOP", "OR", "n", "big"}, slices.Repeat([]string{"text"}, 1000)...)...), msgSteps},
-		"SORT":                {call(append([]string{"SORT", "l", "BY", "nosort", "STORE", "n"}, slices.Repeat([]string{"GET", "#"}, 50_000)...)...), msgSteps},
-		"pattern":             {call("KEYS", "*["+strings.Repeat("y", 3_000_000)+"]"), msgSteps},
+		"endless loop":             {script("while true do end"), msgScriptSteps},
+		"endless commands":         {script("while true do pcall(redis.call, 'incr', 'n') end"), msgScriptSteps},
+		"copies":                   {script("for i = 1, 1e5 do redis.call('copy', 'big', 'big' .. i) end"), msgMemory},
+		"replaced copies":          {script("while true do redis.pcall('copy', 'big', 'other', 'replace') end"), msgMemory},
+		"Lua string":               {script("return string.rep('x', 2e7)"), msgMemory},
+		"in a coroutine":           {script("coroutine.resume(coroutine.create(function() redis.call('setbit', 'b', 4e9, 1) end))"), msgMemory},
+		"reply of a command":       {script("return #redis.call('mget', unpack({'big', 'big', 'big', 'big', 'big', 'big', 'big', 'big'}))"), msgMemory},
+		"messages":                 {script("local s = string.rep('x', 1e6) while true do redis.call('publish', 'c', s) end"), msgMemory},
+		"ONCE":                     {newCommand("ONCE", "outer", "9000", "EVAL", changeEverything+"while true do end", "0"), msgScriptSteps},
+		"function":                 {newTransaction(newCommand("FUNCTION", "LOAD", library), newCommand("FCALL", "f", "0")), msgScriptSteps},
+		"transaction":              {newTransaction(set, newCommand("DEL", "h"), newCommand("SETBIT", "b", "4000000000", "1")), msgMemory},
+		"steps of a transaction":   {newTransaction(append([]Command{set}, slices.Repeat([]Command{newCommand("DIGEST", "big")}, 100)...)...), msgSteps},
+		"replies of a transaction": {newTransaction(append([]Command{set}, slices.Repeat([]Command{newCommand("GET", "big")}, 100)...)...), msgMemory},
+		"PINGD.FOLLOW":             {newCommand("PINGD.FOLLOW", "0", "state", "0", "2", "DEL", "n", "0", "4", "SETBIT", "b", "4000000000", "1"), msgMemory},
+		"SETRANGE":                 {newCommand("SETRANGE", "text", "500000000", "x"), msgMemory},
+		"BITFIELD":                 {newCommand("BITFIELD", "n", "SET", "u8", "0", "1", "SET", "u8", "4000000000", "1"), msgMemory},
+		"BITOP":                    {newCommand(append([]string{"BITOP", "OR", "n", "big"}, slices.Repeat([]string{"text"}, 1000)...)...), msgSteps},
+		"SORT":                     {newCommand(append([]string{"SORT", "l", "BY", "nosort", "STORE", "n"}, slices.Repeat([]string{"GET", "#"}, 50_000)...)...), msgSteps},
+		"pattern":                  {newCommand("KEYS", "*["+strings.Repeat("y", 3_000_000)+"]"), msgSteps},
 	} {
 		e := filledEngine()
 		reported := 0
 		e.OnEvents(func(events []Event) { reported += len(events) })
 		e.OnMessages(func(messages []Message) { reported += len(messages) })
-		before, bytes := contents(e), e.Stats().Bytes-int64(e.Stats().ScriptMem)
+		before, bytes := describeData(e), e.Stats().Bytes-int64(e.Stats().ScriptMem)
 		if got := applyEntry(e, smallBudget, c.cmd)[0]; got[0] != '-' || !strings.HasSuffix(got, c.want+"\r\n") {
 			t.Errorf("%s: %.200q, want %q", name, got, c.want)
 		}
-		if after := e.Stats(); contents(e) != before || after.Bytes-int64(after.ScriptMem) != bytes || reported > 0 {
+		if after := e.Stats(); describeData(e) != before || after.Bytes-int64(after.ScriptMem) != bytes || reported > 0 {
 			t.Errorf("%s: the data has changed, or %d events and messages were reported", name, reported)
 		}
-		if got := applyEntry(e, smallBudget, call("INCR", "n"))[0]; got != ":2\r\n" {
+		if got := applyEntry(e, smallBudget, newCommand("INCR", "n"))[0]; got != ":2\r\n" {
 			t.Errorf("%s: the next command gets %q", name, got)
 		}
 	}
 }
 
 // As in Redis, a script that fails in an ordinary way keeps what it has written.
-func TestErrorOfAScriptKeepsItsWrites(t *testing.T) {
+func TestFailedScriptKeepsItsWrites(t *testing.T) {
 	for _, failure := range []string{"error('no')", "redis.call('lpush', 'n', 'x')", "return undefined"} {
 		e := filledEngine()
-		got := applyEntry(e, smallBudget, call("EVAL", "redis.call('incr', 'n') "+failure, "0"), call("GET", "n"))
+		got := applyEntry(e, smallBudget, newCommand("EVAL", "redis.call('incr', 'n') "+failure, "0"), newCommand("GET", "n"))
 		if got[0][0] != '-' || got[1] != "$1\r\n2\r\n" {
 			t.Errorf("%s: %q", failure, got)
 		}
 	}
 }
 
-func TestCommandsDoNotNestWithoutEnd(t *testing.T) {
+func TestNestingOfCommandsIsLimited(t *testing.T) {
 	e := New(Options{})
-	const again = `return redis.call('once', math.random(), 9000, 'eval', ARGV[1], 0, ARGV[1])`
-	got := applyEntry(e, smallBudget, call("EVAL", again, "0", again), call(append(slices.Repeat([]string{"PINGD.FULL"}, 20), "DBSIZE")...))
+	const recursive = `return redis.call('once', math.random(), 9000, 'eval', ARGV[1], 0, ARGV[1])`
+	got := applyEntry(e, smallBudget, newCommand("EVAL", recursive, "0", recursive), newCommand(append(slices.Repeat([]string{"PINGD.FULL"}, 20), "DBSIZE")...))
 	if !strings.HasPrefix(got[0], "-"+msgNotFromScript) || !strings.Contains(got[1], "nested too deeply") {
-		t.Errorf("%q", got)
+		t.Errorf("replies are %q", got)
 	}
 }
 
 func TestEntryPostponesCommandsOnceItHasUsedItsShare(t *testing.T) {
-	work := call("EVAL", "for i = 1, 60000 do end return redis.call('incr', 'n')", "0")
+	work := newCommand("EVAL", "for i = 1, 60000 do end return redis.call('incr', 'n')", "0")
 	for name, c := range map[string]struct {
 		budget Budget
 		cmd    Command
 		want   int // commands that run
 	}{
 		"work":         {smallBudget, work, 2},
-		"replies":      {smallBudget, call("GETRANGE", "big", "0", "300000"), 3},
-		"new memory":   {smallBudget, call("COPY", "big", "other", "REPLACE"), 3},
-		"a failure":    {smallBudget, call("SETBIT", "b", "4000000000", "1"), 1},
-		"a full store": {Budget{Steps: 1e6, Bytes: 1e8, MaxMemory: 10_000, Used: 7_500}, call("APPEND", "n", strings.Repeat("x", 1000)), 3},
-		"no growth":    {Budget{Steps: 1e6, Bytes: 1e8, MaxMemory: 10_000, Used: 20_000}, call("SET", "text", "xyz"), 10},
+		"replies":      {smallBudget, newCommand("GETRANGE", "big", "0", "300000"), 3},
+		"new memory":   {smallBudget, newCommand("COPY", "big", "other", "REPLACE"), 3},
+		"a failure":    {smallBudget, newCommand("SETBIT", "b", "4000000000", "1"), 1},
+		"a full store": {Budget{Steps: 1e6, Bytes: 1e8, MaxMemory: 10_000, Used: 7_500}, newCommand("APPEND", "n", strings.Repeat("x", 1000)), 3},
+		"no growth":    {Budget{Steps: 1e6, Bytes: 1e8, MaxMemory: 10_000, Used: 20_000}, newCommand("SET", "text", "xyz"), 10},
 	} {
 		e := filledEngine()
 		var first, second Replies
@@ -164,31 +166,31 @@ func TestEntryPostponesCommandsOnceItHasUsedItsShare(t *testing.T) {
 }
 
 // Redis lets a script that has written exceed maxmemory without any bound. The engine has a bound.
-func TestScriptOvershootsTheLimitOnlySoFar(t *testing.T) {
+func TestScriptOvershootOfMemoryLimitIsBounded(t *testing.T) {
 	budget := Budget{Steps: DefaultSteps, Bytes: 1 << 30, MaxMemory: 2 << 20, Used: 1 << 20}
 	const copies = "for i = 1, ARGV[1] do redis.call('copy', 'big', i) end return 1"
 	e := filledEngine()
-	before := contents(e)
-	if got := applyEntry(e, budget, call("EVAL", copies, "0", "100"))[0]; got != "-"+OutOfMemory+"\r\n" || contents(e) != before {
+	before := describeData(e)
+	if got := applyEntry(e, budget, newCommand("EVAL", copies, "0", "100"))[0]; got != "-"+OutOfMemory+"\r\n" || describeData(e) != before {
 		t.Errorf("100 MB: %q", got)
 	}
-	if got := applyEntry(e, budget, call("EVAL", copies, "0", "10"))[0]; got != ":1\r\n" {
+	if got := applyEntry(e, budget, newCommand("EVAL", copies, "0", "10"))[0]; got != ":1\r\n" {
 		t.Errorf("10 MB: %q", got)
 	}
 }
 
 // SCRIPT KILL stops a script on only one node. Later commands must not depend on that.
 func TestKilledScriptLeavesReplicasEqual(t *testing.T) {
-	incr := call("INCR", "n")
+	incr := newCommand("INCR", "n")
 	for _, source := range []string{"while true do end", "for i = 1, 200000 do end"} {
-		loop := call("EVAL", source, "0")
-		for _, cmds := range [][]Command{{loop, incr}, {multi(incr, loop, incr), incr}} {
+		loop := newCommand("EVAL", source, "0")
+		for _, cmds := range [][]Command{{loop, incr}, {newTransaction(incr, loop, incr), incr}} {
 			killed, other := filledEngine(), filledEngine()
-			killed.ObserveScripts(&killer{})
+			killed.ObserveScripts(&killingObserver{})
 			budget := Budget{Steps: 3_000_000, Bytes: 1 << 20}
 			a, b := applyEntry(killed, budget, cmds...), applyEntry(other, budget, cmds...)
 			if killed.Digest() != other.Digest() || a[1] != b[1] {
-				t.Errorf("%s: %q where it is killed, %q elsewhere", source, a, b)
+				t.Errorf("%s: %q on the replica that killed the script, %q on the other", source, a, b)
 			}
 		}
 	}
@@ -201,12 +203,12 @@ func TestReadsHaveABudget(t *testing.T) {
 		cmd  Command
 		want string
 	}{
-		{call("EVAL_RO", "return string.rep('x', 2e7)", "0"), msgMemory},
-		{call("EVAL_RO", "while true do redis.call('get', 'n') end", "0"), msgScriptSteps},
-		{call(append([]string{"MGET"}, slices.Repeat([]string{"big"}, 20)...)...), msgMemory},
+		{newCommand("EVAL_RO", "return string.rep('x', 2e7)", "0"), msgMemory},
+		{newCommand("EVAL_RO", "while true do redis.call('get', 'n') end", "0"), msgScriptSteps},
+		{newCommand(append([]string{"MGET"}, slices.Repeat([]string{"big"}, 20)...)...), msgMemory},
 	} {
 		var out Replies
-		e.Read(1000, []Command{c.cmd, call("GET", "n")}, &out)
+		e.Read(1000, []Command{c.cmd, newCommand("GET", "n")}, &out)
 		if got := string(out.Buf); got != "-"+c.want+"\r\n$1\r\n1\r\n" {
 			t.Errorf("%s: %.200q", c.cmd.Args[0], got)
 		}
@@ -217,20 +219,22 @@ func TestLimitsFollowTheCapacity(t *testing.T) {
 	const mib = 1 << 20
 	e := New(Options{})
 	for _, c := range []struct {
-		capacity   int64
-		limit      Limit
-		data, most int64 // MiB
+		capacity             int64
+		limit                Limit
+		wantData, wantBudget int64 // MiB
 	}{
-		{capacity: 1064 * mib, data: 599, most: 333},
-		{capacity: 1064 * mib, limit: Limit{Bytes: 50 * mib}, data: 50, most: 333},
-		{capacity: 1064 * mib, limit: Limit{BudgetBytes: 900 * mib}, data: 599, most: 900},
-		{capacity: 64 * mib, data: 16, most: 16},
-		{capacity: 64_064 * mib, data: 38_399, most: 2048},
+		{capacity: 1064 * mib, wantData: 599, wantBudget: 333},
+		{capacity: 1064 * mib, limit: Limit{Bytes: 50 * mib}, wantData: 50, wantBudget: 333},
+		{capacity: 1064 * mib, limit: Limit{BudgetBytes: 900 * mib}, wantData: 599, wantBudget: 900},
+		{capacity: 64 * mib, wantData: 16, wantBudget: 16},
+		{capacity: 64_064 * mib, wantData: 38_399, wantBudget: 2048},
 	} {
 		e.SetCapacity(c.capacity)
 		e.SetLimit(c.limit)
-		if b := e.Budget(); (b.MaxMemory+100)/mib-c.data > 1 || b.MaxMemory/mib < c.data || b.Bytes/mib != c.most || b.Steps != DefaultSteps {
-			t.Errorf("%+v: %+v", c, b)
+		b := e.Budget()
+		wrongLimit := (b.MaxMemory+100)/mib-c.wantData > 1 || b.MaxMemory/mib < c.wantData
+		if wrongLimit || b.Bytes/mib != c.wantBudget || b.Steps != DefaultSteps {
+			t.Errorf("%+v: the budget is %+v", c, b)
 		}
 	}
 }
@@ -239,11 +243,11 @@ func TestLimitsFollowTheCapacity(t *testing.T) {
 func (g generator) anyCommand() []string {
 	switch g.Intn(12) {
 	case 0:
-		return g.large()
+		return g.bulkAddCommand()
 	case 1, 2:
 		return g.streamCommand()
 	case 3:
-		return g.newStreamCommand()
+		return g.redis8StreamCommand()
 	case 4:
 		return g.geoCommand()
 	case 5:
@@ -262,13 +266,13 @@ func (g generator) anyCommand() []string {
 	}
 }
 
-// anyUnit returns a random command, a script of several commands, or a transaction.
-func (g generator) anyUnit() Command {
+// anyCommandOrBatch returns a random command, a script of several commands, or a transaction.
+func (g generator) anyCommandOrBatch() Command {
 	switch g.Intn(4) {
 	case 0:
-		txn := multi()
+		txn := newTransaction()
 		for range 1 + g.Intn(5) {
-			txn.Txn.Cmds = append(txn.Txn.Cmds, call(g.anyCommand()...))
+			txn.Txn.Cmds = append(txn.Txn.Cmds, newCommand(g.anyCommand()...))
 		}
 		return txn
 	case 1:
@@ -277,9 +281,9 @@ func (g generator) anyUnit() Command {
 			cmd := g.anyCommand()
 			words = append(append(words, strconv.Itoa(len(cmd))), cmd...)
 		}
-		return call(words...)
+		return newCommand(words...)
 	}
-	return call(g.anyCommand()...)
+	return newCommand(g.anyCommand()...)
 }
 
 // TestReplicasAgreeOnBudgets applies random entries with budgets so small that many commands exceed
@@ -306,8 +310,8 @@ func TestReplicasAgreeOnBudgets(t *testing.T) {
 		stamp := Stamp{UnixMilli: now, Seed: g.Uint64(), Budget: budget}
 		a.Apply(stamp, nil, &Replies{}) // lets keys expire
 		b.Apply(stamp, nil, &Replies{})
-		cmds := []Command{g.anyUnit(), g.anyUnit(), g.anyUnit()}
-		before := contents(a)
+		cmds := []Command{g.anyCommandOrBatch(), g.anyCommandOrBatch(), g.anyCommandOrBatch()}
+		before := describeData(a)
 		var ra, rb Replies
 		a.Apply(stamp, cmds, &ra)
 		b.Apply(stamp, cmds, &rb)
@@ -316,7 +320,8 @@ func TestReplicasAgreeOnBudgets(t *testing.T) {
 				a.entry.steps, a.entry.bytes, a.store.Weight(), ra.Buf, b.entry.steps, b.entry.bytes, b.store.Weight(), rb.Buf)
 		}
 		if bytes.HasSuffix(ra.At(0), []byte("Nothing was changed\r\n")) {
-			if exceeded++; contents(a) != before {
+			exceeded++
+			if describeData(a) != before {
 				t.Fatalf("step %d: %q, but the data has changed", step, ra.At(0))
 			}
 		}
@@ -331,14 +336,14 @@ func TestReplicasAgreeOnBudgets(t *testing.T) {
 func BenchmarkSavepoint(b *testing.B) {
 	e := New(Options{})
 	for i := range 100_000 {
-		apply(e, 1, 2, 0, "ZADD", "z", strconv.Itoa(i), strconv.Itoa(i))
-		apply(e, 1, 2, 0, "RPUSH", "l", strconv.Itoa(i))
+		applyAt(e, 1, "ZADD", "z", strconv.Itoa(i), strconv.Itoa(i))
+		applyAt(e, 1, "RPUSH", "l", strconv.Itoa(i))
 	}
 	for name, cmd := range map[string]Command{
-		"command":     call("INCR", "n"),
-		"limiter":     call("EVAL", "redis.call('incr', 'n') redis.call('pexpire', 'n', 9000) return redis.call('pttl', 'n')", "0"),
-		"queue":       call("EVAL", "redis.call('zincrby', 'z', 1, redis.call('rpoplpush', 'l', 'l')) return 1", "0"),
-		"transaction": multi(call("RPOPLPUSH", "l", "l"), call("ZINCRBY", "z", "1", "7")),
+		"command":     newCommand("INCR", "n"),
+		"limiter":     newCommand("EVAL", "redis.call('incr', 'n') redis.call('pexpire', 'n', 9000) return redis.call('pttl', 'n')", "0"),
+		"queue":       newCommand("EVAL", "redis.call('zincrby', 'z', 1, redis.call('rpoplpush', 'l', 'l')) return 1", "0"),
+		"transaction": newTransaction(newCommand("RPOPLPUSH", "l", "l"), newCommand("ZINCRBY", "z", "1", "7")),
 	} {
 		for kind, budget := range map[string]Budget{"without": {}, "with": e.Budget()} {
 			b.Run(name+"/"+kind, func(b *testing.B) {

@@ -29,15 +29,15 @@ func TestGetOfExpiredEntry(t *testing.T) {
 		flags  spec.Flags
 		expire int64
 		found  bool
-		left   int // number of keys afterwards
-		want   [3]int64
+		left   int      // number of keys afterwards
+		want   [3]int64 // hits, misses, expired keys
 	}{
-		{"read of an entry that stays", spec.ReadOnly, 0, true, 1, [3]int64{1, 0, 0}},
-		{"read a moment before", spec.ReadOnly, 1001, true, 1, [3]int64{1, 0, 0}},
-		{"read at the moment", spec.ReadOnly, 1000, false, 1, [3]int64{0, 1, 0}},
-		{"read after it", spec.ReadOnly, 1, false, 1, [3]int64{0, 1, 0}},
-		{"write a moment before", spec.Write, 1001, true, 1, [3]int64{}},
-		{"write at the moment", spec.Write, 1000, false, 0, [3]int64{0, 0, 1}},
+		{"read without an expiry", spec.ReadOnly, 0, true, 1, [3]int64{1, 0, 0}},
+		{"read just before the expiry", spec.ReadOnly, 1001, true, 1, [3]int64{1, 0, 0}},
+		{"read at the expiry", spec.ReadOnly, 1000, false, 1, [3]int64{0, 1, 0}},
+		{"read after the expiry", spec.ReadOnly, 1, false, 1, [3]int64{0, 1, 0}},
+		{"write just before the expiry", spec.Write, 1001, true, 1, [3]int64{}},
+		{"write at the expiry", spec.Write, 1000, false, 0, [3]int64{0, 0, 1}},
 	} {
 		c := newCall(test.flags)
 		var events []Event
@@ -53,7 +53,9 @@ func TestGetOfExpiredEntry(t *testing.T) {
 		if n := c.Store.Size(0); n != test.left {
 			t.Errorf("%s: %d keys left, want %d", test.name, n, test.left)
 		}
-		if gone := test.left == 0; gone != (len(events) == 1 && events[0].Name == "expired" && events[0].Class == ClassExpired && string(events[0].Key) == "k") {
+		wantEvent := test.left == 0
+		gotEvent := len(events) == 1 && events[0].Name == "expired" && events[0].Class == ClassExpired && string(events[0].Key) == "k"
+		if gotEvent != wantEvent {
 			t.Errorf("%s: events %+v", test.name, events)
 		}
 	}
@@ -64,19 +66,22 @@ func TestSetKeyKeepsExpiryOnlyWithKeepTTL(t *testing.T) {
 	ent := c.SetKey([]byte("k"), value.NewString([]byte("1")), false)
 	first := ent.Version
 	c.SetExpire(ent, 5000)
-	if ent = c.SetKey([]byte("k"), value.NewString([]byte("longer than a number")), true); ent.ExpireAt != 5000 || ent.Version == first {
-		t.Errorf("kept: expires at %d, version %d after %d", ent.ExpireAt, ent.Version, first)
+	ent = c.SetKey([]byte("k"), value.NewString([]byte("longer than a number")), true)
+	if ent.ExpireAt != 5000 || ent.Version == first {
+		t.Errorf("with keepTTL: expires at %d, version %d after %d", ent.ExpireAt, ent.Version, first)
 	}
-	if ent = c.SetKey([]byte("k"), value.NewString([]byte("2")), false); ent.ExpireAt != 0 || c.Store.Expires(0) != 0 {
-		t.Errorf("not kept: expires at %d, %d keys with an expiry", ent.ExpireAt, c.Store.Expires(0))
+	ent = c.SetKey([]byte("k"), value.NewString([]byte("2")), false)
+	if ent.ExpireAt != 0 || c.Store.Expires(0) != 0 {
+		t.Errorf("without keepTTL: expires at %d, %d keys with an expiry", ent.ExpireAt, c.Store.Expires(0))
 	}
 	if got, want := c.Store.Bytes(0), ent.Size(); got != want {
 		t.Errorf("%d bytes counted, the one key takes %d", got, want)
 	}
 	// The expiry of an expired key is not kept.
 	c.SetExpire(ent, 999)
-	if ent = c.SetKey([]byte("k"), value.NewString([]byte("3")), true); ent.ExpireAt != 0 {
-		t.Errorf("a due entry left its expiry %d", ent.ExpireAt)
+	ent = c.SetKey([]byte("k"), value.NewString([]byte("3")), true)
+	if ent.ExpireAt != 0 {
+		t.Errorf("the new key has the expiry time %d of the expired key", ent.ExpireAt)
 	}
 }
 
@@ -93,7 +98,7 @@ func TestVersion(t *testing.T) {
 	}
 	c.SetExpire(ent, 1000)
 	if got := c.Version(0, []byte("k")); got != 0 || c.Store.Size(0) != 1 {
-		t.Errorf("due: version %d, %d keys; asking changes nothing", got, c.Store.Size(0))
+		t.Errorf("expired key: version %d and %d keys, want version 0 and the key still stored", got, c.Store.Size(0))
 	}
 }
 
@@ -108,7 +113,7 @@ func TestRandom(t *testing.T) {
 	}
 	same := &Call{Seed: c.Seed}
 	if same.Random() != c.Random() {
-		t.Error("the same seed gives another number")
+		t.Error("the same seed gives a different number")
 	}
 }
 
@@ -127,8 +132,8 @@ func TestNotify(t *testing.T) {
 // TestReplyMethods checks the exact bytes of the reply methods that Call adds to resp.Writer.
 func TestReplyMethods(t *testing.T) {
 	for want, do := range map[string]func(*Call){
-		"$20\r\n-9223372036854775808\r\n": func(c *Call) { c.replyString(value.NewString([]byte("-9223372036854775808"))) },
-		"$3\r\n007\r\n":                   func(c *Call) { c.replyString(value.NewString([]byte("007"))) },
+		"$20\r\n-9223372036854775808\r\n":                                  func(c *Call) { c.replyString(value.NewString([]byte("-9223372036854775808"))) },
+		"$3\r\n007\r\n":                                                    func(c *Call) { c.replyString(value.NewString([]byte("007"))) },
 		"-ERR wrong number of arguments for 'probe' command\r\n":           (*Call).failWrongArity,
 		"-ERR invalid expire time in 'probe' command\r\n":                  (*Call).failInvalidExpiry,
 		"-ERR unknown command 'NO', with args beginning with: 'a' '' \r\n": func(c *Call) { c.Execute([][]byte{[]byte("NO"), []byte("a"), nil}) },
@@ -161,7 +166,7 @@ func TestErrorsAreOneLine(t *testing.T) {
 	}
 }
 
-func TestArguments(t *testing.T) {
+func TestArgIntAndArgCursor(t *testing.T) {
 	for text, want := range map[string]int64{"0": 0, "-1": -1, "9223372036854775807": math.MaxInt64, "-9223372036854775808": math.MinInt64} {
 		c := newCall(spec.ReadOnly, "PROBE", text)
 		if n, ok := c.ArgInt(1); !ok || n != want || len(c.Out) > 0 {
@@ -227,7 +232,7 @@ func TestAddFloat(t *testing.T) {
 	}
 }
 
-func TestWords(t *testing.T) {
+func TestIsWord(t *testing.T) {
 	for _, test := range []struct {
 		text, word string
 		same       bool
@@ -289,7 +294,7 @@ func TestParseScan(t *testing.T) {
 	}
 	c = newCall(spec.ReadOnly, "SCAN", "0", "TYPE", "HASH")
 	if _, ok := c.parseScan(2, true); !ok || string(c.Args[3]) != "HASH" {
-		t.Errorf("the client's word is now %q", c.Args[3])
+		t.Errorf("parseScan changed the argument to %q", c.Args[3])
 	}
 }
 

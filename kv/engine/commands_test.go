@@ -9,7 +9,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// TestReplies checks exact replies in RESP2 and RESP3. A | separates commands.
+// TestReplies checks exact replies in RESP2 and RESP3. A | separates commands, and only the reply
+// to the last command is checked. An empty resp3 means the same as resp2.
 func TestReplies(t *testing.T) {
 	// A stream with three entries, of which the first two are pending for a consumer.
 	const setup = "XADD s 1 f v|XADD s 2 f v|XADD s 3 f v|XGROUP CREATE s g 0|XREADGROUP GROUP g a COUNT 2 STREAMS s >|"
@@ -106,7 +107,7 @@ func TestReplies(t *testing.T) {
 
 func TestExpiryByLogTime(t *testing.T) {
 	e := New(Options{})
-	apply(e, 1000, 2, 0, "SET", "a", "1", "PX", "500")
+	applyAt(e, 1000, "SET", "a", "1", "PX", "500")
 	if ms, ok := e.NextDue(); !ok || ms != 1500 {
 		t.Errorf("NextDue = %d, %v", ms, ok)
 	}
@@ -116,10 +117,10 @@ func TestExpiryByLogTime(t *testing.T) {
 		return string(out.Buf)
 	}
 	if got := read(1499); got != "$1\r\n1\r\n" {
-		t.Errorf("before its end: %q", got)
+		t.Errorf("before the expiry: %q", got)
 	}
 	if got := read(1500); got != "$-1\r\n" {
-		t.Errorf("at its end by the wall clock: %q", got)
+		t.Errorf("at the expiry by the wall clock: %q", got)
 	}
 	if e.Version(0, []byte("a")) == 0 {
 		t.Error("the wall clock removed the key")
@@ -132,7 +133,7 @@ func TestExpiryByLogTime(t *testing.T) {
 		t.Errorf("events %v", events)
 	}
 	if e.Version(0, []byte("a")) != 0 || e.Stats().Keys[0] != 0 {
-		t.Error("the key outlived log time")
+		t.Error("the key still exists after log time reached its expiry")
 	}
 	e.Apply(Stamp{UnixMilli: 5}, nil, &out)
 	if e.Now() != 1500 {
@@ -143,7 +144,7 @@ func TestExpiryByLogTime(t *testing.T) {
 func TestExpiryIsBounded(t *testing.T) {
 	e := New(Options{})
 	for i := range 2 * expirePerApply {
-		apply(e, 1, 2, 0, "SET", fmt.Sprint(i), "x", "PX", "10")
+		applyAt(e, 1, "SET", fmt.Sprint(i), "x", "PX", "10")
 	}
 	var out Replies
 	e.Apply(Stamp{UnixMilli: 100}, nil, &out)
@@ -157,7 +158,7 @@ func TestExpiryIsBounded(t *testing.T) {
 
 func TestTransaction(t *testing.T) {
 	e := New(Options{})
-	apply(e, 1, 2, 0, "SET", "a", "1")
+	applyAt(e, 1, "SET", "a", "1")
 	watch := []Watch{{Key: []byte("a"), Version: e.Version(0, []byte("a"))}, {Key: []byte("no")}}
 	txn := Command{Proto: 2, Txn: &Txn{Watch: watch, Cmds: []Command{
 		{Proto: 2, Args: args("INCR", "a")},
@@ -202,7 +203,7 @@ func TestReadRefusesWrites(t *testing.T) {
 }
 
 // Every implementation has a line in package spec.
-func TestFunctionsAreInTheTable(t *testing.T) {
+func TestEveryImplementationHasASpec(t *testing.T) {
 	for name := range dataCommands() {
 		if spec.Named(name) == nil {
 			t.Errorf("package spec does not describe %s", name)
@@ -210,7 +211,8 @@ func TestFunctionsAreInTheTable(t *testing.T) {
 	}
 }
 
-// TestEvents checks that keyspace events have Redis's names.
+// TestEvents checks that keyspace events have Redis's names. Each expected event is written as the
+// letter of its class, followed by its name.
 func TestEvents(t *testing.T) {
 	for commands, want := range map[string]string{
 		"SET a 1":                         "$set",
@@ -235,7 +237,7 @@ func TestEvents(t *testing.T) {
 			}
 		})
 		for _, command := range strings.Split(commands, "|") {
-			apply(e, 1000, 2, 0, strings.Fields(command)...)
+			applyAt(e, 1000, strings.Fields(command)...)
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %v, want %s", commands, got, want)
@@ -247,18 +249,18 @@ func TestEvents(t *testing.T) {
 func TestScanOnTwoReplicas(t *testing.T) {
 	a, b := New(Options{}), New(Options{})
 	for i := range 1000 {
-		apply(a, 1, 2, 0, "SET", fmt.Sprint(i), "x")
-		apply(b, 1, 2, 0, "SET", fmt.Sprint(999-i), "x")
+		applyAt(a, 1, "SET", fmt.Sprint(i), "x")
+		applyAt(b, 1, "SET", fmt.Sprint(999-i), "x")
 	}
 	seen := map[string]bool{}
 	cursor := "0"
 	for i := 0; ; i++ {
 		e := []*Engine{a, b}[i%2]
-		words := strings.Split(apply(e, 1, 2, 0, "SCAN", cursor, "COUNT", "13"), "\r\n")
+		words := strings.Split(applyAt(e, 1, "SCAN", cursor, "COUNT", "13"), "\r\n")
 		cursor = words[2]
 		for j := 5; j < len(words); j += 2 {
 			if seen[words[j]] {
-				t.Fatalf("%s came twice", words[j])
+				t.Fatalf("%s was returned twice", words[j])
 			}
 			seen[words[j]] = true
 		}

@@ -129,8 +129,8 @@ func newCostFixture(n int) *costFixture {
 			library += "redis.register_function{function_name='f" + name + "', callback=function() end, flags={'no-writes'}}\n"
 		}
 	}
-	do(elements("PFADD", "dense", 5000, "%d")...)
-	do(elements("PFADD", "sparse", 1000, "%d")...)
+	do(commandWithElements("PFADD", "dense", 5000, "%d")...)
+	do(commandWithElements("PFADD", "sparse", 1000, "%d")...)
 	do("SADD", "sparseset", strings.Repeat("x", 100), "a")
 	do("SREM", "sparseset", strings.Repeat("x", 100))
 	do("SET", "n", "1")
@@ -204,17 +204,17 @@ func TestEveryCommandChargesForItsWork(t *testing.T) {
 		}
 		sampled[cmd] = true
 		var allocated int64
-		_, few := small.run(sample, func(apply func()) { apply() })
-		reply, many := large.run(sample, func(apply func()) { allocated = allocatedBy(apply) })
+		_, smallSteps := small.run(sample, func(apply func()) { apply() })
+		reply, largeSteps := large.run(sample, func(apply func()) { allocated = allocatedBy(apply) })
 		switch {
 		case reply[0] == '-' && cmd.Name != "object|freq" && len(cmd.Subs) == 0:
 			t.Errorf("%v: %.100q", sample.words, reply)
-		case sample.grows && many < 4*few:
-			t.Errorf("%v: %d steps, and %d for ten times the data", sample.words, few, many)
+		case sample.grows && largeSteps < 4*smallSteps:
+			t.Errorf("%v: %d steps, and %d for ten times the data", sample.words, smallSteps, largeSteps)
 		case sample.grows && isBounded(&Command{Spec: cmd, Args: args(sample.words...)}):
 			t.Errorf("%v counts as bounded, but its work grows with the data", sample.words)
-		case allocated > many*bytesPerStep+slack && cmd.Name != "append": // it moves a string once in many calls
-			t.Errorf("%v: allocates %d bytes for %d steps", sample.words, allocated, many)
+		case allocated > largeSteps*bytesPerStep+slack && cmd.Name != "append": // APPEND reallocates the string once in many calls
+			t.Errorf("%v: allocates %d bytes for %d steps", sample.words, allocated, largeSteps)
 		}
 	}
 	for _, cmd := range spec.All() {
@@ -229,7 +229,7 @@ func TestEveryCommandChargesForItsWork(t *testing.T) {
 	}
 	for name := range slowArgumentSteps {
 		if spec.Named(name) == nil {
-			t.Errorf("slowArguments has the unknown command %s", name)
+			t.Errorf("slowArgumentSteps has the unknown command %s", name)
 		}
 	}
 }
@@ -242,8 +242,8 @@ func TestOnlyUnboundedCommandsWantABudget(t *testing.T) {
 		"SET k v PX 5 GET": 0, "SET k v GET": BudgetLevel, "XADD s DELREF MAXLEN 1 * f v": BudgetLevel, "ONCE t 9 COPY a b": BudgetLevel, "GET k": BudgetLevel,
 		"SETBIT k 1 1": BudgetLevel, "ONCE t 9 PINGD.FOLLOW 0 x": BudgetLevel,
 	} {
-		cmd := call(strings.Fields(line)...)
-		if alone, within := LevelWanted([]Command{cmd}), LevelWanted([]Command{multi(cmd)}); alone != want || within != want {
+		cmd := newCommand(strings.Fields(line)...)
+		if alone, within := LevelWanted([]Command{cmd}), LevelWanted([]Command{newTransaction(cmd)}); alone != want || within != want {
 			t.Errorf("%s wants level %d, in a transaction %d; want %d", line, alone, within, want)
 		}
 	}

@@ -25,23 +25,24 @@ func TestRemovedKeys(t *testing.T) {
 	} {
 		e := New(Options{})
 		for _, key := range []string{"other", "more", "yet"} {
-			apply(e, 1000, 2, 0, "SET", key, "1")
+			applyAt(e, 1000, "SET", key, "1")
 		}
 		apply(e, 1000, 2, 1, "SET", "k", "in another database")
 		apply(e, 1000, 2, 1, "DEL", "k")
-		before := read(e, "PINGD.REMOVED", "k")
+		before := readCommand(e, "PINGD.REMOVED", "k")
 		for _, line := range strings.Split(test.commands, "|") {
-			if got := apply(e, 1000, 2, 0, strings.Fields(line)...); got[0] == '-' {
+			if got := applyAt(e, 1000, strings.Fields(line)...); got[0] == '-' {
 				t.Fatal(got)
 			}
 		}
-		if after := read(e, "PINGD.REMOVED", "k"); (after != before) != test.aborts {
+		if after := readCommand(e, "PINGD.REMOVED", "k"); (after != before) != test.aborts {
 			t.Errorf("%s: %q, then %q", test.commands, before, after)
 		}
 	}
 }
 
-func read(e *Engine, words ...string) string {
+// readCommand runs a read-only command at the time 1000 and returns its reply.
+func readCommand(e *Engine, words ...string) string {
 	var out Replies
 	e.Read(1000, []Command{{Proto: 2, Args: args(words...)}}, &out)
 	return string(out.Buf)

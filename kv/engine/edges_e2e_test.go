@@ -16,7 +16,7 @@ func TestEdgesLikeRedis(t *testing.T) {
 		e := New(Options{})
 		server.do(t, "HELLO", proto)
 		server.do(t, "FLUSHALL")
-		for _, line := range strings.Split(strings.TrimSpace(edges), "\n") {
+		for _, line := range strings.Split(strings.TrimSpace(edgeCases), "\n") {
 			words := strings.Fields(line)
 			for i, w := range words {
 				words[i] = strings.Trim(w, `"`) // "" is an empty word
@@ -29,7 +29,8 @@ func TestEdgesLikeRedis(t *testing.T) {
 	}
 }
 
-const edges = `
+// edgeCases has one command on each line. The commands run in order, on the same data.
+const edgeCases = `
 SET "" empty
 GET ""
 APPEND "" ""

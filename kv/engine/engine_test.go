@@ -9,8 +9,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// skipIfShort leaves a long computation out of the race detector's run, which has -short. There it
-// would take ten times as long and find nothing, because it has only one goroutine.
+// skipIfShort skips a long computation under -short, which the race detector's run uses. There the
+// test would take ten times as long and find nothing, because it has only one goroutine.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
@@ -18,11 +18,18 @@ func skipIfShort(t *testing.T) {
 	}
 }
 
-// apply runs one command given as words and returns its reply.
+// apply runs one command in a log entry of its own and returns the reply. at is the time of the
+// entry in unix ms, proto is the RESP version, and db is the database.
 func apply(e *Engine, at int64, proto uint8, db uint8, words ...string) string {
 	var out Replies
 	e.Apply(Stamp{UnixMilli: at, Seed: 1}, []Command{{DB: db, Proto: proto, Args: args(words...)}}, &out)
 	return string(out.At(0))
+}
+
+// applyAt is apply with RESP2 and database 0.
+func applyAt(e *Engine, at int64, words ...string) string {
+	const proto, db = 2, 0
+	return apply(e, at, proto, db, words...)
 }
 
 // args converts words to arguments. Inlined into its hundreds of callers, it would slow down the compiler.
@@ -48,7 +55,7 @@ func TestBasics(t *testing.T) {
 		{"ONCEINCR a 1000 x y x", "*3\r\n:4\r\n:5\r\n:4\r\n"},
 		{"SCAN 0", "*2\r\n$1\r\n0\r\n*1\r\n$1\r\na\r\n"},
 	} {
-		if got := apply(e, 1000, 2, 0, strings.Fields(step.command)...); got != step.reply {
+		if got := applyAt(e, 1000, strings.Fields(step.command)...); got != step.reply {
 			t.Errorf("%s: got %q, want %q", step.command, got, step.reply)
 		}
 	}

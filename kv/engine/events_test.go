@@ -9,7 +9,7 @@ import (
 	"pingd/kv/engine/keyspace"
 )
 
-// versions returns the version of every key.
+// versions returns the version of every key, by database number and name.
 func versions(e *Engine) map[string]uint64 {
 	all := map[string]uint64{}
 	for db := range uint8(Databases) {
@@ -56,16 +56,16 @@ func TestEveryChangeHasAnEvent(t *testing.T) {
 		case 2:
 			words = []string{"SET", g.key(), g.val(), "PX", "1"} // expires soon
 		case 3:
-			dump := apply(e, now, 2, 0, "DUMP", g.key())
+			dump := applyAt(e, now, "DUMP", g.key())
 			if dump[0] == '$' && dump[1] != '-' {
-				_, body, _ := cutLine(dump)
+				_, body, _ := cutBulkReply(dump)
 				words = []string{"RESTORE", g.key(), "0", body, "REPLACE"}
 			}
 		}
 		apply(e, now, 2, uint8(g.Intn(3)), words...)
 		after := versions(e)
 		for key := range before {
-			if _, still := after[key]; !still {
+			if _, exists := after[key]; !exists {
 				after[key] = 0
 			}
 		}
@@ -86,8 +86,8 @@ func TestEveryChangeHasAnEvent(t *testing.T) {
 	}
 }
 
-// cutLine splits a bulk string reply into its header and body.
-func cutLine(reply string) (head, body string, ok bool) {
+// cutBulkReply splits a bulk string reply into its header and body.
+func cutBulkReply(reply string) (header, body string, ok bool) {
 	for i := range len(reply) - 1 {
 		if reply[i] == '\r' {
 			return reply[:i], reply[i+2 : len(reply)-2], true

@@ -17,7 +17,7 @@ import (
 // into one instruction that rounds only once; writing float64(x*y) + z prevents that. Functions
 // such as math.Sin and math.Exp also have different code there. Functions that only truncate or
 // scale a number are safe, because they do not round.
-func TestFloatsAreTheSameOnEveryProcessor(t *testing.T) {
+func TestFloatsAreTheSameOnEveryCPU(t *testing.T) {
 	cmd := exec.Command(testkit.Need(t, "go", "golang"), "build", "-gcflags=-S", "./...")
 	cmd.Env = append(os.Environ(), "GOARCH=arm64", "CGO_ENABLED=0")
 	out, err := cmd.StderrPipe()
@@ -27,13 +27,13 @@ func TestFloatsAreTheSameOnEveryProcessor(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	unlike := regexp.MustCompile(`\((\S+)\)\s+(FN?M(?:ADD|SUB)[SD]\s|CALL\s+math\.\w+)`)
+	cpuDependent := regexp.MustCompile(`\((\S+)\)\s+(FN?M(?:ADD|SUB)[SD]\s|CALL\s+math\.\w+)`)
 	exact := regexp.MustCompile(`math\.(frexp|ldexp|mod|Frexp|Ldexp|Mod|Trunc|Floor|Ceil)$`)
 	instructions := 0
 	lines := bufio.NewScanner(out)
 	for ; lines.Scan(); instructions++ {
-		if m := unlike.FindStringSubmatch(lines.Text()); m != nil && !exact.MatchString(m[2]) {
-			t.Errorf("%s: %s rounds differently on other processors", m[1], m[2])
+		if m := cpuDependent.FindStringSubmatch(lines.Text()); m != nil && !exact.MatchString(m[2]) {
+			t.Errorf("%s: %s rounds differently on other CPUs", m[1], m[2])
 		}
 	}
 	if err := errors.Join(lines.Err(), cmd.Wait()); err != nil {

@@ -15,7 +15,7 @@ func follow(e *Engine, at int64, state string, commands ...string) string {
 		w := strings.Fields(c)
 		words = append(append(words, "0", strconv.Itoa(len(w))), w...)
 	}
-	return apply(e, at, 2, 0, words...)
+	return applyAt(e, at, words...)
 }
 
 // The source decides when a key expires, because a command that it ran earlier may still need the
@@ -23,17 +23,17 @@ func follow(e *Engine, at int64, state string, commands ...string) string {
 func TestFollowedKeysExpireBySource(t *testing.T) {
 	const done = "*2\r\n:0\r\n$0\r\n\r\n"
 	e := New(Options{})
-	apply(e, 1000, 2, 0, "SET", "/app/servers/a", "x", "PX", "500")
+	applyAt(e, 1000, "SET", "/app/servers/a", "x", "PX", "500")
 	for _, c := range []string{"SET n 5 PXAT 2000", "SET gone 1 PXAT 2000", "SET late 1 PXAT 9000"} {
 		if got := follow(e, 1500, "s", c); got != done {
 			t.Fatalf("%s: %q", c, got)
 		}
 	}
-	if got := apply(e, 5000, 2, 0, "GET", "n"); got != "$-1\r\n" {
+	if got := applyAt(e, 5000, "GET", "n"); got != "$-1\r\n" {
 		t.Errorf("an expired key is visible: %q", got)
 	}
-	if got := apply(e, 5000, 2, 0, "EXISTS", "/app/servers/a"); got != ":0\r\n" || e.Stats().Expires[0] != 3 {
-		t.Errorf("a lease of pingd did not expire: %q, %d", got, e.Stats().Expires[0])
+	if got := applyAt(e, 5000, "EXISTS", "/app/servers/a"); got != ":0\r\n" || e.Stats().Expires[0] != 3 {
+		t.Errorf("a system key did not expire: %q, %d", got, e.Stats().Expires[0])
 	}
 	follow(e, 5000, "s", "INCR n", "PEXPIREAT n 4000", "INCR n", "PEXPIREAT n 8000", "DEL gone")
 	var image bytes.Buffer
@@ -50,10 +50,10 @@ func TestFollowedKeysExpireBySource(t *testing.T) {
 	if got := follow(e, 8500, "", "PEXPIREAT n 9000"); got != done {
 		t.Error(got)
 	}
-	if got := apply(e, 8600, 2, 0, "INCR", "n"); got != ":9\r\n" {
-		t.Errorf("after the end: %q", got)
+	if got := applyAt(e, 8600, "INCR", "n"); got != ":9\r\n" {
+		t.Errorf("after the migration: %q", got)
 	}
-	apply(e, 9000, 2, 0, "PING")
+	applyAt(e, 9000, "PING")
 	if n := e.Stats().Keys[0]; n != 0 {
 		t.Errorf("%d keys are left after their expiry", n)
 	}
@@ -66,17 +66,17 @@ func TestFollowRefusesOtherWrites(t *testing.T) {
 		"SET a 2", "DEL a", "FLUSHALL", "ONCE t 1000 SET a 2", "ONCEINCR a 1000 t", "PINGD.LOAD x",
 		"EVAL return{redis.call('set','a','2')} 0", "SWAPDB 0 1", "MSET /app/servers/a 1 a 2",
 	} {
-		if got := apply(e, 2, 2, 0, strings.Fields(c)...); !strings.Contains(got, "READONLY") {
+		if got := applyAt(e, 2, strings.Fields(c)...); !strings.Contains(got, "READONLY") {
 			t.Errorf("%s: %q", c, got)
 		}
 	}
 	for _, c := range []string{"SET /app/servers/a h:1", "PINGD.USER u on ", "GET a", "EVAL return(1) 0"} {
 		words := strings.Split(c, " ")
-		if got := apply(e, 2, 2, 0, words...); got[0] == '-' {
+		if got := applyAt(e, 2, words...); got[0] == '-' {
 			t.Errorf("%s: %q", c, got)
 		}
 	}
-	if got := apply(e, 2, 2, 0, "GET", "a"); got != "$1\r\n1\r\n" {
+	if got := applyAt(e, 2, "GET", "a"); got != "$1\r\n1\r\n" {
 		t.Errorf("a is %q", got)
 	}
 }
@@ -94,7 +94,7 @@ func TestFollowChangesAllOrNothing(t *testing.T) {
 		{"PINGD.FOLLOW 1 s 0 9223372036854775807 INCR a", "-ERR syntax"},
 		{"PINGD.FOLLOW 1 s 0", "-ERR syntax"},
 	} {
-		if got := apply(e, 1, 2, 0, strings.Fields(c.words)...); !strings.HasPrefix(got, c.want) {
+		if got := applyAt(e, 1, strings.Fields(c.words)...); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s: %q", c.words, got)
 		}
 	}

@@ -132,7 +132,7 @@ func TestFunctionsLikeRedis(t *testing.T) {
 		{"FCALL", "version", "0"},
 	}
 	for _, words := range calls {
-		got := apply(e, 1_000_000, 2, 0, words...)
+		got := applyAt(e, 1_000_000, words...)
 		if want := server.do(t, words...); got != want {
 			t.Errorf("%q\n got %.300q\nwant %.300q", words, got, want)
 		}
@@ -173,7 +173,7 @@ func TestFunctionsMoveToRedisAndBack(t *testing.T) {
 		}
 	}
 	if got, want := server.do(t, "FUNCTION", "LIST", "WITHCODE"), ours("FUNCTION", "LIST", "WITHCODE"); got != want {
-		t.Errorf("in Redis %q\nhere %q", got, want)
+		t.Errorf("Redis lists %q\nthe engine lists %q", got, want)
 	}
 	server.do(t, "FUNCTION", "LOAD", two)
 	dump = bulk(server.do(t, "FUNCTION", "DUMP"))

@@ -13,15 +13,17 @@ func forwardingLibrary(name, version string) string {
 	return "#!lua name=" + name + "\nredis.register_function('" + name + "', function(_, a) return redis.call(unpack(a)) end) -- " + version
 }
 
+// dumpOfLibraries returns the payload of FUNCTION DUMP for the given libraries.
 func dumpOfLibraries(sources ...string) string {
 	e := New(Options{})
 	for _, source := range sources {
-		apply(e, 1, 2, 0, "FUNCTION", "LOAD", source)
+		applyAt(e, 1, "FUNCTION", "LOAD", source)
 	}
-	reply := apply(e, 1, 2, 0, "FUNCTION", "DUMP")
+	reply := applyAt(e, 1, "FUNCTION", "DUMP")
 	return reply[strings.Index(reply, "\n")+1 : len(reply)-2]
 }
 
+// restoredCopy returns a new engine that is restored from a snapshot of e.
 func restoredCopy(t *testing.T, e *Engine) *Engine {
 	t.Helper()
 	restored := New(Options{})
@@ -80,14 +82,14 @@ func TestApplicationsManageTheirOwnLibraries(t *testing.T) {
 	wantReply(t, applyAs(e, 6, acl.Applications().Encode(), "FCALL", "a", "0", "SET", "k", "v"), "+OK")
 	wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "DELETE", "a"), "+OK")
 	wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "FLUSH"), "+OK")
-	wantReply(t, apply(e, 1, 2, 0, "FUNCTION", "LIST"), "*0")
+	wantReply(t, applyAt(e, 1, "FUNCTION", "LIST"), "*0")
 }
 
 func TestFunctionsOfApplicationsNeverGetTheRightsOfOperators(t *testing.T) {
 	e := New(Options{})
-	apply(e, 1, 2, 0, "SET", "/pingd/secret", "value")
-	apply(e, 1, 2, 0, "RPUSH", "l", "secret")
-	apply(e, 1, 2, 0, "FUNCTION", "LOAD", forwardingLibrary("ops", "1"))
+	applyAt(e, 1, "SET", "/pingd/secret", "value")
+	applyAt(e, 1, "RPUSH", "l", "secret")
+	applyAt(e, 1, "FUNCTION", "LOAD", forwardingLibrary("ops", "1"))
 	applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "LOAD", forwardingLibrary("app", "1"))
 	e = restoredCopy(t, e)
 	for _, caller := range []string{"", "+@all\n~*"} {
@@ -108,7 +110,7 @@ func TestFunctionsOfApplicationsNeverGetTheRightsOfOperators(t *testing.T) {
 }
 
 // A script that asks about FUNCTION DELEGATE must get the same reply as on a node of 0.2.
-func TestOldEntriesDoNotKnowDelegate(t *testing.T) {
+func TestOldEntriesRejectFunctionDelegate(t *testing.T) {
 	e := New(Options{})
 	const asks = "return redis.acl_check_cmd('function', 'delegate', 'code')"
 	wantReply(t, applyAs(e, 5, "", "EVAL", asks, "0"), "-ERR Invalid command")

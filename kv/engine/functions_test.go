@@ -12,7 +12,7 @@ func TestFunctionsKeepNothing(t *testing.T) {
 	e := New(Options{})
 	load := func(body string) {
 		t.Helper()
-		if got := apply(e, 1000, 2, 0, "FUNCTION", "LOAD", "REPLACE", "#!lua name=l\n"+body); got != "$1\r\nl\r\n" {
+		if got := applyAt(e, 1000, "FUNCTION", "LOAD", "REPLACE", "#!lua name=l\n"+body); got != "$1\r\nl\r\n" {
 			t.Fatal(got)
 		}
 	}
@@ -29,10 +29,10 @@ func TestFunctionsKeepNothing(t *testing.T) {
 	} {
 		load(body)
 		for range 3 {
-			if got := apply(e, 1000, 2, 0, "FCALL", "f", "0"); got != ":1\r\n" {
+			if got := applyAt(e, 1000, "FCALL", "f", "0"); got != ":1\r\n" {
 				t.Errorf("%s: %q", body, got)
 			}
-			apply(e, 1000, 2, 0, "FCALL", "g", "0")
+			applyAt(e, 1000, "FCALL", "g", "0")
 		}
 	}
 
@@ -48,10 +48,10 @@ func TestFunctionsKeepNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if other.Digest() != e.Digest() {
-		t.Error("the restored state is another one")
+		t.Error("the restored state differs")
 	}
 	for _, words := range [][]string{{"FCALL", "f", "1", "k"}, {"FCALL", "f", "1", "k"}, {"FUNCTION", "LIST", "WITHCODE"}} {
-		if a, b := apply(e, 2000, 2, 0, words...), apply(other, 2000, 2, 0, words...); a != b || a[0] == '-' {
+		if a, b := applyAt(e, 2000, words...), applyAt(other, 2000, words...); a != b || a[0] == '-' {
 			t.Errorf("%s: %q, after a restore %q", words, a, b)
 		}
 	}

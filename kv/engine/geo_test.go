@@ -18,9 +18,10 @@ GEOSEARCHSTORE out {key} FROMLONLAT {place} BYRADIUS {length} {unit}|GEOSEARCHST
 ZRANGE out 0 -1|ZCARD out|ZRANGE {key} 0 -1 WITHSCORES|DEL {key}|SET {key} text|ZREM {key} {member}
 `), "\n")
 
-func (g generator) geoCommand() []string { return g.geoWords(geoTemplates) }
+func (g generator) geoCommand() []string { return g.geoCommandFrom(geoTemplates) }
 
-func (g generator) geoWords(templates []string) []string {
+// geoCommandFrom picks one of the templates and replaces its placeholders with random arguments.
+func (g generator) geoCommandFrom(templates []string) []string {
 	var all []string
 	for _, w := range strings.Fields(g.pick(strings.Split(g.pick(templates...), "|")...)) {
 		switch w {
@@ -35,7 +36,8 @@ func (g generator) geoWords(templates []string) []string {
 				x *= 5
 			}
 			all = append(all, fmt.Sprintf("%.6f", x))
-			if w = fmt.Sprintf("%.6f", y); g.Intn(100) == 0 {
+			w = fmt.Sprintf("%.6f", y)
+			if g.Intn(100) == 0 {
 				w = "x"
 			}
 		case "{near}": // Valkey misses places in polygons that reach around half of the earth
@@ -44,7 +46,8 @@ func (g generator) geoWords(templates []string) []string {
 		case "{member}":
 			w = fmt.Sprint("m", g.Intn(30))
 		case "{length}":
-			if w = fmt.Sprintf("%.3f", math.Exp(g.Float64()*17)); g.Intn(20) == 0 {
+			w = fmt.Sprintf("%.3f", math.Exp(g.Float64()*17))
+			if g.Intn(20) == 0 {
 				w = g.pick("0", "-1", "x")
 			}
 		case "{unit}":
@@ -61,7 +64,7 @@ func (g generator) geoWords(templates []string) []string {
 }
 
 // The results must match the standard library, except in the last digits.
-func TestSineOnEveryProcessor(t *testing.T) {
+func TestSineAndArcSine(t *testing.T) {
 	for x := -math.Pi; x <= math.Pi; x += 0.0007 {
 		if got := sine(x); math.Abs(got-math.Sin(x)) > 1e-15 {
 			t.Fatalf("sine of %v is %v, want %v", x, got, math.Sin(x))

@@ -15,7 +15,7 @@ import (
 // TestHashReplies checks exact replies in RESP2 and RESP3. A | separates commands, and an empty
 // resp3 means the same as resp2.
 func TestHashReplies(t *testing.T) {
-	const wrong = "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
+	const wrongType = "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
 	for _, test := range []struct{ commands, resp2, resp3 string }{
 		{"HSET h a 1 b 2 a 3", ":2\r\n", ""},
 		{"HSET h a 1|HSET h a 2", ":0\r\n", ""},
@@ -60,12 +60,12 @@ func TestHashReplies(t *testing.T) {
 		{"HSET h a 1|COPY h g|HSET g a 2 b 3|HLEN h", ":1\r\n", ""},
 		{"HSET h a 1|RENAME h g|HGET g a", "$1\r\n1\r\n", ""},
 		{"HSET h a 1|SET h x|GET h", "$1\r\nx\r\n", ""},
-		{"HSET h a 1|GET h", wrong, ""},
-		{"HSET h a 1|APPEND h x", wrong, ""},
-		{"SET h 1|HSET h a 1", wrong, ""},
-		{"SET h 1|HGETALL h", wrong, ""},
-		{"SET h 1|HSCAN h 0", wrong, ""},
-		{"SET h 1|HRANDFIELD h 1", wrong, ""},
+		{"HSET h a 1|GET h", wrongType, ""},
+		{"HSET h a 1|APPEND h x", wrongType, ""},
+		{"SET h 1|HSET h a 1", wrongType, ""},
+		{"SET h 1|HGETALL h", wrongType, ""},
+		{"SET h 1|HSCAN h 0", wrongType, ""},
+		{"SET h 1|HRANDFIELD h 1", wrongType, ""},
 	} {
 		for proto, want := range map[uint8]string{2: test.resp2, 3: test.resp3} {
 			if want == "" {
@@ -82,8 +82,9 @@ func TestHashReplies(t *testing.T) {
 	}
 }
 
-// TestHashEvents checks that keyspace events have Redis's names. A command that changes nothing
-// causes no event and keeps the version.
+// TestHashEvents checks that keyspace events have Redis's names. Each expected event is written as
+// the letter of its class, followed by its name. A command that changes nothing causes no event and
+// keeps the version.
 func TestHashEvents(t *testing.T) {
 	for commands, want := range map[string]string{
 		"HSET h a 1 b 2":                   "hhset",
@@ -102,22 +103,23 @@ func TestHashEvents(t *testing.T) {
 			}
 		})
 		for _, command := range strings.Split(commands, "|") {
-			apply(e, 1000, 2, 0, strings.Fields(command)...)
+			applyAt(e, 1000, strings.Fields(command)...)
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %v, want %s", commands, got, want)
 		}
 	}
 	e := New(Options{})
-	apply(e, 1, 2, 0, "HSET", "h", "a", "x")
+	applyAt(e, 1, "HSET", "h", "a", "x")
 	version := e.Version(0, []byte("h"))
 	for _, command := range []string{"HDEL h no", "HSETNX h a 1", "HINCRBY h a 1", "HGETALL h", "HSET h a"} {
-		apply(e, 1, 2, 0, strings.Fields(command)...)
+		applyAt(e, 1, strings.Fields(command)...)
 		if e.Version(0, []byte("h")) != version {
 			t.Errorf("%s changed the version", command)
 		}
 	}
-	if apply(e, 1, 2, 0, "HSET", "h", "a", "x"); e.Version(0, []byte("h")) == version {
+	applyAt(e, 1, "HSET", "h", "a", "x")
+	if e.Version(0, []byte("h")) == version {
 		t.Error("HSET of the same value kept the version")
 	}
 }
@@ -128,7 +130,7 @@ func fillHash(e *Engine, key string, n int) {
 	for i := range n {
 		words = append(words, "f"+strconv.Itoa(i), "v"+strconv.Itoa(i))
 	}
-	apply(e, 1000, 2, 0, words...)
+	applyAt(e, 1000, words...)
 }
 
 // TestHashSnapshot changes small and large hashes after each block of a snapshot. The snapshot must
@@ -145,12 +147,12 @@ func TestHashSnapshot(t *testing.T) {
 		w := &hookWriter{hook: func() {
 			for range 30 {
 				key, field := "h"+strconv.Itoa(r.Intn(210)), "f"+strconv.Itoa(r.Intn(410))
-				apply(e, e.Now(), 2, 0, "HINCRBYFLOAT", key, "n", "1.5")
-				apply(e, e.Now(), 2, 0, "HSET", key, field, "changed")
-				apply(e, e.Now(), 2, 0, "HDEL", key, field, "f1")
-				apply(e, e.Now(), 2, 0, "COPY", key, "copy"+key)
-				apply(e, e.Now(), 2, 0, "HSET", "copy"+key, field, strings.Repeat("z", 100))
-				apply(e, e.Now(), 2, 0, "RENAME", "copy"+key, "h"+strconv.Itoa(r.Intn(210)))
+				applyAt(e, e.Now(), "HINCRBYFLOAT", key, "n", "1.5")
+				applyAt(e, e.Now(), "HSET", key, field, "changed")
+				applyAt(e, e.Now(), "HDEL", key, field, "f1")
+				applyAt(e, e.Now(), "COPY", key, "copy"+key)
+				applyAt(e, e.Now(), "HSET", "copy"+key, field, strings.Repeat("z", 100))
+				applyAt(e, e.Now(), "RENAME", "copy"+key, "h"+strconv.Itoa(r.Intn(210)))
 			}
 		}}
 		if _, err := snap.WriteTo(w); err != nil {
@@ -164,12 +166,12 @@ func TestHashSnapshot(t *testing.T) {
 		if copied.Digest() != want {
 			t.Fatalf("seed %d: the snapshot is not the state at the moment it was taken", seed)
 		}
-		checkBytes(t, e)
+		checkCountedMemory(t, e)
 	}
 }
 
-// checkBytes compares the running count of memory with a recount.
-func checkBytes(t *testing.T, e *Engine) {
+// checkCountedMemory compares the running count of memory with a recount.
+func checkCountedMemory(t *testing.T, e *Engine) {
 	t.Helper()
 	var buf bytes.Buffer
 	snap := e.Snapshot()
@@ -182,7 +184,7 @@ func checkBytes(t *testing.T, e *Engine) {
 		t.Fatal(err)
 	}
 	if got, want := e.Stats(), restored.Stats(); got != want {
-		t.Errorf("stats %+v, counted anew %+v", got, want)
+		t.Errorf("stats %+v, recounted %+v", got, want)
 	}
 }
 
@@ -228,15 +230,15 @@ func TestHashReplicasAgree(t *testing.T) {
 			}
 		}
 	}
-	checkBytes(t, a)
+	checkCountedMemory(t, a)
 }
 
 // A scan of a large hash can continue on another replica.
 func TestHScanOnTwoReplicas(t *testing.T) {
 	a, b := New(Options{}), New(Options{})
 	for i := range 1000 {
-		apply(a, 1, 2, 0, "HSET", "h", strconv.Itoa(i), "v")
-		apply(b, 1, 2, 0, "HSET", "h", strconv.Itoa(999-i), "v")
+		applyAt(a, 1, "HSET", "h", strconv.Itoa(i), "v")
+		applyAt(b, 1, "HSET", "h", strconv.Itoa(999-i), "v")
 	}
 	seen, cursor := map[string]bool{}, "0"
 	for i := 0; ; i++ {
@@ -244,7 +246,7 @@ func TestHScanOnTwoReplicas(t *testing.T) {
 		cursor = words[2]
 		for j := 5; j < len(words); j += 4 {
 			if seen[words[j]] {
-				t.Fatalf("%s came twice", words[j])
+				t.Fatalf("%s was returned twice", words[j])
 			}
 			seen[words[j]] = true
 		}
@@ -264,24 +266,24 @@ func TestHRandField(t *testing.T) {
 		e := New(Options{})
 		fillHash(e, "h", size)
 		for _, n := range []int{1, size / 5, size - 1, size, size * 2} {
-			words := strings.Split(apply(e, 1000, 2, 0, "HRANDFIELD", "h", strconv.Itoa(n)), "\r\n")
+			words := strings.Split(applyAt(e, 1000, "HRANDFIELD", "h", strconv.Itoa(n)), "\r\n")
 			var fields []string
 			for i := 2; i < len(words); i += 2 {
 				fields = append(fields, words[i])
 			}
 			slices.Sort(fields)
 			if got := len(slices.Compact(fields)); got != min(n, size) || words[0] != fmt.Sprintf("*%d", got) {
-				t.Errorf("%d of %d: %d different fields, head %s", n, size, got, words[0])
+				t.Errorf("%d of %d: %d distinct fields, header %s", n, size, got, words[0])
 			}
 		}
-		if got := apply(e, 1000, 2, 0, "HRANDFIELD", "h", "-5000", "WITHVALUES"); strings.Count(got, "\r\n$") != 10000 {
+		if got := applyAt(e, 1000, "HRANDFIELD", "h", "-5000", "WITHVALUES"); strings.Count(got, "\r\n$") != 10000 {
 			t.Errorf("%d words for -5000", strings.Count(got, "\r\n$"))
 		}
 	}
 	e := New(Options{})
-	apply(e, 1000, 2, 0, "HSET", "h", strings.Repeat("f", maxRepeatedReply/4), "v") // reaches the limit after a few copies
+	applyAt(e, 1000, "HSET", "h", strings.Repeat("f", maxRepeatedReply/4), "v") // reaches the limit after a few copies
 	if got := apply(e, 1000, 3, 0, "HRANDFIELD", "h", "-9223372036854775807"); got != "-ERR value is out of range\r\n" {
-		t.Errorf("a count beyond all memory: %.60q", got)
+		t.Errorf("a count that exceeds any memory: %.60q", got)
 	}
 }
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// fieldEngine returns an engine, and a function that returns the names of the events since its
-// previous call.
-func fieldEngine() (e *Engine, events func() string) {
+// newEngineWithEvents returns an engine, and a function that returns the names of the events since
+// its previous call.
+func newEngineWithEvents() (e *Engine, events func() string) {
 	e = New(Options{})
 	var list []string
 	e.OnEvents(func(fired []Event) {
@@ -24,7 +24,8 @@ func fieldEngine() (e *Engine, events func() string) {
 	}
 }
 
-// compactReply formats a reply briefly: arrays as [a b], and strings without their lengths.
+// compactReply shortens a reply to its strings and numbers, separated by spaces. It drops the
+// headers of arrays and strings, and writes a null as nil.
 func compactReply(reply string) string {
 	var out []string
 	for line := range strings.SplitSeq(strings.TrimSuffix(reply, "\r\n"), "\r\n") {
@@ -40,10 +41,10 @@ func compactReply(reply string) string {
 }
 
 // TestFieldExpiryReplies checks the replies and keyspace events of Redis 8, all at one moment of
-// log time.
+// log time. Each line has the form "command => reply | events".
 func TestFieldExpiryReplies(t *testing.T) {
 	const now = 1_000_000
-	e, events := fieldEngine()
+	e, events := newEngineWithEvents()
 	for i, step := range strings.Split(strings.TrimSpace(`
 HSET h a 1 b 2 c 3 => 3 | hset
 HEXPIRE h 10 FIELDS 2 a x => 1 -2 | hexpire
@@ -115,7 +116,7 @@ HSETEX s FIELDS 1 a 1 => -WRONGTYPE Operation against a key holding the wrong ki
 `), "\n") {
 		command, rest, _ := strings.Cut(step, " => ")
 		reply, names, _ := strings.Cut(rest, " |")
-		if got := compactReply(apply(e, now, 2, 0, strings.Fields(command)...)); got != reply {
+		if got := compactReply(applyAt(e, now, strings.Fields(command)...)); got != reply {
 			t.Errorf("step %d, %s: %s, want %s", i, command, got, reply)
 		}
 		if got := events(); got != strings.TrimSpace(names) {
@@ -127,8 +128,8 @@ HSETEX s FIELDS 1 a 1 => -WRONGTYPE Operation against a key holding the wrong ki
 // Only log time removes fields, but a read does not see a field that has expired by the reader's
 // clock.
 func TestFieldsExpire(t *testing.T) {
-	e, events := fieldEngine()
-	do := func(at int64, line string) string { return compactReply(apply(e, at, 2, 0, strings.Fields(line)...)) }
+	e, events := newEngineWithEvents()
+	do := func(at int64, line string) string { return compactReply(applyAt(e, at, strings.Fields(line)...)) }
 	read := func(at int64, line string) string {
 		var out Replies
 		e.Read(at, []Command{{Proto: 2, Args: args(strings.Fields(line)...)}}, &out)
@@ -159,7 +160,7 @@ func TestFieldsExpire(t *testing.T) {
 		t.Errorf("reading has removed something: %s", got)
 	}
 
-	before := New(Options{})
+	restored := New(Options{})
 	var state bytes.Buffer
 	snapshot := e.Snapshot()
 	defer snapshot.Close()
@@ -170,14 +171,14 @@ func TestFieldsExpire(t *testing.T) {
 	if _, err := snapshot.WriteTo(&state); err != nil {
 		t.Fatal(err)
 	}
-	if err := before.Restore(&state); err != nil {
+	if err := restored.Restore(&state); err != nil {
 		t.Fatal(err)
 	}
-	if got := compactReply(apply(before, 1400, 2, 0, "HPEXPIRETIME", "h", "FIELDS", "2", "a", "b")); got != "1500 1900" {
+	if got := compactReply(applyAt(restored, 1400, "HPEXPIRETIME", "h", "FIELDS", "2", "a", "b")); got != "1500 1900" {
 		t.Errorf("restored from a snapshot: %s", got)
 	}
-	apply(before, 1500, 2, 0, "PING")
-	if before.Digest() != e.Digest() {
+	applyAt(restored, 1500, "PING")
+	if restored.Digest() != e.Digest() {
 		t.Error("a restored node differs")
 	}
 
@@ -190,37 +191,37 @@ func TestFieldsExpire(t *testing.T) {
 // Removing many fields takes several log entries, but no command sees the expired fields that
 // remain.
 func TestManyFieldsExpireAtOnce(t *testing.T) {
-	e, _ := fieldEngine()
+	e, _ := newEngineWithEvents()
 	words := []string{"HSETEX", "h", "PX", "100", "FIELDS", "2000"}
 	for i := range 2000 {
 		words = append(words, fmt.Sprint("f", i), "v")
 	}
-	apply(e, 1000, 2, 0, words...)
-	apply(e, 1000, 2, 0, "HSET", "h", "stays", "v")
-	empty := e.Stats().Bytes
-	apply(e, 1100, 2, 0, "PING")
+	applyAt(e, 1000, words...)
+	applyAt(e, 1000, "HSET", "h", "stays", "v")
+	bytesBefore := e.Stats().Bytes
+	applyAt(e, 1100, "PING")
 	if n := e.Counters().ExpiredField; n != expirePerApply {
 		t.Errorf("%d fields removed at once", n)
 	}
-	if got := apply(e, 1100, 2, 0, "HLEN", "h"); got != ":1\r\n" {
+	if got := applyAt(e, 1100, "HLEN", "h"); got != ":1\r\n" {
 		t.Errorf("HLEN %q", got)
 	}
-	if n := e.Counters().ExpiredField; n != 2000 || e.Stats().Bytes > empty/10 {
-		t.Errorf("%d fields removed, %d bytes of %d left", n, e.Stats().Bytes, empty)
+	if n := e.Counters().ExpiredField; n != 2000 || e.Stats().Bytes > bytesBefore/10 {
+		t.Errorf("%d fields removed, %d bytes of %d left", n, e.Stats().Bytes, bytesBefore)
 	}
 	if _, ok := e.NextDue(); ok || e.Stats().Fields[0] != 0 {
-		t.Error("something expires still")
+		t.Error("an expiry is still scheduled")
 	}
 }
 
 // A watched hash counts as changed once one of its fields has expired.
 func TestWatchedFieldExpires(t *testing.T) {
-	e, _ := fieldEngine()
-	apply(e, 1000, 2, 0, "HSETEX", "h", "PX", "100", "FIELDS", "1", "a", "1")
-	apply(e, 1000, 2, 0, "HSET", "h", "b", "1")
+	e, _ := newEngineWithEvents()
+	applyAt(e, 1000, "HSETEX", "h", "PX", "100", "FIELDS", "1", "a", "1")
+	applyAt(e, 1000, "HSET", "h", "b", "1")
 	var out Replies
 	watch := []Watch{{Key: []byte("h"), Version: e.Version(0, []byte("h"))}}
-	e.Apply(Stamp{UnixMilli: 1100}, []Command{{Proto: 2, Txn: &Txn{Watch: watch, Cmds: []Command{words("SET k v")}}}}, &out)
+	e.Apply(Stamp{UnixMilli: 1100}, []Command{{Proto: 2, Txn: &Txn{Watch: watch, Cmds: []Command{parseCommand("SET k v")}}}}, &out)
 	if string(out.Buf) != "*-1\r\n" {
 		t.Errorf("EXEC replies %q", out.Buf)
 	}
@@ -229,13 +230,13 @@ func TestWatchedFieldExpires(t *testing.T) {
 // Commands that move or copy a hash keep the expiry times of its fields.
 func TestFieldExpiryMovesAlong(t *testing.T) {
 	const now = 1000
-	e, _ := fieldEngine()
-	do := func(line string) string { return compactReply(apply(e, now, 2, 0, strings.Fields(line)...)) }
+	e, _ := newEngineWithEvents()
+	do := func(line string) string { return compactReply(applyAt(e, now, strings.Fields(line)...)) }
 	do("HSETEX a PX 500 FIELDS 1 f v")
 	do("HSET a g w")
 	do("COPY a b")
 	do("RENAME a c")
-	apply(e, now, 2, 0, "RESTORE", "d", "0", bulkOf(t, apply(e, now, 2, 0, "DUMP", "c")))
+	applyAt(e, now, "RESTORE", "d", "0", bulkOf(t, applyAt(e, now, "DUMP", "c")))
 	for _, key := range []string{"b", "c", "d"} {
 		if got := do("HPEXPIRETIME " + key + " FIELDS 2 f g"); got != "1500 -1" {
 			t.Errorf("%s: %s", key, got)

@@ -13,21 +13,21 @@ import (
 	"pingd/kv/spec"
 )
 
-// shell runs commands on its own store.
-type shell struct {
+// commandRunner runs commands on a store of its own, through a Call and without an Engine.
+type commandRunner struct {
 	t      *testing.T
 	c      Call
 	events []Event
 }
 
-func newShell(t *testing.T) *shell {
-	s := &shell{t: t, c: Call{Store: keyspace.New(0), Now: 1000, Writes: true, Level: spec.Level, Writer: resp.Writer{Proto: 2}, implementations: implementations}}
+func newCommandRunner(t *testing.T) *commandRunner {
+	s := &commandRunner{t: t, c: Call{Store: keyspace.New(0), Now: 1000, Writes: true, Level: spec.Level, Writer: resp.Writer{Proto: 2}, implementations: implementations}}
 	s.c.Events = &s.events
 	return s
 }
 
 // do runs a command as the engine does and returns its reply.
-func (s *shell) do(words ...string) string {
+func (s *commandRunner) do(words ...string) string {
 	s.t.Helper()
 	s.c.Out = nil
 	s.c.Begin(maxReply)
@@ -36,14 +36,14 @@ func (s *shell) do(words ...string) string {
 }
 
 // fill adds fields f<from> to f<to-1>.
-func (s *shell) fill(key string, from, to int) {
+func (s *commandRunner) fill(key string, from, to int) {
 	for i := from; i < to; i++ {
 		s.do("HSET", key, "f"+strconv.Itoa(i), "v"+strconv.Itoa(i))
 	}
 }
 
-// lines returns the strings of a reply without their headers.
-func lines(reply string) (out []string) {
+// bulkStrings returns the strings of a reply without their headers.
+func bulkStrings(reply string) (out []string) {
 	words := strings.Split(reply, "\r\n")
 	for i, w := range words {
 		if i > 0 && strings.HasPrefix(words[i-1], "$") {
@@ -53,21 +53,22 @@ func lines(reply string) (out []string) {
 	return out
 }
 
-// Commands marked as reading change nothing, nor does any command that replies with an error.
+// Of the hash commands, exactly those that are marked as writing change the data. None of them
+// changes a key of another type.
 func TestHashCommands(t *testing.T) {
-	const wrong = "-" + msgWrongType + "\r\n"
-	more := map[string][]string{
+	const wrongType = "-" + msgWrongType + "\r\n"
+	extraArgs := map[string][]string{
 		"hdel": {"f1"}, "hexists": {"f1"}, "hget": {"f1"}, "hincrby": {"n", "1"}, "hincrbyfloat": {"n", "1"},
 		"hmget": {"f1"}, "hmset": {"f1", "x"}, "hscan": {"0"}, "hset": {"f1", "x"}, "hsetnx": {"new", "x"}, "hstrlen": {"f1"},
 	}
 	for name := range hashCommands {
-		words := append([]string{name, "h"}, more[name]...)
+		words := append([]string{name, "h"}, extraArgs[name]...)
 		cmd := spec.Named(name)
 		writes := cmd.Writes()
 		if first, _, _ := cmd.Range(); cmd.Is(spec.ReadOnly) == writes || cmd.Group != "hash" || first != 1 {
 			t.Errorf("%+v", cmd)
 		}
-		s := newShell(t)
+		s := newCommandRunner(t)
 		s.fill("h", 0, 3)
 		before := s.c.Store.Digest()
 		if reply := s.do(words...); reply[0] == '-' {
@@ -79,7 +80,7 @@ func TestHashCommands(t *testing.T) {
 		words[1] = "string"
 		s.c.Create([]byte("string"), value.NewString([]byte("x")))
 		before, s.events = s.c.Store.Digest(), nil
-		if reply := s.do(words...); reply != wrong {
+		if reply := s.do(words...); reply != wrongType {
 			t.Errorf("%q of a string: %q", words, reply)
 		}
 		if s.c.Store.Digest() != before || len(s.events) > 0 {
@@ -89,7 +90,7 @@ func TestHashCommands(t *testing.T) {
 }
 
 // Calls with wrong arguments change nothing.
-func TestRefusedChangesNothing(t *testing.T) {
+func TestRefusedHashCommandChangesNothing(t *testing.T) {
 	for command, want := range map[string]string{
 		"HSET h a":                "-ERR wrong number of arguments for 'hset' command\r\n",
 		"HSET h a 1 b":            "-ERR wrong number of arguments for 'hset' command\r\n",
@@ -109,7 +110,7 @@ func TestRefusedChangesNothing(t *testing.T) {
 		"HDEL no a":               ":0\r\n",
 	} {
 		words := strings.Fields(command)
-		s := newShell(t)
+		s := newCommandRunner(t)
 		s.do("HSET", "h", "max", "9223372036854775807", "min", "-9223372036854775808", "word", "x")
 		before := s.c.Store.Digest()
 		s.events = nil
@@ -125,8 +126,8 @@ func TestRefusedChangesNothing(t *testing.T) {
 	}
 }
 
-// TestEdgesOfIntegers checks sums at the limits of 64 bits.
-func TestEdgesOfIntegers(t *testing.T) {
+// TestHIncrByAtIntegerLimits checks sums at the limits of 64 bits.
+func TestHIncrByAtIntegerLimits(t *testing.T) {
 	for _, test := range []struct{ old, delta, want string }{
 		{"9223372036854775806", "1", ":9223372036854775807\r\n"},
 		{"-9223372036854775807", "-1", ":-9223372036854775808\r\n"},
@@ -138,7 +139,7 @@ func TestEdgesOfIntegers(t *testing.T) {
 		{"-1", "-9223372036854775808", "-" + msgOverflow + "\r\n"},
 		{"1", "9223372036854775807", "-" + msgOverflow + "\r\n"},
 	} {
-		s := newShell(t)
+		s := newCommandRunner(t)
 		s.do("HSET", "h", "n", test.old)
 		if got := s.do("HINCRBY", "h", "n", test.delta); got != test.want {
 			t.Errorf("%s + %s: %q, want %q", test.old, test.delta, got, test.want)
@@ -146,12 +147,12 @@ func TestEdgesOfIntegers(t *testing.T) {
 	}
 }
 
-// TestLikeAMap compares random commands with a Go map. It checks replies, order and the count of
-// memory, also across the conversion to a large hash.
-func TestLikeAMap(t *testing.T) {
+// TestHashAgainstGoMap compares random commands with a Go map. It checks replies, order and the
+// count of memory, also across the conversion to a large hash.
+func TestHashAgainstGoMap(t *testing.T) {
 	for seed := range int64(4) {
 		r := rand.New(rand.NewSource(seed))
-		s, model := newShell(t), map[string]string{}
+		s, model := newCommandRunner(t), map[string]string{}
 		for step := range 3000 {
 			f := "f" + strconv.Itoa(r.Intn(60+step/10)) // eventually exceeds 128 fields
 			if r.Intn(200) == 0 {
@@ -194,7 +195,7 @@ func TestLikeAMap(t *testing.T) {
 		}
 		s.compare(model)
 		if s.c.Store.Lookup(0, []byte("h")).Val.Encoding() != "hashtable" {
-			t.Errorf("seed %d never made a large hash of it", seed)
+			t.Errorf("seed %d never produced a large hash", seed)
 		}
 		for f := range model {
 			s.do("HDEL", "h", f)
@@ -206,10 +207,10 @@ func TestLikeAMap(t *testing.T) {
 }
 
 // compare compares the complete hash h with a map.
-func (s *shell) compare(model map[string]string) {
+func (s *commandRunner) compare(model map[string]string) {
 	s.t.Helper()
-	all := lines(s.do("HGETALL", "h"))
-	keys, vals := lines(s.do("HKEYS", "h")), lines(s.do("HVALS", "h"))
+	all := bulkStrings(s.do("HGETALL", "h"))
+	keys, vals := bulkStrings(s.do("HKEYS", "h")), bulkStrings(s.do("HVALS", "h"))
 	if len(all) != 2*len(model) || len(keys) != len(model) || len(vals) != len(model) {
 		s.t.Fatalf("%d words, %d keys, %d values of %d fields", len(all), len(keys), len(vals), len(model))
 	}
@@ -239,7 +240,7 @@ func TestHScanGuarantee(t *testing.T) {
 		{"grows large on the way", 120, 8, 30, 1},
 		{"all in one step", 1000, 0, 10, 100_000},
 	} {
-		s := newShell(t)
+		s := newCommandRunner(t)
 		r := rand.New(rand.NewSource(1))
 		s.fill("h", 0, test.stay)
 		for i := range test.first {
@@ -247,11 +248,12 @@ func TestHScanGuarantee(t *testing.T) {
 		}
 		seen, cursor, steps := map[string]bool{}, "0", 0
 		for ; steps < 10_000; steps++ {
-			words := lines(s.do("HSCAN", "h", cursor, "COUNT", strconv.Itoa(test.count)))
+			words := bulkStrings(s.do("HSCAN", "h", cursor, "COUNT", strconv.Itoa(test.count)))
 			for i := 1; i < len(words); i += 2 {
 				seen[words[i]] = true
 			}
-			if cursor = words[0]; cursor == "0" {
+			cursor = words[0]
+			if cursor == "0" {
 				break
 			}
 			for range test.churn {
@@ -260,11 +262,11 @@ func TestHScanGuarantee(t *testing.T) {
 			}
 		}
 		if cursor != "0" {
-			t.Errorf("%s: no end after %d steps", test.name, steps)
+			t.Errorf("%s: the scan has not finished after %d steps", test.name, steps)
 		}
 		for i := range test.stay {
 			if !seen["f"+strconv.Itoa(i)] {
-				t.Errorf("%s: f%d never came", test.name, i)
+				t.Errorf("%s: f%d was never returned", test.name, i)
 			}
 		}
 	}
@@ -272,12 +274,12 @@ func TestHScanGuarantee(t *testing.T) {
 
 // A scan from any cursor terminates, and returns only existing fields.
 func TestHScanFromAnyCursor(t *testing.T) {
-	s := newShell(t)
+	s := newCommandRunner(t)
 	s.fill("large", 0, 500)
 	s.fill("small", 0, 5)
 	for _, key := range []string{"large", "small", "none"} {
 		for _, cursor := range []string{"1", "18446744073709551615", "9223372036854775808", "7777777"} {
-			words := lines(s.do("HSCAN", key, cursor, "COUNT", "3"))
+			words := bulkStrings(s.do("HSCAN", key, cursor, "COUNT", "3"))
 			for i := 1; i < len(words); i += 2 {
 				if _, v, _ := strings.Cut(words[i], "f"); "v"+v != words[i+1] {
 					t.Errorf("%s from %s: %s %s", key, cursor, words[i], words[i+1])
@@ -285,23 +287,23 @@ func TestHScanFromAnyCursor(t *testing.T) {
 			}
 		}
 	}
-	if got := lines(s.do("HSCAN", "large", "0", "COUNT", "1000", "MATCH", "f4?9")); len(got) != 1+2*10 {
+	if got := bulkStrings(s.do("HSCAN", "large", "0", "COUNT", "1000", "MATCH", "f4?9")); len(got) != 1+2*10 {
 		t.Errorf("matched %q", got)
 	}
 }
 
 // TestRandFieldCounts checks the largest and smallest counts.
 func TestRandFieldCounts(t *testing.T) {
-	s := newShell(t)
+	s := newCommandRunner(t)
 	s.fill("h", 0, 2)
-	const far = "-ERR value is out of range\r\n"
+	const outOfRange = "-ERR value is out of range\r\n"
 	for words, want := range map[string]string{
 		"h 0":                               "*0\r\n",
 		"h -0":                              "-" + msgNotInteger + "\r\n",
 		"h 9223372036854775808":             "-" + msgNotInteger + "\r\n",
 		"h -9223372036854775808":            "-ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807\r\n",
-		"h 4611686018427387904 WITHVALUES":  far,
-		"h -4611686018427387904 WITHVALUES": far,
+		"h 4611686018427387904 WITHVALUES":  outOfRange,
+		"h -4611686018427387904 WITHVALUES": outOfRange,
 		"h 1 WITHVALUE":                     "-" + msgSyntax + "\r\n",
 		"h 1 WITHVALUES x":                  "-" + msgSyntax + "\r\n",
 		"none -1":                           "*0\r\n",
@@ -312,10 +314,10 @@ func TestRandFieldCounts(t *testing.T) {
 			t.Errorf("%s: %q, want %q", words, got, want)
 		}
 	}
-	if got := lines(s.do("HRANDFIELD", "h", "9223372036854775807")); len(got) != 2 {
-		t.Errorf("all that are there: %q", got)
+	if got := bulkStrings(s.do("HRANDFIELD", "h", "9223372036854775807")); len(got) != 2 {
+		t.Errorf("the largest count: %q", got)
 	}
-	if got := lines(s.do("HRANDFIELD", "h", "-3", "withvalues")); len(got) != 6 || "v"+got[4][1:] != got[5] {
+	if got := bulkStrings(s.do("HRANDFIELD", "h", "-3", "withvalues")); len(got) != 6 || "v"+got[4][1:] != got[5] {
 		t.Errorf("three pairs: %q", got)
 	}
 }
@@ -323,17 +325,17 @@ func TestRandFieldCounts(t *testing.T) {
 // Every field of a small and of a large hash is chosen with the same probability.
 func TestRandFieldIsFair(t *testing.T) {
 	for _, n := range []int{5, 200} {
-		s := newShell(t)
+		s := newCommandRunner(t)
 		s.fill("h", 0, n)
 		const each = 400
 		drawn := map[string]int{}
-		for _, f := range lines(s.do("HRANDFIELD", "h", strconv.Itoa(-each*n))) {
+		for _, f := range bulkStrings(s.do("HRANDFIELD", "h", strconv.Itoa(-each*n))) {
 			drawn[f]++
 		}
 		for i := range n {
 			f := "f" + strconv.Itoa(i)
 			if drawn[f] < each/4 || drawn[f] > each*4 {
-				t.Errorf("%d fields: %s came %d times, on average %d", n, f, drawn[f], each)
+				t.Errorf("%d fields: %s was chosen %d times, on average %d", n, f, drawn[f], each)
 			}
 		}
 	}

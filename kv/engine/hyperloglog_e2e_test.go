@@ -44,16 +44,16 @@ func TestHyperloglogMovesToRedisAndBack(t *testing.T) {
 		}
 		server.do(t, words...)
 		want := server.do(t, "PFCOUNT", key)
-		apply(e, 1, 2, 0, "RESTORE", key, "0", bulkOf(t, server.do(t, "DUMP", key)))
-		if got := apply(e, 1, 2, 0, "PFCOUNT", key); got != want {
-			t.Errorf("%d elements: %q here, want %q", n, got, want)
+		applyAt(e, 1, "RESTORE", key, "0", bulkOf(t, server.do(t, "DUMP", key)))
+		if got := applyAt(e, 1, "PFCOUNT", key); got != want {
+			t.Errorf("%d elements: the engine counts %q, want %q", n, got, want)
 		}
-		apply(e, 1, 2, 0, "PFADD", key, "more", "and more")
+		applyAt(e, 1, "PFADD", key, "more", "and more")
 		server.do(t, "PFADD", key, "more", "and more")
 		want = server.do(t, "PFCOUNT", key)
-		server.do(t, "RESTORE", key, "0", bulkOf(t, apply(e, 1, 2, 0, "DUMP", key)), "REPLACE")
+		server.do(t, "RESTORE", key, "0", bulkOf(t, applyAt(e, 1, "DUMP", key)), "REPLACE")
 		if got := server.do(t, "PFCOUNT", key); got != want {
-			t.Errorf("%d elements: %q there, want %q", n, got, want)
+			t.Errorf("%d elements: Redis counts %q, want %q", n, got, want)
 		}
 	}
 }

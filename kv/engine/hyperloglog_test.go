@@ -12,9 +12,9 @@ func FuzzHyperloglog(f *testing.F) {
 	f.Add(append(hllNew(hllDense), make([]byte, hllDenseSize-hllHeaderSize)...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e := New(Options{})
-		apply(e, 1, 2, 0, "SET", "h", string(b))
+		applyAt(e, 1, "SET", "h", string(b))
 		for _, line := range []string{"PFCOUNT h", "PFDEBUG DECODE h", "PFADD h a b c", "PFCOUNT h h", "PFMERGE h h", "PFDEBUG GETREG h"} {
-			if got := apply(e, 1, 2, 0, strings.Fields(line)...); got == "" {
+			if got := applyAt(e, 1, strings.Fields(line)...); got == "" {
 				t.Fatalf("%s has no reply", line)
 			}
 		}
@@ -22,7 +22,7 @@ func FuzzHyperloglog(f *testing.F) {
 }
 
 func TestHyperloglogSelfTest(t *testing.T) {
-	if got := apply(New(Options{}), 1, 2, 0, "PFSELFTEST"); got != "+OK\r\n" {
+	if got := applyAt(New(Options{}), 1, "PFSELFTEST"); got != "+OK\r\n" {
 		t.Error(got)
 	}
 }

@@ -34,25 +34,25 @@ func TestDumpAndRestoreWithRedis(t *testing.T) {
 		want := normalizeReply(read, redis.do(t, read...))
 
 		dump := bulkOf(t, redis.do(t, "DUMP", "k"))
-		if got := apply(e, now, 2, 0, "RESTORE", "k", "0", dump); got != "+OK\r\n" {
+		if got := applyAt(e, now, "RESTORE", "k", "0", dump); got != "+OK\r\n" {
 			t.Errorf("%s: RESTORE of Redis's dump: %s", name, got)
 			continue
 		}
-		if got := normalizeReply(read, apply(e, now, 2, 0, read...)); got != want {
-			t.Errorf("%s: restored here %.80q, want %.80q", name, got, want)
+		if got := normalizeReply(read, applyAt(e, now, read...)); got != want {
+			t.Errorf("%s: restored in the engine: %.80q, want %.80q", name, got, want)
 		}
 		redis.do(t, "DEL", "k")
-		if got := redis.do(t, "RESTORE", "k", "0", bulkOf(t, apply(e, now, 2, 0, "DUMP", "k"))); got != "+OK\r\n" {
+		if got := redis.do(t, "RESTORE", "k", "0", bulkOf(t, applyAt(e, now, "DUMP", "k"))); got != "+OK\r\n" {
 			t.Errorf("%s: RESTORE of our dump: %s", name, got)
 			continue
 		}
 		if got := normalizeReply(read, redis.do(t, read...)); got != want {
-			t.Errorf("%s: restored there %.80q, want %.80q", name, got, want)
+			t.Errorf("%s: restored in Redis: %.80q, want %.80q", name, got, want)
 		}
 		for _, at := range []int{0, 1, len(dump) / 2, len(dump) - 9, len(dump) - 1} {
 			bad := []byte(dump)
 			bad[at] ^= 0x10
-			if got := apply(e, now, 2, 0, "RESTORE", "bad", "0", string(bad)); got != "-ERR DUMP payload version or checksum are wrong\r\n" {
+			if got := applyAt(e, now, "RESTORE", "bad", "0", string(bad)); got != "-ERR DUMP payload version or checksum are wrong\r\n" {
 				t.Errorf("%s: a flipped bit at %d: %q", name, at, got)
 			}
 		}
@@ -77,13 +77,13 @@ func TestDigestOfRedis(t *testing.T) {
 		} {
 			if line[0] != "EXPIRE" || n%3 > 0 {
 				redis.do(t, line...)
-				apply(e, now, 2, 0, line...)
+				applyAt(e, now, line...)
 			}
 		}
 	}
 	redis.do(t, "MOVE", "k1", "3")
-	apply(e, now, 2, 0, "MOVE", "k1", "3")
-	apply(e, now, 2, 0, "SET", "/pingd/own", "v") // a system key, which the digest ignores
+	applyAt(e, now, "MOVE", "k1", "3")
+	applyAt(e, now, "SET", "/pingd/own", "v") // a system key, which the digest ignores
 
 	var sum DatasetDigest
 	var state bytes.Buffer
@@ -96,12 +96,12 @@ func TestDigestOfRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := redis.do(t, "DEBUG", "DIGEST"); got != "+"+sum.String()+"\r\n" {
-		t.Errorf("%s, that of Redis is %s", sum, got)
+		t.Errorf("the digest is %s, Redis has %s", sum, got)
 	}
 	for _, key := range []string{"k2", "k3", "k4", "k5", "stream"} {
-		d, err := DigestOfDump([]byte(bulkOf(t, apply(e, now, 2, 0, "DUMP", key))), apply(e, now, 2, 0, "PTTL", key) != ":-1\r\n")
+		d, err := DigestOfDump([]byte(bulkOf(t, applyAt(e, now, "DUMP", key))), applyAt(e, now, "PTTL", key) != ":-1\r\n")
 		if got := redis.do(t, "DEBUG", "DIGEST-VALUE", key); err != nil || got != "*1\r\n+"+d.String()+"\r\n" {
-			t.Errorf("%s: %s, %v, that of Redis is %s", key, d, err, got)
+			t.Errorf("%s: %s, %v, Redis has %s", key, d, err, got)
 		}
 	}
 }

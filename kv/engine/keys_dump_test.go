@@ -9,14 +9,14 @@ import (
 // bulkOf returns the content of a bulk string reply.
 func bulkOf(t *testing.T, reply string) string {
 	t.Helper()
-	_, body, ok := cutLine(reply)
+	_, body, ok := cutBulkReply(reply)
 	if !ok || reply[0] != '$' || reply[1] == '-' {
 		t.Fatalf("no bulk string: %q", reply)
 	}
 	return body
 }
 
-// encodingSamples returns commands that create each of Redis's encodings of strings and hashes.
+// encodingSamples returns commands that create values in each of Redis's encodings.
 func encodingSamples() map[string][]string {
 	many := []string{"HSET", "k"}
 	for i := range 1000 {
@@ -31,8 +31,8 @@ func encodingSamples() map[string][]string {
 		"text":              {"SET", "k", "hello\r\n\x00"},
 		"compressible":      {"SET", "k", strings.Repeat("abcabcabd", 5000)},
 		"small hash":        {"HSET", "k", "f", "v", "n", "12", "long", strings.Repeat("x", 60)},
-		"hash with a long":  {"HSET", "k", "f", strings.Repeat("y", 1000)},
-		"hash of many":      many,
+		"hash, long value":  {"HSET", "k", "f", strings.Repeat("y", 1000)},
+		"hash, many fields": many,
 		"hash of one field": {"HSET", "k", "", ""},
 		"list":              {"RPUSH", "k", "a", "b", "", "a", "12", strings.Repeat("z", 9000)},
 		"set of integers":   {"SADD", "k", "1", "-2", "70000", "9223372036854775807"},
@@ -46,15 +46,15 @@ func encodingSamples() map[string][]string {
 func TestDumpAndRestore(t *testing.T) {
 	for name, set := range encodingSamples() {
 		original, restored := New(Options{}), New(Options{})
-		apply(original, 1, 2, 0, set...)
-		dump := bulkOf(t, apply(original, 1, 2, 0, "DUMP", "k"))
+		applyAt(original, 1, set...)
+		dump := bulkOf(t, applyAt(original, 1, "DUMP", "k"))
 		for _, at := range []int{0, 1, len(dump) / 2, len(dump) - 9, len(dump) - 1} {
-			damaged := string(flip([]byte(dump), at))
-			if got := apply(restored, 1, 2, 0, "RESTORE", "k", "0", damaged); got != "-ERR DUMP payload version or checksum are wrong\r\n" {
+			damaged := string(flipBit([]byte(dump), at))
+			if got := applyAt(restored, 1, "RESTORE", "k", "0", damaged); got != "-ERR DUMP payload version or checksum are wrong\r\n" {
 				t.Errorf("%s: a flipped bit at %d: %q", name, at, got)
 			}
 		}
-		if got := apply(restored, 1, 2, 0, "RESTORE", "k", "0", dump); got != "+OK\r\n" || contents(restored) != contents(original) {
+		if got := applyAt(restored, 1, "RESTORE", "k", "0", dump); got != "+OK\r\n" || describeData(restored) != describeData(original) {
 			t.Errorf("%s: RESTORE replies %q, or the value differs", name, got)
 		}
 	}
@@ -63,7 +63,7 @@ func TestDumpAndRestore(t *testing.T) {
 func TestRestoreOptions(t *testing.T) {
 	const now = 1_000_000
 	e := New(Options{})
-	do := func(words ...string) string { return apply(e, now, 2, 0, words...) }
+	do := func(words ...string) string { return applyAt(e, now, words...) }
 	do("SET", "k", "v")
 	dump := bulkOf(t, do("DUMP", "k"))
 	for _, c := range []struct {
@@ -93,26 +93,26 @@ func TestRestoreOptions(t *testing.T) {
 func TestMemoryUsage(t *testing.T) {
 	e := New(Options{})
 	before := e.Stats().Bytes
-	apply(e, 1, 2, 0, "HSET", "h", "f", strings.Repeat("v", 1000))
+	applyAt(e, 1, "HSET", "h", "f", strings.Repeat("v", 1000))
 	var n int64
 	var out Replies
 	e.Read(1, []Command{{Proto: 2, Args: args("MEMORY", "USAGE", "h", "SAMPLES", "0")}}, &out)
 	if _, err := fmt.Sscanf(string(out.Buf), ":%d", &n); err != nil || n != e.Stats().Bytes-before {
-		t.Errorf("%d bytes, %v, the figures say %d", n, err, e.Stats().Bytes-before)
+		t.Errorf("%d bytes, %v, the statistics say %d", n, err, e.Stats().Bytes-before)
 	}
-	if got := apply(e, 1, 2, 0, "MEMORY", "USAGE", "none"); got != "$-1\r\n" {
+	if got := applyAt(e, 1, "MEMORY", "USAGE", "none"); got != "$-1\r\n" {
 		t.Error(got)
 	}
 }
 
-// FuzzRestore restores arbitrary bytes with a valid checksum. A value that is accepted must
-// be the same after a further DUMP and RESTORE.
+// FuzzRestoreCommand restores arbitrary bytes, with a checksum of zero, which is not verified. A
+// value that is accepted must be the same after a further DUMP and RESTORE.
 func FuzzRestoreCommand(f *testing.F) {
 	e := New(Options{})
 	for _, set := range encodingSamples() {
-		apply(e, 1, 2, 0, "DEL", "k")
-		apply(e, 1, 2, 0, set...)
-		_, body, _ := cutLine(apply(e, 1, 2, 0, "DUMP", "k"))
+		applyAt(e, 1, "DEL", "k")
+		applyAt(e, 1, set...)
+		_, body, _ := cutBulkReply(applyAt(e, 1, "DUMP", "k"))
 		f.Add([]byte(body))
 	}
 	f.Fuzz(func(t *testing.T, dump []byte) {
@@ -120,20 +120,20 @@ func FuzzRestoreCommand(f *testing.F) {
 			clear(dump[len(dump)-8:]) // no checksum
 		}
 		e := New(Options{})
-		if got := apply(e, 1, 2, 0, "RESTORE", "k", "0", string(dump)); got != "+OK\r\n" {
+		if got := applyAt(e, 1, "RESTORE", "k", "0", string(dump)); got != "+OK\r\n" {
 			return
 		}
-		first := apply(e, 1, 2, 0, "DUMP", "k")
-		if got := apply(e, 1, 2, 0, "RESTORE", "l", "0", bulkOf(t, first)); got != "+OK\r\n" {
+		first := applyAt(e, 1, "DUMP", "k")
+		if got := applyAt(e, 1, "RESTORE", "l", "0", bulkOf(t, first)); got != "+OK\r\n" {
 			t.Fatalf("our own dump is refused: %s", got)
 		}
-		if second := apply(e, 1, 2, 0, "DUMP", "l"); second != first {
+		if second := applyAt(e, 1, "DUMP", "l"); second != first {
 			t.Fatalf("%q becomes %q", first, second)
 		}
 	})
 }
 
-func TestEncodingsOfRedis(t *testing.T) {
+func TestObjectEncodingUsesConfiguredLimits(t *testing.T) {
 	e := New(Options{})
 	e.SetEncodingLimits(EncodingLimits{HashEntries: 200, HashBytes: 8, SortedSetEntries: 2, SortedSetBytes: 64, IntSetEntries: 3})
 	for _, c := range []struct{ line, want string }{
@@ -149,8 +149,8 @@ func TestEncodingsOfRedis(t *testing.T) {
 		for i := 0; strings.Contains(c.line, "%d"); i++ {
 			c.line = strings.Replace(c.line, "%d", fmt.Sprint(i), 1)
 		}
-		apply(e, 1, 2, 0, "DEL", "k")
-		apply(e, 1, 2, 0, strings.Fields(c.line)...)
+		applyAt(e, 1, "DEL", "k")
+		applyAt(e, 1, strings.Fields(c.line)...)
 		var out Replies
 		e.Read(1, []Command{{Proto: 2, Args: args("OBJECT", "ENCODING", "k")}}, &out)
 		if got := compactReply(string(out.Buf)); got != c.want {
@@ -160,22 +160,22 @@ func TestEncodingsOfRedis(t *testing.T) {
 }
 
 // RESTORE can set the idle time or the use frequency of a key, for eviction.
-func TestRestoreKeepsUse(t *testing.T) {
+func TestRestoreSetsIdleTimeAndFrequency(t *testing.T) {
 	const now = 1_700_000_000_000
 	e := New(Options{})
-	apply(e, now, 2, 0, "SET", "k", "v")
-	dump := bulkOf(t, apply(e, now, 2, 0, "DUMP", "k"))
+	applyAt(e, now, "SET", "k", "v")
+	dump := bulkOf(t, applyAt(e, now, "DUMP", "k"))
 	read := func(line string) string {
 		var out Replies
 		e.Read(now, []Command{{Proto: 2, Args: args(strings.Fields(line)...)}}, &out)
 		return compactReply(string(out.Buf))
 	}
-	apply(e, now, 2, 0, "RESTORE", "k", "0", dump, "REPLACE", "IDLETIME", "1000")
+	applyAt(e, now, "RESTORE", "k", "0", dump, "REPLACE", "IDLETIME", "1000")
 	if got := read("OBJECT IDLETIME k"); got != "1000" {
 		t.Errorf("idle for %s s", got)
 	}
 	e.SetLimit(Limit{Policy: "allkeys-lfu"})
-	apply(e, now, 2, 0, "RESTORE", "k", "0", dump, "REPLACE", "FREQ", "100")
+	applyAt(e, now, "RESTORE", "k", "0", dump, "REPLACE", "FREQ", "100")
 	if got := read("OBJECT FREQ k"); got != "100" {
 		t.Errorf("used %s times", got)
 	}
@@ -184,7 +184,7 @@ func TestRestoreKeepsUse(t *testing.T) {
 // Reads that are a millisecond apart make independent random choices.
 func TestReadsMakeIndependentRandomChoices(t *testing.T) {
 	e := New(Options{})
-	apply(e, 1, 2, 0, "SADD", "s", "a", "b", "c", "d", "e", "f", "g", "h")
+	applyAt(e, 1, "SADD", "s", "a", "b", "c", "d", "e", "f", "g", "h")
 	seen := map[string]int{}
 	for i := range int64(400) {
 		var out Replies

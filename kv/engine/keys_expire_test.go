@@ -11,11 +11,11 @@ func TestSettledReadsExpireKeysByLogTime(t *testing.T) {
 	e := New(Options{})
 	read := func(f func(int64, []Command, *Replies), now int64, words ...string) string {
 		var out Replies
-		f(now, []Command{commandOf(words...)}, &out)
+		f(now, []Command{newCommand(words...)}, &out)
 		return string(out.Buf)
 	}
 	var out Replies
-	e.Apply(Stamp{UnixMilli: 1000}, []Command{commandOf("SET", "k", "v", "PX", "100"), commandOf("SET", "long", "v", "PX", "900")}, &out)
+	e.Apply(Stamp{UnixMilli: 1000}, []Command{newCommand("SET", "k", "v", "PX", "100"), newCommand("SET", "long", "v", "PX", "900")}, &out)
 	steps := []struct {
 		now           int64
 		read, settled string
@@ -28,10 +28,10 @@ func TestSettledReadsExpireKeysByLogTime(t *testing.T) {
 	}
 	for _, s := range steps {
 		if got := read(e.Read, s.now, "GET", "k"); got != s.read {
-			t.Errorf("at %d Read answers %q, want %q", s.now, got, s.read)
+			t.Errorf("at %d Read replies %q, want %q", s.now, got, s.read)
 		}
 		if got := read(e.ReadSettled, s.now, "GET", "k"); got != s.settled {
-			t.Errorf("at %d ReadSettled answers %q, want %q", s.now, got, s.settled)
+			t.Errorf("at %d ReadSettled replies %q, want %q", s.now, got, s.settled)
 		}
 		if got := e.Overdue(s.now); got != s.overdue {
 			t.Errorf("at %d overdue for %s, want %s", s.now, got, s.overdue)
@@ -40,12 +40,10 @@ func TestSettledReadsExpireKeysByLogTime(t *testing.T) {
 	e.Apply(Stamp{UnixMilli: 1101}, nil, &out)
 	for _, now := range []int64{0, 1050, 1200} {
 		if got := read(e.ReadSettled, now, "GET", "k"); got != "$-1\r\n" {
-			t.Errorf("after the log, at %d: %q", now, got)
+			t.Errorf("after the log has removed the key, at %d: %q", now, got)
 		}
 	}
 	if got := read(e.ReadSettled, 1200, "PTTL", "long"); got != ":700\r\n" {
 		t.Errorf("time left: %q", got)
 	}
 }
-
-func commandOf(words ...string) Command { return Command{Proto: 2, Args: args(words...)} }

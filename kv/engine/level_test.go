@@ -7,20 +7,20 @@ import (
 	"pingd/kv/engine/loadfmt"
 	"pingd/kv/engine/value"
 	"pingd/kv/rdb"
-	"pingd/kv/spec"
 )
 
-func words(text string) Command { return Command{Proto: 2, Args: args(strings.Fields(text)...)} }
+// parseCommand returns the RESP2 command whose arguments are the words of text.
+func parseCommand(text string) Command { return Command{Proto: 2, Args: args(strings.Fields(text)...)} }
 
 // level2Command returns a command of log format version 2.
-func level2Command() Command { return words("PINGD.REMOVED k") }
+func level2Command() Command { return parseCommand("PINGD.REMOVED k") }
 
 func TestAnEntryFindsNoCommandOfAHigherLevel(t *testing.T) {
 	cmd := level2Command()
 	for name, c := range map[string]Command{
 		"alone":              cmd,
 		"in a transaction":   {Proto: 2, Txn: &Txn{Cmds: []Command{cmd}}},
-		"remembered by ONCE": words("ONCE t 1000 PINGD.REMOVED k"),
+		"remembered by ONCE": parseCommand("ONCE t 1000 PINGD.REMOVED k"),
 	} {
 		for level, known := range map[uint8]bool{1: false, 2: true, 0: true} {
 			var out Replies
@@ -33,34 +33,34 @@ func TestAnEntryFindsNoCommandOfAHigherLevel(t *testing.T) {
 	}
 }
 
-// Older programs reject a newer option, so it must also be rejected in the entries that they wrote.
+// Older releases reject a newer option, so it must also be rejected in the entries that they wrote.
 func TestAnEntryKnowsNoOptionOfAHigherLevel(t *testing.T) {
 	for _, line := range []string{
 		"SET k v IFNE w", "XADD s KEEPREF 1 f v", "XADD s NOMKSTREAM MAXLEN ~ 5 LIMIT 1 ACKED 1 f v", "XTRIM s MAXLEN 1 ACKED", "XADD s IDMP p n * f v",
 		"XREADGROUP GROUP g c CLAIM 0 STREAMS s >", "XREAD STREAMS s +", "BITOP DIFF k a b", "ZRANK z a WITHSCORE",
 		"ZUNIONSTORE z 1 a AGGREGATE COUNT", "GEOSEARCH g BYPOLYGON 3 1 1 2 2 3 1", "HSETEX h NX FIELDS 1 f v",
 	} {
-		cmd := words(line)
+		cmd := parseCommand(line)
 		level := LevelOf([]Command{cmd})
 		if level != 5 {
-			t.Errorf("%s is of level %d", line, level)
+			t.Errorf("%s needs log format version %d", line, level)
 		}
 		for _, at := range []uint8{level - 1, level} {
 			var out Replies
-			New(Options{}).Apply(Stamp{UnixMilli: 1, Level: at}, []Command{words("XGROUP CREATE s g 0 MKSTREAM"), cmd}, &out)
+			New(Options{}).Apply(Stamp{UnixMilli: 1, Level: at}, []Command{parseCommand("XGROUP CREATE s g 0 MKSTREAM"), cmd}, &out)
 			if failed := out.At(1)[0] == '-'; failed != (at < level) {
 				t.Errorf("%s at level %d: %s", line, at, out.At(1))
 			}
 		}
 	}
 	for _, line := range []string{"SET k IFEQ", "XADD s 1 KEEPREF v", "XADD s * f ACKED", "XREADGROUP GROUP claim + STREAMS s >", "XREAD STREAMS + 0"} {
-		if level := LevelOf([]Command{words(line)}); level > 4 {
-			t.Errorf("%s is of level %d", line, level)
+		if level := LevelOf([]Command{parseCommand(line)}); level > 4 {
+			t.Errorf("%s needs log format version %d", line, level)
 		}
 	}
 }
 
-// An entry from an older program may carry a value of a newer type. Newer programs must refuse it
+// An entry from an older release may carry a value of a newer type. Newer releases must refuse it
 // with the same text, or replicas would differ.
 func TestAnEntryCreatesNoTypeOfAHigherLevel(t *testing.T) {
 	list := value.NewList()
@@ -91,9 +91,6 @@ func TestAnEntryCreatesNoTypeOfAHigherLevel(t *testing.T) {
 			t.Errorf("%s at level %d: created %v", test.cmd.Args[0], test.level, created)
 		}
 	}
-	if spec.Level < 3 {
-		return // no command makes lists yet
-	}
 	for _, cmd := range []Command{restore, load} {
 		once := Command{Args: append(args("ONCE", "t", "1000"), cmd.Args...)}
 		if got, inner := LevelOf([]Command{cmd}), LevelOf([]Command{once}); got != 3 || inner != 3 {
@@ -108,23 +105,23 @@ func TestLevelOf(t *testing.T) {
 		cmd  Command
 		want uint8
 	}{
-		{words("SET k v"), 1},
-		{words("get k"), 1},
-		{words("NOSUCHCOMMAND"), 1},
-		{words("CLIENT LIST"), 1},
+		{parseCommand("SET k v"), 1},
+		{parseCommand("get k"), 1},
+		{parseCommand("NOSUCHCOMMAND"), 1},
+		{parseCommand("CLIENT LIST"), 1},
 		{cmd, 2},
-		{words("ONCE t 1000 pingd.removed k"), 2},
-		{words("ONCE t 1000 SET k v"), 1},
-		{words("ONCE t"), 1},
-		{words("SET k IFEQ"), 1},
-		{words("SET k v ifeq w"), 5},
-		{words("ONCE t 1000 SET k v IFDNE w"), 5},
+		{parseCommand("ONCE t 1000 pingd.removed k"), 2},
+		{parseCommand("ONCE t 1000 SET k v"), 1},
+		{parseCommand("ONCE t"), 1},
+		{parseCommand("SET k IFEQ"), 1},
+		{parseCommand("SET k v ifeq w"), 5},
+		{parseCommand("ONCE t 1000 SET k v IFDNE w"), 5},
 		{Command{Literal: []byte("+OK\r\n")}, 1},
 		{Command{}, 1},
-		{Command{Txn: &Txn{Cmds: []Command{words("SET k v"), cmd}}}, 2},
-		{Command{Txn: &Txn{Cmds: []Command{words("SET k v")}}}, 1},
+		{Command{Txn: &Txn{Cmds: []Command{parseCommand("SET k v"), cmd}}}, 2},
+		{Command{Txn: &Txn{Cmds: []Command{parseCommand("SET k v")}}}, 1},
 	} {
-		if got := LevelOf([]Command{words("SET k v"), c.cmd}); got != c.want {
+		if got := LevelOf([]Command{parseCommand("SET k v"), c.cmd}); got != c.want {
 			t.Errorf("%+v: level %d, want %d", c.cmd, got, c.want)
 		}
 	}

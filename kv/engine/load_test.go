@@ -11,8 +11,8 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// load applies a payload and returns the reply.
-func load(e *Engine, at int64, build func(*loadfmt.Payload)) string {
+// applyPayload builds a payload, applies it with PINGD.LOAD, and returns the reply.
+func applyPayload(e *Engine, at int64, build func(*loadfmt.Payload)) string {
 	var p loadfmt.Payload
 	build(&p)
 	var out Replies
@@ -20,9 +20,9 @@ func load(e *Engine, at int64, build func(*loadfmt.Payload)) string {
 	return string(out.At(0))
 }
 
-func text(s string) value.Value { return value.NewString([]byte(s)) }
+func stringValue(s string) value.Value { return value.NewString([]byte(s)) }
 
-func hash(pairs ...string) *value.Hash {
+func hashValue(pairs ...string) *value.Hash {
 	h := value.NewHash()
 	for i := 0; i < len(pairs); i += 2 {
 		h.Set([]byte(pairs[i]), []byte(pairs[i+1]))
@@ -32,18 +32,18 @@ func hash(pairs ...string) *value.Hash {
 
 func TestLoad(t *testing.T) {
 	e := New(Options{})
-	apply(e, 1000, 2, 0, "HSET", "old", "f", "v")
-	apply(e, 1000, 2, 0, "SET", "kept", "1", "PX", "5000")
-	got := load(e, 1000, func(p *loadfmt.Payload) {
-		p.Key(0, []byte("old"), 0, text("new"))
-		p.Key(0, []byte("number"), 9000, text("41"))
-		p.Key(0, []byte("over"), 999, text("x"))
-		p.Key(0, []byte("now"), 1000, text("x"))
-		p.Key(5, []byte("h"), 0, hash("f", "1", "g", "2"))
-		p.More(5, []byte("h"), hash("g", "3", "i", "4"))
-		p.Key(5, []byte("s"), 0, text("begin"))
-		p.More(5, []byte("s"), text("-end"))
-		p.More(5, []byte("gone"), text("-end"))
+	applyAt(e, 1000, "HSET", "old", "f", "v")
+	applyAt(e, 1000, "SET", "kept", "1", "PX", "5000")
+	got := applyPayload(e, 1000, func(p *loadfmt.Payload) {
+		p.Key(0, []byte("old"), 0, stringValue("new"))
+		p.Key(0, []byte("number"), 9000, stringValue("41"))
+		p.Key(0, []byte("over"), 999, stringValue("x"))
+		p.Key(0, []byte("now"), 1000, stringValue("x"))
+		p.Key(5, []byte("h"), 0, hashValue("f", "1", "g", "2"))
+		p.More(5, []byte("h"), hashValue("g", "3", "i", "4"))
+		p.Key(5, []byte("s"), 0, stringValue("begin"))
+		p.More(5, []byte("s"), stringValue("-end"))
+		p.More(5, []byte("gone"), stringValue("-end"))
 	})
 	if got != "*3\r\n:4\r\n:2\r\n:1\r\n" {
 		t.Errorf("reply %q", got)
@@ -68,12 +68,12 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-func TestLoadRefuses(t *testing.T) {
+func TestLoadRefusesInvalidPayloads(t *testing.T) {
 	e := New(Options{})
-	apply(e, 1000, 2, 0, "SET", "s", "1")
-	apply(e, 1000, 2, 0, "HSET", "h", "f", "v")
+	applyAt(e, 1000, "SET", "s", "1")
+	applyAt(e, 1000, "HSET", "h", "f", "v")
 	before := e.Digest()
-	if got := apply(e, 1000, 2, 0, "PINGD.LOAD", "garbage"); !strings.HasPrefix(got, "-ERR PINGD.LOAD: malformed bulk payload") {
+	if got := applyAt(e, 1000, "PINGD.LOAD", "garbage"); !strings.HasPrefix(got, "-ERR PINGD.LOAD: malformed bulk payload") {
 		t.Errorf("garbage: %q", got)
 	}
 	if e.Digest() != before {
@@ -82,8 +82,8 @@ func TestLoadRefuses(t *testing.T) {
 	for _, c := range []struct {
 		key string
 		val value.Value
-	}{{"s", hash("f", "v")}, {"h", text("x")}} {
-		got := load(e, 1000, func(p *loadfmt.Payload) { p.More(0, []byte(c.key), c.val) })
+	}{{"s", hashValue("f", "v")}, {"h", stringValue("x")}} {
+		got := applyPayload(e, 1000, func(p *loadfmt.Payload) { p.More(0, []byte(c.key), c.val) })
 		if !strings.HasPrefix(got, "-WRONGTYPE") {
 			t.Errorf("More of another type: %q", got)
 		}
@@ -96,8 +96,8 @@ func TestLoadRefuses(t *testing.T) {
 // A flush removes all other keys in the same step.
 func TestLoadFlush(t *testing.T) {
 	e := New(Options{})
-	apply(e, 1000, 2, 0, "SET", "lease", "me", "PX", "5000")
-	apply(e, 1000, 2, 0, "SET", "data", "1")
+	applyAt(e, 1000, "SET", "lease", "me", "PX", "5000")
+	applyAt(e, 1000, "SET", "data", "1")
 	apply(e, 1000, 2, 9, "SET", "lease", "of another database")
 	var events []string
 	e.OnEvents(func(list []Event) {
@@ -105,17 +105,17 @@ func TestLoadFlush(t *testing.T) {
 			events = append(events, fmt.Sprintf("%s %s", ev.Name, ev.Key))
 		}
 	})
-	got := load(e, 1000, func(p *loadfmt.Payload) {
+	got := applyPayload(e, 1000, func(p *loadfmt.Payload) {
 		p.Flush([][]byte{[]byte("lease"), []byte("no such key"), []byte("lease")})
-		p.Key(0, []byte("new"), 0, text("1"))
+		p.Key(0, []byte("new"), 0, stringValue("1"))
 	})
 	if got != "*3\r\n:1\r\n:0\r\n:0\r\n" {
 		t.Errorf("reply %q", got)
 	}
-	if got := apply(e, 1000, 2, 0, "PTTL", "lease"); got != ":5000\r\n" {
+	if got := applyAt(e, 1000, "PTTL", "lease"); got != ":5000\r\n" {
 		t.Errorf("the lease that was to be kept: PTTL %q", got)
 	}
-	if got := apply(e, 1000, 2, 0, "EXISTS", "data"); got != ":0\r\n" {
+	if got := applyAt(e, 1000, "EXISTS", "data"); got != ":0\r\n" {
 		t.Errorf("EXISTS data = %q", got)
 	}
 	if got := apply(e, 1000, 2, 9, "DBSIZE"); got != ":0\r\n" {
@@ -138,9 +138,9 @@ func TestEventsOfLoad(t *testing.T) {
 			events = append(events, fmt.Sprintf("%s %s", ev.Name, ev.Key))
 		}
 	})
-	load(e, 1000, func(p *loadfmt.Payload) { p.Key(0, []byte("s"), 0, text("half")) })
-	load(e, 1000, func(p *loadfmt.Payload) { p.More(0, []byte("s"), text("whole")) })
-	load(e, 1000, func(p *loadfmt.Payload) { p.More(0, []byte("none"), text("orphan")) })
+	applyPayload(e, 1000, func(p *loadfmt.Payload) { p.Key(0, []byte("s"), 0, stringValue("half")) })
+	applyPayload(e, 1000, func(p *loadfmt.Payload) { p.More(0, []byte("s"), stringValue("whole")) })
+	applyPayload(e, 1000, func(p *loadfmt.Payload) { p.More(0, []byte("none"), stringValue("orphan")) })
 	if want := "[restore s restore s]"; fmt.Sprint(events) != want {
 		t.Errorf("events %v, want %s", events, want)
 	}
@@ -149,41 +149,41 @@ func TestEventsOfLoad(t *testing.T) {
 // A snapshot holds the state from before a load that runs while it is written.
 func TestLoadDuringSnapshot(t *testing.T) {
 	e := New(Options{})
-	apply(e, 1000, 2, 0, "HSET", "h", "f", "old")
-	apply(e, 1000, 2, 0, "SET", "s", "old")
+	applyAt(e, 1000, "HSET", "h", "f", "old")
+	applyAt(e, 1000, "SET", "s", "old")
 	before := e.Digest()
 	snap := e.Snapshot()
 	defer snap.Close()
-	load(e, 1000, func(p *loadfmt.Payload) {
-		p.More(0, []byte("h"), hash("f", "new", "g", "new"))
-		p.More(0, []byte("s"), text("new"))
+	applyPayload(e, 1000, func(p *loadfmt.Payload) {
+		p.More(0, []byte("h"), hashValue("f", "new", "g", "new"))
+		p.More(0, []byte("s"), stringValue("new"))
 		p.Flush(nil)
-		p.Key(0, []byte("s"), 0, text("newest"))
+		p.Key(0, []byte("s"), 0, stringValue("newest"))
 	})
 	var buf bytes.Buffer
 	if _, err := snap.WriteTo(&buf); err != nil {
 		t.Fatal(err)
 	}
-	again := New(Options{})
-	if err := again.Restore(&buf); err != nil {
+	restored := New(Options{})
+	if err := restored.Restore(&buf); err != nil {
 		t.Fatal(err)
 	}
-	if again.Digest() != before {
-		t.Error("the snapshot holds another state than that when it was taken")
+	if restored.Digest() != before {
+		t.Error("the snapshot is not the state at the moment it was taken")
 	}
 }
 
 // Loaded values count as much memory as the same values created by commands.
 func TestLoadCountsBytes(t *testing.T) {
 	loaded, built := New(Options{}), New(Options{})
-	load(loaded, 1, func(p *loadfmt.Payload) {
-		p.Key(0, []byte("s"), 0, text("abc"))
-		p.More(0, []byte("s"), text("def"))
-		p.Key(0, []byte("h"), 0, hash("f", "1"))
-		p.More(0, []byte("h"), hash("f", "22", "g", "3"))
+	applyPayload(loaded, 1, func(p *loadfmt.Payload) {
+		p.Key(0, []byte("s"), 0, stringValue("abc"))
+		p.More(0, []byte("s"), stringValue("def"))
+		p.Key(0, []byte("h"), 0, hashValue("f", "1"))
+		p.More(0, []byte("h"), hashValue("f", "22", "g", "3"))
 	})
 	for _, c := range []string{"SET s abc", "APPEND s def", "HSET h f 1", "HSET h f 22 g 3"} {
-		apply(built, 1, 2, 0, strings.Fields(c)...)
+		applyAt(built, 1, strings.Fields(c)...)
 	}
 	if a, b := loaded.Stats(), built.Stats(); a.Bytes != b.Bytes || a.Keys != b.Keys {
 		t.Errorf("loaded %+v, built %+v", a, b)
@@ -200,7 +200,7 @@ func TestWalk(t *testing.T) {
 		apply(e, 1000, 2, db, "SET", key, fmt.Sprint(i), "PXAT", fmt.Sprint(10_000+i))
 		want[fmt.Sprintf("%d/%s", db, key)] = fmt.Sprintf("%d until %d", i, 10_000+i)
 	}
-	apply(e, 1000, 2, 0, "ONCE", "t", "1000", "PING")
+	applyAt(e, 1000, "ONCE", "t", "1000", "PING")
 	snap := e.Snapshot()
 	defer snap.Close()
 	var buf bytes.Buffer

@@ -35,7 +35,7 @@ func makeRoom(t *testing.T, e *Engine, now int64) int {
 			return int(e.Counters().Evicted - before)
 		}
 		if level := LevelOf(cmds); level != 1 {
-			t.Fatalf("evictions are of level %d", level)
+			t.Fatalf("evictions need log format version %d", level)
 		}
 		var out Replies
 		e.Apply(Stamp{UnixMilli: now, Seed: seed}, cmds, &out)
@@ -57,9 +57,9 @@ func TestPoliciesKeepTheRightKeys(t *testing.T) {
 		t.Run(policy, func(t *testing.T) {
 			e := New(Options{Keep: []string{"/mine/"}})
 			e.SetLimit(Limit{Policy: policy, Samples: 5})
-			own := []string{"/app/servers/a", "/pingd/nodes/a", "/mine/a"}
-			for _, key := range own {
-				apply(e, start, 2, 0, "SET", key, "x", "EX", "7200")
+			protected := []string{"/app/servers/a", "/pingd/nodes/a", "/mine/a"}
+			for _, key := range protected {
+				applyAt(e, start, "SET", key, "x", "EX", "7200")
 			}
 			name := func(i int) string { return fmt.Sprintf("key:%d", i) }
 			for i := range keys {
@@ -101,26 +101,26 @@ func TestPoliciesKeepTheRightKeys(t *testing.T) {
 			if got := e.Stats().Bytes; got > limit.Bytes || got < limit.Bytes*9/10 {
 				t.Errorf("%d bytes of %d are in use, limit %d", got, used, limit.Bytes)
 			}
-			left := [2]int{} // surviving keys that are unused, and that are in use
+			unusedLeft, usedLeft := 0, 0 // surviving keys
 			for i := range keys {
 				exists := apply(e, now, 2, uint8(i%2), "EXISTS", name(i)) == ":1\r\n"
 				if !exists && strings.HasPrefix(policy, "volatile-") && i%2 == 1 {
 					t.Fatalf("%s has no expiry and was evicted", name(i))
 				}
 				if exists && i%10 == 0 {
-					left[1]++
+					usedLeft++
 				} else if exists {
-					left[0]++
+					unusedLeft++
 				}
 			}
-			if left[0]+left[1] != keys-evicted {
-				t.Errorf("%d keys are left after %d evictions", left[0]+left[1], evicted)
+			if left := unusedLeft + usedLeft; left != keys-evicted {
+				t.Errorf("%d keys are left after %d evictions", left, evicted)
 			}
-			if !strings.HasSuffix(policy, "-random") && left[1] < keys/10*97/100 {
-				t.Errorf("%d of %d keys in use are left, and %d others", left[1], keys/10, left[0])
+			if !strings.HasSuffix(policy, "-random") && usedLeft < keys/10*97/100 {
+				t.Errorf("%d of %d keys in use are left, and %d others", usedLeft, keys/10, unusedLeft)
 			}
-			for _, key := range own {
-				if apply(e, now, 2, 0, "EXISTS", key) != ":1\r\n" {
+			for _, key := range protected {
+				if applyAt(e, now, "EXISTS", key) != ":1\r\n" {
 					t.Errorf("%s was evicted", key)
 				}
 			}
@@ -130,14 +130,14 @@ func TestPoliciesKeepTheRightKeys(t *testing.T) {
 
 // Older releases run an eviction as an ordinary transaction. The result must be the same.
 func TestEvictionInOlderVersions(t *testing.T) {
-	mixed, old := New(Options{}), New(Options{})
+	current, old := New(Options{}), New(Options{})
 	var events []string
-	mixed.OnEvents(func(list []Event) {
+	current.OnEvents(func(list []Event) {
 		for _, ev := range list {
 			events = append(events, fmt.Sprintf("%c %s %s", ev.Class, ev.Name, ev.Key))
 		}
 	})
-	for _, e := range []*Engine{mixed, old} {
+	for _, e := range []*Engine{current, old} {
 		apply(e, 1, 2, 3, "SET", "a", "1")
 		apply(e, 1, 2, 3, "SET", "b", "1")
 		apply(e, 1, 2, 3, "SET", "b", "2")
@@ -145,7 +145,7 @@ func TestEvictionInOlderVersions(t *testing.T) {
 	events = nil
 	cmds := []Command{evictionCommand(3, []byte("a"), 1), evictionCommand(3, []byte("b"), 2)} // b has changed since
 	var got, want Replies
-	mixed.Apply(Stamp{UnixMilli: 2}, cmds, &got)
+	current.Apply(Stamp{UnixMilli: 2}, cmds, &got)
 	for i := range cmds {
 		cmds[i].Txn.Cmds[0].Literal = []byte("+Evicted\r\n") // any other text
 	}
@@ -153,7 +153,7 @@ func TestEvictionInOlderVersions(t *testing.T) {
 	if !strings.EqualFold(string(got.Buf), string(want.Buf)) || string(got.Buf) != "*2\r\n+evicted\r\n:1\r\n*-1\r\n" {
 		t.Errorf("replies %q, in older versions %q", got.Buf, want.Buf)
 	}
-	if mixed.Digest() != old.Digest() {
+	if current.Digest() != old.Digest() {
 		t.Error("the data differs")
 	}
 	if fmt.Sprint(events) != "[e evicted a]" {
@@ -164,55 +164,55 @@ func TestEvictionInOlderVersions(t *testing.T) {
 func TestRefusalsOverTheLimit(t *testing.T) {
 	const oom = "-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 	e := New(Options{})
-	apply(e, 1, 2, 0, "SET", "a", strings.Repeat("x", 1000))
-	apply(e, 1, 2, 0, "ONCE", "token", "1000", "SET", "a", "1")
-	apply(e, 1, 2, 0, "ONCEINCR", "n", "1000", "token")
-	sum := strings.TrimSpace(strings.SplitN(apply(e, 1, 2, 0, "SCRIPT", "LOAD", "redis.call('SET', 'a', 1)"), "\n", 2)[1])
+	applyAt(e, 1, "SET", "a", strings.Repeat("x", 1000))
+	applyAt(e, 1, "ONCE", "token", "1000", "SET", "a", "1")
+	applyAt(e, 1, "ONCEINCR", "n", "1000", "token")
+	sum := strings.TrimSpace(strings.SplitN(applyAt(e, 1, "SCRIPT", "LOAD", "redis.call('SET', 'a', 1)"), "\n", 2)[1])
 	txn := func(words ...string) Command {
 		return Command{Proto: 2, Txn: &Txn{Cmds: []Command{{Proto: 2, Args: args("GET", "a")}, {Proto: 2, Args: args(words...)}}}}
 	}
-	one := func(words ...string) Command { return Command{Proto: 2, Args: args(words...)} }
+	command := func(words ...string) Command { return Command{Proto: 2, Args: args(words...)} }
 	for _, test := range []struct {
 		cmd   Command
 		reply string // empty: admitted
 	}{
-		{one("SET", "a", "1"), oom},
-		{one("SET", "a"), ""}, // admitted, and fails with an arity error
-		{one("NONSENSE"), ""},
-		{one("GET", "a"), ""},
-		{one("DEL", "a"), ""},
-		{one("EXPIRE", "a", "1"), ""},
+		{command("SET", "a", "1"), oom},
+		{command("SET", "a"), ""}, // admitted, and fails with an arity error
+		{command("NONSENSE"), ""},
+		{command("GET", "a"), ""},
+		{command("DEL", "a"), ""},
+		{command("EXPIRE", "a", "1"), ""},
 		{txn("INCR", "a"), "-EXECABORT Transaction discarded because of: " + oom[1:]},
 		{txn("DEL", "a"), ""},
-		{one("ONCE", "new", "1000", "SET", "a", "1"), oom},
-		{one("ONCE", "new", "1000", "DEL", "a"), ""},
-		{one("ONCE", "token", "1000", "SET", "a", "1"), ""}, // gets the stored reply
-		{one("ONCEINCR", "n", "1000", "token"), ""},
-		{one("ONCEINCR", "n", "1000", "token", "new"), oom},
-		{one("EVAL", "return redis.call('set', KEYS[1], 1)", "1", "a"), oom},
-		{one("EVALSHA", sum, "0"), oom},
-		{one("EVAL", `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end`, "1", "a", "x"), ""},
-		{one("EVAL", "#!lua flags=allow-oom\nreturn redis.call('set', KEYS[1], 1)", "1", "a"), ""},
+		{command("ONCE", "new", "1000", "SET", "a", "1"), oom},
+		{command("ONCE", "new", "1000", "DEL", "a"), ""},
+		{command("ONCE", "token", "1000", "SET", "a", "1"), ""}, // gets the stored reply
+		{command("ONCEINCR", "n", "1000", "token"), ""},
+		{command("ONCEINCR", "n", "1000", "token", "new"), oom},
+		{command("EVAL", "return redis.call('set', KEYS[1], 1)", "1", "a"), oom},
+		{command("EVALSHA", sum, "0"), oom},
+		{command("EVAL", `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end`, "1", "a", "x"), ""},
+		{command("EVAL", "#!lua flags=allow-oom\nreturn redis.call('set', KEYS[1], 1)", "1", "a"), ""},
 	} {
 		e.SetLimit(Limit{})
 		if e.Admit([]Command{test.cmd}, 3).Changed {
 			t.Errorf("%q is refused without a limit", test.cmd.Args)
 		}
 		e.SetLimit(Limit{Bytes: 100})
-		a := e.Admit([]Command{test.cmd, one("GET", "a")}, 3)
+		a := e.Admit([]Command{test.cmd, command("GET", "a")}, 3)
 		if len(a.Cmds) != 2 || string(a.Cmds[0].Literal) != test.reply || a.Refused != min(1, len(test.reply)) || a.Changed != (test.reply != "") {
 			t.Errorf("%q: %d refused, reply %q, want %q", test.cmd.Args, a.Refused, a.Cmds[0].Literal, test.reply)
 		}
 	}
 	// With a policy, writes are refused only if there is nothing to evict.
 	e.SetLimit(Limit{Bytes: 100, Policy: "volatile-lru", Samples: 5})
-	if e.Admit([]Command{one("SET", "a", "1")}, 3).Changed {
+	if e.Admit([]Command{command("SET", "a", "1")}, 3).Changed {
 		t.Error("a write is refused before evictions were tried")
 	}
 	if got := e.Evictions(1, 0, 1); len(got) != 0 {
 		t.Errorf("%d keys without an expiry are to be evicted", len(got))
 	}
-	if e.Admit([]Command{one("SET", "a", "1")}, 3).Refused != 1 {
+	if e.Admit([]Command{command("SET", "a", "1")}, 3).Refused != 1 {
 		t.Error("a write is admitted though nothing can be evicted")
 	}
 }
@@ -222,7 +222,7 @@ func TestRefusalsOverTheLimit(t *testing.T) {
 func TestScriptsOverTheLimit(t *testing.T) {
 	const oom = "-OOM command not allowed when used memory > 'maxmemory'."
 	e := New(Options{})
-	apply(e, 1, 2, 0, "RPUSH", "jobs", "a", "b", "c", "d")
+	applyAt(e, 1, "RPUSH", "jobs", "a", "b", "c", "d")
 	e.SetLimit(Limit{Bytes: 1})
 	for _, c := range []struct {
 		words []string
@@ -239,15 +239,16 @@ func TestScriptsOverTheLimit(t *testing.T) {
 	} {
 		a := e.Admit([]Command{{Proto: 2, Args: args(c.words...)}, {Proto: 2, Txn: &Txn{Cmds: []Command{{Proto: 2, Args: args(c.words...)}}}}}, 4)
 		if again := e.Admit(a.Cmds, 4); again.Changed || LevelOf(a.Cmds) > 4 {
-			t.Errorf("%q is admitted twice", c.words)
+			t.Errorf("%q is changed by a second admission, or needs a newer log format", c.words)
 		}
 		var out Replies
-		if e.Apply(Stamp{UnixMilli: 1, Level: 4}, a.Cmds[:1], &out); !strings.HasPrefix(string(out.Buf), c.want) {
+		e.Apply(Stamp{UnixMilli: 1, Level: 4}, a.Cmds[:1], &out)
+		if !strings.HasPrefix(string(out.Buf), c.want) {
 			t.Errorf("%q: %q", c.words, out.Buf)
 		}
 	}
-	if got := apply(e, 1, 2, 0, "ONCE", "u", "1000", "PINGD.FULL", "FLUSHALL"); !strings.HasPrefix(got, "-ERR ONCE cannot") {
-		t.Errorf("%q", got)
+	if got := applyAt(e, 1, "ONCE", "u", "1000", "PINGD.FULL", "FLUSHALL"); !strings.HasPrefix(got, "-ERR ONCE cannot") {
+		t.Errorf("ONCE with PINGD.FULL: %q", got)
 	}
 }
 
@@ -256,7 +257,7 @@ func TestScriptsOverTheLimit(t *testing.T) {
 func TestExpiredKeysMakeRoom(t *testing.T) {
 	e := New(Options{})
 	for i := range 2000 {
-		apply(e, 1, 2, 0, "SET", fmt.Sprint(i), "value", "PX", "1000")
+		applyAt(e, 1, "SET", fmt.Sprint(i), "value", "PX", "1000")
 	}
 	for _, policy := range Policies[1:] {
 		e.SetLimit(Limit{Bytes: 1000, Policy: policy, Samples: 5})
@@ -277,7 +278,7 @@ func TestObjectIdleTimeAndFreq(t *testing.T) {
 		e.Read(at, []Command{{Proto: 2, Args: args(words...)}}, &out)
 		return strings.TrimSpace(string(out.Buf))
 	}
-	apply(e, start, 2, 0, "SET", "a", "1")
+	applyAt(e, start, "SET", "a", "1")
 	if got := read(start+10_500, "OBJECT", "IDLETIME", "a"); got != ":10" {
 		t.Errorf("idle for %s", got)
 	}
@@ -289,7 +290,7 @@ func TestObjectIdleTimeAndFreq(t *testing.T) {
 	if got := read(start+23_000, "OBJECT", "IDLETIME", "a"); got != ":2" {
 		t.Errorf("idle for %s after GET", got)
 	}
-	if got := apply(e, start+23_000, 2, 0, "EVAL", "return redis.call('object', 'idletime', 'a')", "0"); got != ":0\r\n" {
+	if got := applyAt(e, start+23_000, "EVAL", "return redis.call('object', 'idletime', 'a')", "0"); got != ":0\r\n" {
 		t.Errorf("a script that all replicas run reads %q", got)
 	}
 	if got := read(start, "OBJECT", "FREQ", "a"); !strings.HasPrefix(got, "-ERR An LFU maxmemory policy is not selected") {
@@ -299,28 +300,28 @@ func TestObjectIdleTimeAndFreq(t *testing.T) {
 	if got := read(start, "OBJECT", "IDLETIME", "a"); !strings.HasPrefix(got, "-ERR An LFU maxmemory policy is selected") {
 		t.Errorf("IDLETIME with LFU: %s", got)
 	}
-	apply(e, start+23_000, 2, 0, "SET", "b", "1")
+	applyAt(e, start+23_000, "SET", "b", "1")
 	if got := read(start+23_000, "OBJECT", "FREQ", "b"); got != ":5" {
 		t.Errorf("frequency of a new key: %s", got)
 	}
 	for range 1000 {
 		read(start+23_000, "GET", "b")
 	}
-	var often int
-	if _, err := fmt.Sscanf(read(start+23_000, "OBJECT", "FREQ", "b"), ":%d", &often); err != nil || often < 10 || often > 40 {
-		t.Errorf("frequency after 1000 uses: %d, %v", often, err)
+	var frequency int
+	if _, err := fmt.Sscanf(read(start+23_000, "OBJECT", "FREQ", "b"), ":%d", &frequency); err != nil || frequency < 10 || frequency > 40 {
+		t.Errorf("frequency after 1000 uses: %d, %v", frequency, err)
 	}
-	if got := read(start+23_000+3*60_000, "OBJECT", "FREQ", "b"); got != fmt.Sprintf(":%d", often-3) {
-		t.Errorf("frequency three minutes later: %s, before %d", got, often)
+	if got := read(start+23_000+3*60_000, "OBJECT", "FREQ", "b"); got != fmt.Sprintf(":%d", frequency-3) {
+		t.Errorf("frequency three minutes later: %s, before %d", got, frequency)
 	}
 }
 
 // A snapshot does not store when keys were used. Restored keys count as used at the time of the
 // snapshot.
-func TestUsesAfterRestore(t *testing.T) {
+func TestIdleTimeAfterRestore(t *testing.T) {
 	from, e := New(Options{}), New(Options{})
 	for i := range 3 * minPages * pageSlots {
-		apply(from, 1_000_000, 2, 0, "SET", fmt.Sprint(i), "1")
+		applyAt(from, 1_000_000, "SET", fmt.Sprint(i), "1")
 	}
 	restoreFrom(t, e, from)
 	if e.usage.size() < 3*minPages*pageSlots {
@@ -334,7 +335,7 @@ func TestUsesAfterRestore(t *testing.T) {
 }
 
 // While the usage table grows page by page, each key keeps its statistics.
-func TestUsageGrowsInParts(t *testing.T) {
+func TestUsageTableGrowsIncrementally(t *testing.T) {
 	store := keyspace.New(0)
 	var u usageTable
 	u.clear(store)

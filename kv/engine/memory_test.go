@@ -20,16 +20,16 @@ func TestMemoryOfKeys(t *testing.T) {
 		command     func(key string) []string
 	}{
 		{"string", 50_000, 104, func(key string) []string { return []string{"SET", "key:" + key, "value:" + key} }},
-		{"hash", 5_000, 267, func(key string) []string { return elements("HSET", "hash:"+key, 10, "field%d", "value%d") }},
-		{"list", 1000, 1455, func(key string) []string { return elements("RPUSH", "list:"+key, 100, "element%d") }},
-		{"set", 1000, 6480, func(key string) []string { return elements("SADD", "set:"+key, 100, "element%d") }},
-		{"sorted set", 1000, 1619, func(key string) []string { return elements("ZADD", "zset:"+key, 100, "%d", "element%d") }},
+		{"hash", 5_000, 267, func(key string) []string { return commandWithElements("HSET", "hash:"+key, 10, "field%d", "value%d") }},
+		{"list", 1000, 1455, func(key string) []string { return commandWithElements("RPUSH", "list:"+key, 100, "element%d") }},
+		{"set", 1000, 6480, func(key string) []string { return commandWithElements("SADD", "set:"+key, 100, "element%d") }},
+		{"sorted set", 1000, 1619, func(key string) []string { return commandWithElements("ZADD", "zset:"+key, 100, "%d", "element%d") }},
 	} {
 		e := New(Options{})
 		before := liveHeap()
 		keys := test.keys / testkit.Cases(4, 1)
 		for i := range keys {
-			apply(e, 1, 2, 0, test.command(fmt.Sprintf("%07d", i))...)
+			applyAt(e, 1, test.command(fmt.Sprintf("%07d", i))...)
 		}
 		got := int(liveHeap()-before) / keys
 		t.Logf("%s: %d bytes, Redis %d", test.name, got, test.redis)
@@ -40,9 +40,9 @@ func TestMemoryOfKeys(t *testing.T) {
 	}
 }
 
-// elements returns a command with n elements. Each element has one argument per format, which is
-// applied to the element's number.
-func elements(command, key string, n int, formats ...string) []string {
+// commandWithElements returns a command with n elements. Each element has one argument per format,
+// which is applied to the element's number.
+func commandWithElements(command, key string, n int, formats ...string) []string {
 	words := []string{command, key}
 	for i := range n {
 		for _, format := range formats {
@@ -52,6 +52,7 @@ func elements(command, key string, n int, formats ...string) []string {
 	return words
 }
 
+// liveHeap returns the bytes on the heap after garbage collection.
 func liveHeap() uint64 {
 	runtime.GC()
 	runtime.GC()
@@ -79,10 +80,10 @@ func restoreFrom(t *testing.T, e, from *Engine) {
 func TestRandomMembersAfterRestore(t *testing.T) {
 	a, b := New(Options{}), New(Options{})
 	for i := range 3000 {
-		apply(a, 1, 2, 0, "SADD", "s", strconv.Itoa(i), "m"+strconv.Itoa(i))
+		applyAt(a, 1, "SADD", "s", strconv.Itoa(i), "m"+strconv.Itoa(i))
 	}
 	for i := range 2800 {
-		apply(a, 1, 2, 0, "SREM", "s", strconv.Itoa(i), "m"+strconv.Itoa(i))
+		applyAt(a, 1, "SREM", "s", strconv.Itoa(i), "m"+strconv.Itoa(i))
 	}
 	restoreFrom(t, b, a)
 	for i := range 100 {

@@ -12,7 +12,7 @@ import (
 func TestRecentStatsWhileAnEntryRuns(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		e := New(Options{})
-		e.Apply(Stamp{}, []Command{call("SET", "a", "v")}, &Replies{})
+		e.Apply(Stamp{}, []Command{newCommand("SET", "a", "v")}, &Replies{})
 		if keys := e.RecentStats().Keys[0]; keys != 1 {
 			t.Errorf("before the entry: %d keys", keys)
 		}
@@ -23,7 +23,7 @@ func TestRecentStatsWhileAnEntryRuns(t *testing.T) {
 			return e.Stats()
 		}
 		e.ApplyTogether(func(apply func(Stamp, []Command, *Replies)) {
-			apply(Stamp{}, []Command{call("SET", "b", "v")}, &Replies{})
+			apply(Stamp{}, []Command{newCommand("SET", "b", "v")}, &Replies{})
 			start := time.Now()
 			for range 2 { // the second call does not wait again
 				if keys := e.recent.get(readStats).Keys[0]; keys != 1 || e.WaitsForRead() || time.Since(start) != statsWait {

@@ -10,18 +10,18 @@ import (
 	"pingd/integration/testkit"
 )
 
-// newStringTemplates are string commands that Redis 8 introduced. The words in braces are
+// redis8StringTemplates are string commands that Redis 8 introduced. The words in braces are
 // placeholders for arguments.
-var newStringTemplates = strings.Split(strings.TrimSpace(`
+var redis8StringTemplates = strings.Split(strings.TrimSpace(`
 SET {key} {val}|SET {key} {val}|SET {key} {val} {if} {val}|SET {key} {val} {if} {val}|SET {key} {val} {if} {digest}|SET {key} {val} {equal} {val} GET|SET {key} {val} GET {equal} {val}|SET {key} {val} {if} {val} {expiry} {at}|SET {key} {val} {option} {equal} {val}|SET {key} {val} {equal} {val} {option}|SET {key} {val} {if} {val} {if} {val}|SET {key} {val} {if}|GET {key}|GET {key}|TTL {key}
 DELEX {key}|DELEX {key} {if} {val}|DELEX {key} {if} {val}|DELEX {key} {if} {digest}|DELEX {key} foo 1|DELEX {key} {if}|DELEX {key} {if} {val} x|DIGEST {key}|DIGEST {key}|RPUSH {key} a|TYPE {key}|DEL {key}
 MSETEX 2 {key} {val} {key} {val}|MSETEX 1 {key} {val} {option}|MSETEX 1 {key} {val} {expiry} {at}|MSETEX 2 {key} {val} {key} {val} {option} {expiry} {at}|MSETEX 1 {key} {val} {expiry} {at} {option}|MSETEX {n} {key} {val} {key} {val}|MSETEX 1 {key} {val} {expiry}|MSETEX 1 {key} {val} {if} 1
 INCREX {key}|INCREX {key} {by} {number}|INCREX {key} {by} {number}|INCREX {key} {by} {number} {step}|INCREX {key} {by} {number} {step} {step}|INCREX {key} {by} {number} {step} {step} {step}|INCREX {key} {by} {number} {expiry} {at} {step}|INCREX {key} {expiry} {at} ENX|INCREX {key} {step} {expiry} {at}|SET {key} {number}|SET {key} {number} EX 1000
 `), "\n")
 
-func (g generator) newStringCommand() []string {
+func (g generator) redis8StringCommand() []string {
 	var all []string
-	for _, w := range strings.Fields(g.pick(strings.Split(g.pick(newStringTemplates...), "|")...)) {
+	for _, w := range strings.Fields(g.pick(strings.Split(g.pick(redis8StringTemplates...), "|")...)) {
 		switch w {
 		case "{key}":
 			w = g.pick("a", "b", "c", "d")
@@ -38,7 +38,7 @@ func (g generator) newStringCommand() []string {
 		case "{expiry}":
 			w = g.pick("EX", "PX", "EXAT", "PXAT")
 		case "{at}":
-			w = g.at()
+			w = g.expiryTime()
 		case "{n}":
 			w = g.pick("0", "1", "2", "3", "-1", "x", "2147483648")
 		case "{by}":
@@ -57,15 +57,15 @@ func (g generator) newStringCommand() []string {
 	return all
 }
 
-// newOptionTemplates use the options that bitmaps and sorted sets have gained since Redis 7.0.
-var newOptionTemplates = strings.Split(strings.TrimSpace(`
+// redis8OptionTemplates use the options that bitmaps and sorted sets have gained since Redis 7.0.
+var redis8OptionTemplates = strings.Split(strings.TrimSpace(`
 BITOP {operation} {string} {string}|BITOP {operation} {string} {string} {string}|BITOP {operation} {string} {string} {string} {string}|BITOP {operation} {string} {string} {string} {set}|GET {string}|GET {string}|SET {string} {val}|SET {string} {val}|DEL {string}
 ZADD {set} {n} a {n} b|ZADD {set} 1 c|ZREM {set} a|ZRANK {set} {member} WITHSCORE|ZREVRANK {set} {member} WITHSCORE|ZRANK {set} {member}|ZRANK {set} {member} WITHSCORES|ZRANK {set} {member} WITHSCORE 1
 ZUNION 2 {set} {set} AGGREGATE COUNT WITHSCORES|ZINTER 2 {set} {set} WEIGHTS 2 0.5 AGGREGATE COUNT WITHSCORES|ZUNIONSTORE {set} 2 {set} {set} AGGREGATE COUNT|ZINTERSTORE {set} 2 {set} {set} AGGREGATE COUNT AGGREGATE SUM|ZRANGE {set} 0 -1 WITHSCORES
 `), "\n")
 
-func (g generator) newOptionCommand() []string {
-	words := strings.Fields(g.pick(strings.Split(g.pick(newOptionTemplates...), "|")...))
+func (g generator) redis8OptionCommand() []string {
+	words := strings.Fields(g.pick(strings.Split(g.pick(redis8OptionTemplates...), "|")...))
 	for i, w := range words {
 		switch w {
 		case "{operation}":
@@ -97,15 +97,15 @@ SET s {n}|DELIFEQ s {n}|DELIFEQ {key} {n}|GET s|ZSCAN {key} 0 NOSCORES COUNT 100
 // TestLikeRedis8 is TestLikeRedis for the commands and options that came after Redis 7.0.
 func TestLikeRedis8(t *testing.T) {
 	skipIfShort(t)
-	likeRedisIn(t, startRedis8(t), redis8Level, []commandGroup{
-		{"strings", 2, generator.newStringCommand},
-		{"streams", 2, generator.newStreamCommand},
-		{"options", 5, generator.newOptionCommand},
+	compareGroupsWithRedis(t, startRedis8(t), redis8Level, []commandGroup{
+		{"strings", 2, generator.redis8StringCommand},
+		{"streams", 2, generator.redis8StreamCommand},
+		{"options", 5, generator.redis8OptionCommand},
 	})
 }
 
 // startRedis8 starts a Redis 8.8 or later.
-func startRedis8(t *testing.T) *redis {
+func startRedis8(t *testing.T) *redisConn {
 	t.Helper()
 	return startServer(t, testkit.Need(t, "redis8-server", "Redis 8.8 or later under that name"))
 }
@@ -113,7 +113,7 @@ func startRedis8(t *testing.T) *redis {
 // TestLikeValkey is TestLikeRedis for valkeyTemplates.
 func TestLikeValkey(t *testing.T) {
 	bin := testkit.Need(t, "valkey-server", "Valkey 9")
-	likeRedis(t, startServer(t, bin), Stamp{Seed: 1, Level: redis8Level}, 2, 5, func(g generator) []string { return g.geoWords(valkeyTemplates) })
+	compareWithRedis(t, startServer(t, bin), Stamp{Seed: 1, Level: redis8Level}, 2, 5, func(g generator) []string { return g.geoCommandFrom(valkeyTemplates) })
 }
 
 // A stream with released entries and idempotent IDs can be copied between Redis 8.8 and the engine,
@@ -121,19 +121,19 @@ func TestLikeValkey(t *testing.T) {
 func TestNewerStreamsMoveToRedisAndBack(t *testing.T) {
 	server := startRedis8(t)
 	e := New(Options{})
-	here := func(line string) string { return apply(e, time.Now().UnixMilli(), 2, 0, strings.Fields(line)...) }
-	there := func(line string) string { return server.do(t, strings.Fields(line)...) }
+	inEngine := func(line string) string { return applyAt(e, time.Now().UnixMilli(), strings.Fields(line)...) }
+	inRedis := func(line string) string { return server.do(t, strings.Fields(line)...) }
 	for _, line := range []string{
 		"XADD s 9999999999999-1 f v", "XADD s IDMP p one * f v", "XADD s IDMP p two * f v", "XADD s IDMP q one * f v", "XGROUP CREATE s g 0",
 		"XREADGROUP GROUP g alice COUNT 3 STREAMS s >", "XNACK s g FAIL IDS 2 9999999999999-3 9999999999999-1", "XCFGSET s IDMP-DURATION 100",
 	} {
-		if got := there(line); got[0] == '-' {
+		if got := inRedis(line); got[0] == '-' {
 			t.Fatalf("%s: %s", line, got)
 		}
 	}
-	move := func(from string, restore func(words ...string) string) {
+	move := func(dumpReply string, restore func(words ...string) string) {
 		t.Helper()
-		if got := restore("RESTORE", "s", "0", bulkOf(t, from)); got != "+OK\r\n" {
+		if got := restore("RESTORE", "s", "0", bulkOf(t, dumpReply)); got != "+OK\r\n" {
 			t.Fatalf("RESTORE: %s", got)
 		}
 	}
@@ -146,14 +146,14 @@ func TestNewerStreamsMoveToRedisAndBack(t *testing.T) {
 		}
 		return all
 	}
-	move(there("DUMP s"), func(words ...string) string { return apply(e, time.Now().UnixMilli(), 2, 0, words...) })
-	ours, want := here("DUMP s"), state(there)
-	if got := state(here); got != want {
-		t.Errorf("here\n%q, want\n%q", got, want)
+	move(inRedis("DUMP s"), func(words ...string) string { return applyAt(e, time.Now().UnixMilli(), words...) })
+	ours, want := inEngine("DUMP s"), state(inRedis)
+	if got := state(inEngine); got != want {
+		t.Errorf("moved to the engine\n%q, want\n%q", got, want)
 	}
-	there("DEL s")
+	inRedis("DEL s")
 	move(ours, func(words ...string) string { return server.do(t, words...) })
-	if got := state(there); got != want {
+	if got := state(inRedis); got != want {
 		t.Errorf("moved back\n%q, want\n%q", got, want)
 	}
 }

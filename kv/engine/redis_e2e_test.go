@@ -21,20 +21,20 @@ import (
 	"pingd/kv/resp"
 )
 
-// redis is a connection to a real redis-server that the test started.
-type redis struct {
+// redisConn is a connection to a real redis-server that the test started.
+type redisConn struct {
 	conn net.Conn
 	r    *bufio.Reader
 }
 
 // startRedis starts a redis-server on a free port.
-func startRedis(t *testing.T) *redis {
+func startRedis(t *testing.T) *redisConn {
 	t.Helper()
 	return startServer(t, testkit.Need(t, "redis-server", "redis-server"))
 }
 
 // startServer starts a Redis or Valkey on a free port.
-func startServer(t *testing.T, bin string) *redis {
+func startServer(t *testing.T, bin string) *redisConn {
 	t.Helper()
 	addr := testkit.Addr(t)
 	host, port, _ := net.SplitHostPort(addr)
@@ -49,11 +49,11 @@ func startServer(t *testing.T, bin string) *redis {
 		return err
 	})
 	t.Cleanup(func() { conn.Close() })
-	return &redis{conn, bufio.NewReader(conn)}
+	return &redisConn{conn, bufio.NewReader(conn)}
 }
 
 // do sends a command and returns the raw reply.
-func (c *redis) do(t *testing.T, words ...string) string {
+func (c *redisConn) do(t *testing.T, words ...string) string {
 	t.Helper()
 	buf := resp.AppendArray(nil, len(words))
 	for _, w := range words {
@@ -67,7 +67,7 @@ func (c *redis) do(t *testing.T, words ...string) string {
 	return b.String()
 }
 
-func (c *redis) read(t *testing.T, b *strings.Builder) {
+func (c *redisConn) read(t *testing.T, b *strings.Builder) {
 	t.Helper()
 	line, err := c.r.ReadString('\n')
 	if err != nil {
@@ -98,8 +98,8 @@ func (c *redis) read(t *testing.T, b *strings.Builder) {
 	}
 }
 
-// unordered lists the commands whose replies have no defined order.
-var unordered = []string{"KEYS", "SCAN", "HKEYS", "HVALS", "HGETALL", "HSCAN", "HRANDFIELD", "SMEMBERS", "SINTER", "SUNION", "SDIFF", "SSCAN", "SPOP", "SRANDMEMBER", "ZRANDMEMBER", "ZSCAN"}
+// unorderedCommands lists the commands whose replies have no defined order.
+var unorderedCommands = []string{"KEYS", "SCAN", "HKEYS", "HVALS", "HGETALL", "HSCAN", "HRANDFIELD", "SMEMBERS", "SINTER", "SUNION", "SDIFF", "SSCAN", "SPOP", "SRANDMEMBER", "ZRANDMEMBER", "ZSCAN"}
 
 // normalizeReply makes replies comparable. It sorts unordered replies, and removes the times from
 // stream replies.
@@ -115,7 +115,7 @@ func normalizeReply(words []string, reply string) string {
 		return strings.Join(lines, "\r\n")
 	case name[0] == 'X':
 		return withoutTimes(reply)
-	case slices.Contains(unordered, name), name == "SORT" && slices.Contains(words, "nosort"):
+	case slices.Contains(unorderedCommands, name), name == "SORT" && slices.Contains(words, "nosort"):
 		lines := strings.Split(reply, "\r\n")
 		slices.Sort(lines)
 		return strings.Join(lines, "\r\n")
@@ -149,40 +149,42 @@ func TestLikeRedis(t *testing.T) {
 	skipIfShort(t)
 	server := startRedis(t)
 	server.do(t, "CONFIG", "SET", "hash-max-listpack-entries", strconv.Itoa(value.HashSmallFields))
-	likeRedisIn(t, server, redis8Level-1, []commandGroup{ // a log format version without the newer options
+	compareGroupsWithRedis(t, server, redis8Level-1, []commandGroup{ // a log format version without the newer options
 		{"strings, hashes, keys", 1, func(g generator) []string { return g.command(templates) }},
 		{"lists, sets, sorted sets", 1, func(g generator) []string { return g.command(containerTemplates) }},
 		{"streams", 2, generator.streamCommand},
-		{"places", 2, generator.geoCommand},
+		{"geo", 2, generator.geoCommand},
 		{"HyperLogLog", 10, generator.hyperloglogCommand},
 	})
 }
 
 // commandGroup is a group of random commands.
 type commandGroup struct {
-	name string
-	part int // the usual number of commands is divided by this
-	next func(generator) []string
+	name    string
+	divisor int // the usual number of commands is divided by this
+	next    func(generator) []string
 }
 
-// likeRedisIn compares groups in both protocols.
-func likeRedisIn(t *testing.T, server *redis, level uint8, groups []commandGroup) {
+// compareGroupsWithRedis calls compareWithRedis for each group, in RESP2 and RESP3.
+func compareGroupsWithRedis(t *testing.T, server *redisConn, level uint8, groups []commandGroup) {
 	for _, group := range groups {
 		for _, proto := range []uint8{2, 3} {
 			t.Run(fmt.Sprintf("%s, RESP%d", group.name, proto), func(t *testing.T) {
-				likeRedis(t, server, Stamp{Seed: 1, Level: level}, proto, group.part, group.next)
+				compareWithRedis(t, server, Stamp{Seed: 1, Level: level}, proto, group.divisor, group.next)
 			})
 		}
 	}
 }
 
-func likeRedis(t *testing.T, server *redis, stamp Stamp, proto uint8, part int, next func(generator) []string) {
+// compareWithRedis sends the same random commands to a new engine and to the server, and compares
+// the replies.
+func compareWithRedis(t *testing.T, server *redisConn, stamp Stamp, proto uint8, divisor int, next func(generator) []string) {
 	g := generator{rand.New(rand.NewSource(int64(proto)))}
 	e := New(Options{})
 	server.do(t, "HELLO", strconv.Itoa(int(proto)))
 	server.do(t, "FLUSHALL")
 	failures := 0
-	for step := range *commandsCount / part {
+	for step := range *commandsCount / divisor {
 		words := next(g)
 		var out Replies
 		stamp.UnixMilli = time.Now().UnixMilli()
@@ -191,7 +193,8 @@ func likeRedis(t *testing.T, server *redis, stamp Stamp, proto uint8, part int, 
 		want := server.do(t, words...)
 		if !sameReply(words, got, want) {
 			t.Errorf("step %d: %q\n got %q\nwant %q", step, words, got, want)
-			if failures++; failures > 10 {
+			failures++
+			if failures > 10 {
 				return
 			}
 		}

@@ -61,7 +61,7 @@ func TestAReleasedLogLeadsToTheSameState(t *testing.T) {
 			}
 		}
 		if got := e.Digest(); got != want {
-			t.Errorf("log %d leads to %#x, released was %#x", seed, got, want)
+			t.Errorf("log %d leads to %#x, in 0.1 it led to %#x", seed, got, want)
 		}
 		if s := e.Stats(); s.Keys[0]+s.Keys[1] < 10 || s.Tokens == 0 {
 			t.Errorf("log %d leaves only %+v", seed, s)

@@ -11,28 +11,29 @@ import (
 )
 
 const (
-	tooLarge = "-ERR reply exceeds the limit of 512 MB: request less at once\r\n"
-	dropped  = "-ERR command applied, but its reply exceeds the 512 MB limit of a batch\r\n"
-	gone     = "-ERR ONCE ran this command before, and its reply was too long to keep: it is not run again\r\n"
+	replyReadTooLarge  = "-ERR reply exceeds the limit of 512 MB: request less at once\r\n"
+	replyWriteTooLarge = "-ERR command applied, but its reply exceeds the 512 MB limit of a batch\r\n"
+	replyOnceNotKept   = "-ERR ONCE ran this command before, and its reply was too long to keep: it is not run again\r\n"
 )
 
-// withLarge returns an engine with a string, a hash and many keys of large values.
-func withLarge(t *testing.T) *Engine {
+// newEngineWithLargeValues returns an engine with a large string, a hash with large values, and
+// many keys with long names.
+func newEngineWithLargeValues(t *testing.T) *Engine {
 	t.Helper()
 	e, large := New(Options{}), strings.Repeat("x", 50_000)
 	for _, words := range [][]string{{"SET", "a", large}, {"HSET", "h", "f", large, "g", large}} {
-		if got := apply(e, 1000, 2, 0, words...); got[0] == '-' {
+		if got := applyAt(e, 1000, words...); got[0] == '-' {
 			t.Fatal(got)
 		}
 	}
 	for i := range 2000 {
-		apply(e, 1000, 2, 0, "SET", fmt.Sprintf("key %050d", i), "1")
+		applyAt(e, 1000, "SET", fmt.Sprintf("key %050d", i), "1")
 	}
 	return e
 }
 
-// A small request that asks for the same large values many times must not exhaust the memory, least
-// of all on every node at once.
+// A small request that asks for the same large values many times must not exhaust the memory. For a
+// write, that would happen on every node at once.
 func TestRepliesAreLimited(t *testing.T) {
 	many := func(name string, key ...string) [][]byte {
 		return args(append(append([]string{name}, key...), strings.Fields(strings.Repeat(" a f", testkit.Cases(20, 500)))...)...)
@@ -46,29 +47,29 @@ func TestRepliesAreLimited(t *testing.T) {
 		{Txn: &Txn{Cmds: []Command{{Args: many("MGET")}, {Args: args("STRLEN", "a")}}}},
 	}
 	for i := range large {
-		e := withLarge(t)
+		e := newEngineWithLargeValues(t)
 		out := Replies{Limit: 80_000}
 		cmds := []Command{{Args: args("STRLEN", "a")}, large[i], {Args: args("STRLEN", "a")}}
 		e.Read(1000, cmds, &out)
-		if got, want := string(out.Buf), ":50000\r\n"+tooLarge+":50000\r\n"; got != want || !out.Cut || out.Len() != 3 {
+		if got, want := string(out.Buf), ":50000\r\n"+replyReadTooLarge+":50000\r\n"; got != want || !out.Cut || out.Len() != 3 {
 			t.Errorf("read %d: %d replies, %.200q, cut %v", i, out.Len(), got, out.Cut)
 		}
 		out.Reset()
 		e.Apply(Stamp{UnixMilli: 1000}, cmds, &out)
-		if got, want := string(out.Buf), ":50000\r\n"+dropped+":50000\r\n"; got != want || !out.Cut {
+		if got, want := string(out.Buf), ":50000\r\n"+replyWriteTooLarge+":50000\r\n"; got != want || !out.Cut {
 			t.Errorf("apply %d: %.200q, cut %v", i, got, out.Cut)
 		}
 		out = Replies{}
 		e.Read(1000, cmds, &out)
 		if out.Cut || out.At(1)[0] == '-' || len(out.At(1)) < 80_000 {
-			t.Errorf("without a limit of its own %d: %.200q", i, out.At(1))
+			t.Errorf("read %d with the default limit: %.200q", i, out.At(1))
 		}
 	}
 }
 
 // A reply that is too large does not affect small replies to other commands of the batch.
 func TestOnlyLargeRepliesAreDropped(t *testing.T) {
-	e := withLarge(t)
+	e := newEngineWithLargeValues(t)
 	out := Replies{Limit: 80_000}
 	e.Apply(Stamp{UnixMilli: 1000}, []Command{
 		{Args: args("GETEX", "a", "EX", "10")},
@@ -76,7 +77,7 @@ func TestOnlyLargeRepliesAreDropped(t *testing.T) {
 		{Args: args("GETSET", "a", "1")},
 		{Args: args("INCR", "a")},
 	}, &out)
-	want := []string{"$50000", dropped, "$50000", ":2\r\n"}
+	want := []string{"$50000", replyWriteTooLarge, "$50000", ":2\r\n"}
 	for i, w := range want {
 		if got := string(out.At(i)); !strings.HasPrefix(got, w) {
 			t.Errorf("reply %d: %.100q, want %q", i, got, w)
@@ -94,9 +95,9 @@ func TestWorkIsLimited(t *testing.T) {
 		members = append(members, fmt.Sprint("m", i))
 		scored = append(scored, "1", fmt.Sprint("m", i))
 	}
-	apply(e, 1000, 2, 0, members...)
-	apply(e, 1000, 2, 0, scored...)
-	apply(e, 1000, 2, 0, "SETRANGE", "text", "50000000", "x")
+	applyAt(e, 1000, members...)
+	applyAt(e, 1000, scored...)
+	applyAt(e, 1000, "SETRANGE", "text", "50000000", "x")
 	many := func(words, key string) []string { return strings.Fields(words + strings.Repeat(" "+key, 1000)) }
 	for _, words := range [][]string{
 		many("SUNIONSTORE d", "s"),
@@ -110,7 +111,7 @@ func TestWorkIsLimited(t *testing.T) {
 		{"SRANDMEMBER", "s", "-2147483648"},
 		{"ZRANDMEMBER", "z", "-2147483648", "WITHSCORES"},
 	} {
-		if got := apply(e, 1000, 2, 0, words...); got[0] != '-' {
+		if got := applyAt(e, 1000, words...); got[0] != '-' {
 			t.Errorf("%.50q: %.100q", words, got)
 		}
 	}
@@ -120,7 +121,7 @@ func TestWorkIsLimited(t *testing.T) {
 	for command, tooMuch := range map[string]bool{
 		"'DBSIZE'": false, "'SUNIONSTORE', 'd', 's', 's'": true, "'BITCOUNT', 'text'": true, "'SORT', 's', 'BY', 'nosort', 'STORE', 'd'": true,
 	} {
-		got := apply(e, 1000, 2, 0, "EVAL", prologue+"for i = 1, 200 do redis.call("+command+") end", "0")
+		got := applyAt(e, 1000, "EVAL", prologue+"for i = 1, 200 do redis.call("+command+") end", "0")
 		if strings.Contains(got, "limit of steps") != tooMuch {
 			t.Errorf("%s in a loop: %.200q", command, got)
 		}
@@ -130,7 +131,7 @@ func TestWorkIsLimited(t *testing.T) {
 // A script gets the complete replies of its commands, however large the earlier replies of the
 // batch are.
 func TestScriptsGetCompleteReplies(t *testing.T) {
-	e := withLarge(t)
+	e := newEngineWithLargeValues(t)
 	out := Replies{Limit: 80_000}
 	e.Apply(Stamp{UnixMilli: 1000}, []Command{
 		{Args: args("GETEX", "a")},
@@ -143,10 +144,10 @@ func TestScriptsGetCompleteReplies(t *testing.T) {
 
 // A command runs once per token even if its reply is too large to keep.
 func TestOnceWithALargeReply(t *testing.T) {
-	e := withLarge(t)
-	apply(e, 1000, 2, 0, "SET", "huge", strings.Repeat("x", dedup.MaxReply))
-	apply(e, 1000, 2, 0, "ONCEINCR", "n", "60000", "visit")
-	first := apply(e, 1000, 2, 0, "ONCE", "whole", "5000", "GETSET", "huge", "other")
+	e := newEngineWithLargeValues(t)
+	applyAt(e, 1000, "SET", "huge", strings.Repeat("x", dedup.MaxReply))
+	applyAt(e, 1000, "ONCEINCR", "n", "60000", "visit")
+	first := applyAt(e, 1000, "ONCE", "whole", "5000", "GETSET", "huge", "other")
 	if len(first) < dedup.MaxReply {
 		t.Errorf("the first time: %.100q", first)
 	}
@@ -154,7 +155,7 @@ func TestOnceWithALargeReply(t *testing.T) {
 	out := Replies{Limit: 80_000}
 	cut := Command{Args: args("ONCE", "cut", "5000", "HMGET", "h", "f", "g")}
 	e.Apply(Stamp{UnixMilli: 1000}, []Command{cut}, &out)
-	if string(out.Buf) != dropped {
+	if string(out.Buf) != replyWriteTooLarge {
 		t.Errorf("cut: %.100q", out.Buf)
 	}
 	var snapshot bytes.Buffer
@@ -163,18 +164,18 @@ func TestOnceWithALargeReply(t *testing.T) {
 	if _, err := frozen.WriteTo(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	again := New(Options{})
-	if err := again.Restore(&snapshot); err != nil {
+	restored := New(Options{})
+	if err := restored.Restore(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	for name, e := range map[string]*Engine{"as it is": e, "restored": again} {
+	for name, e := range map[string]*Engine{"original": e, "restored": restored} {
 		for _, step := range []struct{ command, reply string }{
-			{"ONCE whole 5000 GETSET huge third", gone},
+			{"ONCE whole 5000 GETSET huge third", replyOnceNotKept},
 			{"GET huge", "$5\r\nother\r\n"},
-			{"ONCE cut 5000 HMGET h f g", gone},
+			{"ONCE cut 5000 HMGET h f g", replyOnceNotKept},
 			{"ONCEINCR n 60000 visit", "*1\r\n:1\r\n"},
 		} {
-			if got := apply(e, 1000, 2, 0, strings.Fields(step.command)...); got != step.reply {
+			if got := applyAt(e, 1000, strings.Fields(step.command)...); got != step.reply {
 				t.Errorf("%s: %s: got %.100q, want %q", name, step.command, got, step.reply)
 			}
 		}
@@ -186,19 +187,19 @@ func TestOnceWithALargeReply(t *testing.T) {
 func TestEndlessReplies(t *testing.T) {
 	for _, endless := range []string{"HRANDFIELD h -9223372036854775807", "HRANDFIELD h -4000000000000000000 WITHVALUES"} {
 		for proto := uint8(2); proto <= 3; proto++ {
-			e := withLarge(t)
+			e := newEngineWithLargeValues(t)
 			txn := Command{Proto: proto, Txn: &Txn{Cmds: []Command{
 				{Proto: proto, Args: args("MGET", "a", "a", "a")}, {Proto: proto, Args: args(strings.Fields(endless)...)},
 			}}}
 			once := Command{Proto: proto, Args: args(append([]string{"ONCE", "token", "5000"}, strings.Fields(endless)...)...)}
 			out := Replies{Limit: 80_000}
 			e.Read(1000, []Command{txn}, &out)
-			if string(out.Buf) != tooLarge {
+			if string(out.Buf) != replyReadTooLarge {
 				t.Errorf("read %s: %.100q", endless, out.Buf)
 			}
 			out = Replies{Limit: 80_000}
 			e.Apply(Stamp{UnixMilli: 1000}, []Command{txn, once, {Args: args("STRLEN", "a")}}, &out)
-			if got, want := string(out.Buf), dropped+dropped+":50000\r\n"; got != want {
+			if got, want := string(out.Buf), replyWriteTooLarge+replyWriteTooLarge+":50000\r\n"; got != want {
 				t.Errorf("apply %s: %.200q", endless, got)
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"pingd/kv/spec"
 )
 
-func TestAssignedPairsOfOwnKeys(t *testing.T) {
+func TestAssignedPairsOfSystemKeys(t *testing.T) {
 	const backend, lease = "/app/servers/a", "/pingd/vip/10.0.0.1"
 	for _, tt := range []struct {
 		db    uint8

@@ -20,10 +20,10 @@ const noSpace = "MISCONF no space"
 
 // forEachShortage runs a test with a full memory and with each disk policy that refuses writes.
 func forEachShortage(t *testing.T, test func(t *testing.T, l *leader)) {
-	for name, policy := range map[string]DiskPolicy{"memory": AllWrites, "low disk": NoGrowth, "full disk": OnlyDeletes, "last room": OnlyFlushes} {
+	for name, policy := range map[string]DiskPolicy{"memory": AllWrites, "low disk": NoGrowth, "full disk": OnlyDeletes, "only flushes": OnlyFlushes} {
 		t.Run(name, func(t *testing.T) {
 			l := &leader{Engine: New(Options{Keep: []string{"/kept/"}}), t: t, now: 1000}
-			l.accept("SET", "user", strings.Repeat("x", 1000))
+			l.mustAccept("SET", "user", strings.Repeat("x", 1000))
 			l.disk = Disk{Policy: policy, Error: noSpace}
 			if policy == AllWrites {
 				l.SetLimit(Limit{Bytes: 100})
@@ -33,31 +33,31 @@ func forEachShortage(t *testing.T, test func(t *testing.T, l *leader)) {
 	}
 }
 
-func plainCommand(words ...string) Command { return Command{Proto: 2, Args: args(words...)} }
-
 func (l *leader) run(cmds ...Command) *Replies {
 	var out Replies
 	l.Apply(Stamp{UnixMilli: l.now}, l.AdmitWithDisk(cmds, spec.Level, l.disk).Cmds, &out)
 	return &out
 }
 
+// accepts runs a command and reports whether it was admitted. An error other than a lack of memory
+// or disk space fails the test.
 func (l *leader) accepts(words ...string) bool {
 	l.t.Helper()
-	reply := string(l.run(plainCommand(words...)).Buf)
+	reply := string(l.run(newCommand(words...)).Buf)
 	if reply[0] == '-' && !strings.HasPrefix(reply, "-OOM") && !strings.HasPrefix(reply, "-"+noSpace) {
 		l.t.Fatalf("%.80q: %q", words, reply)
 	}
 	return reply[0] != '-'
 }
 
-func (l *leader) accept(words ...string) {
+func (l *leader) mustAccept(words ...string) {
 	l.t.Helper()
 	if !l.accepts(words...) {
 		l.t.Fatalf("%.80q is refused", words)
 	}
 }
 
-func (l *leader) refuse(words ...string) {
+func (l *leader) mustRefuse(words ...string) {
 	l.t.Helper()
 	if l.accepts(words...) {
 		l.t.Fatalf("%.80q is accepted", words)
@@ -75,29 +75,29 @@ func (l *leader) flood(prefix, value string) (n int) {
 	return n
 }
 
-func TestFullStoreAcceptsOwnWrites(t *testing.T) {
+func TestFullStoreAcceptsWritesOfSystemKeys(t *testing.T) {
 	forEachShortage(t, func(t *testing.T, l *leader) {
-		l.refuse("SET", "/app/cart/a", "127.0.0.1:80")
-		l.accept("SET", RegistriesPrefix+"proxy1", "/app/cart/\nsvc:", "PX", "10000", "GET")
+		l.mustRefuse("SET", "/app/cart/a", "127.0.0.1:80")
+		l.mustAccept("SET", RegistriesPrefix+"proxy1", "/app/cart/\nsvc:", "PX", "10000", "GET")
 		for _, key := range []string{"/app/servers/a", "/kept/a", "/app/cart/a", "svc:a"} {
-			l.accept("SET", "/pingd/options"+key, "127.0.0.1:80 weight=2", "PX", "20000")
-			l.accept("SET", key, "127.0.0.1:80", "PX", "10000", "GET")
-			l.accept("SETEX", key, "10", "127.0.0.1:8080")
-			l.accept("EXPIRE", key, "10")
-			l.accept("DEL", key)
+			l.mustAccept("SET", "/pingd/options"+key, "127.0.0.1:80 weight=2", "PX", "20000")
+			l.mustAccept("SET", key, "127.0.0.1:80", "PX", "10000", "GET")
+			l.mustAccept("SETEX", key, "10", "127.0.0.1:8080")
+			l.mustAccept("EXPIRE", key, "10")
+			l.mustAccept("DEL", key)
 		}
-		l.accept("SET", "/pingd/proxy/acme/certificates/example.org", strings.Repeat("c", 8000))
-		l.accept("ONCE", "vip-1", "5000", "EVAL", SwapScript, "1", "/pingd/vip/10.0.0.1", "", "h1")
-		if got := apply(l.Engine, l.now, 2, 0, "GET", "/pingd/vip/10.0.0.1"); got != "$2\r\nh1\r\n" {
+		l.mustAccept("SET", "/pingd/proxy/acme/certificates/example.org", strings.Repeat("c", 8000))
+		l.mustAccept("ONCE", "vip-1", "5000", "EVAL", SwapScript, "1", "/pingd/vip/10.0.0.1", "", "h1")
+		if got := applyAt(l.Engine, l.now, "GET", "/pingd/vip/10.0.0.1"); got != "$2\r\nh1\r\n" {
 			t.Errorf("the lease is %q", got)
 		}
 
-		renewal := plainCommand("SET", "/app/cart/b", "127.0.0.1:81")
+		renewal := newCommand("SET", "/app/cart/b", "127.0.0.1:81")
 		out := l.run(
-			plainCommand("SET", "other", "x"),
+			newCommand("SET", "other", "x"),
 			renewal,
-			Command{Proto: 2, Txn: &Txn{Cmds: []Command{renewal, plainCommand("EXPIRE", "/app/cart/b", "10")}}},
-			Command{Proto: 2, Txn: &Txn{Cmds: []Command{renewal, plainCommand("SET", "other", "x")}}},
+			Command{Proto: 2, Txn: &Txn{Cmds: []Command{renewal, newCommand("EXPIRE", "/app/cart/b", "10")}}},
+			Command{Proto: 2, Txn: &Txn{Cmds: []Command{renewal, newCommand("SET", "other", "x")}}},
 			Command{Proto: 2, DB: 1, Args: renewal.Args},
 		)
 		for i, want := range []string{"-", "+OK", "*2\r\n+OK\r\n:1", "-", "-"} {
@@ -112,12 +112,12 @@ func TestReserveIsBounded(t *testing.T) {
 	skipIfShort(t)
 	forEachShortage(t, func(t *testing.T, l *leader) {
 		const backend, value = "/app/servers/real", "127.0.0.1:80"
-		l.accept("SET", backend, value)
-		l.refuse("SET", "/app/servers/large", strings.Repeat("x", maxRegistration))
-		l.refuse("APPEND", backend, "x")
-		l.refuse("RENAME", backend, "mine")
-		l.refuse("ONCE", "t", "1000", "MOVE", backend, "1")
-		l.refuse("ONCE", "t", "99999999", "EVAL", SwapScript, "1", "/pingd/vip/x", "", "x")
+		l.mustAccept("SET", backend, value)
+		l.mustRefuse("SET", "/app/servers/large", strings.Repeat("x", maxRegistration))
+		l.mustRefuse("APPEND", backend, "x")
+		l.mustRefuse("RENAME", backend, "mine")
+		l.mustRefuse("ONCE", "t", "1000", "MOVE", backend, "1")
+		l.mustRefuse("ONCE", "t", "99999999", "EVAL", SwapScript, "1", "/pingd/vip/x", "", "x")
 
 		before := l.Stats().Bytes
 		junk := strings.Repeat("j", 1000)
@@ -125,17 +125,17 @@ func TestReserveIsBounded(t *testing.T) {
 		if grown := l.Stats().Bytes - before; grown > RegistryReserve || grown < RegistryReserve/2 {
 			t.Errorf("%d keys have grown the data by %d bytes", accepted, grown)
 		}
-		l.refuse("SET", "/kept/more", junk)
-		l.refuse("SET", backend, junk+junk)
-		l.accept("SET", backend, value)
-		l.accept("SET", "/pingd/vip/x", "9")
+		l.mustRefuse("SET", "/kept/more", junk)
+		l.mustRefuse("SET", backend, junk+junk)
+		l.mustAccept("SET", backend, value)
+		l.mustAccept("SET", "/pingd/vip/x", "9")
 
 		before = l.Stats().Bytes
 		l.flood("/pingd/junk", junk)
 		if grown := l.Stats().Bytes - before; grown > StateReserve {
 			t.Errorf("the data has grown by %d bytes", grown)
 		}
-		l.accept("SET", "/pingd/vip/x", "10")
+		l.mustAccept("SET", "/pingd/vip/x", "10")
 
 		// Expired keys are refunded. One entry removes only some of them.
 		l.now += 6000
@@ -153,7 +153,7 @@ func TestReserveCountsWritesInFlight(t *testing.T) {
 	forEachShortage(t, func(t *testing.T, l *leader) {
 		var cmds []Command
 		for i := range 3000 {
-			cmds = append(cmds, plainCommand("SET", fmt.Sprint("/app/servers/", i), strings.Repeat("j", 1000)))
+			cmds = append(cmds, newCommand("SET", fmt.Sprint("/app/servers/", i), strings.Repeat("j", 1000)))
 		}
 		before := l.Stats().Bytes
 		l.run(cmds...)
@@ -167,13 +167,13 @@ func TestRenewalsCannotFloodAFullDisk(t *testing.T) {
 	l := &leader{Engine: New(Options{}), t: t, now: 1000, disk: Disk{Policy: OnlyDeletes, Error: noSpace}}
 	l.run()
 	for range maxRenewalsPerSecond {
-		l.accept("SET", "/app/servers/eager", "x")
+		l.mustAccept("SET", "/app/servers/eager", "x")
 	}
-	l.refuse("SET", "/app/servers/eager", "x")
-	l.refuse("EXPIRE", "/app/servers/eager", "10")
+	l.mustRefuse("SET", "/app/servers/eager", "x")
+	l.mustRefuse("EXPIRE", "/app/servers/eager", "10")
 	l.now += 1000
-	l.accept("SET", "/app/servers/calm", "x")
-	l.accept("SET", "/app/servers/eager", "x")
+	l.mustAccept("SET", "/app/servers/calm", "x")
+	l.mustAccept("SET", "/app/servers/eager", "x")
 }
 
 func TestDiskPolicies(t *testing.T) {
@@ -192,7 +192,7 @@ func TestDiskPolicies(t *testing.T) {
 		{[]string{"GET", "k"}, OnlyFlushes},
 	} {
 		for policy := AllWrites; policy <= OnlyFlushes; policy++ {
-			a := New(Options{}).AdmitWithDisk([]Command{plainCommand(tt.words...)}, spec.Level, Disk{Policy: policy, Error: noSpace})
+			a := New(Options{}).AdmitWithDisk([]Command{newCommand(tt.words...)}, spec.Level, Disk{Policy: policy, Error: noSpace})
 			if admitted := a.NoSpace == 0; admitted != (policy <= tt.last) {
 				t.Errorf("%q under policy %d: admitted is %v", tt.words, policy, admitted)
 			}
@@ -202,32 +202,33 @@ func TestDiskPolicies(t *testing.T) {
 
 func TestDeclaredRegistrationsAreNotEvicted(t *testing.T) {
 	e := New(Options{})
-	apply(e, 1, 2, 0, "SET", RegistriesPrefix+"proxy1", "/app/cart/")
-	apply(e, 1, 2, 0, "SET", "/app/cart/a", "127.0.0.1:80")
+	applyAt(e, 1, "SET", RegistriesPrefix+"proxy1", "/app/cart/")
+	applyAt(e, 1, "SET", "/app/cart/a", "127.0.0.1:80")
 	e.SetLimit(Limit{Bytes: 1, Policy: "allkeys-random"})
 	if evictions := e.Evictions(1, 0, 1); len(evictions) > 0 {
 		t.Errorf("%s is evicted", evictions[0].Txn.Watch[0].Key)
 	}
 }
 
+// Leases must not expire while the log cannot be written, but other keys must.
 func TestLeasesOutlastAStall(t *testing.T) {
 	const began, hour = 1000, 3_600_000
 	e := New(Options{})
-	apply(e, began, 2, 0, "SET", RegistriesPrefix+"proxy1", "/app/[cart]/", "PX", "10000")
-	lives := map[string]int{ // remaining milliseconds after the stall
+	applyAt(e, began, "SET", RegistriesPrefix+"proxy1", "/app/[cart]/", "PX", "10000")
+	wantTTL := map[string]int{ // remaining milliseconds after the stall
 		"/app/servers/a": 30_000, "/app/[cart]/a": 30_000, "/pingd/options/app/servers/a": 30_000, "/pingd/nodes/h1": 30_000,
 		"/pingd/sessions/s": -2, "lock": -2,
 	}
-	for key := range lives {
-		apply(e, began, 2, 0, "SET", key, "x", "PX", "30000")
+	for key := range wantTTL {
+		applyAt(e, began, "SET", key, "x", "PX", "30000")
 	}
 	read := func(words ...string) string {
 		var out Replies
-		e.ReadStalled(began+hour, []Command{plainCommand(words...)}, &out)
+		e.ReadStalled(began+hour, []Command{newCommand(words...)}, &out)
 		return string(out.Buf)
 	}
-	for key, life := range lives {
-		if exists := read("EXISTS", key) == ":1\r\n"; exists != (life > 0) {
+	for key, ttl := range wantTTL {
+		if exists := read("EXISTS", key) == ":1\r\n"; exists != (ttl > 0) {
 			t.Errorf("during the stall, %s exists: %v", key, exists)
 		}
 	}
@@ -239,8 +240,8 @@ func TestLeasesOutlastAStall(t *testing.T) {
 	}
 
 	e.Apply(Stamp{UnixMilli: began, Level: 1}, e.LeaseExtensions(began+hour), &Replies{})
-	for key, life := range lives {
-		if got, want := apply(e, began+hour, 2, 0, "PTTL", key), fmt.Sprintf(":%d\r\n", life); got != want {
+	for key, ttl := range wantTTL {
+		if got, want := applyAt(e, began+hour, "PTTL", key), fmt.Sprintf(":%d\r\n", ttl); got != want {
 			t.Errorf("after the stall, PTTL %s is %q, want %q", key, got, want)
 		}
 	}

@@ -15,15 +15,16 @@ const readInScripts = `MEMORY USAGE l1|MEMORY USAGE s1|MEMORY USAGE z1|MEMORY US
 HRANDFIELD ha|HRANDFIELD ha -5 WITHVALUES|SRANDMEMBER s1|SRANDMEMBER s1 -4|SRANDMEMBER s1 3|SPOP s1|SPOP s1 2|ZRANDMEMBER z1|ZRANDMEMBER z1 3|DUMP l1|DUMP s1|DUMP z1|DUMP ha
 PINGD.VERSION a|PINGD.REMOVED a|PINGD.SIZES|OBJECT IDLETIME a|OBJECT FREQ a|OBJECT REFCOUNT a|PTTL a|TIME|APPEND k v|INCRBYFLOAT k v`
 
-// large returns a command that adds many elements to a container.
-func (g generator) large() []string {
+// bulkAddCommand returns a command that adds many elements to a container.
+func (g generator) bulkAddCommand() []string {
 	key := g.pick("l1", "s1", "z1", "ha")
 	words := []string{map[byte]string{'l': "RPUSH", 's': "SADD", 'z': "ZADD", 'h': "HSET"}[key[0]], key}
 	for range 1 + g.Intn(200) {
 		if key[0] == 'z' {
 			words = append(words, strconv.Itoa(g.Intn(100)))
 		}
-		if words = append(words, g.pick("", "", "w")+strconv.Itoa(g.Intn(100_000)-50_000)); key[0] == 'h' {
+		words = append(words, g.pick("", "", "w")+strconv.Itoa(g.Intn(100_000)-50_000))
+		if key[0] == 'h' {
 			words = append(words, "v")
 		}
 	}
@@ -41,7 +42,7 @@ func TestScriptsAgreeAfterRestore(t *testing.T) {
 	now := int64(1_000_000)
 	for step := range testkit.Cases(100, 1000) {
 		now += int64(g.Intn(300))
-		cmds := []Command{{Proto: 2, Args: args(g.large()...)}}
+		cmds := []Command{{Proto: 2, Args: args(g.bulkAddCommand()...)}}
 		for range 30 {
 			words := g.command(list)
 			if g.Intn(2) == 0 {
@@ -58,7 +59,7 @@ func TestScriptsAgreeAfterRestore(t *testing.T) {
 		b.Apply(stamp, cmds, &rb)
 		for i := range cmds {
 			if x, y := ra.At(i), rb.At(i); !bytes.Equal(x, y) {
-				t.Fatalf("step %d: %.300q: %.300q here, %.300q there", step, cmds[i].Args[3:], x, y)
+				t.Fatalf("step %d: %.300q: %.300q on the original, %.300q on the restored engine", step, cmds[i].Args[3:], x, y)
 			}
 		}
 		if step%5 == 0 {
@@ -77,10 +78,10 @@ func TestEmptyStringsAfterRestore(t *testing.T) {
 	for _, create := range [][]string{{"SET", "k", ""}, {"APPEND", "k", ""}} {
 		for _, change := range [][]string{{"INCRBYFLOAT", "k", "1"}, {"INCR", "k"}, {"APPEND", "k", ""}, {"SETRANGE", "k", "0", ""}} {
 			a, b := New(Options{}), New(Options{})
-			apply(a, 1, 2, 0, create...)
-			apply(a, 1, 2, 0, "APPEND", "k", "")
+			applyAt(a, 1, create...)
+			applyAt(a, 1, "APPEND", "k", "")
 			restoreFrom(t, b, a)
-			if x, y := apply(a, 1, 2, 0, change...), apply(b, 1, 2, 0, change...); x != y || a.Digest() != b.Digest() {
+			if x, y := applyAt(a, 1, change...), applyAt(b, 1, change...); x != y || a.Digest() != b.Digest() {
 				t.Errorf("%q after %q: %q, from a snapshot %q", change, create, x, y)
 			}
 		}

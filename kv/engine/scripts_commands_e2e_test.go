@@ -71,7 +71,7 @@ func TestScriptCommandsLikeRedis(t *testing.T) {
 		{"EVAL", "return 9007199254740993", "0"},
 		{"EVAL", "return {1e100, -1e100, 0/0}", "0"},
 	} {
-		got := apply(e, 1_000_000, 2, 0, words...)
+		got := applyAt(e, 1_000_000, words...)
 		if want := server.do(t, words...); got != want {
 			t.Errorf("%q\n got %.300q\nwant %.300q", words, got, want)
 		}

@@ -17,7 +17,8 @@ func TestScriptsFindNoCommandOfAHigherLevel(t *testing.T) {
 	}
 }
 
-// Entries from an earlier release keep their original effect.
+// Entries from an earlier release keep their original effect. Each script has its expected reply in
+// log format versions 3 and 4.
 func TestOldEntriesKeepTheirParser(t *testing.T) {
 	for source, want := range map[string][2]string{
 		"local goto = 1 return goto": {"-ERR Error compiling script", ":1\r\n"},
@@ -36,10 +37,11 @@ func TestOldEntriesKeepTheirParser(t *testing.T) {
 	}
 	var out Replies
 	repeated := Command{Proto: 2, Args: args("SET", "k", "v", "EX", "10", "EX", "20")}
-	if New(Options{}).Apply(Stamp{UnixMilli: 1, Level: 3}, []Command{repeated}, &out); string(out.Buf) != "-ERR syntax error\r\n" || LevelWanted([]Command{repeated}) != repeatedExpiryLevel {
-		t.Errorf("%q", out.Buf)
+	New(Options{}).Apply(Stamp{UnixMilli: 1, Level: 3}, []Command{repeated}, &out)
+	if string(out.Buf) != "-ERR syntax error\r\n" || LevelWanted([]Command{repeated}) != repeatedExpiryLevel {
+		t.Errorf("SET with a repeated expiry in an old entry: %q", out.Buf)
 	}
 	if got := LevelWanted([]Command{{Txn: &Txn{Cmds: []Command{{Args: args("ONCE", "t", "9", "EVALSHA", "x", "0")}}}}}); got != spec.Level {
-		t.Errorf("level %d", got)
+		t.Errorf("a script within ONCE and a transaction wants log format version %d", got)
 	}
 }

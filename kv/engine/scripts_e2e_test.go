@@ -28,7 +28,8 @@ func TestScriptsLikeRedis(t *testing.T) {
 	}
 }
 
-// scripts has a script on each line, followed by its keys and arguments as EVAL takes them.
+// scripts has a script on each line. After " ~~ " follow its numkeys, keys and arguments, if it has
+// any.
 const scripts = `
 return 1
 return 3.99

@@ -14,7 +14,7 @@ import (
 
 var (
 	scriptsCount = flag.Int("scripts.count", testkit.Cases(300, 3000), "how many random scripts TestScriptLibrariesLikeRedis compares")
-	scriptsSeed  = flag.Int64("scripts.seed", 1, "the seed of the first of them; each has its own, one more than the last")
+	scriptsSeed  = flag.Int64("scripts.seed", 1, "seed of the first random script; each further script uses the next number")
 )
 
 // TestScriptLibrariesLikeRedis runs random programs here and in a real Redis: results and errors
@@ -30,12 +30,12 @@ func TestScriptLibrariesLikeRedis(t *testing.T) {
 		call := []string{"EVAL", script, "0"}
 		if seed%4 == 0 {
 			library := "#!lua name=l\nredis.register_function('f', function(KEYS, ARGV) " + script + " end)"
-			apply(e, 1_000_000, 2, 0, "FUNCTION", "LOAD", "REPLACE", library)
+			applyAt(e, 1_000_000, "FUNCTION", "LOAD", "REPLACE", library)
 			server.do(t, "FUNCTION", "LOAD", "REPLACE", library)
 			call = []string{"FCALL", "f", "0"}
 		}
-		got := apply(e, 1_000_000, 2, 0, call...)
-		if want := server.do(t, call...); comparableMeaning(got) != comparableMeaning(want) && !knownDifference(got, want) {
+		got := applyAt(e, 1_000_000, call...)
+		if want := server.do(t, call...); normalizeScriptReply(got) != normalizeScriptReply(want) && !knownDifference(got, want) {
 			t.Errorf("-scripts.seed=%d\n%s\n got %q\nwant %q", seed, script, got, want)
 		}
 	}
@@ -72,15 +72,15 @@ func parseGrammar(text string) map[string]*rule {
 			grammar[kind] = r
 		}
 		r.all = append(r.all, template)
-		if !part.MatchString(template) {
+		if !placeholder.MatchString(template) {
 			r.leaves = append(r.leaves, template)
 		}
 	}
 	return grammar
 }
 
-// part matches a placeholder for a grammar symbol in a template.
-var part = regexp.MustCompile(`@[a-z]+`)
+// placeholder matches a reference to a grammar symbol in a template.
+var placeholder = regexp.MustCompile(`@[a-z]+`)
 
 const maxProgramDepth = 9
 
@@ -90,7 +90,7 @@ func (p grammarWriter) expand(kind string, depth int) string {
 	if depth >= maxProgramDepth && len(r.leaves) > 0 {
 		list = r.leaves
 	}
-	return part.ReplaceAllStringFunc(list[p.Intn(len(list))], func(s string) string {
+	return placeholder.ReplaceAllStringFunc(list[p.Intn(len(list))], func(s string) string {
 		return p.expand(s[1:], depth+1)
 	})
 }

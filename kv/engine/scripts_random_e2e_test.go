@@ -13,10 +13,10 @@ import (
 	"pingd/integration/testkit"
 )
 
-// programs makes random scripts.
-type programs struct{ generator }
+// scriptGenerator makes random scripts.
+type scriptGenerator struct{ generator }
 
-func (p programs) expr(depth int) string {
+func (p scriptGenerator) expr(depth int) string {
 	if depth == 0 {
 		return p.pick("nil", "true", "false", "0", "1", "2", "3", "-1", "0.5", "'a'", "'10'", "' 7 '", "'b c'", "{}", "{1, 2, 3}", "{x = 1, 5}", "a", "a", "b", "b", "c", "t", "t", "t.x", "t[1]", "...")
 	}
@@ -42,7 +42,7 @@ func (p programs) expr(depth int) string {
 	return "(" + e() + " " + p.pick("+", "-", "*", "/", "%", "..", "==", "~=", "<", "<=", ">", ">=", "and", "or", "and", "or") + " " + e() + ")"
 }
 
-func (p programs) block(depth int) string {
+func (p scriptGenerator) block(depth int) string {
 	var b strings.Builder
 	for range 1 + p.Intn(4) {
 		b.WriteString(p.statement(depth) + " ")
@@ -50,7 +50,7 @@ func (p programs) block(depth int) string {
 	return b.String()
 }
 
-func (p programs) statement(depth int) string {
+func (p scriptGenerator) statement(depth int) string {
 	v := p.pick("a", "b", "c")
 	if depth == 0 {
 		switch p.Intn(6) {
@@ -84,9 +84,9 @@ func (p programs) statement(depth int) string {
 	return p.statement(0)
 }
 
-// sameMeaning removes the parts of a reply that may differ: names in errors, and the signs of zero
-// and NaN.
-var sameMeaning = []struct {
+// replyNormalizations remove the parts of a reply that may differ: names in errors, and the signs
+// of zero and NaN.
+var replyNormalizations = []struct {
 	from *regexp.Regexp
 	to   string
 }{
@@ -95,8 +95,8 @@ var sameMeaning = []struct {
 	{regexp.MustCompile(`\$\d+`), "$$"},
 }
 
-func comparableMeaning(reply string) string {
-	for _, s := range sameMeaning {
+func normalizeScriptReply(reply string) string {
+	for _, s := range replyNormalizations {
 		reply = s.from.ReplaceAllString(reply, s.to)
 	}
 	return reply
@@ -106,10 +106,10 @@ func comparableMeaning(reply string) string {
 func TestRandomScriptsLikeRedis(t *testing.T) {
 	skipIfShort(t)
 	server, e := startRedis(t), New(Options{})
-	p := programs{generator{rand.New(rand.NewSource(1))}}
+	p := scriptGenerator{generator{rand.New(rand.NewSource(1))}}
 	failed := 0
 	for i := range testkit.Cases(2000, 10_000) {
-		head := `local function S(v) local k = type(v) if k == 'table' or k == 'function' then return k end return tostring(v) end
+		prologue := `local function S(v) local k = type(v) if k == 'table' or k == 'function' then return k end return tostring(v) end
 local function f(x, y) return y, x end local a, b, c, t, r = 1, 'two', {3}, {4, 5, 6, x = 7}, {}
 `
 		source := ""
@@ -117,25 +117,26 @@ local function f(x, y) return y, x end local a, b, c, t, r = 1, 'two', {3}, {4, 
 			source += "r[#r + 1] = S(select(2, pcall(function(...) " + p.block(p.Intn(3)) + " end, ...)))\n"
 		}
 		source += "r[#r + 1] = S(a) .. ' ' .. S(b) .. ' ' .. S(c) .. ' ' .. #t for k, v in ipairs(t) do r[#r + 1] = S(v) end return r"
-		call := []string{"EVAL", head + source, "0", "arg", "2"}
+		call := []string{"EVAL", prologue + source, "0", "arg", "2"}
 		if i%3 == 0 {
-			library := "#!lua name=l\n" + head + "redis.register_function('f', function(...) " + source + " end)"
-			apply(e, 1000, 2, 0, "FUNCTION", "LOAD", "REPLACE", library)
+			library := "#!lua name=l\n" + prologue + "redis.register_function('f', function(...) " + source + " end)"
+			applyAt(e, 1000, "FUNCTION", "LOAD", "REPLACE", library)
 			server.do(t, "FUNCTION", "LOAD", "REPLACE", library)
 			call[0], call[1] = "FCALL", "f"
 		}
-		got, want := apply(e, 1000, 2, 0, call...), server.do(t, call...)
-		if comparableMeaning(got) != comparableMeaning(want) {
-			t.Errorf("%s of %s\n got %.300q\nwant %.300q", call[0], head+source, got, want)
-			if failed++; failed == 15 {
+		got, want := applyAt(e, 1000, call...), server.do(t, call...)
+		if normalizeScriptReply(got) != normalizeScriptReply(want) {
+			t.Errorf("%s of %s\n got %.300q\nwant %.300q", call[0], prologue+source, got, want)
+			failed++
+			if failed == 15 {
 				return
 			}
 		}
 	}
 }
 
-// text returns a random text that is almost a valid script.
-func (p programs) text() string {
+// almostValidScript returns a random script in which a few tokens are inserted or replaced.
+func (p scriptGenerator) almostValidScript() string {
 	words := strings.Split(p.block(p.Intn(3)), " ")
 	for range p.Intn(5) {
 		word := p.pick("end", "if", "then", "else", "elseif", "do", "while", "for", "in", "function", "local", "return", "break", "repeat", "until",
@@ -152,12 +153,12 @@ func (p programs) text() string {
 }
 
 // Invalid scripts are refused with Redis's error texts.
-func TestScriptTextsLikeRedis(t *testing.T) {
+func TestSyntaxErrorsLikeRedis(t *testing.T) {
 	server, e := startRedis(t), New(Options{})
-	p := programs{generator{rand.New(rand.NewSource(1))}}
+	p := scriptGenerator{generator{rand.New(rand.NewSource(1))}}
 	for range 1500 {
-		source := p.text()
-		if got, want := apply(e, 1000, 2, 0, "SCRIPT", "LOAD", source), server.do(t, "SCRIPT", "LOAD", source); got != want {
+		source := p.almostValidScript()
+		if got, want := applyAt(e, 1000, "SCRIPT", "LOAD", source), server.do(t, "SCRIPT", "LOAD", source); got != want {
 			t.Fatalf("%q\n got %.300q\nwant %.300q", source, got, want)
 		}
 	}

@@ -5,25 +5,25 @@ import (
 	"testing"
 )
 
-// killer is an observer that kills every script that may be killed.
-type killer struct{ works int }
+// killingObserver is a ScriptObserver that kills every script that may be killed.
+type killingObserver struct{ running int }
 
-func (k *killer) Called(ScriptCall) {}
-func (k *killer) Caught(string)     {}
-func (k *killer) Ended()            { k.works-- }
+func (k *killingObserver) Called(ScriptCall) {}
+func (k *killingObserver) Caught(string)     {}
+func (k *killingObserver) Ended()            { k.running-- }
 
-func (k *killer) Working(started *ScriptRun, mayEnd bool) bool {
+func (k *killingObserver) Working(started *ScriptRun, mayEnd bool) bool {
 	if started != nil {
-		k.works++
+		k.running++
 	}
 	return mayEnd
 }
 
 // A script in the log can be killed only if it cannot have read or changed data, because it keeps
 // running on the other nodes.
-func TestScriptsEndEarlyOnlyIfReplicasStayEqual(t *testing.T) {
-	const killed, rest = "-ERR Script killed by user with SCRIPT KILL.", " for i = 1, 200000 do end return 1"
-	k := &killer{}
+func TestScriptIsKilledOnlyIfReplicasStayEqual(t *testing.T) {
+	const killed, longLoop = "-ERR Script killed by user with SCRIPT KILL.", " for i = 1, 200000 do end return 1"
+	k := &killingObserver{}
 	e := New(Options{})
 	e.ObserveScripts(k)
 	for _, c := range []struct{ source, want string }{
@@ -31,18 +31,18 @@ func TestScriptsEndEarlyOnlyIfReplicasStayEqual(t *testing.T) {
 		{"while true do pcall(function() while 1 do redis.call('ping') end end) end", killed},
 		{"while true do redis.pcall('ECHO', 'x') end", killed},
 		{"coroutine.wrap(function() while true do end end)()", killed},
-		{"redis.call('get', 'a')" + rest, ":1\r\n"},
-		{"redis.call('ping' .. '')" + rest, ":1\r\n"},
-		{"local r = redis" + rest, ":1\r\n"},
-		{"local r = redis.call" + rest, ":1\r\n"},
-		{"local r = _G['re' .. 'dis']" + rest, ":1\r\n"},
-		{"loadstring('x = 1')" + rest, ":1\r\n"},
+		{"redis.call('get', 'a')" + longLoop, ":1\r\n"},
+		{"redis.call('ping' .. '')" + longLoop, ":1\r\n"},
+		{"local r = redis" + longLoop, ":1\r\n"},
+		{"local r = redis.call" + longLoop, ":1\r\n"},
+		{"local r = _G['re' .. 'dis']" + longLoop, ":1\r\n"},
+		{"loadstring('x = 1')" + longLoop, ":1\r\n"},
 	} {
-		if got := apply(e, 1000, 2, 0, "EVAL", c.source, "0"); !strings.HasPrefix(got, c.want) {
+		if got := applyAt(e, 1000, "EVAL", c.source, "0"); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s: %q", c.source, got)
 		}
 	}
-	if got := apply(e, 1000, 2, 0, "ONCE", "t", "1000", "EVAL", rest, "0"); got != ":1\r\n" {
+	if got := applyAt(e, 1000, "ONCE", "t", "1000", "EVAL", longLoop, "0"); got != ":1\r\n" {
 		t.Errorf("with a reply that is kept: %q", got)
 	}
 	var out Replies
@@ -50,7 +50,7 @@ func TestScriptsEndEarlyOnlyIfReplicasStayEqual(t *testing.T) {
 	if !strings.HasPrefix(string(out.Buf), killed) {
 		t.Errorf("a read: %q", out.Buf)
 	}
-	if k.works != 0 {
-		t.Errorf("%d scripts have not ended", k.works)
+	if k.running != 0 {
+		t.Errorf("%d scripts have not ended", k.running)
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// batch returns n random commands.
-func batch(g generator, n int) []Command {
+// randomBatch returns n random commands.
+func randomBatch(g generator, n int) []Command {
 	cmds := make([]Command, n)
 	for i := range cmds {
 		words := g.command(slices.Concat(templates, containerTemplates))
@@ -50,14 +50,14 @@ func TestReplicasAgree(t *testing.T) {
 	for step := range 400 {
 		now += int64(g.Intn(300))
 		stamp := Stamp{UnixMilli: now, Seed: g.Uint64()}
-		cmds := batch(g, 1+g.Intn(40))
+		cmds := randomBatch(g, 1+g.Intn(40))
 		var ra, rb Replies
 		a.Apply(stamp, cmds, &ra)
 		b.Apply(stamp, cmds, &rb)
 		if !bytes.Equal(ra.Buf, rb.Buf) {
 			for i := range cmds {
 				if x, y := ra.At(i), rb.At(i); !bytes.Equal(x, y) {
-					t.Errorf("step %d: %q: %.300q here, %.300q there", step, cmds[i].Args, x, y)
+					t.Errorf("step %d: %q: %.300q on the original, %.300q on the restored engine", step, cmds[i].Args, x, y)
 				}
 			}
 			t.FailNow()
@@ -97,7 +97,7 @@ func TestSnapshotWhileApplying(t *testing.T) {
 		step := func() {
 			now += int64(g.Intn(50))
 			var out Replies
-			e.Apply(Stamp{UnixMilli: now, Seed: g.Uint64()}, batch(g, 20), &out)
+			e.Apply(Stamp{UnixMilli: now, Seed: g.Uint64()}, randomBatch(g, 20), &out)
 		}
 		for i := range 5000 {
 			apply(e, now, 2, uint8(i%3), "SET", "x"+strconv.Itoa(i), strconv.Itoa(i))
@@ -147,9 +147,9 @@ func (w *slowWriter) Write(p []byte) (int, error) {
 	return w.Buffer.Write(p)
 }
 
-// TestSnapshotStep changes the state from within the writer of a snapshot, after each block, by
-// flush, swap, rename and expiry.
-func TestSnapshotStep(t *testing.T) {
+// TestSnapshotWithChangesBetweenBlocks changes the state from within the writer of a snapshot,
+// after each block, by flush, swap, rename and expiry.
+func TestSnapshotWithChangesBetweenBlocks(t *testing.T) {
 	skipIfShort(t)
 	for seed := range int64(testkit.Cases(2, 20)) {
 		g := generator{rand.New(rand.NewSource(seed))}
@@ -161,7 +161,7 @@ func TestSnapshotStep(t *testing.T) {
 		snap := e.Snapshot()
 		w := &hookWriter{hook: func() {
 			var out Replies
-			e.Apply(Stamp{UnixMilli: e.Now() + 20, Seed: g.Uint64()}, batch(g, 3), &out)
+			e.Apply(Stamp{UnixMilli: e.Now() + 20, Seed: g.Uint64()}, randomBatch(g, 3), &out)
 			for range 20 {
 				key := "k" + strconv.Itoa(g.Intn(20000))
 				apply(e, e.Now(), 2, uint8(g.Intn(2)), "APPEND", key, "more")
@@ -183,6 +183,7 @@ func TestSnapshotStep(t *testing.T) {
 	}
 }
 
+// hookWriter is a buffer that calls hook before each write.
 type hookWriter struct {
 	bytes.Buffer
 	hook func()
@@ -195,11 +196,11 @@ func (w *hookWriter) Write(p []byte) (int, error) {
 
 func TestSnapshotClosed(t *testing.T) {
 	e := New(Options{})
-	apply(e, 1, 2, 0, "SET", "a", "1")
+	applyAt(e, 1, "SET", "a", "1")
 	first, second := e.Snapshot(), e.Snapshot()
 	var buf bytes.Buffer
 	if _, err := first.WriteTo(&buf); !errors.Is(err, ErrSnapshotClosed) {
-		t.Errorf("an overtaken snapshot: got %v", err)
+		t.Errorf("a snapshot that a later one has closed: got %v", err)
 	}
 	first.Close()
 	if _, err := second.WriteTo(&buf); err != nil {
@@ -209,8 +210,9 @@ func TestSnapshotClosed(t *testing.T) {
 	second.Close()
 }
 
-// oneOfEach returns an engine with a value of each kind, small and large, a token and a script.
-func oneOfEach() *Engine {
+// newEngineWithEachKind returns an engine with a value of each kind, small and large, a token and a
+// script.
+func newEngineWithEachKind() *Engine {
 	e := New(Options{})
 	long := strings.Repeat("x", 70) // makes a container large
 	for _, words := range [][]string{
@@ -234,8 +236,8 @@ func oneOfEach() *Engine {
 }
 
 // Restore refuses a snapshot in which any byte is damaged, and keeps the previous state.
-func TestRestoreRefuses(t *testing.T) {
-	e := oneOfEach()
+func TestRestoreRefusesDamagedSnapshots(t *testing.T) {
+	e := newEngineWithEachKind()
 	var buf bytes.Buffer
 	snap := e.Snapshot()
 	if _, err := snap.WriteTo(&buf); err != nil {
@@ -244,7 +246,7 @@ func TestRestoreRefuses(t *testing.T) {
 	snap.Close()
 	before := e.Digest()
 	for i := range buf.Len() {
-		for _, data := range [][]byte{buf.Bytes()[:i], flip(buf.Bytes(), i)} {
+		for _, data := range [][]byte{buf.Bytes()[:i], flipBit(buf.Bytes(), i)} {
 			err := e.Restore(bytes.NewReader(data))
 			if !errors.Is(err, ErrSnapshotCorrupt) && !errors.Is(err, ErrSnapshotFormat) {
 				t.Fatalf("byte %d: got %v", i, err)
@@ -256,14 +258,15 @@ func TestRestoreRefuses(t *testing.T) {
 	}
 }
 
-func flip(b []byte, i int) []byte {
+// flipBit returns a copy of b with one bit of byte i inverted.
+func flipBit(b []byte, i int) []byte {
 	b = bytes.Clone(b)
 	b[i] ^= 0x10
 	return b
 }
 
 func FuzzRestore(f *testing.F) {
-	e := oneOfEach()
+	e := newEngineWithEachKind()
 	var buf bytes.Buffer
 	snap := e.Snapshot()
 	_, _ = snap.WriteTo(&buf)
@@ -273,7 +276,7 @@ func FuzzRestore(f *testing.F) {
 		restored := New(Options{})
 		if restored.Restore(bytes.NewReader(data)) == nil {
 			restored.Digest()
-			apply(restored, 1<<40, 2, 0, "KEYS", "*")
+			applyAt(restored, 1<<40, "KEYS", "*")
 		}
 	})
 }
@@ -319,7 +322,7 @@ func BenchmarkApplyIncr(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/64, "ns/incr")
 }
 
-func filled(n int) *Engine {
+func newEngineWithKeys(n int) *Engine {
 	e := New(Options{})
 	var out Replies
 	for i := 0; i < n; i += 100 {
@@ -334,7 +337,7 @@ func filled(n int) *Engine {
 }
 
 func BenchmarkReadGet(b *testing.B) {
-	e := filled(100_000)
+	e := newEngineWithKeys(100_000)
 	cmds := []Command{{Proto: 2, Args: args("GET", "key:4711"), Spec: spec.Named("get")}}
 	var out Replies
 	b.ReportAllocs()
@@ -355,7 +358,7 @@ func BenchmarkLookup(b *testing.B) {
 // BenchmarkSnapshot writes a million keys during INCRs. It reports how long Snapshot, WriteTo
 // and Restore take, and the slowest Apply of 64 commands meanwhile.
 func BenchmarkSnapshot(b *testing.B) {
-	e := filled(1_000_000)
+	e := newEngineWithKeys(1_000_000)
 	cmds := make([]Command, 64)
 	var out Replies
 	for b.Loop() {

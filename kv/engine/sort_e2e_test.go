@@ -40,7 +40,7 @@ func TestSortLikeRedis(t *testing.T) {
 		{"SORT", "none", "STORE", "to"},
 		{"EXISTS", "to"},
 	} {
-		got := apply(e, 1000, 2, 0, words...)
+		got := applyAt(e, 1000, words...)
 		if want := server.do(t, words...); got != want {
 			t.Errorf("%q: got %q, want %q", words, got, want)
 		}

@@ -30,7 +30,7 @@ func engineAfter(t *testing.T, commands string) *Engine {
 	t.Helper()
 	e := New(Options{})
 	for line := range strings.SplitSeq(commands, "|") {
-		if reply := apply(e, 1000, 2, 0, strings.Fields(line)...); reply[0] == '-' {
+		if reply := applyAt(e, 1000, strings.Fields(line)...); reply[0] == '-' {
 			t.Fatalf("%s: %s", line, reply)
 		}
 	}
@@ -40,7 +40,7 @@ func engineAfter(t *testing.T, commands string) *Engine {
 // Nodes of different releases compare their hashes. If this value has to change, so does
 // keyspace.HashVersion.
 func TestStateHashOfVersion1(t *testing.T) {
-	e := oneOfEach()
+	e := newEngineWithEachKind()
 	for _, line := range []string{"XADD x 1-1 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >", "HPEXPIRE h 9000 FIELDS 1 f"} {
 		apply(e, 2, 2, 3, strings.Fields(line)...)
 	}
@@ -90,7 +90,7 @@ func TestStateHashSeesTheOwnerOfALibrary(t *testing.T) {
 		return stateHash(t, e)
 	}
 	if hashAfter("LOAD") == hashAfter("DELEGATE") {
-		t.Error("a library of operators and one of applications have the same hash")
+		t.Error("the hash does not depend on the owner of a library")
 	}
 }
 
@@ -122,7 +122,7 @@ func TestStateHashAndSnapshotOverlap(t *testing.T) {
 	now := int64(1_000_000)
 	change := func() {
 		now += int64(g.Intn(50))
-		e.Apply(Stamp{UnixMilli: now, Seed: g.Uint64()}, batch(g, 150), &Replies{})
+		e.Apply(Stamp{UnixMilli: now, Seed: g.Uint64()}, randomBatch(g, 150), &Replies{})
 	}
 	for round := range testkit.Cases(4, 24) { // four rounds cover all orders
 		for i := range 3000 { // enough for several pauses and blocks
@@ -161,7 +161,7 @@ func TestStateHashAndSnapshotOverlap(t *testing.T) {
 					t.Fatalf("round %d: the snapshot cannot be written and restored: %v", round, err)
 				}
 				if copied.Digest() != wantDigest || stateHash(t, copied) != hashOfSnapshot {
-					t.Fatalf("round %d: the snapshot is not the state of its moment", round)
+					t.Fatalf("round %d: the snapshot is not the state at the moment it was taken", round)
 				}
 			},
 		}
@@ -172,6 +172,7 @@ func TestStateHashAndSnapshotOverlap(t *testing.T) {
 	}
 }
 
+// changingWriter is a buffer that calls change before each write.
 type changingWriter struct {
 	bytes.Buffer
 	change func()
@@ -186,12 +187,13 @@ func TestStateHashPausesWithinLargeValues(t *testing.T) {
 	for _, add := range []string{"SETRANGE k %d0 v", "RPUSH k m%d", "SADD k m%d", "HSET k m%d v", "ZADD k 1 m%d", "XADD k 1-%d f v"} {
 		e := New(Options{})
 		for i := range 5000 {
-			apply(e, 1, 2, 0, strings.Fields(strings.Replace(add, "%d", strconv.Itoa(200_000+i), 1))...)
+			applyAt(e, 1, strings.Fields(strings.Replace(add, "%d", strconv.Itoa(200_000+i), 1))...)
 		}
 		pauses, stop := 0, errors.New("stop")
 		frozen := e.Freeze()
 		_, err := frozen.Hash(func() error {
-			if pauses++; pauses == 3 {
+			pauses++
+			if pauses == 3 {
 				return stop
 			}
 			return nil
@@ -220,7 +222,7 @@ func BenchmarkStateHash(b *testing.B) {
 			e := New(Options{})
 			for i := 0; e.Stats().Bytes < 100e6; {
 				for range 1 + min(i/8, 10_000) {
-					apply(e, 1, 2, 0, strings.Fields(strings.ReplaceAll(shape.command, "#", strconv.Itoa(i)))...)
+					applyAt(e, 1, strings.Fields(strings.ReplaceAll(shape.command, "#", strconv.Itoa(i)))...)
 					i++
 				}
 			}

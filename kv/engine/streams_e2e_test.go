@@ -10,7 +10,11 @@ import (
 	"time"
 )
 
-var times, idle = regexp.MustCompile(`:1\d{12}\r`), regexp.MustCompile(`(idle\r\n|\$\d+\r\n(?:alice|bob|carol)\r\n):\d+`)
+// These match the absolute times and the idle times in the replies to stream commands.
+var (
+	unixTimes = regexp.MustCompile(`:1\d{12}\r`)
+	idleTimes = regexp.MustCompile(`(idle\r\n|\$\d+\r\n(?:alice|bob|carol)\r\n):\d+`)
+)
 
 // idleAndCount matches the idle time and delivery count that follow each entry in a reply of
 // XREADGROUP with CLAIM.
@@ -19,7 +23,7 @@ var idleAndCount = regexp.MustCompile(`:\d+\r\n(:\d+\r\n)`)
 // withoutTimes removes the times from the reply to a stream command, because the two servers ran it
 // at different moments.
 func withoutTimes(reply string) string {
-	return idle.ReplaceAllString(times.ReplaceAllString(reply, "time"), "$1")
+	return idleTimes.ReplaceAllString(unixTimes.ReplaceAllString(reply, "time"), "$1")
 }
 
 // A stream with groups can be copied between a real Redis and the engine, in both directions.
@@ -40,7 +44,7 @@ func TestStreamsMoveToRedisAndBack(t *testing.T) {
 		}
 	}
 	nodes := regexp.MustCompile(`nodes\r\n:\d+|keys\r\n:\d+`) // these depend on the memory layout
-	same := func(where, got, want string) {
+	expectSame := func(where, got, want string) {
 		t.Helper()
 		got, want = nodes.ReplaceAllString(got, ""), nodes.ReplaceAllString(want, "")
 		at := 0
@@ -54,14 +58,14 @@ func TestStreamsMoveToRedisAndBack(t *testing.T) {
 	for _, key := range []string{"s", "empty"} {
 		read := []string{"XINFO", "STREAM", key, "FULL", "COUNT", "0"}
 		want := server.do(t, read...)
-		if got := apply(e, now, 2, 0, "RESTORE", key, "0", bulkOf(t, server.do(t, "DUMP", key))); got != "+OK\r\n" {
+		if got := applyAt(e, now, "RESTORE", key, "0", bulkOf(t, server.do(t, "DUMP", key))); got != "+OK\r\n" {
 			t.Fatalf("RESTORE of Redis's dump: %s", got)
 		}
-		same("here", apply(e, now, 2, 0, read...), want)
+		expectSame("in the engine", applyAt(e, now, read...), want)
 		server.do(t, "DEL", key)
-		if got := server.do(t, "RESTORE", key, "0", bulkOf(t, apply(e, now, 2, 0, "DUMP", key))); got != "+OK\r\n" {
+		if got := server.do(t, "RESTORE", key, "0", bulkOf(t, applyAt(e, now, "DUMP", key))); got != "+OK\r\n" {
 			t.Fatalf("RESTORE of our dump: %s", got)
 		}
-		same("there", server.do(t, read...), want)
+		expectSame("in Redis", server.do(t, read...), want)
 	}
 }

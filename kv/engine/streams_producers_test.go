@@ -8,7 +8,7 @@ func TestXAddWithAnIdempotentIDThatHasAlreadyExpired(t *testing.T) {
 	const now = 1_000_000
 	expectLength := func(t *testing.T, e *Engine, want string) {
 		t.Helper()
-		if got := apply(e, now, 2, 0, "XLEN", "s"); got != want {
+		if got := applyAt(e, now, "XLEN", "s"); got != want {
 			t.Errorf("XLEN: %q, want %q", got, want)
 		}
 	}
@@ -19,8 +19,8 @@ func TestXAddWithAnIdempotentIDThatHasAlreadyExpired(t *testing.T) {
 	})
 	t.Run("time beyond int64", func(t *testing.T) {
 		e := New(Options{})
-		apply(e, now, 2, 0, "XADD", "s", "18446744073709551614-0", "f", "v")
-		apply(e, now, 2, 0, "XADD", "s", "IDMP", "p", "n", "*", "f", "v")
+		applyAt(e, now, "XADD", "s", "18446744073709551614-0", "f", "v")
+		applyAt(e, now, "XADD", "s", "IDMP", "p", "n", "*", "f", "v")
 		expectLength(t, e, ":2\r\n")
 	})
 }

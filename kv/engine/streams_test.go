@@ -20,9 +20,10 @@ XINFO STREAM {key}|XINFO STREAM {key} FULL|XINFO STREAM {key} FULL COUNT {n}|XIN
 TYPE {key}|OBJECT ENCODING {key}|COPY {key} {key}|COPY {key} {key} REPLACE|RENAME {key} {key}|DEL {key}|GET {key}|LPUSH {key} a|SET x1 v|EXISTS {key}
 `), "\n")
 
-func (g generator) streamCommand() []string { return g.streamWords(streamTemplates) }
+func (g generator) streamCommand() []string { return g.streamCommandFrom(streamTemplates) }
 
-func (g generator) streamWords(templates []string) []string {
+// streamCommandFrom picks one of the templates and replaces its placeholders with random arguments.
+func (g generator) streamCommandFrom(templates []string) []string {
 	words := strings.Fields(g.pick(strings.Split(g.pick(templates...), "|")...))
 	var all []string
 	for _, w := range words {
@@ -30,15 +31,18 @@ func (g generator) streamWords(templates []string) []string {
 		case "{key}":
 			w = g.pick("x1", "x2", "x2", "x3", "x3")
 		case "{new}":
-			if w = strconv.Itoa(1+g.Intn(30)) + g.pick("-1", "-2", "-3", "-*", ""); g.Intn(10) == 0 {
+			w = strconv.Itoa(1+g.Intn(30)) + g.pick("-1", "-2", "-3", "-*", "")
+			if g.Intn(10) == 0 {
 				w = g.pick("0-0", "x", "5-x", "18446744073709551615-18446744073709551615", "007-1", "-5", "5-", "-", "+", "")
 			}
 		case "{id}":
-			if w = strconv.Itoa(g.Intn(30)) + g.pick("-1", "-2", "-3", "-0", ""); g.Intn(20) == 0 {
+			w = strconv.Itoa(g.Intn(30)) + g.pick("-1", "-2", "-3", "-0", "")
+			if g.Intn(20) == 0 {
 				w = g.pick("x", "5-x", "-", "+", "18446744073709551616", "18446744073709551615-18446744073709551615", "")
 			}
 		case "{bound}":
-			if w = g.pick("", "", "(") + strconv.Itoa(g.Intn(30)) + g.pick("-1", "-2", ""); g.Intn(5) == 0 {
+			w = g.pick("", "", "(") + strconv.Itoa(g.Intn(30)) + g.pick("-1", "-2", "")
+			if g.Intn(5) == 0 {
 				w = g.pick("-", "+", "(", "(-", "(+", "x", "(0-0", "(18446744073709551615-18446744073709551615")
 			}
 		case "{start}":
@@ -70,9 +74,9 @@ func (g generator) streamWords(templates []string) []string {
 	return all
 }
 
-// newStreamTemplates are the stream commands that Redis 8 introduced, and older commands that set
-// up data for them.
-var newStreamTemplates = strings.Split(strings.TrimSpace(`
+// redis8StreamTemplates are the stream commands that Redis 8 introduced, and older commands that
+// set up data for them.
+var redis8StreamTemplates = strings.Split(strings.TrimSpace(`
 XADD {key} {new} f {val}|XADD {key} {new} f {val} g {val}|XADD {key} {new} f {val}|XADD {key} {refs} {trim} {new} f v|XADD {key} {trim} {refs} {new} f v|XADD {key} {refs} {new} f v|XADD {key} {refs} {refs} {new} f v|XADD {key} NOMKSTREAM {refs} {new} f v
 XRANGE {key} - +|XDEL {key} {id}|XTRIM {key} {refs} {trim}|XTRIM {key} {trim} {refs}|XTRIM {key} {trim} {refs} LIMIT {n}|XTRIM {key} {trim} {refs} {refs}|XGROUP CREATE {key} {group} {start}|XGROUP CREATE {key} {group} 0 MKSTREAM|XGROUP SETID {key} {group} {start}|XGROUP DESTROY {key} {group}|XGROUP DELCONSUMER {key} {group} {consumer}
 XREADGROUP GROUP {group} {consumer} COUNT {n} STREAMS {key} >|XREADGROUP GROUP {group} {consumer} STREAMS {key} >|XREADGROUP GROUP {group} {consumer} STREAMS {key} {id}|XACK {key} {group} {id}|XACK {key} {group} {id} {id} {id}|XPENDING {key} {group}|XPENDING {key} {group} - + 10|XPENDING {key} {group} - + 10|XCLAIM {key} {group} {consumer} 0 {id} {id}
@@ -87,4 +91,4 @@ XCFGSET {key} IDMP-DURATION {n}|XCFGSET {key} IDMP-MAXSIZE {n}|XCFGSET {key} IDM
 DEL {key}|SET x1 v|DEL x1|EXISTS {key}
 `), "\n")
 
-func (g generator) newStreamCommand() []string { return g.streamWords(newStreamTemplates) }
+func (g generator) redis8StreamCommand() []string { return g.streamCommandFrom(redis8StreamTemplates) }

@@ -24,7 +24,7 @@ func TestSystemKeysAreHiddenFromUsers(t *testing.T) {
 	do(3, "SET", "/app/servers/app1", "127.0.0.1:9000")
 	do(3, "SET", "/pingd/nodes/n1", "x", "EX", "100")
 	for _, words := range [][]string{{"DBSIZE"}, {"KEYS", "*"}, {"KEYS", "*app*"}, {"SCAN", "0", "COUNT", "100"}, {"RANDOMKEY"}} {
-		if got := read(words...); strings.Contains(got, "/") || words[0] == "DBSIZE" && got != ":0\r\n" {
+		if got := read(words...); strings.Contains(got, "/") || (words[0] == "DBSIZE" && got != ":0\r\n") {
 			t.Errorf("%q shows %q", words, got)
 		}
 	}
@@ -32,7 +32,7 @@ func TestSystemKeysAreHiddenFromUsers(t *testing.T) {
 		t.Errorf("INFO shows %d keys, of which %d expire", s.Keys[0], s.Expires[0])
 	}
 	if got := read("KEYS", "/app/servers/*"); got != "*1\r\n$17\r\n/app/servers/app1\r\n" {
-		t.Errorf("who asks for them gets %q", got)
+		t.Errorf("KEYS with the prefix of the system keys returns %q", got)
 	}
 	do(3, "SET", "mine", "1")
 	version := e.Version(0, []byte("/app/servers/app1"))
@@ -48,10 +48,11 @@ func TestSystemKeysAreHiddenFromUsers(t *testing.T) {
 		t.Error("a key that was moved kept its version")
 	}
 	// Entries from an earlier release keep their original effect.
-	if do(2, "FLUSHALL"); read("EXISTS", "/app/servers/app1") != ":0\r\n" || e.store.SystemKeys(0) != 0 {
+	do(2, "FLUSHALL")
+	if read("EXISTS", "/app/servers/app1") != ":0\r\n" || e.store.SystemKeys(0) != 0 {
 		t.Error("an entry of level 2 kept a key that earlier versions remove")
 	}
 	if !keyspace.IsOwn([]byte("/pingd/x")) || keyspace.IsOwn([]byte("/pingdx")) || keyspace.IsOwn(nil) {
-		t.Error("IsOwn is wrong about which keys are pingd's own")
+		t.Error("a key is wrongly classified as a system key or a user key")
 	}
 }

@@ -9,7 +9,7 @@ import (
 func TestUsersAreKept(t *testing.T) {
 	e, changes := New(Options{}), 0
 	e.OnUsers(func() { changes++ })
-	do := func(words ...string) string { return apply(e, 1_000_000, 2, 0, words...) }
+	do := func(words ...string) string { return applyAt(e, 1_000_000, words...) }
 	for _, c := range []struct{ name, rules, before, want string }{
 		{"a", "on\n+get", "", ":1\r\n"},
 		{"a", "off", "", "$7\r\non\n+get\r\n"}, // another client changed the user first
@@ -31,18 +31,18 @@ func TestUsersAreKept(t *testing.T) {
 	if _, err := snap.WriteTo(&b); err != nil {
 		t.Fatal(err)
 	}
-	again := New(Options{})
-	again.OnUsers(func() { changes++ })
-	if err := again.Restore(&b); err != nil {
+	restored := New(Options{})
+	restored.OnUsers(func() { changes++ })
+	if err := restored.Restore(&b); err != nil {
 		t.Fatal(err)
 	}
-	if u := again.Users(); changes != 6 || u.Version != 4 || len(u.Rules) != 1 || u.Rules["a"] != "off" {
+	if u := restored.Users(); changes != 6 || u.Version != 4 || len(u.Rules) != 1 || u.Rules["a"] != "off" {
 		t.Errorf("%d changes, restored %+v", changes, u)
 	}
-	if e.Digest() == again.Digest() {
+	if e.Digest() == restored.Digest() {
 		t.Error("the digest does not include the users")
 	}
-	if got := apply(again, 1_000_000, 2, 0, "PINGD.USERS"); got != ":4\r\n" {
+	if got := applyAt(restored, 1_000_000, "PINGD.USERS"); got != ":4\r\n" {
 		t.Errorf("PINGD.USERS: %q", got)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// generator makes random commands on few keys.
+// generator makes random commands on a small set of keys.
 type generator struct{ *rand.Rand }
 
 func (g generator) pick(words ...string) string { return words[g.Intn(len(words))] }
@@ -30,8 +30,9 @@ func (g generator) num() string {
 	return g.pick("0", "1", "-1", "2", "-2", "3", "5", "-5", "10", "100", "-100", "x", "1.5", "9223372036854775807", "-9223372036854775808", "536870912")
 }
 
-// at returns a time that is clearly past or future for both servers.
-func (g generator) at() string {
+// expiryTime returns a time that is clearly in the past or in the future, both for the engine and
+// for Redis.
+func (g generator) expiryTime() string {
 	return g.pick("100000", "200000", "4000000000", "4000000001", "5000000000000", "9223372036854775", "9223372036854775807", "-5", "0", "x")
 }
 
@@ -44,8 +45,10 @@ func (g generator) uniqueTime() string {
 	return strconv.Itoa(1_000_000 + 1000*g.Intn(1_000_000))
 }
 
-// templates are commands in which the words k, v, n, t and so on are placeholders for generated
-// arguments.
+// templates are commands for strings, hashes and keys in general, separated by | or a newline.
+// Single lower-case letters are placeholders that generator.command replaces: k is a key, h the key
+// of a hash, f a field, v a value, n a number, t a time, d a database, p and q patterns, o and x
+// options.
 var templates = strings.Split(strings.TrimSpace(`
 SET k v|SET k v|SET k v NX|SET k v XX GET|SET k v GET|SET k v o|SET k v o o|SET k v o t|SET k v o t o|SET k v EX 1000 EX 2000|SET k v px 500000 PX 900000 NX|SET k v PX 5000 EX 3|GETEX k EX 1000 ex 2000|SET k v o o t
 GET k|GET k|GETSET k v|SETNX k v|SETEX k t v|PSETEX k t v|MGET k k k|MSET k v k v|MSET k v k|MSETNX k v k v|APPEND k v|STRLEN k
@@ -85,6 +88,7 @@ SET we1 j|SET we2 5|SET w1 j|SET w2 e|HSET he1 f 3 g 4|HSET he2 f j|HSET h1 f 9|
 EXPIRE l t|TTL l|PERSIST l|GETDEL l|LPUSH|ZADD z|SADD s|LRANGE l 0|MOVE l 1
 `), "\n")
 
+// command picks one of the templates and replaces its placeholders with random arguments.
 func (g generator) command(templates []string) []string {
 	lines := strings.Split(g.pick(templates...), "|")
 	var words []string
@@ -96,7 +100,8 @@ func (g generator) command(templates []string) []string {
 			w = g.key()
 		case w == "h":
 			// Mostly use dedicated keys, which other commands rarely touch.
-			if w = g.pick("ha", "hb", "hc"); g.Intn(20) == 0 {
+			w = g.pick("ha", "hb", "hc")
+			if g.Intn(20) == 0 {
 				w = g.key()
 			}
 		case w == "q":
@@ -108,7 +113,7 @@ func (g generator) command(templates []string) []string {
 		case w == "t" && (line == "EXPIRE k t x" || line == "PEXPIRE k t x x"):
 			w = g.uniqueTime()
 		case w == "t":
-			w = g.at()
+			w = g.expiryTime()
 		case w == "d":
 			w = g.pick("0", "1", "2", "15", "16", "-1", "x")
 		case w == "p":
@@ -118,7 +123,8 @@ func (g generator) command(templates []string) []string {
 		case w == "x":
 			w = g.pick("NX", "XX", "GT", "LT", "foo", "gt")
 		case w == "l" || w == "s" || w == "z":
-			if w += g.pick("1", "1", "2", "3"); g.Intn(50) == 0 {
+			w += g.pick("1", "1", "2", "3")
+			if g.Intn(50) == 0 {
 				w = g.pick("l1", "s1", "z1")
 			}
 		case w == "g":
@@ -133,7 +139,8 @@ func (g generator) command(templates []string) []string {
 		case w == "i": // equal scores, because only then is the order by name defined
 			w = g.pick("i1", "i2")
 		case w == "e":
-			if w = g.pick("e1", "e2", "e3", "1", "2", "-3", "70000", "", "E", "e10"); g.Intn(100) == 0 {
+			w = g.pick("e1", "e2", "e3", "1", "2", "-3", "70000", "", "E", "e10")
+			if g.Intn(100) == 0 {
 				w = strings.Repeat("e", 70)
 			}
 		case w == "j":
