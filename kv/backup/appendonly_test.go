@@ -29,22 +29,23 @@ func rdbPart(t *testing.T, field, value string) []byte {
 	return b.Bytes()
 }
 
-// What an append-only file has in the format of an RDB file is old, and would pass for all of it.
+// The RDB part of an append-only file lacks the later writes. Verify must refuse it, because it
+// would otherwise be mistaken for the complete data.
 func TestVerifyRefusesPartOfAppendOnlyFile(t *testing.T) {
 	file := func(field, value string) []byte { return rdbPart(t, field, value) }
-	const since = "*3\r\n$3\r\nSET\r\n$7\r\nbalance\r\n$3\r\n500\r\n"
+	const laterWrites = "*3\r\n$3\r\nSET\r\n$7\r\nbalance\r\n$3\r\n500\r\n"
 	for _, c := range []struct {
 		name string
 		text []byte
 		want error
 	}{
-		{"Redis 6", append(file("aof-preamble", "1"), since...), ErrAppendOnly},
+		{"Redis 6", append(file("aof-preamble", "1"), laterWrites...), ErrAppendOnly},
 		{"Redis 6, just rewritten", file("aof-preamble", "1"), nil},
 		{"Redis 7", file("aof-base", "1"), ErrAppendOnly},
-		{"commands alone", []byte(since), ErrAppendOnly},
+		{"only commands", []byte(laterWrites), ErrAppendOnly},
 		{"an RDB file", file("aof-base", "0"), nil},
 	} {
-		if _, err := Verify(bytes.NewReader(c.text), nil); !errors.Is(err, c.want) || c.want == nil && err != nil {
+		if _, err := Verify(bytes.NewReader(c.text), nil); !errors.Is(err, c.want) || (c.want == nil && err != nil) {
 			t.Errorf("%s: %v, want %v", c.name, err, c.want)
 		}
 	}
@@ -79,47 +80,48 @@ func replay(t *testing.T, skip bool, parts ...[]byte) (keys []string, done Repla
 
 func TestFromAppendOnly(t *testing.T) {
 	past, later := fmt.Sprint(time.Now().Add(-time.Hour).UnixMilli()), fmt.Sprint(time.Now().Add(time.Hour).UnixMilli())
-	since := encodeCommand(nil, "SELECT", "0")
-	since = encodeCommand(since, "INCRBY", "balance", "499")
-	// It expired between two commands when they were written, not when they are run.
-	since = encodeCommand(since, "SET", "session", "5", "PXAT", past)
-	since = encodeCommand(since, "INCR", "session")
-	since = encodeCommand(since, "PEXPIREAT", "session", later)
-	since = encodeCommand(since, "SELECT", "3")
-	since = encodeCommand(since, "MULTI")
-	since = encodeCommand(since, "SET", "a", "1")
-	since = encodeCommand(since, "EXEC")
+	laterWrites := encodeCommand(nil, "SELECT", "0")
+	laterWrites = encodeCommand(laterWrites, "INCRBY", "balance", "499")
+	// The key was alive when these commands were written, although its first expiry time has passed
+	// by the time they are replayed.
+	laterWrites = encodeCommand(laterWrites, "SET", "session", "5", "PXAT", past)
+	laterWrites = encodeCommand(laterWrites, "INCR", "session")
+	laterWrites = encodeCommand(laterWrites, "PEXPIREAT", "session", later)
+	laterWrites = encodeCommand(laterWrites, "SELECT", "3")
+	laterWrites = encodeCommand(laterWrites, "MULTI")
+	laterWrites = encodeCommand(laterWrites, "SET", "a", "1")
+	laterWrites = encodeCommand(laterWrites, "EXEC")
 	want := []string{"0 balance=500 0", "0 session=6 " + later, "3 a=1 0"}
-	open := encodeCommand(encodeCommand(since, "MULTI"), "SET", "a", "2")
+	unfinished := encodeCommand(encodeCommand(laterWrites, "MULTI"), "SET", "a", "2")
 	for name, parts := range map[string][][]byte{
-		"Redis 6":                   {append(rdbPart(t, "aof-preamble", "1"), since...)},
-		"Redis 7":                   {rdbPart(t, "aof-base", "1"), since},
-		"commands alone":            {encodeCommand(nil, "SET", "balance", "1"), since},
-		"the last is cut off":       {rdbPart(t, "aof-base", "1"), append(slices.Clone(since), "*3\r\n$3\r\nSET\r\n$1"...)},
-		"a transaction without end": {rdbPart(t, "aof-base", "1"), open},
+		"Redis 6":                {append(rdbPart(t, "aof-preamble", "1"), laterWrites...)},
+		"Redis 7":                {rdbPart(t, "aof-base", "1"), laterWrites},
+		"only commands":          {encodeCommand(nil, "SET", "balance", "1"), laterWrites},
+		"truncated last command": {rdbPart(t, "aof-base", "1"), append(slices.Clone(laterWrites), "*3\r\n$3\r\nSET\r\n$1"...)},
+		"unfinished transaction": {rdbPart(t, "aof-base", "1"), unfinished},
 	} {
 		got, done, err := replay(t, false, parts...)
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: %q, %v, want %q", name, got, err, want)
 		}
-		if rest := len(parts[len(parts)-1]) - len(since); len(parts) > 1 && done.CutOff != int64(rest) {
-			t.Errorf("%s: %d bytes are left out, not %d", name, done.CutOff, rest)
+		if rest := len(parts[len(parts)-1]) - len(laterWrites); len(parts) > 1 && done.CutOff != int64(rest) {
+			t.Errorf("%s: %d bytes are left out, want %d", name, done.CutOff, rest)
 		}
 	}
 	for name, c := range map[string]struct {
 		parts [][]byte
 		want  error
 	}{
-		"damage":       {[][]byte{append(slices.Clone(since), "garbage\r\n"...)}, ErrCommands},
-		"a module":     {[][]byte{encodeCommand(slices.Clone(since), "JSON.SET", "a", "$", "1")}, ErrUnsupported},
-		"a lost end":   {[][]byte{since[:len(since)-1], since}, ErrFormat},
-		"its database": {[][]byte{encodeCommand(nil, "SELECT", "16")}, ErrUnsupported},
+		"damage":                 {[][]byte{append(slices.Clone(laterWrites), "garbage\r\n"...)}, ErrCommands},
+		"a module":               {[][]byte{encodeCommand(slices.Clone(laterWrites), "JSON.SET", "a", "$", "1")}, ErrUnsupported},
+		"truncated earlier part": {[][]byte{laterWrites[:len(laterWrites)-1], laterWrites}, ErrFormat},
+		"database 16":            {[][]byte{encodeCommand(nil, "SELECT", "16")}, ErrUnsupported},
 	} {
 		if _, _, err := replay(t, false, c.parts...); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}
-	if got, done, err := replay(t, true, rdbPart(t, "aof-base", "1"), encodeCommand(since, "JSON.SET", "a", "$", "1")); err != nil || !slices.Equal(got, want) || len(done.Skipped) != 1 {
+	if got, done, err := replay(t, true, rdbPart(t, "aof-base", "1"), encodeCommand(laterWrites, "JSON.SET", "a", "$", "1")); err != nil || !slices.Equal(got, want) || len(done.Skipped) != 1 {
 		t.Errorf("without the command of a module: %q, %+v, %v", got, done, err)
 	}
 }
@@ -134,12 +136,12 @@ func TestAppendOnlyParts(t *testing.T) {
 	if err := os.WriteFile(manifest, []byte(list), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	one := filepath.Join(dir, "my aof.2.incr.aof")
-	if err := os.WriteFile(one, nil, 0o600); err != nil {
+	incremental := filepath.Join(dir, "my aof.2.incr.aof")
+	if err := os.WriteFile(incremental, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{filepath.Join(dir, "my aof.1.base.rdb"), one, filepath.Join(dir, "x.3.incr.aof")}
-	for _, path := range []string{dir, filepath.Dir(dir), manifest, one} {
+	want := []string{filepath.Join(dir, "my aof.1.base.rdb"), incremental, filepath.Join(dir, "x.3.incr.aof")}
+	for _, path := range []string{dir, filepath.Dir(dir), manifest, incremental} {
 		if got, err := AppendOnlyParts(path); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: %q, %v", path, got, err)
 		}
@@ -147,8 +149,8 @@ func TestAppendOnlyParts(t *testing.T) {
 	if err := os.Remove(manifest); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := AppendOnlyParts(one); !errors.Is(err, ErrFormat) {
-		t.Errorf("a part alone: %v", err)
+	if _, err := AppendOnlyParts(incremental); !errors.Is(err, ErrFormat) {
+		t.Errorf("a part without its manifest: %v", err)
 	}
 	for _, line := range []string{"file ../x type b", "file x type q", "what", "file"} {
 		if _, err := parseManifest(dir, line); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), line) {

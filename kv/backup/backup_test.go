@@ -28,8 +28,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // store is an engine that runs the commands of a test.
 type store struct {
 	*engine.Engine
-	t  testing.TB
-	at int64
+	t   testing.TB
+	now int64 // log time, unix ms
 }
 
 func newStore(t testing.TB) *store {
@@ -48,7 +48,7 @@ func (s *store) do(db uint8, words ...string) string {
 func (s *store) run(db uint8, args [][]byte) string {
 	s.t.Helper()
 	var out engine.Replies
-	s.Apply(engine.Stamp{UnixMilli: s.at}, []engine.Command{{DB: db, Proto: 2, Args: args}}, &out)
+	s.Apply(engine.Stamp{UnixMilli: s.now}, []engine.Command{{DB: db, Proto: 2, Args: args}}, &out)
 	reply := string(out.At(0))
 	if strings.HasPrefix(reply, "-") {
 		s.t.Fatalf("%.60q: %s", args, reply)
@@ -107,7 +107,7 @@ func (s *store) contents() []string {
 	}
 	var list []string
 	_, err := keyspace.Walk(&state, func(k keyspace.Stored) error {
-		list = append(list, describe(k.DB, k.Name, k.ExpireAt, k.Value))
+		list = append(list, describeKey(k.DB, k.Name, k.ExpireAt, k.Value))
 		return nil
 	})
 	if err != nil {
@@ -125,7 +125,8 @@ func quoteOrSum(element []byte) string {
 	return strconv.Quote(string(element))
 }
 
-func describe(db uint8, name []byte, expireAt int64, v value.Value) string {
+// describeKey returns a key as one line of text. The elements of unordered types are sorted.
+func describeKey(db uint8, name []byte, expireAt int64, v value.Value) string {
 	kind := v.Type().RDB
 	var elements []string
 	v.EachElement(func(a, b []byte) bool {
@@ -157,7 +158,7 @@ func (s *store) load(file []byte) {
 	}
 }
 
-func equal(t *testing.T, got, want []string) {
+func expectSameKeys(t *testing.T, got, want []string) {
 	t.Helper()
 	if len(got) != len(want) {
 		t.Errorf("%d keys, want %d", len(got), len(want))
@@ -169,8 +170,8 @@ func equal(t *testing.T, got, want []string) {
 	}
 }
 
-// TestBackupAndRestore checks that a backup, and an RDB file made of it, restore the same
-// keys.
+// TestBackupAndRestore checks that a backup, and an RDB file that was converted from it, restore
+// the same keys.
 func TestBackupAndRestore(t *testing.T) {
 	s := newStore(t)
 	s.fill()
@@ -187,9 +188,9 @@ func TestBackupAndRestore(t *testing.T) {
 	if text := report.Origin(); text != "backup made by node n1 at 2026-01-02T03:04:05Z, log index 42" {
 		t.Errorf("origin: %s", text)
 	}
-	again := newStore(t)
-	again.load(file)
-	equal(t, again.contents(), want)
+	fromBackup := newStore(t)
+	fromBackup.load(file)
+	expectSameKeys(t, fromBackup.contents(), want)
 
 	var dump bytes.Buffer
 	keys, err := ToRDB(&dump, bytes.NewReader(file), nil)
@@ -203,13 +204,13 @@ func TestBackupAndRestore(t *testing.T) {
 	if !strings.HasPrefix(report.Origin(), "RDB file of version 9, written by Redis 7.0.15") {
 		t.Errorf("origin: %s", report.Origin())
 	}
-	third := newStore(t)
-	third.load(dump.Bytes())
-	equal(t, third.contents(), want)
+	fromRDB := newStore(t)
+	fromRDB.load(dump.Bytes())
+	expectSameKeys(t, fromRDB.contents(), want)
 }
 
-// TestEveryDamageIsFound flips bits in each byte of a backup and cuts it at each byte: Read must
-// find each fault.
+// TestEveryDamageIsFound flips bits in each byte of a backup, and truncates the backup at each
+// byte. Read must detect every case.
 func TestEveryDamageIsFound(t *testing.T) {
 	s := newStore(t)
 	s.do(0, "SET", "a", "1")
@@ -246,8 +247,9 @@ func TestEveryDamageIsFound(t *testing.T) {
 	}
 }
 
-// The version tells programs whether they know all that a backup may hold: the first release
-// knows version 1, and reads everything that its own log could hold.
+// The version of a backup tells a release whether it supports everything that the backup may
+// contain. Release 0.1 supports version 1, so backups of the log formats that it could write must
+// have that version.
 func TestVersionOfBackup(t *testing.T) {
 	s := newStore(t)
 	s.do(0, "SET", "a", "1")
@@ -301,11 +303,11 @@ func TestUnsupported(t *testing.T) {
 	}
 	s := newStore(t)
 	s.load(file)
-	equal(t, s.contents(), []string{`0 "l" 0 list "e"`, `0 "s" 0 string "v"`, `0 "t" 0 set "m"`, `0 "z" 0 zset "m"="1"`})
+	expectSameKeys(t, s.contents(), []string{`0 "l" 0 list "e"`, `0 "s" 0 string "v"`, `0 "t" 0 set "m"`, `0 "z" 0 zset "m"="1"`})
 }
 
-// TestFilesOfNewerPrograms reads files of Redis 8 and Valkey 9.
-func TestFilesOfNewerPrograms(t *testing.T) {
+// TestFilesOfRedis8AndValkey reads files of Redis 8 and Valkey 9.
+func TestFilesOfRedis8AndValkey(t *testing.T) {
 	const end = "\xff\x00\x00\x00\x00\x00\x00\x00\x00"
 	for _, c := range []struct {
 		file, origin string
@@ -337,7 +339,7 @@ func TestFilesOfNewerPrograms(t *testing.T) {
 		}
 		s := newStore(t)
 		s.load([]byte(c.file))
-		equal(t, s.contents(), c.contents)
+		expectSameKeys(t, s.contents(), c.contents)
 	}
 	if _, err := Verify(strings.NewReader("REDIS0014\x1c\x01s"+end), nil); !errors.Is(err, rdb.ErrVersion) || !strings.Contains(err.Error(), "opcode 28") {
 		t.Errorf("an array of Redis 8.8: %v", err)
@@ -370,7 +372,7 @@ func TestIgnoredKeys(t *testing.T) {
 // TestTooLargeElement reads a hash with a field that is too large for one command.
 func TestTooLargeElement(t *testing.T) {
 	if testing.Short() {
-		t.Skip("one goroutine computes for long")
+		t.Skip("a long computation in one goroutine")
 	}
 	var file bytes.Buffer
 	w := rdb.NewWriter(&file)
@@ -407,9 +409,9 @@ func TestLargeValuesAreOrdered(t *testing.T) {
 	}
 }
 
-// TestExpiredLargeValueIsSkippedWhole checks that the later parts of an expired value are not
-// added to the store's present value of the same key.
-func TestExpiredLargeValueIsSkippedWhole(t *testing.T) {
+// TestExpiredLargeValueIsSkippedCompletely checks that the later parts of an expired value are not
+// appended to the store's current value of the same key.
+func TestExpiredLargeValueIsSkippedCompletely(t *testing.T) {
 	old := newStore(t)
 	old.do(0, "SET", "a", strings.Repeat("old", 1<<20), "PX", "1000")
 	for i := range 3000 {
@@ -419,13 +421,13 @@ func TestExpiredLargeValueIsSkippedWhole(t *testing.T) {
 	old.do(0, "SET", "b", strings.Repeat("stays", 1<<20))
 	old.do(0, "SET", "small", "1", "PX", "1000")
 	old.do(0, "SET", "later", strings.Repeat("later", 1<<20), "PX", "99999")
-	now := newStore(t)
-	now.at = old.at + 2000
-	now.do(0, "SET", "a", "new")
-	now.do(0, "HSET", "h", "f", "new")
+	current := newStore(t)
+	current.now = old.now + 2000
+	current.do(0, "SET", "a", "new")
+	current.do(0, "HSET", "h", "f", "new")
 	err := Load(bytes.NewReader(old.backup()), nil, func(payload []byte, ordered bool) error {
-		reply := now.run(0, [][]byte{[]byte("PINGD.LOAD"), payload})
-		if late := strings.Split(reply, "\r\n")[2]; ordered && late != ":0" {
+		reply := current.run(0, [][]byte{[]byte("PINGD.LOAD"), payload})
+		if expiredCount := strings.Split(reply, "\r\n")[2]; ordered && expiredCount != ":0" {
 			return ErrExpired
 		}
 		return nil
@@ -440,7 +442,7 @@ func TestExpiredLargeValueIsSkippedWhole(t *testing.T) {
 		{":0\r\n", "EXISTS", "small"},
 		{":5242880\r\n", "STRLEN", "later"},
 	} {
-		if got := now.do(0, c[1:]...); got != c[0] {
+		if got := current.do(0, c[1:]...); got != c[0] {
 			t.Errorf("%s: %.100q, want %q", c[1:], got, c[0])
 		}
 	}

@@ -33,6 +33,7 @@ func runWithBudget(r *Runtime, source string, budget Cost, host Host) string {
 	return string(out.Out)
 }
 
+// liveBytes returns the memory of the heap and the stacks after garbage collection.
 func liveBytes() int {
 	var m runtime.MemStats
 	runtime.GC()
@@ -43,9 +44,9 @@ func liveBytes() int {
 // listReply is the reply to every command of the tests below.
 const listReply = fixedHost("*3\r\n$40\r\n0123456789012345678901234567890123456789\r\n+OK\r\n*1\r\n:100000\r\n")
 
-// hoarded lists expressions that create a new value for each i. long is a string of 2,000 bytes,
-// and list is a table of 100 numbers.
-var hoarded = []string{
+// allocatingExpressions create a new value for each i. long is a string of 2,000 bytes, and list is
+// a table of 100 numbers.
+var allocatingExpressions = []string{
 	`i + 0.5`, `tostring(i)`, `'0123456789012345678901234567890123456789' .. i`, `long .. i`, `{}`, `{i, i, i}`, `{a = i, b = {}}`, `{unpack(list)}`,
 	`function() return i, long end`, `(function(...) return arg end)(unpack(list))`, `coroutine.wrap(function() end)`,
 	`(function() local c = coroutine.wrap(function(...) coroutine.yield() end) c(unpack(list)) return c end)()`,
@@ -58,17 +59,17 @@ var hoarded = []string{
 	`(function() local t = {} for k = 1, 20 do table.insert(t, 1, k .. '') end return t end)()`,
 }
 
-const hoardPrologue = `local long, list, kept = string.rep('x', 2000), {}, {} for i = 1, 100 do list[i] = i end `
+const allocationPrologue = `local long, list, kept = string.rep('x', 2000), {}, {} for i = 1, 100 do list[i] = i end `
 
 // TestCountedMemoryCoversWhatAScriptKeeps compares the count with the live heap while a script holds
 // many values of one kind.
 func TestCountedMemoryCoversWhatAScriptKeeps(t *testing.T) {
-	const slack = 128 << 10 // what the test and the runtime allocate meanwhile
+	const slack = 128 << 10 // bytes that the test and the runtime allocate meanwhile
 	sources := []string{
 		`local function deep(n, ...) if n == 0 then redis.call('measure') else deep(n - 1, ...) end end deep(2000, unpack(list))`,
 		`local function deep(n) if n == 0 then redis.call('measure') else deep(n - 1) end end deep(10000)`,
 	}
-	for _, expression := range hoarded {
+	for _, expression := range allocatingExpressions {
 		count := 3000
 		if strings.Contains(expression, "long") || strings.Contains(expression, "list") { // large values exceed the slack sooner
 			count = testkit.Cases(500, count)
@@ -78,7 +79,7 @@ func TestCountedMemoryCoversWhatAScriptKeeps(t *testing.T) {
 	for _, source := range sources {
 		r := New()
 		before, measured := liveBytes(), false
-		reply := runWithBudget(r, hoardPrologue+source, Cost{Steps: 1 << 40, Bytes: 1 << 40}, hookHost{listReply, func(args [][]byte) {
+		reply := runWithBudget(r, allocationPrologue+source, Cost{Steps: 1 << 40, Bytes: 1 << 40}, hookHost{listReply, func(args [][]byte) {
 			if string(args[0]) != "measure" {
 				return
 			}
@@ -161,7 +162,7 @@ func TestLongOperandsAreCharged(t *testing.T) {
 // BenchmarkStep reports the CPU time of a step in endless loops of many kinds.
 func BenchmarkStep(b *testing.B) {
 	loops := maps.Clone(slowOperations)
-	for _, expression := range hoarded {
+	for _, expression := range allocatingExpressions {
 		loops[expression] = "local i = 7 local x = " + expression
 	}
 	for _, statement := range []string{
@@ -171,7 +172,7 @@ func BenchmarkStep(b *testing.B) {
 		loops[statement] = statement
 	}
 	for _, name := range slices.Sorted(maps.Keys(loops)) {
-		prologue := hoardPrologue + `local digits = string.rep('1', 900) `
+		prologue := allocationPrologue + `local digits = string.rep('1', 900) `
 		if slowOperations[name] != "" {
 			prologue = slowPrologue
 		}

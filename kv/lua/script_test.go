@@ -39,7 +39,7 @@ func run(r *Runtime, source string, args ...string) string {
 // is far too short to do so by itself.
 func TestNoScriptEscapesTheLimit(t *testing.T) {
 	if testing.Short() {
-		t.Skip("one goroutine computes for long")
+		t.Skip("a long computation in one goroutine")
 	}
 	r := New()
 	r.defaultStepLimit = MaxSteps / testkit.Cases(100, 10)
@@ -47,7 +47,7 @@ func TestNoScriptEscapesTheLimit(t *testing.T) {
 		"loop":                  `while true do end`,
 		"loop with pcall":       `while true do pcall(function() while true do end end) end`,
 		"xpcall":                `while true do xpcall(function() while true do end end, function() while true do end end) end`,
-		"goto in functions":     `local function f() return f() end return f()`,
+		"tail calls":            `local function f() return f() end return f()`,
 		"doubled string":        `local s = 'x' while true do s = s .. s end`,
 		"rep":                   `return string.rep('x', 1e10)`,
 		"rep of rep":            `local s = string.rep('x', 1e5) while true do s = string.rep(s, 10) end`,
@@ -97,7 +97,7 @@ local list, keyed = {}, {} for i = 1, 2000 do list[i] = -i end `
 // finish well within the step limit.
 func TestLargeTables(t *testing.T) {
 	if testing.Short() {
-		t.Skip("one goroutine computes for long")
+		t.Skip("a long computation in one goroutine")
 	}
 	r := New()
 	rows := testkit.Cases(20_000, 100_000)
@@ -133,7 +133,8 @@ func TestTable(t *testing.T) {
 			if random.IntN(3) > 0 {
 				v = random.IntN(100)
 			}
-			if tab.set(key, v); v == nil {
+			tab.set(key, v)
+			if v == nil {
 				delete(model, key)
 			} else {
 				model[key] = v
@@ -142,8 +143,8 @@ func TestTable(t *testing.T) {
 				t.Fatalf("%v is %v, want %v", key, got, v)
 			}
 		}
-		if n := float64(len(tab.list)); n > 0 && model[n] == nil || model[n+1] != nil {
-			t.Fatalf("length %v is no border of %v", n, model)
+		if n := float64(len(tab.list)); (n > 0 && model[n] == nil) || model[n+1] != nil {
+			t.Fatalf("%v is not a valid length of %v", n, model)
 		}
 		for key, v, _, ok := tab.next(nil); key != nil; key, v, _, ok = tab.next(key) {
 			if !ok || model[key] != v {
@@ -155,7 +156,7 @@ func TestTable(t *testing.T) {
 			}
 		}
 		if len(model) > 0 {
-			t.Fatalf("not met: %v", model)
+			t.Fatalf("the traversal missed: %v", model)
 		}
 	}
 }
@@ -178,7 +179,7 @@ func TestDeepNesting(t *testing.T) {
 		"fields":     "return redis" + strings.Repeat(".x", many),
 		"else":       "if 1 then " + strings.Repeat("elseif 1 then ", many) + "end",
 		"recursion":  "local function f(s) return (string.gsub(s, '.', f)) end return f('x')",
-		"messages":   "return cmsgpack.unpack(string.rep(string.char(0x91), 100000))",
+		"msgpack":    "return cmsgpack.unpack(string.rep(string.char(0x91), 100000))",
 		"captures":   "return string.find('x', string.rep('(', 100000))",
 		"metatables": "local t = {} for i = 1, 100000 do t = setmetatable({}, {__index = t}) end return t.x",
 	} {
@@ -314,7 +315,7 @@ func TestCompiledCodeIsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 		if kept := len(r.compiled) + len(r.libraries); kept == 0 || kept*size > MaxCompiledText {
-			t.Fatalf("the code of %d texts is kept", kept)
+			t.Fatalf("%d compiled scripts and libraries are cached", kept)
 		}
 	}
 }

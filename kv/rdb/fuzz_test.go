@@ -18,20 +18,20 @@ func init() {
 }
 
 func FuzzRead(f *testing.F) {
-	f.Add(file(9, key(typeString, "k", str("v"))))
-	f.Add(file(10, key(typeHashListpack, "k", str(string(listpack([]byte{0x81, 'f'}, []byte{5}))))))
-	f.Add(file(6, key(typeHashZiplist, "k", str(string(ziplist([]byte{1, 'f'}, []byte{0xf2}))))))
-	f.Add(file(2, key(typeHashZipmap, "k", str("\x01\x01a\x01\x00b\xff"))))
-	f.Add(file(12, key(typeHashTTL, "k", append(make([]byte, 8), 1, 0, 1, 'f', 1, 'v'))))
-	f.Add(file(9, []byte{typeString, 1, 'k', 0xc3, 3, 5, 0, 'a', 0x20}))
-	f.Add(file(80, key(valkeyTypeHashTTL, "k", append([]byte{1, 1, 'f', 1, 'v'}, make([]byte, 8)...))))
-	f.Add(file(14, []byte{opMeta, 1, 1, 2, 3, 4, 2, 7, 0}, key(typeString, "k", str("v"))))
+	f.Add(encodeFile(9, encodeKey(typeString, "k", encodeString("v"))))
+	f.Add(encodeFile(10, encodeKey(typeHashListpack, "k", encodeString(string(listpack([]byte{0x81, 'f'}, []byte{5}))))))
+	f.Add(encodeFile(6, encodeKey(typeHashZiplist, "k", encodeString(string(ziplist([]byte{1, 'f'}, []byte{0xf2}))))))
+	f.Add(encodeFile(2, encodeKey(typeHashZipmap, "k", encodeString("\x01\x01a\x01\x00b\xff"))))
+	f.Add(encodeFile(12, encodeKey(typeHashTTL, "k", append(make([]byte, 8), 1, 0, 1, 'f', 1, 'v'))))
+	f.Add(encodeFile(9, []byte{typeString, 1, 'k', 0xc3, 3, 5, 0, 'a', 0x20}))
+	f.Add(encodeFile(80, encodeKey(valkeyTypeHashTTL, "k", append([]byte{1, 1, 'f', 1, 'v'}, make([]byte, 8)...))))
+	f.Add(encodeFile(14, []byte{opMeta, 1, 1, 2, 3, 4, 2, 7, 0}, encodeKey(typeString, "k", encodeString("v"))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		// Almost every input fails the checksum: add the same body with a valid one.
 		all := [][]byte{b}
 		if len(b) > 9+9 {
 			for _, version := range []int{10, maxRedisVersion, maxValkeyVersion} {
-				all = append(all, file(version, b[9:len(b)-9]))
+				all = append(all, encodeFile(version, b[9:len(b)-9]))
 			}
 		}
 		for _, in := range all {
@@ -95,20 +95,21 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// errAfter is a writer that fails after n bytes.
-type errAfter struct{ n int }
+// failingWriter is a writer that fails after n bytes.
+type failingWriter struct{ n int }
 
 var errFull = errors.New("disk full")
 
-func (e *errAfter) Write(p []byte) (int, error) {
-	if e.n -= len(p); e.n < 0 {
+func (e *failingWriter) Write(p []byte) (int, error) {
+	e.n -= len(p)
+	if e.n < 0 {
 		return 0, errFull
 	}
 	return len(p), nil
 }
 
 func TestWriterReportsErrors(t *testing.T) {
-	w := NewWriter(&errAfter{100_000})
+	w := NewWriter(&failingWriter{100_000})
 	for range 10 {
 		putString(w, 0, []byte("k"), 0, make([]byte, 50_000))
 	}
@@ -129,39 +130,39 @@ func TestWriterReportsErrors(t *testing.T) {
 	}
 }
 
-// failing is a visitor whose method at returns an error.
-type failing struct {
+// failingVisitor is a visitor that returns an error from the method that failAt names.
+type failingVisitor struct {
 	recorder
-	at string
+	failAt string
 }
 
-var errEnough = errors.New("enough")
+var errVisitor = errors.New("enough")
 
-func (f *failing) Key(k Key) error {
-	if f.at == "key" {
-		return errEnough
+func (f *failingVisitor) Key(k Key) error {
+	if f.failAt == "key" {
+		return errVisitor
 	}
 	return f.recorder.Key(k)
 }
 
-func (f *failing) Part(a, b []byte) error {
-	if f.at == "part" {
-		return errEnough
+func (f *failingVisitor) Part(a, b []byte) error {
+	if f.failAt == "part" {
+		return errVisitor
 	}
 	return f.recorder.Part(a, b)
 }
 
-func (f *failing) End() error {
-	if f.at == "end" {
-		return errEnough
+func (f *failingVisitor) End() error {
+	if f.failAt == "end" {
+		return errVisitor
 	}
 	return f.recorder.End()
 }
 
-func TestVisitorEndsRead(t *testing.T) {
+func TestVisitorErrorStopsRead(t *testing.T) {
 	for _, at := range []string{"key", "part", "end"} {
-		in := file(10, key(typeHashListpack, "k", str(string(listpack([]byte{0x81, 'f'}, []byte{5})))))
-		if _, err := Read(bytes.NewReader(in), &failing{at: at}); err != errEnough {
+		in := encodeFile(10, encodeKey(typeHashListpack, "k", encodeString(string(listpack([]byte{0x81, 'f'}, []byte{5})))))
+		if _, err := Read(bytes.NewReader(in), &failingVisitor{failAt: at}); err != errVisitor {
 			t.Errorf("at %s: %v", at, err)
 		}
 	}
@@ -172,16 +173,17 @@ func TestVisitorEndsRead(t *testing.T) {
 
 // zeroFile is a file with a huge string of zeros, which are generated while reading.
 type zeroFile struct {
-	head *bytes.Reader
-	left int64
+	header *bytes.Reader
+	left   int64
 }
 
 func (h *zeroFile) Read(p []byte) (int, error) {
-	if h.head.Len() > 0 {
-		return h.head.Read(p)
+	if h.header.Len() > 0 {
+		return h.header.Read(p)
 	}
 	n := min(int64(len(p)), h.left)
-	if h.left -= n; n == 0 {
+	h.left -= n
+	if n == 0 {
 		return 0, io.EOF
 	}
 	clear(p[:n])
@@ -191,7 +193,7 @@ func (h *zeroFile) Read(p []byte) (int, error) {
 // TestMemoryIsBounded checks that the values of modules are not kept in memory, and that false
 // lengths allocate nothing.
 func TestMemoryIsBounded(t *testing.T) {
-	used := func(f func()) uint64 {
+	allocatedBy := func(f func()) uint64 {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		f()
@@ -199,8 +201,8 @@ func TestMemoryIsBounded(t *testing.T) {
 		return after.TotalAlloc - before.TotalAlloc
 	}
 	const size = 200 << 20
-	body := append([]byte("REDIS0010"), key(typeModule2, "m", append([]byte{1, moduleString}, 0x80, size>>24, size>>16&255, size>>8&255, size&255))...)
-	if n := used(func() {
+	body := append([]byte("REDIS0010"), encodeKey(typeModule2, "m", append([]byte{1, moduleString}, 0x80, size>>24, size>>16&255, size>>8&255, size&255))...)
+	if n := allocatedBy(func() {
 		_, err := Read(&zeroFile{bytes.NewReader(body), size + 6}, &recorder{})
 		if !errors.Is(err, ErrFormat) {
 			t.Errorf("a value that is cut short: %v", err)
@@ -213,13 +215,14 @@ func TestMemoryIsBounded(t *testing.T) {
 		{typeString, 1, 'k', 0xc3, 2, 0x80, 255, 255, 255, 255}, // LZF of 4 GB
 		append([]byte{typeHash, 1, 'k', 0x81}, bytes.Repeat([]byte{255}, 8)...),
 	} {
-		if n := used(func() { _, _ = Read(bytes.NewReader(file(9, claim)), &recorder{}) }); n > 8<<20 {
+		if n := allocatedBy(func() { _, _ = Read(bytes.NewReader(encodeFile(9, claim)), &recorder{}) }); n > 8<<20 {
 			t.Errorf("the false length in %x allocated %d MB", claim, n>>20)
 		}
 	}
 }
 
-// FuzzReadFunctionDump changes what is before the foot of a dump, which matches.
+// FuzzReadFunctionDump reads arbitrary bytes with a valid footer. Libraries that are accepted must
+// survive another round trip.
 func FuzzReadFunctionDump(f *testing.F) {
 	const source = "#!lua name=l\nredis.register_function('f', function() return 1 end)"
 	f.Add(AppendFunctionDump(nil, []string{source, "2"}))

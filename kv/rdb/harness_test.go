@@ -46,8 +46,8 @@ func (s *recorder) End() error {
 	return nil
 }
 
-// read reads a whole file and returns its contents.
-func read(t *testing.T, file []byte) (*recorder, Info) {
+// readFile reads a complete file and returns its contents.
+func readFile(t *testing.T, file []byte) (*recorder, Info) {
 	t.Helper()
 	s := &recorder{}
 	info, err := Read(bytes.NewReader(file), s)
@@ -57,8 +57,8 @@ func read(t *testing.T, file []byte) (*recorder, Info) {
 	return s, info
 }
 
-// file returns a file of that version with this body and a valid checksum.
-func file(version int, body ...[]byte) []byte {
+// encodeFile returns an RDB file with the given version and body, and a valid checksum.
+func encodeFile(version int, body ...[]byte) []byte {
 	b := fmt.Appendf(nil, "REDIS%04d", version)
 	if version >= minValkeyVersion {
 		b = fmt.Appendf(nil, "VALKEY%03d", version)
@@ -67,8 +67,8 @@ func file(version int, body ...[]byte) []byte {
 	return binary.LittleEndian.AppendUint64(b, checksum(0, b))
 }
 
-// str encodes a string as its length and its bytes.
-func str(s string) []byte { return append(appendLength(nil, uint64(len(s))), s...) }
+// encodeString encodes a string as its length and its bytes.
+func encodeString(s string) []byte { return append(appendLength(nil, uint64(len(s))), s...) }
 
 // putString writes a string key.
 func putString(w *Writer, db uint64, name []byte, expireAt int64, value []byte) {
@@ -76,8 +76,8 @@ func putString(w *Writer, db uint64, name []byte, expireAt int64, value []byte) 
 	w.Part(value, nil)
 }
 
-// pairs formats a reply of fields and values as recorder does.
-func pairs(reply any) string {
+// formatPairs formats a reply of fields and values as recorder does.
+func formatPairs(reply any) string {
 	var b strings.Builder
 	list := reply.([]any)
 	for i := 0; i < len(list); i += 2 {

@@ -23,12 +23,12 @@ import (
 )
 
 // fill creates keys of every type and encoding in a real Redis.
-func fill(t *testing.T, s *server) {
+func fill(t *testing.T, s *redisServer) {
 	t.Helper()
 	fillSmall(t, s)
 	s.do(t, "PFADD", "hll", "a", "b", "c")
 	s.do(t, "SET", "long", strings.Repeat("compressible ", 10_000))
-	s.do(t, "SET", "noise", string(noise(5000)))
+	s.do(t, "SET", "noise", string(randomBytes(5000)))
 	s.do(t, "HSET", "hash:longvalue", "f", strings.Repeat("v", 3000), strings.Repeat("f", 70), "x")
 	for i := range 600 {
 		s.do(t, "HSET", "hash:table", fmt.Sprint("field", i), fmt.Sprint("value", i*i))
@@ -39,8 +39,8 @@ func fill(t *testing.T, s *server) {
 	s.do(t, "RPUSH", "list:nodes", strings.Repeat("big", 10_000)) // fills a list node alone
 }
 
-// fillSmall writes what is short in a file.
-func fillSmall(t *testing.T, s *server) {
+// fillSmall creates the keys whose encodings are short.
+func fillSmall(t *testing.T, s *redisServer) {
 	t.Helper()
 	for _, line := range []string{
 		"SET text hello", "SET empty ''", "SET small 7", "SET negative -1", "SET int8 -128", "SET int16 -32768",
@@ -65,7 +65,7 @@ func fillSmall(t *testing.T, s *server) {
 	s.do(t, "SELECT", 0)
 }
 
-func noise(n int) []byte {
+func randomBytes(n int) []byte {
 	r := rand.New(rand.NewPCG(1, 2))
 	b := make([]byte, n)
 	for i := range b {
@@ -76,7 +76,8 @@ func noise(n int) []byte {
 
 var update = flag.Bool("update", false, "make TestSampleOfRedis write "+sampleFile)
 
-// TestSampleOfRedis compares the file that the first tier reads with the data of a real Redis.
+// TestSampleOfRedis compares the sample file, which the unit tests read, with the data of a real
+// Redis.
 func TestSampleOfRedis(t *testing.T) {
 	s := startRedis(t, t.TempDir())
 	fillSmall(t, s)
@@ -85,10 +86,10 @@ func TestSampleOfRedis(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, _ := read(t, readSample(t))
+	got, _ := readFile(t, readSample(t))
 	// The order of this set depends on a random seed of the server.
 	s.do(t, "DEL", "set:words")
-	compare(t, s, got)
+	compareWithServer(t, s, got)
 }
 
 // TestReadRedis reads files of a real Redis, compressed and not, and compares every string,
@@ -98,7 +99,7 @@ func TestReadRedis(t *testing.T) {
 		t.Run("compression "+compression, func(t *testing.T) {
 			s := startRedis(t, t.TempDir(), "--rdbcompression", compression)
 			fill(t, s)
-			got, info := read(t, s.dump(t))
+			got, info := readFile(t, s.dump(t))
 			if info.Version != 10 || !info.Summed || len(info.Functions) != 1 || info.Aux["redis-ver"] == "" {
 				t.Errorf("info = %+v", info)
 			}
@@ -107,13 +108,13 @@ func TestReadRedis(t *testing.T) {
 					t.Errorf("%d keys of kind %s, want %d", got.kinds[kind], kind, n)
 				}
 			}
-			compare(t, s, got)
+			compareWithServer(t, s, got)
 		})
 	}
 }
 
-// compare compares the contents of a file with the server's replies.
-func compare(t *testing.T, s *server, got *recorder) {
+// compareWithServer compares the contents of a file with the server's replies.
+func compareWithServer(t *testing.T, s *redisServer, got *recorder) {
 	t.Helper()
 	for _, key := range s.do(t, "KEYS", "*").([]any) {
 		name := key.(string)
@@ -125,11 +126,11 @@ func compare(t *testing.T, s *server, got *recorder) {
 			}
 			want = fmt.Sprintf(want, "string") + fmt.Sprintf(" %q", s.do(t, "GET", name))
 		case "hash":
-			want = fmt.Sprintf(want, "hash") + pairs(s.do(t, "HGETALL", name))
+			want = fmt.Sprintf(want, "hash") + formatPairs(s.do(t, "HGETALL", name))
 		case "list":
-			want = fmt.Sprintf(want, "list") + all(s.do(t, "LRANGE", name, 0, -1))
+			want = fmt.Sprintf(want, "list") + formatElements(s.do(t, "LRANGE", name, 0, -1))
 		case "set":
-			want = fmt.Sprintf(want, "set") + all(s.do(t, "SMEMBERS", name))
+			want = fmt.Sprintf(want, "set") + formatElements(s.do(t, "SMEMBERS", name))
 		default:
 			continue
 		}
@@ -149,8 +150,8 @@ func compare(t *testing.T, s *server, got *recorder) {
 	}
 }
 
-// all formats a reply as recorder does.
-func all(reply any) string {
+// formatElements formats an array reply as recorder does.
+func formatElements(reply any) string {
 	var b strings.Builder
 	for _, v := range reply.([]any) {
 		fmt.Fprintf(&b, " %q", v)
@@ -158,15 +159,15 @@ func all(reply any) string {
 	return b.String()
 }
 
-// TestRedisReads starts a real Redis with a file of Writer.
-func TestRedisReads(t *testing.T) {
+// TestRedisReadsWrittenFile starts a real Redis with a file that Writer has written.
+func TestRedisReadsWrittenFile(t *testing.T) {
 	dir := t.TempDir()
 	f, err := os.Create(filepath.Join(dir, "dump.rdb"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	w := NewWriter(f, "redis-ver", "7.0.15", "ctime", "1700000000")
-	values := map[string]string{"empty": "", "zeros": "00", "plus": "+1", "long": strings.Repeat("x", 100_000), "bin": string(noise(300))}
+	values := map[string]string{"empty": "", "zeros": "00", "plus": "+1", "long": strings.Repeat("x", 100_000), "bin": string(randomBytes(300))}
 	for _, n := range []string{"0", "-1", "127", "128", "-128", "-129", "32767", "32768", "-32769", "2147483647", "2147483648", "-2147483648", "9223372036854775807"} {
 		values["n"+n] = n
 	}
@@ -209,14 +210,14 @@ func TestRedisReads(t *testing.T) {
 	}
 }
 
-// server is a redis-server started by a test.
-type server struct {
+// redisServer is a redis-server started by a test.
+type redisServer struct {
 	conn *respclient.Conn
 	dir  string
 }
 
 // startRedis starts a redis-server, which loads dump.rdb from dir if it exists.
-func startRedis(t *testing.T, dir string, args ...string) *server {
+func startRedis(t *testing.T, dir string, args ...string) *redisServer {
 	t.Helper()
 	addr := testkit.Addr(t)
 	host, port, _ := net.SplitHostPort(addr)
@@ -243,11 +244,11 @@ func startRedis(t *testing.T, dir string, args ...string) *server {
 		_, err := respclient.Ask(ctx, addr, "PING")
 		return err
 	})
-	return &server{respclient.NewConn(testkit.Dial(t, addr)), dir}
+	return &redisServer{respclient.NewConn(testkit.Dial(t, addr)), dir}
 }
 
 // do sends a command and returns its reply as a string, an int64 or a []any.
-func (s *server) do(t *testing.T, words ...any) any {
+func (s *redisServer) do(t *testing.T, words ...any) any {
 	t.Helper()
 	args := make([]string, len(words))
 	for i, word := range words {
@@ -275,7 +276,7 @@ func plainReply(reply respclient.Reply) any {
 }
 
 // dump saves the server's data with SAVE and returns the file.
-func (s *server) dump(t *testing.T) []byte {
+func (s *redisServer) dump(t *testing.T) []byte {
 	t.Helper()
 	s.do(t, "SAVE")
 	b, err := os.ReadFile(filepath.Join(s.dir, "dump.rdb"))

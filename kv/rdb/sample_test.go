@@ -29,7 +29,7 @@ func readSample(t *testing.T) []byte {
 
 // TestReadSample reads the encodings that Redis 7.0 chooses for small values.
 func TestReadSample(t *testing.T) {
-	got, info := read(t, readSample(t))
+	got, info := readFile(t, readSample(t))
 	if info.Version != 10 || !info.Summed || len(info.Functions) != 1 || info.Aux["redis-ver"] == "" {
 		t.Errorf("info = %+v", info)
 	}
@@ -57,11 +57,11 @@ func TestReadSample(t *testing.T) {
 	}
 }
 
-// TestEveryDamageIsFound flips bits in each byte of a file of a real Redis and cuts it at each byte:
-// Read must find each fault.
+// TestEveryDamageIsFound flips bits in each byte of a file that a real Redis wrote, and truncates
+// the file at each byte. Read must detect every case.
 func TestEveryDamageIsFound(t *testing.T) {
 	if testing.Short() {
-		t.Skip("one goroutine computes for long")
+		t.Skip("a long computation in one goroutine")
 	}
 	good := readSample(t)
 	for i := range good {

@@ -28,19 +28,19 @@ func TestAppend(t *testing.T) {
 }
 
 func TestSkip(t *testing.T) {
-	for _, whole := range []string{
+	for _, reply := range []string{
 		"+OK\r\n", "-ERR x\r\n", ":1\r\n", "$-1\r\n", "$0\r\n\r\n", "$3\r\n\r\na\r\n", "*-1\r\n", "*0\r\n", "_\r\n", "#t\r\n", ",1.5\r\n",
 		"*2\r\n:1\r\n*1\r\n$1\r\na\r\n", "%1\r\n+k\r\n*2\r\n:1\r\n:2\r\n", "~1\r\n:1\r\n", ">2\r\n+a\r\n+b\r\n",
 		"=5\r\ntxt:a\r\n", "|1\r\n+k\r\n+v\r\n:1\r\n",
 	} {
 		for _, after := range []string{"", "+next\r\n"} {
-			if n := Skip([]byte(whole + after)); n != len(whole) {
-				t.Errorf("%q before %q: %d, want %d", whole, after, n, len(whole))
+			if n := Skip([]byte(reply + after)); n != len(reply) {
+				t.Errorf("%q before %q: %d, want %d", reply, after, n, len(reply))
 			}
 		}
-		for cut := range len(whole) {
-			if n := Skip([]byte(whole[:cut])); n != 0 {
-				t.Errorf("%q: %d, want 0", whole[:cut], n)
+		for cut := range len(reply) {
+			if n := Skip([]byte(reply[:cut])); n != 0 {
+				t.Errorf("%q: %d, want 0", reply[:cut], n)
 			}
 		}
 	}

@@ -27,13 +27,14 @@ func checkText(text string, n int) (replyChecker, error) {
 	return r, nil
 }
 
-// After complete replies, whole or in pieces, the checker is in its first state again.
+// The checker accepts valid replies and refuses invalid ones, however they are split into reads.
+// After complete replies it is back in its initial state.
 func TestReplyChecker(t *testing.T) {
 	nested := func(n int) string { return strings.Repeat("*1\r\n", n) + ":1\r\n" }
 	for text, valid := range map[string]bool{
 		"":                             true,
 		"+OK\r\n":                      true,
-		"-ERR $99999999999\r\n":        true, // a text
+		"-ERR $99999999999\r\n":        true, // part of an error text
 		":99999999999999999999\r\n":    true, // not a length
 		"+*99999999999\r\n$1\r\nx\r\n": true,
 		"$-1\r\n*-1\r\n":               true,
@@ -45,7 +46,7 @@ func TestReplyChecker(t *testing.T) {
 		"*2\r\n*0\r\n" + nested(maxReplyDepth-1):      true,
 		"+" + strings.Repeat("x", 5000) + "\r\n":      true,
 
-		"+" + strings.Repeat("x", maxReplyLine+1):              false, // without an end
+		"+" + strings.Repeat("x", maxReplyLine+1):              false, // an unterminated line
 		"*1\r\n-" + strings.Repeat("x", maxReplyLine) + "\r\n": false,
 		nested(maxReplyDepth + 1):                              false,
 		"$999999999999\r\n":                                    false,
@@ -67,7 +68,7 @@ func TestReplyChecker(t *testing.T) {
 				continue // takes too long
 			}
 			r, err := checkText(text, n)
-			if (err == nil) != valid || err != nil && !errors.Is(err, ErrBadReply) {
+			if (err == nil) != valid || (err != nil && !errors.Is(err, ErrBadReply)) {
 				t.Errorf("%.60q in pieces of %d: %v", text, n, err)
 			}
 			if valid && r != (replyChecker{elements: r.elements, line: r.line}) {
@@ -101,23 +102,24 @@ func TestCheckedConn(t *testing.T) {
 	})
 }
 
-var large = regexp.MustCompile(`\d{4}`)
+var largeNumber = regexp.MustCompile(`\d{4}`)
 
-// The client library reads what passes the checker without reserving much more memory
-// than it received; the size of the pieces makes no difference.
+// FuzzReplyChecker checks that the result does not depend on the size of the reads, and that the
+// client library can read any input that passes the checker without allocating much more memory
+// than it received.
 func FuzzReplyChecker(f *testing.F) {
 	f.Add([]byte("*2\r\n$3\r\nabc\r\n:1\r\n+OK\r\n"), 3)
 	f.Add([]byte("*1\r\n*-1\r\n$-1\r\n-ERR x\r\n"), 1)
 	f.Add([]byte("$999999999999\r\n"), 2)
 	f.Fuzz(func(t *testing.T, text []byte, n int) {
 		n = max(n, 1)
-		whole, err := checkText(string(text), len(text)+1)
-		pieces, again := checkText(string(text), n)
-		if (err == nil) != (again == nil) || err == nil && whole != pieces {
-			t.Fatalf("whole %+v %v, in pieces of %d %+v %v", whole, err, n, pieces, again)
+		atOnce, err := checkText(string(text), len(text)+1)
+		inPieces, errInPieces := checkText(string(text), n)
+		if (err == nil) != (errInPieces == nil) || (err == nil && atOnce != inPieces) {
+			t.Fatalf("at once %+v %v, in pieces of %d %+v %v", atOnce, err, n, inPieces, errInPieces)
 		}
-		// Lengths that are large and yet permitted would take too much memory here.
-		if !large.Match(text) {
+		// A large length that the checker permits would take too much memory here.
+		if !largeNumber.Match(text) {
 			ours, theirs := net.Pipe()
 			go func() { _, _ = theirs.Write(text); _ = theirs.Close() }()
 			c := redis.NewConn(CheckReplies(ours), 0, 0)

@@ -33,11 +33,11 @@ func TestLimitsBeforeAuth(t *testing.T) {
 		"longest login":   {command("AUTH", long, long), nil},
 		"longest hello":   {command("HELLO", "3", "AUTH", long, long, "SETNAME", "shop"), nil},
 		"ten long words":  {command(ten...), ErrTooLarge},
-		"a line, no end":  {strings.Repeat("x", 1<<20), errBigInline},
+		"endless line":    {strings.Repeat("x", 1<<20), errBigInline},
 		"a long password": {command("AUTH", long+"x"), errUnauthBulk},
 	} {
 		for pieces, r := range map[string]*Reader{
-			"whole":     NewReader(strings.NewReader(c.send), BeforeAuth()),
+			"at once":   NewReader(strings.NewReader(c.send), BeforeAuth()),
 			"in halves": NewReader(iotest.HalfReader(strings.NewReader(c.send)), BeforeAuth()),
 		} {
 			args, err := r.ReadCommand()

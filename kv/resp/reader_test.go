@@ -32,7 +32,8 @@ func toStrings(args [][]byte) []string {
 	return s
 }
 
-func format(cmds [][]string) string {
+// formatCommands returns commands as text, one on each line, for comparisons and messages.
+func formatCommands(cmds [][]string) string {
 	var b strings.Builder
 	for _, c := range cmds {
 		for i, a := range c {
@@ -63,13 +64,13 @@ var commandCases = []struct {
 	{"inline quote within word", `a"b c"` + "\n", [][]string{{"ab c"}}},
 	{"inline half hex", `"\x4" "\xzz"` + "\n", [][]string{{"x4", "xzz"}}},
 	{"inline ends at NUL", "PING\x00rest\n", [][]string{{"PING"}}},
-	{"terminator of a bulk is not looked at", "*1\r\n$1\r\naXX", [][]string{{"a"}}},
+	{"terminator of a bulk is not checked", "*1\r\n$1\r\naXX", [][]string{{"a"}}},
 }
 
 func TestReadCommand(t *testing.T) {
 	readers := map[string]func(io.Reader) io.Reader{
-		"whole": func(r io.Reader) io.Reader { return r },
-		"bytes": iotest.OneByteReader,
+		"at once": func(r io.Reader) io.Reader { return r },
+		"bytes":   iotest.OneByteReader,
 		"data with error": func(r io.Reader) io.Reader {
 			return iotest.DataErrReader(r)
 		},
@@ -78,8 +79,8 @@ func TestReadCommand(t *testing.T) {
 		for kind, wrap := range readers {
 			t.Run(c.name+"/"+kind, func(t *testing.T) {
 				got, err := readAll(NewReader(wrap(strings.NewReader(c.in)), Limits{}))
-				if err != io.EOF || format(got) != format(c.want) {
-					t.Errorf("got\n%s%v, want\n%s", format(got), err, format(c.want))
+				if err != io.EOF || formatCommands(got) != formatCommands(c.want) {
+					t.Errorf("got\n%s%v, want\n%s", formatCommands(got), err, formatCommands(c.want))
 				}
 			})
 		}
@@ -93,8 +94,8 @@ func TestProtocolErrors(t *testing.T) {
 		lim      Limits
 		want     string
 	}{
-		{"crash packet 1", "*1\r\n$9223372036854775807\r\n", Limits{}, "Protocol error: invalid bulk length"},
-		{"crash packet 2", "*9223372036854775807\r\n", Limits{}, "Protocol error: invalid multibulk length"},
+		{"largest bulk length", "*1\r\n$9223372036854775807\r\n", Limits{}, "Protocol error: invalid bulk length"},
+		{"largest array length", "*9223372036854775807\r\n", Limits{}, "Protocol error: invalid multibulk length"},
 		{"too many arguments", "*1048577\r\n", Limits{}, "Protocol error: invalid multibulk length"},
 		{"no count", "*\r\n", Limits{}, "Protocol error: invalid multibulk length"},
 		{"count with plus", "*+1\r\n", Limits{}, "Protocol error: invalid multibulk length"},
@@ -105,9 +106,9 @@ func TestProtocolErrors(t *testing.T) {
 		{"bulk too large", "*1\r\n$3000000000\r\n", Limits{}, "Protocol error: invalid bulk length"},
 		{"bulk above setting", "*1\r\n$11\r\n", Limits{MaxBulk: 10}, "Protocol error: invalid bulk length"},
 		{"not a bulk", "*1\r\n:1\r\n", Limits{}, "Protocol error: expected '$', got ':'"},
-		{"empty bulk head", "*1\r\n\r\n", Limits{}, "Protocol error: expected '$', got '\r'"},
+		{"empty bulk header", "*1\r\n\r\n", Limits{}, "Protocol error: expected '$', got '\r'"},
 		{"endless count", "*" + long, Limits{}, "Protocol error: too big mbulk count string"},
-		{"endless bulk head", "*1\r\n$" + long, Limits{}, "Protocol error: too big bulk count string"},
+		{"endless bulk header", "*1\r\n$" + long, Limits{}, "Protocol error: too big bulk count string"},
 		{"endless inline", long, Limits{}, "Protocol error: too big inline request"},
 		{"beginning of TLS", "\x16\x03\x01\x02\x00\x01", Limits{}, "Protocol error: this port does not speak TLS"},
 		{"beginning of TLS before AUTH", "\x16\x03\x03", BeforeAuth(), "Protocol error: this port does not speak TLS"},
@@ -173,7 +174,7 @@ func TestArgumentsUntilRelease(t *testing.T) {
 	var in bytes.Buffer
 	const n = 3000
 	for i := range n {
-		in.WriteString("*2\r\n$3\r\nGET\r\n$8\r\n" + key(i) + "\r\n")
+		in.WriteString("*2\r\n$3\r\nGET\r\n$8\r\n" + paddedKey(i) + "\r\n")
 	}
 	r := NewReader(iotest.HalfReader(&in), Limits{})
 	var held [][][]byte
@@ -187,7 +188,7 @@ func TestArgumentsUntilRelease(t *testing.T) {
 			continue
 		}
 		for j, args := range held {
-			if want := key(i - 999 + j); string(args[1]) != want {
+			if want := paddedKey(i - 999 + j); string(args[1]) != want {
 				t.Fatalf("command %d of pass: %q, want %q", j, args[1], want)
 			}
 		}
@@ -211,7 +212,8 @@ func TestReleaseAfterBuffered(t *testing.T) {
 	}
 }
 
-func key(i int) string {
+// paddedKey returns i as a key of eight digits.
+func paddedKey(i int) string {
 	s := "0000000" + strconv.Itoa(i)
 	return s[len(s)-8:]
 }
@@ -232,8 +234,9 @@ func TestAnnouncedLengthAllocatesNothing(t *testing.T) {
 	}
 }
 
-// 200,000 reads of one byte of an incomplete command: redcon recurses for each read (256
-// MiB of stack) and parses all bytes again.
+// An incomplete command that arrives in 200,000 reads of one byte must take little memory and
+// stack. A parser that recurses for each read, as redcon does, needs 256 MiB of stack and parses
+// all bytes again each time.
 func TestManyTinyReads(t *testing.T) {
 	const n = 200_000
 	in := "*1\r\n$400000\r\n" + strings.Repeat("x", n)
@@ -267,19 +270,20 @@ func TestBufferShrinks(t *testing.T) {
 	}
 }
 
-type endless struct {
+// repeatingReader returns data over and over.
+type repeatingReader struct {
 	data []byte
 	off  int
 }
 
-func (e *endless) Read(p []byte) (int, error) {
+func (e *repeatingReader) Read(p []byte) (int, error) {
 	n := copy(p, e.data[e.off:])
 	e.off = (e.off + n) % len(e.data)
 	return n, nil
 }
 
 func TestSteadyStateDoesNotAllocate(t *testing.T) {
-	src := &endless{data: []byte(strings.Repeat("*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nvalue\r\nGET key\r\n", 50))}
+	src := &repeatingReader{data: []byte(strings.Repeat("*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nvalue\r\nGET key\r\n", 50))}
 	r := NewReader(src, Limits{})
 	pass := func() {
 		for {
@@ -301,7 +305,7 @@ func TestSteadyStateDoesNotAllocate(t *testing.T) {
 }
 
 func BenchmarkReadCommand(b *testing.B) {
-	src := &endless{data: []byte(strings.Repeat("*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nvalue\r\n", 100))}
+	src := &repeatingReader{data: []byte(strings.Repeat("*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nvalue\r\n", 100))}
 	r := NewReader(src, Limits{})
 	b.ReportAllocs()
 	b.SetBytes(34)
@@ -315,11 +319,10 @@ func BenchmarkReadCommand(b *testing.B) {
 	}
 }
 
-// The commands do not depend on the size of the reads, and are the same after they have
-// been encoded again.
-// checkRefused reads in with a limit for commands that begin with s or S. Of those beyond it only the name
-// remains, and all others are the same.
-func checkRefused(t *testing.T, in []byte, whole [][]string) {
+// checkRefused reads in again, with a size limit for the commands whose names begin with s or S. A
+// command that exceeds the limit must be reduced to its name. All other commands must equal those
+// in unlimited, which were read without the limit.
+func checkRefused(t *testing.T, in []byte, unlimited [][]string) {
 	t.Helper()
 	lim := Limits{MaxLogged: 5, Logged: func(name []byte) bool { return len(name) > 0 && name[0]|0x20 == 's' }}
 	for _, src := range []io.Reader{bytes.NewReader(in), iotest.OneByteReader(bytes.NewReader(in))} {
@@ -327,16 +330,16 @@ func checkRefused(t *testing.T, in []byte, whole [][]string) {
 		for i := 0; ; i++ {
 			args, err := r.ReadCommand()
 			switch {
-			case err != nil && i < len(whole):
+			case err != nil && i < len(unlimited):
 				t.Fatalf("command %d: %v", i, err)
 			case err != nil:
 				return
-			case i == len(whole) && r.Refused(): // and then the input ends or is invalid
+			case i == len(unlimited) && r.Refused(): // and then the input ends or is invalid
 				continue
-			case i >= len(whole):
+			case i >= len(unlimited):
 				t.Fatalf("%q has one command too many: %q", in, args)
 			}
-			want, size := whole[i], 0
+			want, size := unlimited[i], 0
 			for _, a := range want {
 				size += len(a)
 			}
@@ -353,6 +356,8 @@ func checkRefused(t *testing.T, in []byte, whole [][]string) {
 	}
 }
 
+// FuzzReader checks that the commands do not depend on the size of the reads, and that they are the
+// same after they have been encoded and read again.
 func FuzzReader(f *testing.F) {
 	for _, c := range commandCases {
 		f.Add([]byte(c.in))
@@ -361,22 +366,22 @@ func FuzzReader(f *testing.F) {
 	f.Add([]byte("*9223372036854775807\r\n"))
 	f.Add([]byte("*3\r\n$3\r\nset\r\n$1\r\nk\r\n$10\r\n0123456789\r\nPING\r\n"))
 	f.Fuzz(func(t *testing.T, in []byte) {
-		whole, err1 := readAll(NewReader(bytes.NewReader(in), Limits{}))
-		cut, err2 := readAll(NewReader(iotest.OneByteReader(bytes.NewReader(in)), Limits{}))
-		if format(whole) != format(cut) || (err1.Error() != err2.Error()) {
-			t.Fatalf("whole\n%s%v\none byte at a time\n%s%v", format(whole), err1, format(cut), err2)
+		atOnce, err1 := readAll(NewReader(bytes.NewReader(in), Limits{}))
+		byByte, err2 := readAll(NewReader(iotest.OneByteReader(bytes.NewReader(in)), Limits{}))
+		if formatCommands(atOnce) != formatCommands(byByte) || (err1.Error() != err2.Error()) {
+			t.Fatalf("at once\n%s%v\none byte at a time\n%s%v", formatCommands(atOnce), err1, formatCommands(byByte), err2)
 		}
-		checkRefused(t, in, whole)
+		checkRefused(t, in, atOnce)
 		var enc []byte
-		for _, c := range whole {
+		for _, c := range atOnce {
 			enc = AppendArray(enc, len(c))
 			for _, a := range c {
 				enc = AppendBulkString(enc, a)
 			}
 		}
 		again, err := readAll(NewReader(bytes.NewReader(enc), Limits{}))
-		if err != io.EOF || format(again) != format(whole) {
-			t.Fatalf("again\n%s%v, want\n%s", format(again), err, format(whole))
+		if err != io.EOF || formatCommands(again) != formatCommands(atOnce) {
+			t.Fatalf("again\n%s%v, want\n%s", formatCommands(again), err, formatCommands(atOnce))
 		}
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// stream encodes content that is written in pieces of a given size.
-func stream(t testing.TB, content []byte, piece int) []byte {
+// encodeStream encodes content that is written in pieces of the given size.
+func encodeStream(t testing.TB, content []byte, piece int) []byte {
 	t.Helper()
 	var out bytes.Buffer
 	w := NewStreamWriter(func(b []byte) error { out.Write(b); return nil })
@@ -35,13 +35,13 @@ func stream(t testing.TB, content []byte, piece int) []byte {
 }
 
 func TestStream(t *testing.T) {
-	if got := string(stream(t, []byte("Hello"), 2)); got != "$?\r\n;5\r\nHello\r\n;0\r\n" {
+	if got := string(encodeStream(t, []byte("Hello"), 2)); got != "$?\r\n;5\r\nHello\r\n;0\r\n" {
 		t.Errorf("encoded %q", got)
 	}
 	for _, size := range []int{0, 1, streamChunk - 1, streamChunk, streamChunk + 1, 5*streamChunk + 7} {
 		content := bytes.Repeat([]byte("0123456789abcdef"), size/16+1)[:size]
 		for _, piece := range []int{1000, streamChunk, 3*streamChunk + 1} {
-			in := append(stream(t, content, piece), "+OK\r\n"...)
+			in := append(encodeStream(t, content, piece), "+OK\r\n"...)
 			r := bufio.NewReader(iotest.HalfReader(bytes.NewReader(in)))
 			s, err := NewStreamReader(r)
 			if err != nil {
@@ -60,17 +60,17 @@ func TestStream(t *testing.T) {
 
 // An incomplete stream is an error, wherever it ends.
 func TestStreamIncomplete(t *testing.T) {
-	whole := stream(t, bytes.Repeat([]byte("x"), 3*streamChunk), streamChunk)
-	for n := range len(whole) {
-		if n > 100 && n < len(whole)-100 && n%testkit.Cases(7777, 777) != 0 {
+	complete := encodeStream(t, bytes.Repeat([]byte("x"), 3*streamChunk), streamChunk)
+	for n := range len(complete) {
+		if n > 100 && n < len(complete)-100 && n%testkit.Cases(7777, 777) != 0 {
 			continue
 		}
-		s, err := NewStreamReader(bufio.NewReader(bytes.NewReader(whole[:n])))
+		s, err := NewStreamReader(bufio.NewReader(bytes.NewReader(complete[:n])))
 		if err == nil {
 			_, err = io.ReadAll(s)
 		}
 		if !errors.Is(err, io.ErrUnexpectedEOF) {
-			t.Fatalf("cut to %d of %d bytes: %v", n, len(whole), err)
+			t.Fatalf("cut to %d of %d bytes: %v", n, len(complete), err)
 		}
 	}
 }
@@ -117,10 +117,10 @@ func FuzzStream(f *testing.F) {
 			b, err := io.ReadAll(s)
 			return string(b), err
 		}
-		whole, err1 := read(bytes.NewReader(in))
+		atOnce, err1 := read(bytes.NewReader(in))
 		pieces, err2 := read(iotest.OneByteReader(bytes.NewReader(in)))
-		if whole != pieces || fmt.Sprint(err1) != fmt.Sprint(err2) {
-			t.Fatalf("whole %q, %v; in pieces %q, %v", whole, err1, pieces, err2)
+		if atOnce != pieces || fmt.Sprint(err1) != fmt.Sprint(err2) {
+			t.Fatalf("at once %q, %v; in pieces %q, %v", atOnce, err1, pieces, err2)
 		}
 	})
 }

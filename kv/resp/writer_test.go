@@ -44,25 +44,28 @@ func TestWriter(t *testing.T) {
 				want = c.resp2
 			}
 			w := &Writer{Proto: proto}
-			if c.write(w); string(w.Out) != want {
+			c.write(w)
+			if string(w.Out) != want {
 				t.Errorf("%s in RESP%d: %q, want %q", c.name, proto, w.Out, want)
 			}
 		}
 	}
 }
 
-// The texts are those of ZSCORE in Redis 7.0.15.
+// The expected texts are the replies of ZSCORE in Redis 7.0.15.
 func TestWriterDouble(t *testing.T) {
 	for f, want := range map[float64]string{
 		0: "0", 3: "3", 1.5: "1.5", 0.1: "0.10000000000000001", 1e16: "10000000000000000", 1e17: "1e+17", 1e20: "1e+20",
 		123456789012345678: "1.2345678901234568e+17", 1e-5: "1.0000000000000001e-05", math.Inf(1): "inf", math.Inf(-1): "-inf",
 	} {
 		w := &Writer{Proto: RESP3}
-		if w.Double(f); string(w.Out) != ","+want+"\r\n" {
+		w.Double(f)
+		if string(w.Out) != ","+want+"\r\n" {
 			t.Errorf("%v: %q, want %s", f, w.Out, want)
 		}
 		w = &Writer{Proto: RESP2}
-		if w.Double(f); string(w.Out) != string(AppendBulkString(nil, want)) {
+		w.Double(f)
+		if string(w.Out) != string(AppendBulkString(nil, want)) {
 			t.Errorf("%v: %q, want %s as a string", f, w.Out, want)
 		}
 	}
@@ -86,7 +89,8 @@ func TestWriterHelp(t *testing.T) {
 	}
 }
 
-// Arrays whose length is known at the end equal those whose length is known before.
+// ArrayFrom and SetFrom, which insert the header afterwards, must produce the same bytes as Array
+// and Set.
 func TestWriterArrayFrom(t *testing.T) {
 	for _, n := range []int{0, 1, 9, 10, 100} {
 		known, later := &Writer{Proto: RESP3}, &Writer{Proto: RESP3}
@@ -130,7 +134,7 @@ func TestWriterLimit(t *testing.T) {
 		t.Errorf("%d bytes are left", len(w.Out))
 	}
 	w.Out = make([]byte, 2<<20)
-	w.Begin(1 << 20) // used up by the replies before: a small one is still possible
+	w.Begin(1 << 20) // earlier replies have used up the limit, but a small reply must still fit
 	w.Bulk(make([]byte, minReply/2))
 	if !w.Finish() || len(w.Out) < 2<<20+minReply/2 {
 		t.Error("a small reply did not fit")

@@ -77,7 +77,7 @@ func TestAgainstModel(t *testing.T) {
 		m := &model{max: rapid.IntRange(1, 60).Draw(t, "max")}
 		table, now, next := New(m.max), int64(1000), 0
 		for range rapid.IntRange(1, 150).Draw(t, "steps") {
-			now += int64(rapid.IntRange(0, 3000).Draw(t, "passes"))
+			now += int64(rapid.IntRange(0, 3000).Draw(t, "elapsed"))
 			switch id := rapid.IntRange(0, next).Draw(t, "id"); rapid.IntRange(0, 5).Draw(t, "op") {
 			case 0:
 				limit := rapid.IntRange(0, 20).Draw(t, "limit")
@@ -85,11 +85,11 @@ func TestAgainstModel(t *testing.T) {
 				m.expire(now, limit)
 			case 1:
 				got, ok := table.Get(token(id), now)
-				if want, has := m.get(id, now); ok != has || ok && string(got) != want {
+				if want, has := m.get(id, now); ok != has || (ok && string(got) != want) {
 					t.Fatalf("token %d: got %q, %v, want %q, %v", id, got, ok, want, has)
 				}
 			case 2: // restart from a snapshot
-				table = rebuilt(t, table, m.max)
+				table = rebuildTable(t, table, m.max)
 			default:
 				due := now + int64(rapid.IntRange(1, 60000).Draw(t, "ms"))
 				reply := fmt.Sprint("reply", next)
@@ -97,31 +97,31 @@ func TestAgainstModel(t *testing.T) {
 				m.put(next, due, reply)
 				next++
 			}
-			check(t, table, m, now)
+			compareWithModel(t, table, m, now)
 		}
 	})
 }
 
-// rebuilt returns a new table built from a view of table.
-func rebuilt(t *rapid.T, table *Table, max int) *Table {
-	again := New(max)
+// rebuildTable returns a new table built from a view of table.
+func rebuildTable(t *rapid.T, table *Table, max int) *Table {
+	rebuilt := New(max)
 	view := table.Freeze()
 	_ = view.Each(func(token Token, due int64, reply []byte) error {
-		again.Put(token, due, reply)
+		rebuilt.Put(token, due, reply)
 		return nil
 	})
-	if again.Len() != table.Len() || again.Bytes() != table.Bytes() || view.Len() != table.Len() {
-		t.Fatalf("rebuilt %d records of %d bytes, want %d of %d", again.Len(), again.Bytes(), table.Len(), table.Bytes())
+	if rebuilt.Len() != table.Len() || rebuilt.Bytes() != table.Bytes() || view.Len() != table.Len() {
+		t.Fatalf("rebuilt %d records of %d bytes, want %d of %d", rebuilt.Len(), rebuilt.Bytes(), table.Len(), table.Bytes())
 	}
-	return again
+	return rebuilt
 }
 
-// check compares all results of the table's methods with the model.
-func check(t *rapid.T, table *Table, m *model, now int64) {
+// compareWithModel compares all results of the table's methods with the model.
+func compareWithModel(t *rapid.T, table *Table, m *model, now int64) {
 	size := 0
 	for _, r := range m.list {
 		size += len(r.reply)
-		if got, ok := table.Get(token(r.id), now); ok != (r.due > now) || ok && string(got) != r.reply {
+		if got, ok := table.Get(token(r.id), now); ok != (r.due > now) || (ok && string(got) != r.reply) {
 			t.Fatalf("token %d at %d, due %d: got %q, %v", r.id, now, r.due, got, ok)
 		}
 	}
@@ -129,7 +129,7 @@ func check(t *rapid.T, table *Table, m *model, now int64) {
 		t.Fatalf("%d records of %d bytes, want %d of %d", table.Len(), table.Bytes(), len(m.list), size)
 	}
 	due, ok := table.NextDue()
-	if ok != (len(m.list) > 0) || ok && due != m.list[m.first()].slot*slotMillis+slotMillis {
+	if ok != (len(m.list) > 0) || (ok && due != m.list[m.first()].slot*slotMillis+slotMillis) {
 		t.Fatalf("next due %d, %v", due, ok)
 	}
 }
@@ -152,7 +152,7 @@ func TestChunksFillUp(t *testing.T) {
 		}
 		table.Expire(1<<40, n-1)
 		if _, ok := table.Get(token(n-1), 0); !ok || table.Len() != 1 || len(table.chunks) != 1 {
-			t.Errorf("%s: not only the last record is left: %d records, %d chunks", name, table.Len(), len(table.chunks))
+			t.Errorf("%s: %d records in %d chunks are left, want only the last record", name, table.Len(), len(table.chunks))
 		}
 	}
 }
@@ -179,12 +179,12 @@ func TestBytesAreBounded(t *testing.T) {
 		}
 	}
 	check(table)
-	again := New(0)
+	rebuilt := New(0)
 	_ = table.Freeze().Each(func(token Token, due int64, reply []byte) error {
-		again.Put(token, due, reply)
+		rebuilt.Put(token, due, reply)
 		return nil
 	})
-	check(again)
+	check(rebuilt)
 	table.Expire(1<<40, 3) // makes room
 	table.Put(token(-3), 1<<41, long)
 	if reply, _ := table.Get(token(-3), 0); len(reply) != MaxReply {

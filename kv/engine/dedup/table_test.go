@@ -92,6 +92,7 @@ func TestView(t *testing.T) {
 	}
 }
 
+// dump returns the records of a view as text, for comparisons.
 func dump(v View) []byte {
 	var b []byte
 	_ = v.Each(func(token Token, due int64, reply []byte) error {

@@ -19,36 +19,36 @@ func init() {
 	_ = flag.Set("rapid.checks", strconv.Itoa(testkit.Cases(30, 500)))
 }
 
-// keyed is an immutable item with a value.
-type keyed struct{ name, val string }
+// keyValue is an immutable item with a value.
+type keyValue struct{ name, val string }
 
-func (k *keyed) Name() []byte { return []byte(k.name) }
+func (k *keyValue) Name() []byte { return []byte(k.name) }
 
 // TestClonesAgainstMaps changes a table and its clones at random. Each must match its own map, and
 // its order must not depend on its history.
 func TestClonesAgainstMaps(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		tables, maps := []*Table[*keyed]{New[*keyed]()}, []map[string]string{{}}
+		tables, models := []*Table[*keyValue]{New[*keyValue]()}, []map[string]string{{}}
 		spread := rapid.SampledFrom([]int{10, 1000, 3000}).Draw(t, "spread")
 		for round := range rapid.IntRange(1, 10).Draw(t, "rounds") {
 			i := rapid.IntRange(0, len(tables)-1).Draw(t, "which")
-			table, want := tables[i], maps[i]
+			table, want := tables[i], models[i]
 			if rapid.Bool().Draw(t, "clone") {
 				copied := map[string]string{}
 				for k, v := range want {
 					copied[k] = v
 				}
-				tables, maps = append(tables, table.Clone()), append(maps, copied)
+				tables, models = append(tables, table.Clone()), append(models, copied)
 			}
 			start, remove := rapid.IntRange(0, spread).Draw(t, "start"), rapid.Bool().Draw(t, "remove")
 			for j := range rapid.IntRange(0, spread).Draw(t, "n") {
 				name := fmt.Sprint((start + j*3) % spread)
 				h := hash(name)
 				old, ok := table.Get(h, []byte(name))
-				if _, has := want[name]; ok != has || ok && old.val != want[name] {
+				if _, has := want[name]; ok != has || (ok && old.val != want[name]) {
 					t.Fatalf("Get(%s) = %v, %v", name, old, ok)
 				}
-				item := &keyed{name, fmt.Sprint(round)}
+				item := &keyValue{name, fmt.Sprint(round)}
 				switch {
 				case ok && remove:
 					table.Delete(h, []byte(name))
@@ -63,7 +63,7 @@ func TestClonesAgainstMaps(t *testing.T) {
 			}
 		}
 		for i, table := range tables {
-			compare(t, table, maps[i])
+			compareWithMap(t, table, models[i])
 		}
 	})
 }
@@ -72,26 +72,26 @@ func TestClonesAgainstMaps(t *testing.T) {
 // other's changes. Names with a common prefix crowd one part of the directory.
 func TestCloneOfManyPages(t *testing.T) {
 	if testing.Short() {
-		t.Skip("one goroutine computes for long")
+		t.Skip("a long computation in one goroutine")
 	}
 	changes := testkit.Cases(8000, 40_000)
 	r := rand.New(rand.NewSource(1))
-	where := func(name string) uint64 {
+	skewedHash := func(name string) uint64 {
 		h := hash(name)
 		if h%3 > 0 {
 			return h
 		}
 		return h>>12 | 0xabc<<52
 	}
-	tables := []*Table[*keyed]{New[*keyed]()}
+	tables := []*Table[*keyValue]{New[*keyValue]()}
 	contents := []map[string]string{{}}
 	for round := range 4 {
 		for i, table := range tables {
 			for range changes {
 				name, val := strconv.Itoa(r.Intn(changes*3/2)), fmt.Sprint(round, i)
-				h := where(name)
+				h := skewedHash(name)
 				old, ok := table.Get(h, []byte(name))
-				if want, has := contents[i][name]; ok != has || ok && old.val != want {
+				if want, has := contents[i][name]; ok != has || (ok && old.val != want) {
 					t.Fatalf("round %d, table %d: %s is %v, want %q", round, i, name, old, want)
 				}
 				switch {
@@ -100,9 +100,9 @@ func TestCloneOfManyPages(t *testing.T) {
 					delete(contents[i], name)
 					continue
 				case ok:
-					table.Replace(h, &keyed{name, val})
+					table.Replace(h, &keyValue{name, val})
 				default:
-					table.Put(h, &keyed{name, val})
+					table.Put(h, &keyValue{name, val})
 				}
 				contents[i][name] = val
 			}
@@ -111,8 +111,8 @@ func TestCloneOfManyPages(t *testing.T) {
 	}
 	for i, table := range tables {
 		n, last := 0, uint64(0)
-		table.Each(func(k *keyed) bool {
-			h := where(k.name)
+		table.Each(func(k *keyValue) bool {
+			h := skewedHash(k.name)
 			if contents[i][k.name] != k.val || h < last {
 				t.Fatalf("table %d: %v at %x after %x, want %q", i, k, h, last, contents[i][k.name])
 			}
@@ -125,22 +125,22 @@ func TestCloneOfManyPages(t *testing.T) {
 	}
 }
 
-// compare checks a table, through every way of iterating, against a map and against a freshly
-// filled table.
-func compare(t *rapid.T, table *Table[*keyed], want map[string]string) {
-	fresh := New[*keyed]()
+// compareWithMap checks a table, through every way of iterating, against a map and against a
+// freshly filled table.
+func compareWithMap(t *rapid.T, table *Table[*keyValue], want map[string]string) {
+	fresh := New[*keyValue]()
 	for name, val := range want {
-		fresh.Put(hash(name), &keyed{name, val})
+		fresh.Put(hash(name), &keyValue{name, val})
 	}
-	flat := func(items []*keyed) (list []string) {
+	flat := func(items []*keyValue) (list []string) {
 		for _, k := range items {
 			list = append(list, k.name+"="+k.val)
 		}
 		return list
 	}
-	var got, ref, spans, steps []*keyed
-	table.Each(func(k *keyed) bool { got = append(got, k); return true })
-	fresh.Each(func(k *keyed) bool { ref = append(ref, k); return true })
+	var got, ref, spans, scanned []*keyValue
+	table.Each(func(k *keyValue) bool { got = append(got, k); return true })
+	fresh.Each(func(k *keyValue) bool { ref = append(ref, k); return true })
 	if !slices.Equal(flat(got), flat(ref)) || table.Len() != len(want) {
 		t.Fatalf("%d items %v, want %d %v", table.Len(), flat(got), len(want), flat(ref))
 	}
@@ -153,9 +153,9 @@ func compare(t *rapid.T, table *Table[*keyed], want map[string]string) {
 	}
 	limit := rapid.IntRange(1, 50).Draw(t, "limit")
 	for pos, first := uint64(0), true; first || pos != 0; first = false {
-		steps, pos = table.Scan(steps[:len(steps):len(steps)], pos, len(steps)+limit)
+		scanned, pos = table.Scan(scanned[:len(scanned):len(scanned)], pos, len(scanned)+limit)
 	}
-	if !slices.Equal(spans, got) || !slices.Equal(steps, got) {
-		t.Fatalf("spans give %d items, steps %d, of %d", len(spans), len(steps), len(got))
+	if !slices.Equal(spans, got) || !slices.Equal(scanned, got) {
+		t.Fatalf("Span returns %d items and Scan %d, want %d", len(spans), len(scanned), len(got))
 	}
 }

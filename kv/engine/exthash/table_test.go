@@ -113,18 +113,19 @@ func TestCollisions(t *testing.T) {
 		}
 	}
 	if size > 4096 {
-		t.Errorf("a directory of %d for 2000 items", size)
+		t.Errorf("the directory has %d entries for 2000 items", size)
 	}
 	count := 0
 	for pos := uint64(0); ; {
 		var list []*item
 		list, pos = table.Scan(nil, pos, 10)
-		if count += len(list); pos == 0 {
+		count += len(list)
+		if pos == 0 {
 			break
 		}
 	}
 	if count != 2000 {
-		t.Errorf("a walk saw %d of 2000", count)
+		t.Errorf("a scan returned %d of 2000 items", count)
 	}
 }
 
@@ -152,9 +153,9 @@ func TestRandomIsFair(t *testing.T) {
 	}
 }
 
-// TestRandomForgetsHistory expects the same random choices from a table that was once a hundred
-// times larger and from a new table with the same items.
-func TestRandomForgetsHistory(t *testing.T) {
+// TestRandomDoesNotDependOnHistory expects the same random choices from a table that was once a
+// hundred times larger and from a new table with the same items.
+func TestRandomDoesNotDependOnHistory(t *testing.T) {
 	for _, left := range []int{1, 40, 150, testkit.Cases(600, 3000)} {
 		old, fresh := New[*item](), New[*item]()
 		for i := range 100 * left {
@@ -179,13 +180,13 @@ func TestRandomForgetsHistory(t *testing.T) {
 	}
 }
 
-func TestNil(t *testing.T) {
+func TestNilTable(t *testing.T) {
 	var table *Table[*item]
 	if _, ok := table.Get(1, nil); ok || table.Len() != 0 {
 		t.Error("a nil table is not empty")
 	}
 	if list, next := table.Scan(nil, 5, 10); len(list) != 0 || next != 0 {
-		t.Error("a walk of a nil table does not end")
+		t.Error("a scan of a nil table does not finish")
 	}
 	if _, ok := table.Random(func() uint64 { return 0 }); ok {
 		t.Error("a nil table has a random item")

@@ -33,7 +33,7 @@ func TestLargeValuesAreStoredAsOneBlock(t *testing.T) {
 	if _, err := snap.WriteTo(&out); err != nil {
 		t.Fatal(err)
 	}
-	whole := false
+	foundHash := false
 	for r := bytes.NewReader(out.Bytes()[len(snapshotMagic):]); r.Len() > 0; {
 		blocks := blockReader{r: r}
 		d, err := blocks.next()
@@ -51,25 +51,25 @@ func TestLargeValuesAreStoredAsOneBlock(t *testing.T) {
 		if err := blocks.finishBlock(d); blocks.digest != nil && err != nil {
 			t.Fatal(err)
 		}
-		whole = whole || bytes.HasPrefix(body, append([]byte{recordKey, byte(value.KindHash), 4}, "hash"...))
+		foundHash = foundHash || bytes.HasPrefix(body, append([]byte{recordKey, byte(value.KindHash), 4}, "hash"...))
 	}
-	if !whole {
+	if !foundHash {
 		t.Error("no block begins with the large hash")
 	}
-	again := New(0)
-	if err := again.Restore(bytes.NewReader(out.Bytes())); err != nil {
+	restored := New(0)
+	if err := restored.Restore(bytes.NewReader(out.Bytes())); err != nil {
 		t.Fatal(err)
 	}
-	if again.Digest() != s.Digest() {
-		t.Error("the restored state is another one")
+	if restored.Digest() != s.Digest() {
+		t.Error("the restored state differs")
 	}
 	for _, at := range []int{out.Len() / 4, out.Len() / 2, out.Len() - 100} {
 		damaged := bytes.Clone(out.Bytes())
 		damaged[at] ^= 1
-		if err := again.Restore(bytes.NewReader(damaged)); !errors.Is(err, ErrSnapshotCorrupt) {
+		if err := restored.Restore(bytes.NewReader(damaged)); !errors.Is(err, ErrSnapshotCorrupt) {
 			t.Errorf("a bit at %d of %d flipped: %v", at, out.Len(), err)
 		}
-		if err := again.Restore(bytes.NewReader(out.Bytes()[:at])); !errors.Is(err, ErrSnapshotCorrupt) {
+		if err := restored.Restore(bytes.NewReader(out.Bytes()[:at])); !errors.Is(err, ErrSnapshotCorrupt) {
 			t.Errorf("cut at %d of %d: %v", at, out.Len(), err)
 		}
 	}

@@ -28,21 +28,21 @@ type modelKey struct {
 // modelStore is a model of a store, made of plain maps that are copied completely.
 type modelStore [Databases]map[string]modelKey
 
-func (f *modelStore) clone() (c modelStore) {
-	for db := range f {
-		c[db] = maps.Clone(f[db])
+func (model *modelStore) clone() (c modelStore) {
+	for db := range model {
+		c[db] = maps.Clone(model[db])
 	}
 	return c
 }
 
 // readModel converts a store to a model, and checks the store's counters on the way.
-func readModel(t *rapid.T, s *Store) (f modelStore) {
+func readModel(t *rapid.T, s *Store) (model modelStore) {
 	weight := int64(0)
 	for db := range uint8(Databases) {
-		f[db] = map[string]modelKey{}
+		model[db] = map[string]modelKey{}
 		size, expires, next := int64(0), 0, int64(0)
 		s.Each(db, func(ent *Entry) bool {
-			f[db][string(ent.Name())] = modelKey{string(value.Append([]byte{byte(ent.Val.Kind())}, ent.Val)), ent.ExpireAt}
+			model[db][string(ent.Name())] = modelKey{string(value.Append([]byte{byte(ent.Val.Kind())}, ent.Val)), ent.ExpireAt}
 			size += ent.Size()
 			weight += ent.weight()
 			if ent.ExpireAt != 0 {
@@ -56,18 +56,18 @@ func readModel(t *rapid.T, s *Store) (f modelStore) {
 			}
 			return true
 		})
-		if s.Size(db) != len(f[db]) || s.Expires(db) != expires || s.Bytes(db) != size {
+		if s.Size(db) != len(model[db]) || s.Expires(db) != expires || s.Bytes(db) != size {
 			t.Fatalf("database %d: counts %d keys, %d expires, %d bytes, has %d, %d, %d",
-				db, s.Size(db), s.Expires(db), s.Bytes(db), len(f[db]), expires, size)
+				db, s.Size(db), s.Expires(db), s.Bytes(db), len(model[db]), expires, size)
 		}
-		if ent, ok := s.NextExpiringKey(db); ok != (expires > 0) || ok && ent.ExpireAt != next {
-			t.Fatalf("database %d: first due is %v, want %d", db, ent, next)
+		if ent, ok := s.NextExpiringKey(db); ok != (expires > 0) || (ok && ent.ExpireAt != next) {
+			t.Fatalf("database %d: the first key to expire is %v, want %d", db, ent, next)
 		}
 	}
 	if s.Weight() != weight {
 		t.Fatalf("counts a weight of %d, has %d", s.Weight(), weight)
 	}
-	return f
+	return model
 }
 
 func modelsEqual(a, b modelStore) bool {
@@ -79,56 +79,57 @@ func modelsEqual(a, b modelStore) bool {
 	return true
 }
 
-// machine applies the same changes to a store and to its model, following the rules of Store.
-type machine struct {
-	t *rapid.T
-	s *Store
-	f modelStore
+// modelChecker applies the same changes to a store and to its model, following the rules of Store.
+type modelChecker struct {
+	t     *rapid.T
+	store *Store
+	model modelStore
 }
 
-func text(val value.Value) string {
+// storedForm returns the kind and the encoding of a value, for comparisons.
+func storedForm(val value.Value) string {
 	return string(value.Append([]byte{byte(val.Kind())}, val))
 }
 
 // change makes one random change.
-func (m *machine) change() {
+func (m *modelChecker) change() {
 	db := uint8(rapid.IntRange(0, 2).Draw(m.t, "db"))
 	key := fmt.Sprint("k", rapid.IntRange(0, 300).Draw(m.t, "key"))
 	n := rapid.IntRange(0, 1000).Draw(m.t, "n")
-	ent := m.s.Lookup(db, []byte(key))
+	ent := m.store.Lookup(db, []byte(key))
 	switch op := rapid.IntRange(0, 19).Draw(m.t, "op"); {
 	case op == 0 && n < 100:
-		m.s.Flush(db)
-		m.f[db] = map[string]modelKey{}
+		m.store.Flush(db)
+		m.model[db] = map[string]modelKey{}
 	case op == 1 && n < 300:
 		other := uint8(rapid.IntRange(0, 2).Draw(m.t, "other"))
-		m.s.Swap(db, other)
-		m.f[db], m.f[other] = m.f[other], m.f[db]
+		m.store.Swap(db, other)
+		m.model[db], m.model[other] = m.model[other], m.model[db]
 	case ent == nil:
 		m.create(db, key, n)
 	case op < 5:
-		m.s.Remove(db, ent)
-		delete(m.f[db], key)
+		m.store.Remove(db, ent)
+		delete(m.model[db], key)
 	case op < 8:
 		m.move(db, key, ent)
 	case op < 11:
-		m.s.Touch(db, ent)
-		m.s.SetExpire(db, ent, int64(n))
-		m.f[db][key] = modelKey{m.f[db][key].val, int64(n)}
+		m.store.Touch(db, ent)
+		m.store.SetExpire(db, ent, int64(n))
+		m.model[db][key] = modelKey{m.model[db][key].val, int64(n)}
 	case op < 13:
-		m.s.Touch(db, ent)
+		m.store.Touch(db, ent)
 		if n%2 == 0 {
-			m.s.Replace(db, ent, &value.Text{B: fmt.Append(nil, "text", n)})
+			m.store.Replace(db, ent, &value.Text{B: fmt.Append(nil, "text", n)})
 		} else {
-			m.s.ReplaceString(db, ent, fmt.Append(nil, "text", n))
+			m.store.ReplaceString(db, ent, fmt.Append(nil, "text", n))
 		}
-		m.f[db][key] = modelKey{text(ent.Val), m.f[db][key].expireAt}
+		m.model[db][key] = modelKey{storedForm(ent.Val), m.model[db][key].expireAt}
 	default:
-		m.inPlace(db, key, ent, n)
+		m.changeInPlace(db, key, ent, n)
 	}
 }
 
-func (m *machine) create(db uint8, key string, n int) {
+func (m *modelChecker) create(db uint8, key string, n int) {
 	var val value.Value = &value.Number{N: int64(n)}
 	if n%2 == 0 {
 		h := value.NewHash()
@@ -140,68 +141,68 @@ func (m *machine) create(db uint8, key string, n int) {
 	if n%5 == 0 {
 		val = &value.Text{B: fmt.Append(nil, "new", n)}
 	}
-	m.s.Create(db, []byte(key), val)
-	m.f[db][key] = modelKey{val: text(val)}
+	m.store.Create(db, []byte(key), val)
+	m.model[db][key] = modelKey{val: storedForm(val)}
 }
 
 // move renames a key to an absent key, possibly in another database.
-func (m *machine) move(db uint8, key string, ent *Entry) {
+func (m *modelChecker) move(db uint8, key string, ent *Entry) {
 	to, name := uint8(rapid.IntRange(0, 2).Draw(m.t, "to")), key+"x"
-	if m.s.Lookup(to, []byte(name)) != nil {
+	if m.store.Lookup(to, []byte(name)) != nil {
 		return
 	}
-	m.s.Remove(db, ent)
-	m.s.Move(ent, to, []byte(name))
-	m.f[to][name] = m.f[db][key]
-	delete(m.f[db], key)
+	m.store.Remove(db, ent)
+	m.store.Move(ent, to, []byte(name))
+	m.model[to][name] = m.model[db][key]
+	delete(m.model[db], key)
 }
 
-// inPlace modifies a value in place.
-func (m *machine) inPlace(db uint8, key string, ent *Entry, n int) {
+// changeInPlace modifies a value in place.
+func (m *modelChecker) changeInPlace(db uint8, key string, ent *Entry, n int) {
 	switch ent.Val.(type) {
 	case *value.Number:
-		m.s.Touch(db, ent)
-		m.s.Own(db, ent).(*value.Number).N++
+		m.store.Touch(db, ent)
+		m.store.Own(db, ent).(*value.Number).N++
 	case *value.Text:
-		m.s.Touch(db, ent)
-		val := m.s.OwnText(ent)
-		m.s.WillOverwrite(db, ent, 0, 1)
+		m.store.Touch(db, ent)
+		val := m.store.OwnText(ent)
+		m.store.WillOverwrite(db, ent, 0, 1)
 		val.B[0]++
 		if n%3 == 0 {
 			val.B, val.Grown = append(val.B, make([]byte, n)...), true
-			m.s.Extended(db, n)
+			m.store.Extended(db, n)
 		}
 	case *value.Hash:
-		edited, before := m.s.Edit(db, ent)
+		edited, before := m.store.Edit(db, ent)
 		val := edited.(*value.Hash)
 		val.Set(fmt.Append(nil, n%300), []byte("changed"))
 		if val.Len() > 1 {
 			val.Delete(fmt.Append(nil, n%7))
 		}
-		m.s.Edited(db, ent, before)
+		m.store.Edited(db, ent, before)
 	}
-	m.f[db][key] = modelKey{text(ent.Val), m.f[db][key].expireAt}
+	m.model[db][key] = modelKey{storedForm(ent.Val), m.model[db][key].expireAt}
 }
 
 // step makes one change, or several within a savepoint that is committed or rolled back.
-func (m *machine) step() {
+func (m *modelChecker) step() {
 	changes := rapid.IntRange(-40, 20).Draw(m.t, "changes in a savepoint")
 	if changes <= 0 {
 		m.change()
 		return
 	}
-	before := m.f.clone()
-	m.s.Savepoint()
+	before := m.model.clone()
+	m.store.Savepoint()
 	for range changes {
 		m.change()
-		m.s.DropGarbage()
+		m.store.DropGarbage()
 	}
 	if rapid.Bool().Draw(m.t, "commit") {
-		m.s.Commit()
+		m.store.Commit()
 		return
 	}
-	m.s.Rollback()
-	m.f = before
+	m.store.Rollback()
+	m.model = before
 }
 
 // stepWriter changes the store at every write.
@@ -220,23 +221,23 @@ func (w *stepWriter) Write(p []byte) (int, error) {
 // restored snapshot must match the model at the time of the snapshot.
 func TestStoreAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := &machine{t: t, s: New(0)}
-		for db := range m.f {
-			m.f[db] = map[string]modelKey{}
+		m := &modelChecker{t: t, store: New(0)}
+		for db := range m.model {
+			m.model[db] = map[string]modelKey{}
 		}
 		for range rapid.IntRange(1, 4).Draw(t, "rounds") {
 			for range rapid.IntRange(0, 150).Draw(t, "changes") {
 				m.step()
 			}
-			want := m.f.clone()
+			want := m.model.clone()
 			if rapid.IntRange(0, 4).Draw(t, "abandon") == 0 {
-				m.s.Snapshot()
+				m.store.Snapshot()
 				m.change()
-				want = m.f.clone()
+				want = m.model.clone()
 			}
-			m.s.Now++
-			snap := m.s.Snapshot()
-			version := m.s.version
+			m.store.Now++
+			snap := m.store.Snapshot()
+			version := m.store.version
 			w := &stepWriter{step: func() {
 				for range 20 {
 					m.step()
@@ -250,11 +251,11 @@ func TestStoreAgainstModel(t *testing.T) {
 			if err := restored.Restore(&w.Buffer); err != nil {
 				t.Fatal(err)
 			}
-			if !modelsEqual(readModel(t, restored), want) || restored.version != version || restored.Now != m.s.Now {
+			if !modelsEqual(readModel(t, restored), want) || restored.version != version || restored.Now != m.store.Now {
 				t.Fatal("a snapshot is not the state at the moment it was taken")
 			}
-			if !modelsEqual(readModel(t, m.s), m.f) {
-				t.Fatal("the store is not what was done to it")
+			if !modelsEqual(readModel(t, m.store), m.model) {
+				t.Fatal("the store differs from the model")
 			}
 		}
 	})
@@ -299,7 +300,7 @@ func TestOrderAndDigest(t *testing.T) {
 	}
 	b.Own(3, b.Lookup(3, []byte("5"))).(*value.Number).N = 2
 	if a.Digest() == b.Digest() {
-		t.Error("the digest does not see a value")
+		t.Error("the digest does not depend on a value")
 	}
 }
 

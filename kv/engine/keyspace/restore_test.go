@@ -8,8 +8,8 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// sealed wraps records in a well-formed block.
-func sealed(t testing.TB, records []byte) *bytes.Buffer {
+// snapshotOfRecords returns a snapshot that has the records in one block with a valid checksum.
+func snapshotOfRecords(t testing.TB, records []byte) *bytes.Buffer {
 	t.Helper()
 	var out bytes.Buffer
 	b := &blockWriter{w: &out}
@@ -34,8 +34,8 @@ func keyRecord(dst []byte, key string, val value.Value, version uint64, expireAt
 	return ent.append(dst)
 }
 
-// records returns the records of a small, complete state.
-func records() []byte {
+// validRecords returns the records of a small, complete state.
+func validRecords() []byte {
 	buf := appendHeader(nil, 1000, 9)
 	buf = append(buf, recordDB, 2)
 	for key, val := range map[string]value.Value{"n": &value.Number{N: -5}, "t": &value.Text{B: []byte("text"), Grown: true}} {
@@ -47,7 +47,7 @@ func records() []byte {
 
 func TestRestoreRecords(t *testing.T) {
 	s := New(0)
-	if err := s.Restore(sealed(t, records())); err != nil {
+	if err := s.Restore(snapshotOfRecords(t, validRecords())); err != nil {
 		t.Fatal(err)
 	}
 	if s.Size(2) != 2 || s.Expires(2) != 2 || s.Tokens.Len() != 1 || s.Now != 1000 {
@@ -58,29 +58,29 @@ func TestRestoreRecords(t *testing.T) {
 	}
 }
 
-// TestRestoreRecordsRefused restores invalid records that have valid checksums.
-func TestRestoreRecordsRefused(t *testing.T) {
-	good := records()
+// TestRestoreRefusesInvalidRecords restores invalid records that have valid checksums.
+func TestRestoreRefusesInvalidRecords(t *testing.T) {
+	good := validRecords()
 	end := good[len(good)-3:]
 	key := keyRecord(nil, "n", &value.Number{}, 3, 0)
-	head := appendHeader(nil, 1000, 9)
+	header := appendHeader(nil, 1000, 9)
 	for name, list := range map[string][][]byte{
-		"no head":        {good[4:]},
-		"two heads":      {head, good},
-		"after the end":  {good, end},
-		"key twice":      {head, key, key, {recordEnd, 2, 0}},
-		"wrong count":    {head, key, {recordEnd, 2, 0}},
-		"database 16":    {head, {recordDB, 16}},
-		"unknown record": {head, {'?'}},
-		"unknown kind":   {head, {recordKey, 200, 1, 'a', 0, 1, 0}},
-		"future version": {head, keyRecord(nil, "n", &value.Number{}, 10, 0), {recordEnd, 1, 0}},
-		"empty hash":     {head, hashRecord(0, 0), {recordEnd, 1, 0}},
-		"field twice":    {head, hashRecord(0, 2, 1, 'f', 0, 1, 'f', 0), {recordEnd, 1, 0}},
-		"hash cut short": {head, hashRecord(0, 200, 1, 'f', 0), {recordEnd, 1, 0}},
-		"hash of a size": {head, hashRecord(2, 1, 1, 'f', 0), {recordEnd, 1, 0}},
-		"cut":            {good[:len(good)-1]},
+		"no header":         {good[4:]},
+		"two headers":       {header, good},
+		"after the end":     {good, end},
+		"key twice":         {header, key, key, {recordEnd, 2, 0}},
+		"wrong count":       {header, key, {recordEnd, 2, 0}},
+		"database 16":       {header, {recordDB, 16}},
+		"unknown record":    {header, {'?'}},
+		"unknown kind":      {header, {recordKey, 200, 1, 'a', 0, 1, 0}},
+		"future version":    {header, keyRecord(nil, "n", &value.Number{}, 10, 0), {recordEnd, 1, 0}},
+		"empty hash":        {header, hashRecord(0, 0), {recordEnd, 1, 0}},
+		"field twice":       {header, hashRecord(0, 2, 1, 'f', 0, 1, 'f', 0), {recordEnd, 1, 0}},
+		"hash cut short":    {header, hashRecord(0, 200, 1, 'f', 0), {recordEnd, 1, 0}},
+		"unknown hash form": {header, hashRecord(2, 1, 1, 'f', 0), {recordEnd, 1, 0}},
+		"truncated":         {good[:len(good)-1]},
 	} {
-		if err := New(0).Restore(sealed(t, bytes.Join(list, nil))); err == nil {
+		if err := New(0).Restore(snapshotOfRecords(t, bytes.Join(list, nil))); err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
@@ -88,22 +88,22 @@ func TestRestoreRecordsRefused(t *testing.T) {
 
 // FuzzRecords restores arbitrary records that have a valid checksum.
 func FuzzRecords(f *testing.F) {
-	f.Add(records())
-	head := appendHeader(nil, 1000, 9)
+	f.Add(validRecords())
+	header := appendHeader(nil, 1000, 9)
 	for _, large := range []byte{0, 1} {
-		f.Add(bytes.Join([][]byte{head, hashRecord(large, 2, 1, 'f', 1, 'v', 1, 'g', 0), {recordEnd, 1, 0}}, nil))
+		f.Add(bytes.Join([][]byte{header, hashRecord(large, 2, 1, 'f', 1, 'v', 1, 'g', 0), {recordEnd, 1, 0}}, nil))
 	}
 	for _, v := range []value.Value{value.NewList(), value.NewSet(), value.NewSortedSet()} {
 		for i := range 3 {
 			v.AddElement([]byte{'1' + byte(i)}, []byte("2.5"))
 		}
-		f.Add(bytes.Join([][]byte{head, keyRecord(nil, "k", v, 3, 0), appendScript(nil, []byte("return 1")), {recordEnd, 1, 0}}, nil))
+		f.Add(bytes.Join([][]byte{header, keyRecord(nil, "k", v, 3, 0), appendScript(nil, []byte("return 1")), {recordEnd, 1, 0}}, nil))
 		v.AddElement(bytes.Repeat([]byte{'x'}, 70), []byte("-1"))
-		f.Add(bytes.Join([][]byte{head, keyRecord(nil, "k", v, 3, 0), {recordEnd, 1, 0}}, nil))
+		f.Add(bytes.Join([][]byte{header, keyRecord(nil, "k", v, 3, 0), {recordEnd, 1, 0}}, nil))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s := New(0)
-		if s.Restore(sealed(t, data)) != nil {
+		if s.Restore(snapshotOfRecords(t, data)) != nil {
 			return
 		}
 		before := s.Digest()
@@ -113,12 +113,12 @@ func FuzzRecords(f *testing.F) {
 		if _, err := snap.WriteTo(&buf); err != nil {
 			t.Fatal(err)
 		}
-		again := New(0)
-		if err := again.Restore(&buf); err != nil {
+		restored := New(0)
+		if err := restored.Restore(&buf); err != nil {
 			t.Fatal(err)
 		}
-		if again.Digest() != before {
-			t.Error("a restored state is not restored again")
+		if restored.Digest() != before {
+			t.Error("the state changes in a second snapshot and restore")
 		}
 	})
 }

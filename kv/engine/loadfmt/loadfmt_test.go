@@ -17,8 +17,8 @@ func init() {
 	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
 }
 
-// show formats a record for comparisons.
-func show(r Record) string {
+// formatRecord formats a record for comparisons.
+func formatRecord(r Record) string {
 	s := fmt.Sprintf("%c db%d %q until %d", r.Op, r.DB, r.Name, r.ExpireAt)
 	if r.Value != nil {
 		s += fmt.Sprintf(" %d %q", r.Value.Kind(), value.Append(nil, r.Value))
@@ -34,7 +34,7 @@ func TestRoundTrip(t *testing.T) {
 		text := rapid.SliceOf(rapid.Byte())
 		var p Payload
 		var want []string
-		note := func(r Record) { want = append(want, show(r)) }
+		expect := func(r Record) { want = append(want, formatRecord(r)) }
 		for range rapid.IntRange(0, 12).Draw(t, "records") {
 			db, name := uint8(rapid.IntRange(0, 15).Draw(t, "db")), text.Draw(t, "name")
 			var v value.Value = value.NewString(text.Draw(t, "text"))
@@ -53,17 +53,17 @@ func TestRoundTrip(t *testing.T) {
 				want = append(want, "flush "+fmt.Sprintf("%q", keep))
 			case 1:
 				p.More(db, name, v)
-				note(Record{Op: More, DB: db, Name: name, Value: v})
+				expect(Record{Op: More, DB: db, Name: name, Value: v})
 			default:
 				at := rapid.Int64Range(0, 1<<60).Draw(t, "expiry")
 				p.Key(db, name, at, v)
-				note(Record{Op: Key, DB: db, Name: name, ExpireAt: at, Value: v})
+				expect(Record{Op: Key, DB: db, Name: name, ExpireAt: at, Value: v})
 			}
 		}
 		if p.Len() == 0 {
 			return
 		}
-		got, err := Decode(p.Bytes(), newest)
+		got, err := Decode(p.Bytes(), newestLevel)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -71,7 +71,7 @@ func TestRoundTrip(t *testing.T) {
 			t.Fatalf("%d records, want %d", len(got), len(want))
 		}
 		for i, r := range got {
-			line := show(r)
+			line := formatRecord(r)
 			if r.Op == Flush {
 				line = "flush " + fmt.Sprintf("%q", r.Keep)
 				if len(r.Keep) == 0 {
@@ -89,23 +89,23 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// newest is higher than every existing log format version.
-const newest = 99
+// newestLevel is higher than every existing log format version.
+const newestLevel = 99
 
-// A program rejects a payload with a type that it does not support, whatever version the
-// payload claims.
+// A release rejects a payload with a type that it does not support, whatever version the payload
+// claims.
 func TestTypesHaveLevels(t *testing.T) {
 	list := value.NewList()
 	list.Insert(0, []byte("a"))
 	var p Payload
 	p.Key(0, []byte("k"), 0, value.NewString([]byte("v")))
 	if got := Level(p.Bytes()); got != 1 {
-		t.Errorf("a string is of level %d", got)
+		t.Errorf("a string needs log format version %d", got)
 	}
 	p.More(0, []byte("l"), list)
 	b := p.Bytes()
 	if got := Level(b); got != 3 {
-		t.Errorf("a list is of level %d", got)
+		t.Errorf("a list needs log format version %d", got)
 	}
 	if _, err := Decode(b, 3); err != nil {
 		t.Error(err)
@@ -116,7 +116,7 @@ func TestTypesHaveLevels(t *testing.T) {
 		}
 	}
 	b[0] = firstVersion
-	if _, err := Decode(b, newest); !errors.Is(err, ErrFormat) {
+	if _, err := Decode(b, newestLevel); !errors.Is(err, ErrFormat) {
 		t.Errorf("a list in a payload of the first version: %v", err)
 	}
 }
@@ -127,7 +127,7 @@ func TestMalformed(t *testing.T) {
 	good := p.Bytes()
 	for name, b := range map[string][]byte{
 		"empty":           {},
-		"another version": append([]byte{newest + 1}, good[1:]...),
+		"another version": append([]byte{newestLevel + 1}, good[1:]...),
 		"cut short":       good[:len(good)-1],
 		"trailing data":   append(bytes.Clone(good), 'k'),
 		"unknown op":      {firstVersion, '?'},
@@ -136,11 +136,11 @@ func TestMalformed(t *testing.T) {
 		"expiry below 0":  {firstVersion, 'k', 1, 1, 'k', 1, 0},
 		"false length":    {firstVersion, 'f', 255, 255, 255, 255, 15},
 	} {
-		if _, err := Decode(b, newest); !errors.Is(err, ErrFormat) {
+		if _, err := Decode(b, newestLevel); !errors.Is(err, ErrFormat) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := Decode(good, newest); err != nil {
+	if _, err := Decode(good, newestLevel); err != nil {
 		t.Error(err)
 	}
 }
@@ -154,7 +154,7 @@ func FuzzDecode(f *testing.F) {
 	p.More(0, []byte("h"), h)
 	f.Add(p.Bytes())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		list, err := Decode(b, newest)
+		list, err := Decode(b, newestLevel)
 		if err != nil {
 			if !errors.Is(err, ErrFormat) {
 				t.Fatalf("unexpected kind of error: %v", err)
@@ -176,7 +176,7 @@ func FuzzDecode(f *testing.F) {
 		if p.Len() == 0 {
 			return
 		}
-		again, err := Decode(p.Bytes(), newest)
+		again, err := Decode(p.Bytes(), newestLevel)
 		if err != nil || len(again) != len(list) {
 			t.Fatalf("decoded again: %d of %d records, %v", len(again), len(list), err)
 		}

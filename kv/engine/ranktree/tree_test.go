@@ -16,21 +16,21 @@ func init() {
 	_ = flag.Set("rapid.checks", strconv.Itoa(testkit.Cases(40, 500)))
 }
 
-// run is an item of several elements with the same value.
-type run struct{ value, count int }
+// elementRun is an item of several elements with the same value.
+type elementRun struct{ value, count int }
 
-func (r run) Count() int { return r.count }
-func (r run) Size() int  { return 10 * r.count }
+func (r elementRun) Count() int { return r.count }
+func (r elementRun) Size() int  { return 10 * r.count }
 
-func items(t *Tree[run]) (list []run) {
-	t.Ascend(0, func(r run, _ int) bool {
+func items(t *Tree[elementRun]) (list []elementRun) {
+	t.Ascend(0, func(r elementRun, _ int) bool {
 		list = append(list, r)
 		return true
 	})
 	return list
 }
 
-func elements(list []run) (all []int) {
+func elements(list []elementRun) (all []int) {
 	for _, r := range list {
 		for range r.count {
 			all = append(all, r.value)
@@ -40,15 +40,15 @@ func elements(list []run) (all []int) {
 }
 
 // count returns the number of elements of the items.
-func count(list []run) (n int) {
+func count(list []elementRun) (n int) {
 	for _, r := range list {
 		n += r.count
 	}
 	return n
 }
 
-// check compares a tree with the list of its items, and validates its nodes.
-func check(t *rapid.T, tree *Tree[run], want []run) {
+// checkTree compares a tree with the list of its items, and validates its nodes.
+func checkTree(t *rapid.T, tree *Tree[elementRun], want []elementRun) {
 	if got := items(tree); !slices.Equal(got, want) {
 		t.Fatalf("items %v, want %v", got, want)
 	}
@@ -56,8 +56,8 @@ func check(t *rapid.T, tree *Tree[run], want []run) {
 	if tree.Count() != len(all) || tree.Size() != 10*len(all) {
 		t.Fatalf("count %d, size %d of %d elements", tree.Count(), tree.Size(), len(all))
 	}
-	var back []run
-	tree.Descend(len(all)-1, func(r run, _ int) bool {
+	var back []elementRun
+	tree.Descend(len(all)-1, func(r elementRun, _ int) bool {
 		back = append(back, r)
 		return true
 	})
@@ -73,14 +73,15 @@ func check(t *rapid.T, tree *Tree[run], want []run) {
 	}
 	if tree.root != nil {
 		depths := map[int]bool{}
-		shape(t, tree.root, 0, depths)
+		checkShape(t, tree.root, 0, depths)
 		if len(depths) != 1 {
 			t.Fatalf("leaves at depths %v", depths)
 		}
 	}
 }
 
-func shape(t *rapid.T, n *node[run], depth int, depths map[int]bool) {
+// checkShape validates the size of each node of a subtree, and records the depths of its leaves.
+func checkShape(t *rapid.T, n *node[elementRun], depth int, depths map[int]bool) {
 	if len(n.items) > maxNode || len(n.children) > maxNode || len(n.items)+len(n.children) == 0 {
 		t.Fatalf("a node of %d items and %d children", len(n.items), len(n.children))
 	}
@@ -88,7 +89,7 @@ func shape(t *rapid.T, n *node[run], depth int, depths map[int]bool) {
 		depths[depth] = true
 	}
 	for _, k := range n.children {
-		shape(t, k.node, depth+1, depths)
+		checkShape(t, k.node, depth+1, depths)
 	}
 }
 
@@ -96,8 +97,8 @@ func shape(t *rapid.T, n *node[run], depth int, depths map[int]bool) {
 // of each other.
 func TestTreeAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		trees, models := []*Tree[run]{{}}, [][]run{nil}
-		most := rapid.SampledFrom([]int{3, 300, 6000}).Draw(t, "most")
+		trees, models := []*Tree[elementRun]{{}}, [][]elementRun{nil}
+		maxInserts := rapid.SampledFrom([]int{3, 300, 6000}).Draw(t, "most")
 		for round := range rapid.IntRange(1, 10).Draw(t, "rounds") {
 			i := rapid.IntRange(0, len(trees)-1).Draw(t, "which")
 			if round > 0 && rapid.Bool().Draw(t, "clone") {
@@ -106,17 +107,17 @@ func TestTreeAgainstModel(t *testing.T) {
 			}
 			tree, m := trees[i], models[i]
 			step, at := rapid.IntRange(1, 100).Draw(t, "step"), rapid.IntRange(0, 1000).Draw(t, "at")
-			for j := range rapid.IntRange(0, most).Draw(t, "inserted") {
+			for j := range rapid.IntRange(0, maxInserts).Draw(t, "inserted") {
 				at += step
 				k := at % (len(m) + 1)
-				r := run{round*10_000 + j, 1 + j%3}
+				r := elementRun{round*10_000 + j, 1 + j%3}
 				tree.Insert(count(m[:k]), r)
 				m = slices.Insert(m, k, r)
 			}
 			for j := range rapid.IntRange(0, min(len(m), 50)).Draw(t, "replaced") {
 				at += step
 				k := at % len(m)
-				r := run{-j, 1 + j%5}
+				r := elementRun{-j, 1 + j%5}
 				tree.Replace(count(m[:k])+m[k].count-1, r)
 				m[k] = r
 			}
@@ -129,35 +130,35 @@ func TestTreeAgainstModel(t *testing.T) {
 			models[i] = m
 		}
 		for i := range trees {
-			check(t, trees[i], models[i])
+			checkTree(t, trees[i], models[i])
 		}
 	})
 }
 
 func TestSearch(t *testing.T) {
-	var tree Tree[run]
+	var tree Tree[elementRun]
 	for i := range 5000 {
-		tree.Insert(2*i, run{i * 10, 2})
+		tree.Insert(2*i, elementRun{i * 10, 2})
 	}
 	for value := -5; value < 50_010; value += 7 {
 		want := min(max((value+9)/10, 0), 5000) * 2
-		if got := tree.Search(func(r run) bool { return r.value >= value }); got != want {
-			t.Fatalf("first of at least %d at %d, want %d", value, got, want)
+		if got := tree.Search(func(r elementRun) bool { return r.value >= value }); got != want {
+			t.Fatalf("the first item of at least %d is at %d, want %d", value, got, want)
 		}
 	}
-	if got := (&Tree[run]{}).Search(func(run) bool { return true }); got != 0 {
+	if got := (&Tree[elementRun]{}).Search(func(elementRun) bool { return true }); got != 0 {
 		t.Errorf("in an empty tree at %d", got)
 	}
 }
 
 func BenchmarkInsertAndDelete(b *testing.B) {
-	var tree Tree[run]
+	var tree Tree[elementRun]
 	for i := range 1_000_000 {
-		tree.Insert(i, run{i, 1})
+		tree.Insert(i, elementRun{i, 1})
 	}
 	for i := range b.N {
 		pos := int(uint32(i*2654435761) % 1_000_000)
-		tree.Insert(pos, run{i, 1})
+		tree.Insert(pos, elementRun{i, 1})
 		tree.Delete(pos, pos+1)
 	}
 }

@@ -36,7 +36,7 @@ func BenchmarkWriteAfterClone(b *testing.B) {
 			first, longest := time.Duration(math.MaxInt64), time.Duration(math.MaxInt64)
 			b.ResetTimer()
 			for round := range max(b.N, 10) {
-				held := v
+				original := v
 				worst := time.Duration(0)
 				for i := range 2000 {
 					m := name(buf[:0], (i*104_729+round)%elements+elements*(i%2))
@@ -56,7 +56,7 @@ func BenchmarkWriteAfterClone(b *testing.B) {
 					worst = max(worst, took)
 				}
 				longest = min(longest, worst)
-				runtime.KeepAlive(held)
+				runtime.KeepAlive(original)
 			}
 			close(stop)
 			<-stopped

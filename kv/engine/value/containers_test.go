@@ -29,24 +29,24 @@ func roundTrip(t *rapid.T, v Value) Value {
 	d := Decoder{B: stored}
 	c := d.Value(v.Kind())
 	if d.Bad || len(d.B) > 0 || !bytes.Equal(Append(nil, c), stored) || c.Encoding() != v.Encoding() {
-		t.Fatalf("a %s of %d elements is read as another one", v.Type().Name, v.Elements())
+		t.Fatalf("a %s of %d elements changes in a round trip", v.Type().Name, v.Elements())
 	}
 	streamed := NewDecoder(bytes.NewReader(stored), uint64(len(stored)))
 	if c := streamed.Value(v.Kind()); streamed.Bad || streamed.More() || !bytes.Equal(Append(nil, c), stored) {
-		t.Fatalf("a %s of %d elements is read from a stream as another one", v.Type().Name, v.Elements())
+		t.Fatalf("a %s of %d elements changes in a round trip through an io.Reader", v.Type().Name, v.Elements())
 	}
-	whole := v.Type().New()
+	merged := v.Type().New()
 	if err := Split(v, 300, func(part Value) error {
 		var ok bool
-		if whole, ok = Merge(whole, part); !ok {
+		if merged, ok = Merge(merged, part); !ok {
 			t.Fatal("a part of another type")
 		}
 		return nil
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if whole.Elements() != v.Elements() {
-		t.Fatalf("%d elements after merging the parts, want %d", whole.Elements(), v.Elements())
+	if merged.Elements() != v.Elements() {
+		t.Fatalf("%d elements after merging the parts, want %d", merged.Elements(), v.Elements())
 	}
 	return c
 }
@@ -62,7 +62,8 @@ func word(n int) string {
 	return fmt.Sprint("w", n)
 }
 
-func listed(v *List, from int) (all []string) {
+// listElements returns the elements of a list, starting at the position from.
+func listElements(v *List, from int) (all []string) {
 	v.Each(from, func(s []byte) bool {
 		all = append(all, string(s))
 		return true
@@ -71,8 +72,8 @@ func listed(v *List, from int) (all []string) {
 }
 
 func checkList(t *rapid.T, v *List, m []string) {
-	if v.Len() != len(m) || !slices.Equal(listed(v, 0), m) {
-		t.Fatalf("list %.300q, want %.300q", listed(v, 0), m)
+	if v.Len() != len(m) || !slices.Equal(listElements(v, 0), m) {
+		t.Fatalf("list %.300q, want %.300q", listElements(v, 0), m)
 	}
 	var back []string
 	v.EachBack(len(m)-1, func(s []byte) bool {
@@ -84,7 +85,7 @@ func checkList(t *rapid.T, v *List, m []string) {
 		t.Fatalf("backwards %.300q, want %.300q", back, m)
 	}
 	for i := 0; i < len(m); i += 1 + len(m)/20 {
-		if string(v.At(i)) != m[i] || !slices.Equal(listed(v, i), m[i:]) {
+		if string(v.At(i)) != m[i] || !slices.Equal(listElements(v, i), m[i:]) {
 			t.Fatalf("element %d is %q, want %q", i, v.At(i), m[i])
 		}
 	}
@@ -151,7 +152,8 @@ func TestListAgainstModel(t *testing.T) {
 			models[i] = m
 		}
 		for i, v := range lists {
-			if checkList(t, v, models[i]); v.Len() > 0 {
+			checkList(t, v, models[i])
+			if v.Len() > 0 {
 				checkList(t, roundTrip(t, v).(*List), models[i])
 			}
 		}
@@ -190,7 +192,8 @@ func TestSetAgainstModel(t *testing.T) {
 			}
 		}
 		for i, v := range sets {
-			if checkSet(t, v, models[i]); v.Len() > 0 {
+			checkSet(t, v, models[i])
+			if v.Len() > 0 {
 				checkSet(t, roundTrip(t, v).(*Set), models[i])
 			}
 		}
@@ -212,33 +215,33 @@ func checkSet(t *rapid.T, v *Set, m map[string]bool) {
 		}
 	}
 	if v.Has([]byte("absent")) || v.Has([]byte("123456")) {
-		t.Fatal("found what is not there")
+		t.Fatal("found an absent member")
 	}
-	stepped := map[string]bool{}
+	scanned := map[string]bool{}
 	for cursor, first := uint64(0), true; first || cursor != 0; first = false {
-		cursor = v.Scan(cursor, 10, func(s []byte) { stepped[string(s)] = true })
+		cursor = v.Scan(cursor, 10, func(s []byte) { scanned[string(s)] = true })
 	}
-	if !maps.Equal(stepped, m) {
-		t.Fatalf("%d members by cursor, want %d", len(stepped), len(m))
+	if !maps.Equal(scanned, m) {
+		t.Fatalf("%d members by cursor, want %d", len(scanned), len(m))
 	}
 	if len(m) > 0 {
 		if s := v.Random(func() uint64 { return 0x9e3779b97f4a7c15 }); !m[string(s)] {
-			t.Fatalf("%q drawn, which is not there", s)
+			t.Fatalf("Random returned %q, which is not a member", s)
 		}
 	}
 }
 
-type pair struct {
+type scoredName struct {
 	name  string
 	score float64
 }
 
-func ordered(m map[string]float64) []pair {
-	var all []pair
+func sortByScore(m map[string]float64) []scoredName {
+	var all []scoredName
 	for name, score := range m {
-		all = append(all, pair{name, score})
+		all = append(all, scoredName{name, score})
 	}
-	slices.SortFunc(all, func(a, b pair) int {
+	slices.SortFunc(all, func(a, b scoredName) int {
 		return cmp.Or(cmp.Compare(a.score, b.score), strings.Compare(a.name, b.name))
 	})
 	return all
@@ -273,7 +276,7 @@ func TestSortedSetAgainstModel(t *testing.T) {
 				}
 				delete(m, name)
 			}
-			if all := ordered(m); rapid.Bool().Draw(t, "range") && len(all) > 0 {
+			if all := sortByScore(m); rapid.Bool().Draw(t, "range") && len(all) > 0 {
 				from := rapid.IntRange(0, len(all)-1).Draw(t, "from")
 				to := min(from+rapid.SampledFrom([]int{0, 1, 100}).Draw(t, "n"), len(all))
 				v.DeleteRange(from, to)
@@ -283,21 +286,22 @@ func TestSortedSetAgainstModel(t *testing.T) {
 			}
 		}
 		for i, v := range sets {
-			if checkSorted(t, v, ordered(models[i])); v.Len() > 0 {
-				checkSorted(t, roundTrip(t, v).(*SortedSet), ordered(models[i]))
+			checkSortedSet(t, v, sortByScore(models[i]))
+			if v.Len() > 0 {
+				checkSortedSet(t, roundTrip(t, v).(*SortedSet), sortByScore(models[i]))
 			}
 		}
 	})
 }
 
-func checkSorted(t *rapid.T, v *SortedSet, want []pair) {
-	var got, back []pair
+func checkSortedSet(t *rapid.T, v *SortedSet, want []scoredName) {
+	var got, back []scoredName
 	v.Each(0, func(name []byte, score float64) bool {
-		got = append(got, pair{string(name), score})
+		got = append(got, scoredName{string(name), score})
 		return true
 	})
 	v.EachBack(len(want)-1, func(name []byte, score float64) bool {
-		back = append(back, pair{string(name), score})
+		back = append(back, scoredName{string(name), score})
 		return true
 	})
 	slices.Reverse(back)
@@ -312,13 +316,13 @@ func checkSorted(t *rapid.T, v *SortedSet, want []pair) {
 		if score, ok := v.Score([]byte(p.name)); !ok || score != p.score {
 			t.Fatalf("%q has score %v, want %v", p.name, score, p.score)
 		}
-		first := slices.IndexFunc(want, func(q pair) bool { return q.score >= p.score })
+		first := slices.IndexFunc(want, func(q scoredName) bool { return q.score >= p.score })
 		if at := v.Search(func(_ []byte, score float64) bool { return score >= p.score }); at != first {
-			t.Fatalf("first of at least %v at %d, want %d", p.score, at, first)
+			t.Fatalf("the first score of at least %v is at %d, want %d", p.score, at, first)
 		}
 	}
 	if _, ok := v.Rank([]byte("absent")); ok {
-		t.Fatal("found what is not there")
+		t.Fatal("found an absent member")
 	}
 }
 
@@ -329,7 +333,7 @@ func TestPackedScores(t *testing.T) {
 		got, rest := packedScore(packed)
 		d := Decoder{B: packed}
 		if stored := d.score(); math.Float64bits(got) != math.Float64bits(score) || math.Float64bits(stored) != math.Float64bits(score) || len(rest) > 0 || d.Bad {
-			t.Errorf("%v comes out as %v and %v", score, got, stored)
+			t.Errorf("%v is decoded as %v and %v", score, got, stored)
 		}
 	}
 }
@@ -352,7 +356,7 @@ func FuzzDecode(f *testing.F) {
 		stored := Append(nil, v)
 		again := Decoder{B: stored}
 		if w := again.Value(v.Kind()); again.Bad || !bytes.Equal(Append(nil, w), stored) || v.Elements() != w.Elements() {
-			t.Fatalf("kind %d: %q does not come out the same", kind, data)
+			t.Fatalf("kind %d: %q changes in a round trip", kind, data)
 		}
 	})
 }

@@ -9,15 +9,16 @@ import (
 	"pgregory.net/rapid"
 )
 
-// expiring is the expected state of a hash field.
-type expiring struct {
+// expiringField is the expected state of a hash field.
+type expiringField struct {
 	val string
 	at  int64
 }
 
-func checkExpiring(t *rapid.T, v *Hash, m map[string]expiring, now int64) {
-	got, first, visible := map[string]expiring{}, int64(0), 0
-	v.Each(func(f Field) { got[string(f.Name())] = expiring{string(f.Value()), v.Expiry(f.Name())} })
+// checkExpiring compares a hash, and its view at the time now, with the model m.
+func checkExpiring(t *rapid.T, v *Hash, m map[string]expiringField, now int64) {
+	got, first, visible := map[string]expiringField{}, int64(0), 0
+	v.Each(func(f Field) { got[string(f.Name())] = expiringField{string(f.Value()), v.Expiry(f.Name())} })
 	if !maps.Equal(got, m) || v.Len() != len(m) {
 		t.Fatalf("%d fields %.300v, want %.300v", v.Len(), got, m)
 	}
@@ -27,8 +28,9 @@ func checkExpiring(t *rapid.T, v *Hash, m map[string]expiring, now int64) {
 			first = f.at
 		}
 		val, has := view.Get([]byte(name))
-		if due := f.at != 0 && f.at <= now; has == due || has && string(val) != f.val {
-			t.Fatalf("%s expires at %d, and at %d it is there: %v", name, f.at, now, has)
+		expired := f.at != 0 && f.at <= now
+		if has == expired || (has && string(val) != f.val) {
+			t.Fatalf("%s expires at %d; visible at %d: %v", name, f.at, now, has)
 		}
 		if has {
 			visible++
@@ -52,7 +54,7 @@ func checkExpiring(t *rapid.T, v *Hash, m map[string]expiring, now int64) {
 // independent of each other, and each hash must survive a snapshot.
 func TestExpiringHashAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		hashes, models := []*Hash{NewHash()}, []map[string]expiring{{}}
+		hashes, models := []*Hash{NewHash()}, []map[string]expiringField{{}}
 		spread := rapid.SampledFrom([]int{4, 90, 400}).Draw(t, "spread")
 		now := int64(0)
 		for round := range rapid.IntRange(1, 8).Draw(t, "rounds") {
@@ -66,7 +68,7 @@ func TestExpiringHashAgainstModel(t *testing.T) {
 				old, has := m[name]
 				switch at := int64(1 + (round*31+j*17)%100); rapid.SampledFrom([]string{"set", "update", "expire", "persist", "delete", "keep"}).Draw(t, "what") {
 				case "set":
-					old = expiring{val: strings.Repeat("s", j%70)}
+					old = expiringField{val: strings.Repeat("s", j%70)}
 					v.Set([]byte(name), []byte(old.val))
 					m[name] = old
 				case "update":
@@ -94,11 +96,11 @@ func TestExpiringHashAgainstModel(t *testing.T) {
 			}
 			checkExpiring(t, v, m, now)
 			now = int64(rapid.IntRange(0, 110).Draw(t, "now"))
-			if rapid.Bool().Draw(t, "delete what is due") {
+			if rapid.Bool().Draw(t, "delete expired fields") {
 				n := len(m)
-				maps.DeleteFunc(m, func(_ string, f expiring) bool { return f.at != 0 && f.at <= now })
+				maps.DeleteFunc(m, func(_ string, f expiringField) bool { return f.at != 0 && f.at <= now })
 				if got := v.DeleteExpired(now, n+1); got != n-len(m) {
-					t.Fatalf("%d fields were due at %d, want %d", got, now, n-len(m))
+					t.Fatalf("%d fields expired at %d, want %d", got, now, n-len(m))
 				}
 			}
 		}

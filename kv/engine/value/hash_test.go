@@ -17,11 +17,12 @@ func pairs(h *Hash) (list []string) {
 	return list
 }
 
-// sizeOf recounts the bytes of a hash.
-func sizeOf(h *Hash) int {
+// recountSize computes the size of a hash from its fields.
+func recountSize(h *Hash) int {
 	n := hashOverhead
 	h.Each(func(f Field) {
-		if n += packedSize(len(f.name)); h.table == nil {
+		n += packedSize(len(f.name))
+		if h.table == nil {
 			n += packedSize(len(f.val))
 		} else {
 			n += len(f.val) + fieldOverhead
@@ -30,22 +31,22 @@ func sizeOf(h *Hash) int {
 	return n
 }
 
-// model is a simple model of Hash, with the fields in insertion order.
-type model struct {
+// modelHash is a simple model of Hash, with the fields in insertion order.
+type modelHash struct {
 	names []string
 	vals  map[string]string
 	large bool
 }
 
-func (m *model) clone() *model {
-	c := &model{slices.Clone(m.names), map[string]string{}, m.large}
+func (m *modelHash) clone() *modelHash {
+	c := &modelHash{slices.Clone(m.names), map[string]string{}, m.large}
 	for k, v := range m.vals {
 		c.vals[k] = v
 	}
 	return c
 }
 
-func (m *model) set(name, val string) bool {
+func (m *modelHash) set(name, val string) bool {
 	_, had := m.vals[name]
 	if !had {
 		m.names = append(m.names, name)
@@ -55,22 +56,22 @@ func (m *model) set(name, val string) bool {
 	return !had
 }
 
-func (m *model) remove(name string) bool {
+func (m *modelHash) remove(name string) bool {
 	_, had := m.vals[name]
 	delete(m.vals, name)
 	m.names = slices.DeleteFunc(m.names, func(n string) bool { return n == name })
 	return had
 }
 
-func (m *model) pairs() (list []string) {
+func (m *modelHash) pairs() (list []string) {
 	for _, name := range m.names {
 		list = append(list, name+"="+m.vals[name])
 	}
 	return list
 }
 
-// check compares a hash with its model. The order matters only while the hash is small.
-func check(t *rapid.T, h *Hash, m *model) {
+// checkHash compares a hash with its model. The order matters only while the hash is small.
+func checkHash(t *rapid.T, h *Hash, m *modelHash) {
 	got, want := pairs(h), m.pairs()
 	if m.large {
 		slices.Sort(got)
@@ -79,8 +80,8 @@ func check(t *rapid.T, h *Hash, m *model) {
 	if !slices.Equal(got, want) {
 		t.Fatalf("fields %v, want %v", got, want)
 	}
-	if (h.Encoding() == "hashtable") != m.large || h.Len() != len(m.names) || h.Size() != sizeOf(h) {
-		t.Fatalf("%s of %d fields and %d bytes, want large %v, %d, %d", h.Encoding(), h.Len(), h.Size(), m.large, len(m.names), sizeOf(h))
+	if (h.Encoding() == "hashtable") != m.large || h.Len() != len(m.names) || h.Size() != recountSize(h) {
+		t.Fatalf("%s of %d fields and %d bytes, want large %v, %d, %d", h.Encoding(), h.Len(), h.Size(), m.large, len(m.names), recountSize(h))
 	}
 }
 
@@ -88,7 +89,7 @@ func check(t *rapid.T, h *Hash, m *model) {
 // other, and each must survive a snapshot.
 func TestHashAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		hashes, models := []*Hash{NewHash()}, []*model{{vals: map[string]string{}}}
+		hashes, models := []*Hash{NewHash()}, []*modelHash{{vals: map[string]string{}}}
 		spread := rapid.SampledFrom([]int{5, 200, 600}).Draw(t, "spread")
 		rounds := rapid.IntRange(1, 12).Draw(t, "rounds")
 		for round := range rounds {
@@ -118,16 +119,16 @@ func TestHashAgainstModel(t *testing.T) {
 			}
 		}
 		for i, h := range hashes {
-			check(t, h, models[i])
+			checkHash(t, h, models[i])
 			if h.Len() == 0 {
 				continue
 			}
 			d := Decoder{B: Append(nil, h)}
-			again := d.Value(KindHash).(*Hash)
-			if d.Bad || len(d.B) > 0 || !slices.Equal(pairs(again), pairs(h)) {
+			decoded := d.Value(KindHash).(*Hash)
+			if d.Bad || len(d.B) > 0 || !slices.Equal(pairs(decoded), pairs(h)) {
 				t.Fatal("a hash read from a snapshot differs")
 			}
-			check(t, again, models[i])
+			checkHash(t, decoded, models[i])
 		}
 	})
 }
@@ -142,7 +143,7 @@ func TestHashGetAndSample(t *testing.T) {
 			t.Errorf("Get = %q, %v", val, ok)
 		}
 		if _, ok := h.Get([]byte("no")); ok {
-			t.Error("Get found what is not there")
+			t.Error("Get found an absent field")
 		}
 		seed := uint64(1)
 		random := func() uint64 { seed = seed*6364136223846793005 + 1442695040888963407; return seed ^ seed>>33 }
@@ -175,7 +176,7 @@ func TestSampleIsFair(t *testing.T) {
 		}
 		for name, got := range count {
 			if want := 3000 * n / 30; got < want*7/10 || got > want*13/10 {
-				t.Errorf("%d of 30: field %s came %d times, want about %d", n, name, got, want)
+				t.Errorf("%d of 30: field %s was chosen %d times, want about %d", n, name, got, want)
 			}
 		}
 	}
@@ -197,7 +198,7 @@ func FuzzHashDecode(f *testing.F) {
 		}
 		again := Decoder{B: Append(nil, v)}
 		if w := again.Value(KindHash); again.Bad || !slices.Equal(pairs(w.(*Hash)), pairs(v.(*Hash))) || w.Encoding() != v.Encoding() {
-			t.Fatalf("%q does not come out the same", data)
+			t.Fatalf("%q changes in a round trip", data)
 		}
 	})
 }

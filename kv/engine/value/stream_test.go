@@ -16,14 +16,14 @@ import (
 type modelStream struct {
 	ids     []StreamID
 	fields  map[StreamID]string
-	pending map[StreamID]string // consumer
+	pending map[StreamID]string // the consumer of each pending entry, or "" if the entry was released
 }
 
 func (m *modelStream) clone() *modelStream {
 	return &modelStream{slices.Clone(m.ids), maps.Clone(m.fields), maps.Clone(m.pending)}
 }
 
-func textOf(e *StreamEntry) string {
+func formatFields(e *StreamEntry) string {
 	var b strings.Builder
 	e.EachField(func(name, value []byte) { fmt.Fprintf(&b, "%s=%s ", name, value) })
 	return b.String()
@@ -35,8 +35,9 @@ func checkStream(t *rapid.T, v *Stream, m *modelStream) {
 	}
 	var ids, back []StreamID
 	v.Each(StreamID{}, func(e *StreamEntry) bool {
-		if ids = append(ids, e.ID); textOf(e) != m.fields[e.ID] {
-			t.Fatalf("%v is %q, want %q", e.ID, textOf(e), m.fields[e.ID])
+		ids = append(ids, e.ID)
+		if formatFields(e) != m.fields[e.ID] {
+			t.Fatalf("%v is %q, want %q", e.ID, formatFields(e), m.fields[e.ID])
 		}
 		return true
 	})
@@ -55,27 +56,29 @@ func checkStream(t *rapid.T, v *Stream, m *modelStream) {
 			t.Fatalf("%v has rank %d, want %d", id, v.Rank(id), i)
 		}
 	}
-	g, each := v.Group([]byte("g")), 0
+	g := v.Group([]byte("g"))
+	unmatched := 0 // pending entries that the group assigns to a consumer, minus those that the consumers list
 	g.EachPending(StreamID{}, func(p Pending) bool {
-		if each++; m.pending[p.ID] != p.Consumer() {
+		if m.pending[p.ID] != p.Consumer() {
 			t.Fatalf("%v is pending for %q, want %q", p.ID, p.Consumer(), m.pending[p.ID])
 		}
-		if p.Released() {
-			each--
+		if !p.Released() {
+			unmatched++
 		}
 		return true
 	})
 	for _, c := range g.Consumers() {
 		c.EachPending(StreamID{}, func(id StreamID) bool {
-			if each--; m.pending[id] != c.Name() {
+			unmatched--
+			if m.pending[id] != c.Name() {
 				t.Fatalf("%v is pending for %q, want %q", id, c.Name(), m.pending[id])
 			}
 			return true
 		})
 	}
 	checkOldest(t, g)
-	if each != 0 || g.Pending() != len(m.pending) {
-		t.Fatalf("%d pending, want %d; those of the consumers differ by %d", g.Pending(), len(m.pending), each)
+	if unmatched != 0 || g.Pending() != len(m.pending) {
+		t.Fatalf("%d pending, want %d; the consumers' lists differ by %d entries", g.Pending(), len(m.pending), unmatched)
 	}
 }
 
@@ -89,7 +92,7 @@ func checkOldest(t *rapid.T, g *StreamGroup) {
 	slices.SortStableFunc(want, func(a, b Pending) int { return cmp.Compare(a.Delivered, b.Delivered) })
 	all := func(StreamID) bool { return true }
 	at, ok := g.OldestDelivery(all)
-	if got := g.Oldest(len(want), math.MaxInt64, all); !slices.Equal(got, want) || ok != (len(want) > 0) || ok && at != want[0].Delivered {
+	if got := g.Oldest(len(want), math.MaxInt64, all); !slices.Equal(got, want) || ok != (len(want) > 0) || (ok && at != want[0].Delivered) {
 		t.Fatalf("by age %v, want %v", got, want)
 	}
 }
@@ -110,7 +113,8 @@ func TestStreamAgainstModel(t *testing.T) {
 			ms := rapid.SampledFrom([]uint64{0, 1, 1 << 40}).Draw(t, "distance")
 			for j := range rapid.SampledFrom([]int{1, 20, 130, 700}).Draw(t, "added") {
 				id, _ := v.Last.Next()
-				if id.MS += ms; j%3 > 0 && ms > 0 {
+				id.MS += ms
+				if j%3 > 0 && ms > 0 {
 					id.Seq = uint64(j)
 				}
 				fields := [][]byte{[]byte("name"), []byte(word(j)), []byte("n"), []byte(fmt.Sprint(j))}
@@ -131,13 +135,15 @@ func TestStreamAgainstModel(t *testing.T) {
 		for i, v := range streams {
 			checkStream(t, v, models[i])
 			c := roundTrip(t, v).(*Stream)
-			if checkStream(t, c, models[i]); c.Last != v.Last || c.Size() > 2*v.Size() {
+			checkStream(t, c, models[i])
+			if c.Last != v.Last || c.Size() > 2*v.Size() {
 				t.Fatalf("last %v, %d bytes; want %v, %d", c.Last, c.Size(), v.Last, v.Size())
 			}
 		}
 	})
 }
 
+// changeStream makes the same random changes to a stream and to its model.
 func changeStream(t *rapid.T, v *Stream, m *modelStream) {
 	g := v.Group([]byte("g"))
 	if rapid.Bool().Draw(t, "by age") {
@@ -187,7 +193,7 @@ func changeStream(t *rapid.T, v *Stream, m *modelStream) {
 				return name == "bob"
 			})
 			if n != 0 {
-				t.Fatalf("%d pending entries too many went with a consumer", n)
+				t.Fatalf("DeleteConsumer's count of pending entries is off by %d", n)
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func FuzzAddFloat(f *testing.F) {
 	f.Fuzz(func(t *testing.T, a, b []byte) {
 		if sum, err := AddFloat(a, b); err == nil {
 			if _, err := AddFloat(sum, []byte("0")); err != nil && len(sum) < 5*1024 {
-				t.Errorf("%q + %q = %q, which is no number: %v", a, b, sum, err)
+				t.Errorf("%q + %q = %q, which is not a number: %v", a, b, sum, err)
 			}
 		}
 	})

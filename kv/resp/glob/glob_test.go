@@ -62,7 +62,7 @@ func TestMatchTimeIsBounded(t *testing.T) {
 	if matched, compared := MatchWithin(pattern, s, math.MaxInt); matched || compared > 2*len(s) {
 		t.Errorf("matched: %v, after %d comparisons", matched, compared)
 	}
-	// Here each position is compared with the whole pattern, until maxSteps ends the search.
+	// Here each position is compared with the complete pattern, until maxSteps ends the search.
 	pattern = []byte("*" + strings.Repeat("a", 5000) + "b")
 	if matched, compared := MatchWithin(pattern, s, 2*maxSteps); matched || compared > maxSteps {
 		t.Errorf("matched: %v, after %d comparisons", matched, compared)
@@ -77,19 +77,19 @@ func TestPrefix(t *testing.T) {
 	}
 }
 
-// recursive is a simple matcher for comparison. It takes exponential time.
-func recursive(p, s []byte) bool {
+// matchRecursively is a simple matcher for comparison. It takes exponential time.
+func matchRecursively(p, s []byte) bool {
 	if len(p) == 0 {
 		return len(s) == 0
 	}
 	if p[0] == '*' {
-		return recursive(p[1:], s) || len(s) > 0 && recursive(p, s[1:])
+		return matchRecursively(p[1:], s) || (len(s) > 0 && matchRecursively(p, s[1:]))
 	}
 	if len(s) == 0 {
 		return false
 	}
 	next, ok := matchElement(p, 0, s[0])
-	return ok && recursive(p[next:], s[1:])
+	return ok && matchRecursively(p[next:], s[1:])
 }
 
 func FuzzMatch(f *testing.F) {
@@ -97,11 +97,11 @@ func FuzzMatch(f *testing.F) {
 	f.Add([]byte(`[^a\]*`), []byte("]]"))
 	f.Fuzz(func(t *testing.T, pattern, s []byte) {
 		got := Match(pattern, s)
-		if len(pattern) <= 8 && len(s) <= 10 && got != recursive(pattern, s) {
+		if len(pattern) <= 8 && len(s) <= 10 && got != matchRecursively(pattern, s) {
 			t.Errorf("Match(%q, %q) = %v", pattern, s, got)
 		}
 		if got && !bytes.HasPrefix(s, Prefix(pattern)) {
-			t.Errorf("Prefix(%q) is not one of %q", pattern, s)
+			t.Errorf("Prefix(%q) is not a prefix of %q", pattern, s)
 		}
 	})
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestACL has exact replies; that of RESP3 only if it differs.
+// TestACL checks the exact replies of the ACL subcommands. An empty resp3 means the same as resp2.
 func TestACL(t *testing.T) {
 	zeros := strings.Repeat("0", 64)
 	const rest = "$8\r\ncommands\r\n$5\r\n+@all\r\n$4\r\nkeys\r\n$2\r\n~*\r\n$8\r\nchannels\r\n$2\r\n&*\r\n$9\r\nselectors\r\n*0\r\n"
@@ -45,7 +45,8 @@ func TestACL(t *testing.T) {
 			}
 			s := New(NewServer(passwords, slog.New(slog.DiscardHandler), "standalone", nil), 1, "a:1")
 			s.Proto = proto
-			if c.run(&s, args(c.line)); string(s.Out) != want {
+			c.run(&s, args(c.line))
+			if string(s.Out) != want {
 				t.Errorf("RESP%d %s: %q, want %q", proto, c.line, s.Out, want)
 			}
 		}

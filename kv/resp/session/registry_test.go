@@ -8,36 +8,39 @@ import (
 	"pingd/kv/resp"
 )
 
-// fake is a connection that records the calls of its methods.
-type fake struct {
+// fakeConn is a connection that records the calls of its methods.
+type fakeConn struct {
 	info                Info
 	ended, cut, blocked bool
 	dropped             bool
 	failed              bool
 }
 
-func (f *fake) Info() Info { return f.info }
-func (f *fake) End()       { f.ended = true }
-func (f *fake) Cut(string) { f.cut = true }
-func (f *fake) Drop()      { f.dropped = true }
-func (f *fake) Unblock(fail bool) bool {
+func (f *fakeConn) Info() Info { return f.info }
+func (f *fakeConn) End()       { f.ended = true }
+func (f *fakeConn) Cut(string) { f.cut = true }
+func (f *fakeConn) Drop()      { f.dropped = true }
+func (f *fakeConn) Unblock(fail bool) bool {
 	was := f.blocked
 	f.blocked, f.failed = false, fail
 	return was
 }
 
-func fill(n int) (*Registry, []*fake) {
+// newRegistryWithConns returns a registry with n connections. Their IDs count from 1, and their
+// addresses from h:0.
+func newRegistryWithConns(n int) (*Registry, []*fakeConn) {
 	s := NewRegistry()
-	var all []*fake
+	var all []*fakeConn
 	for range n {
-		f := &fake{info: Info{ID: s.NextID(), Addr: "h:" + string(rune('0'+len(all))), Queued: -1, Created: time.Now(), Active: time.Now()}}
+		f := &fakeConn{info: Info{ID: s.NextID(), Addr: "h:" + string(rune('0'+len(all))), Queued: -1, Created: time.Now(), Active: time.Now()}}
 		s.Add(f.info.ID, f, 100, false)
 		all = append(all, f)
 	}
 	return s, all
 }
 
-func call(f func(*resp.Writer, [][]byte), line string) string {
+// runCommand calls the handler f with the words of line, and returns its reply.
+func runCommand(f func(*resp.Writer, [][]byte), line string) string {
 	w := &resp.Writer{Proto: 2}
 	var args [][]byte
 	for _, word := range strings.Fields(line) {
@@ -48,8 +51,8 @@ func call(f func(*resp.Writer, [][]byte), line string) string {
 }
 
 func TestRegistry(t *testing.T) {
-	s, all := fill(3)
-	if added, displaced := s.Add(99, &fake{}, 3, true); added || displaced || s.Count() != 3 {
+	s, all := newRegistryWithConns(3)
+	if added, displaced := s.Add(99, &fakeConn{}, 3, true); added || displaced || s.Count() != 3 {
 		t.Error("limit exceeded")
 	}
 	for i, c := range s.All() {
@@ -64,11 +67,12 @@ func TestRegistry(t *testing.T) {
 	if n := s.EndAll(); n != 2 || !all[0].ended || all[1].ended {
 		t.Errorf("%d ended", n)
 	}
-	if s.CutAll("x"); !all[0].cut || all[1].cut {
-		t.Error("not cut")
+	s.CutAll("x")
+	if !all[0].cut || all[1].cut {
+		t.Error("CutAll must cut exactly the registered connections")
 	}
 	s.Close()
-	if added, _ := s.Add(4, &fake{}, 100, false); added {
+	if added, _ := s.Add(4, &fakeConn{}, 100, false); added {
 		t.Error("added after Close")
 	}
 }
@@ -76,8 +80,8 @@ func TestRegistry(t *testing.T) {
 func TestKill(t *testing.T) {
 	for _, c := range []struct {
 		line, want string
-		self       bool
-		ended      string
+		self       bool   // the client kills its own connection
+		ended      string // the indexes of the connections that are closed
 	}{
 		{"CLIENT KILL h:1", "+OK\r\n", false, "1"},
 		{"CLIENT KILL h:0", "+OK\r\n", true, ""},
@@ -89,9 +93,9 @@ func TestKill(t *testing.T) {
 		{"CLIENT KILL ID", "-ERR No such client\r\n", false, ""},
 		{"CLIENT KILL ID x y", "-ERR syntax error\r\n", false, ""},
 	} {
-		s, all := fill(3)
+		s, all := newRegistryWithConns(3)
 		self := false
-		got := call(func(w *resp.Writer, a [][]byte) { self = s.ClientKill(w, all[0], a) }, c.line)
+		got := runCommand(func(w *resp.Writer, a [][]byte) { self = s.ClientKill(w, all[0], a) }, c.line)
 		ended := ""
 		for i, f := range all {
 			if f.ended {
@@ -105,33 +109,33 @@ func TestKill(t *testing.T) {
 }
 
 func TestKillSkipsClosingConnections(t *testing.T) {
-	s, all := fill(3)
+	s, all := newRegistryWithConns(3)
 	all[1].info.Closing = true
-	if got := call(func(w *resp.Writer, a [][]byte) { s.ClientKill(w, all[0], a) }, "CLIENT KILL TYPE normal"); got != ":1\r\n" || all[1].ended || !all[2].ended {
+	if got := runCommand(func(w *resp.Writer, a [][]byte) { s.ClientKill(w, all[0], a) }, "CLIENT KILL TYPE normal"); got != ":1\r\n" || all[1].ended || !all[2].ended {
 		t.Errorf("%q, ended %t %t", got, all[1].ended, all[2].ended)
 	}
 }
 
 func TestList(t *testing.T) {
-	s, all := fill(3)
+	s, all := newRegistryWithConns(3)
 	all[1].info.Channels = 1
 	for line, want := range map[string]int{
 		"CLIENT LIST": 3, "CLIENT LIST TYPE pubsub": 1, "CLIENT LIST TYPE replica": 0, "CLIENT LIST ID 1 3 9": 2,
 	} {
-		if got := call(s.ClientList, line); strings.Count(got, "id=") != want {
+		if got := runCommand(s.ClientList, line); strings.Count(got, "id=") != want {
 			t.Errorf("%s: %q", line, got)
 		}
 	}
-	if got := call(s.ClientList, "CLIENT LIST TYPE x"); got != "-ERR Unknown client type 'x'\r\n" {
+	if got := runCommand(s.ClientList, "CLIENT LIST TYPE x"); got != "-ERR Unknown client type 'x'\r\n" {
 		t.Error(got)
 	}
-	if got := call(func(w *resp.Writer, _ [][]byte) { ClientInfo(w, all[1]) }, "CLIENT INFO"); !strings.Contains(got, "id=2 addr=h:1 ") {
+	if got := runCommand(func(w *resp.Writer, _ [][]byte) { ClientInfo(w, all[1]) }, "CLIENT INFO"); !strings.Contains(got, "id=2 addr=h:1 ") {
 		t.Error(got)
 	}
 }
 
 func TestUnblock(t *testing.T) {
-	s, all := fill(2)
+	s, all := newRegistryWithConns(2)
 	all[1].blocked = true
 	for _, c := range []struct{ line, want string }{
 		{"CLIENT UNBLOCK x", "-ERR value is not an integer or out of range\r\n"},
@@ -142,19 +146,19 @@ func TestUnblock(t *testing.T) {
 		{"CLIENT UNBLOCK 2 error", ":1\r\n"},
 		{"CLIENT UNBLOCK 2", ":0\r\n"},
 	} {
-		if got := call(s.ClientUnblock, c.line); got != c.want {
+		if got := runCommand(s.ClientUnblock, c.line); got != c.want {
 			t.Errorf("%s: %q", c.line, got)
 		}
 	}
 }
 
-// At the limit a new connection takes the place of the oldest one that has not
-// authenticated, and of no other.
+// At the limit, a new connection replaces the oldest unauthenticated connection. It never replaces
+// an authenticated one.
 func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
-	s, authenticated := fill(1)
-	var others []*fake
+	s, authenticated := newRegistryWithConns(1)
+	var others []*fakeConn
 	add := func(replaceable bool) (added, displaced bool) {
-		f := &fake{info: Info{ID: s.NextID()}}
+		f := &fakeConn{info: Info{ID: s.NextID()}}
 		others = append(others, f)
 		return s.Add(f.info.ID, f, 4, replaceable)
 	}
@@ -170,12 +174,12 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 		}
 	}
 	if others[0].dropped || !others[1].dropped || !others[2].dropped || others[3].dropped {
-		t.Error("not the two oldest unauthenticated connections were dropped")
+		t.Error("the dropped connections are not the two oldest unauthenticated ones")
 	}
 	s.Remove(others[3].info.ID)
-	s.Remove(others[1].info.ID) // dropped before: its goroutine ends late
+	s.Remove(others[1].info.ID) // already dropped; its goroutine exits late
 	if added, displaced := add(false); !added || displaced {
-		t.Error("no place after a connection has ended")
+		t.Error("there is no room after a connection was removed")
 	}
 	if added, displaced := add(true); added || displaced || authenticated[0].dropped || s.Count() != 4 {
 		t.Error("an authenticated connection was dropped")

@@ -17,16 +17,18 @@ func args(line string) (list [][]byte) {
 	return list
 }
 
-// handlers by the first word of a line.
+// handlers maps command names to their handlers.
 var handlers = map[string]func(*Session, [][]byte){
 	"AUTH": (*Session).Auth, "HELLO": (*Session).Hello,
 }
 
+// subcommands maps the subcommands of CLIENT to their handlers.
 var subcommands = map[string]func(*Session, [][]byte){
 	"SETNAME": (*Session).SetName, "GETNAME": (*Session).GetName, "SETINFO": (*Session).SetInfo,
 	"NO-EVICT": (*Session).SetNoEvict, "NO-TOUCH": (*Session).SetNoTouch, "REPLY": (*Session).SetReply,
 }
 
+// run runs one command line in a session and returns the reply.
 func run(s *Session, line string) string {
 	words := args(line)
 	f := handlers[string(words[0])]
@@ -61,17 +63,18 @@ func TestLogin(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.line, got, c.want)
 		}
 	}
-	if s.Reset(); s.Authed || s.Name != "" || s.Proto != 2 {
+	s.Reset()
+	if s.Authed || s.Name != "" || s.Proto != 2 {
 		t.Errorf("after RESET %+v", s)
 	}
 	if !slices.Equal(changes, []bool{true, true, false}) {
 		t.Errorf("OnAuth was called with %v", changes)
 	}
-	open := New(NewServer(Passwords{}, slog.New(slog.DiscardHandler), "sentinel", func() string { return "replica" }), 1, "")
-	if got := run(&open, "AUTH x"); !strings.HasPrefix(got, "-ERR AUTH <password> called without any password") {
+	noPassword := New(NewServer(Passwords{}, slog.New(slog.DiscardHandler), "sentinel", func() string { return "replica" }), 1, "")
+	if got := run(&noPassword, "AUTH x"); !strings.HasPrefix(got, "-ERR AUTH <password> called without any password") {
 		t.Error(got)
 	}
-	if got := run(&open, "HELLO 2 AUTH default anything"); !strings.Contains(got, "$7\r\nreplica\r\n") {
+	if got := run(&noPassword, "HELLO 2 AUTH default anything"); !strings.Contains(got, "$7\r\nreplica\r\n") {
 		t.Error(got)
 	}
 }
@@ -91,7 +94,7 @@ func TestAttributes(t *testing.T) {
 		{"CLIENT REPLY maybe", "-ERR syntax error\r\n"},
 		{"CLIENT REPLY SKIP", ""},
 	} {
-		if got := run(&s, c.line); !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
+		if got := run(&s, c.line); !strings.HasPrefix(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%.40s: %q, want %q", c.line, got, c.want)
 		}
 	}
@@ -121,7 +124,8 @@ func TestRedact(t *testing.T) {
 	}
 }
 
-// Several passwords are right at the same time, and those of applications give fewer permissions.
+// Several passwords are valid at the same time, and the passwords of applications give fewer
+// permissions.
 func TestSeveralPasswords(t *testing.T) {
 	passwords := Passwords{Full: []string{"old", "new"}, Apps: []string{"app", "app2"}}
 	s := New(NewServer(passwords, slog.New(slog.DiscardHandler), "standalone", nil), 7, "a:1")
@@ -133,15 +137,17 @@ func TestSeveralPasswords(t *testing.T) {
 		{"AUTH app2", true, true},
 		{"AUTH default new", true, false},
 		{"HELLO 3 AUTH default app", true, true},
-		{"AUTH shop new", true, true}, // refused: stays what it was
+		{"AUTH shop new", true, true}, // refused, so the session keeps its login
 		{"AUTH old", true, false},
 	} {
-		if run(&s, c.line); s.Authed != c.authed || s.Limited != c.limited {
+		run(&s, c.line)
+		if s.Authed != c.authed || s.Limited != c.limited {
 			t.Errorf("%s: authed %v, limited %v", c.line, s.Authed, s.Limited)
 		}
 	}
 	run(&s, "AUTH app")
-	if s.Reset(); s.Authed || s.Limited {
+	s.Reset()
+	if s.Authed || s.Limited {
 		t.Error("RESET does not log out")
 	}
 }
@@ -155,13 +161,13 @@ func TestWrongPasswordsAreLogged(t *testing.T) {
 		for range 1000 {
 			run(&s, "AUTH x")
 		}
-		<-time.After(logInterval) // in the bubble's time
+		<-time.After(logInterval) // fake time
 		run(&s, "HELLO 3 AUTH default y")
 		if lines := strings.Count(log.String(), "\n"); lines != 2 || !strings.Contains(log.String(), "wrong_so_far=1001") {
 			t.Errorf("%d lines: %s", lines, log.String())
 		}
 		if strings.Contains(log.String(), " y") || cfg.WrongPasswords() != 1001 {
-			t.Errorf("%d wrong; the log holds %s", cfg.WrongPasswords(), log.String())
+			t.Errorf("%d wrong passwords are counted; the log holds %s", cfg.WrongPasswords(), log.String())
 		}
 	})
 }
