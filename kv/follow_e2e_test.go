@@ -20,8 +20,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// redisServer starts a real Redis with additional settings.
-func redisServer(t *testing.T, settings ...string) *redis.Client {
+// startRedis starts a real Redis with additional settings.
+func startRedis(t *testing.T, settings ...string) *redis.Client {
 	t.Helper()
 	path := testkit.Need(t, "redis-server", "redis-server")
 	addr := testkit.Addr(t)
@@ -56,7 +56,7 @@ func describeKeys(t *testing.T, c *redis.Client) map[string]string {
 	}
 	for _, k := range keys {
 		var v any
-		sorted := false
+		needsSorting := false
 		switch kind := c.Type(ctx, k).Val(); kind {
 		case "string":
 			v = c.Get(ctx, k).Val()
@@ -65,7 +65,7 @@ func describeKeys(t *testing.T, c *redis.Client) map[string]string {
 		case "list":
 			v = c.LRange(ctx, k, 0, -1).Val()
 		case "set":
-			v, sorted = c.SMembers(ctx, k).Val(), true
+			v, needsSorting = c.SMembers(ctx, k).Val(), true
 		case "zset":
 			v = c.ZRangeWithScores(ctx, k, 0, -1).Val()
 		case "stream":
@@ -77,7 +77,7 @@ func describeKeys(t *testing.T, c *redis.Client) map[string]string {
 		default:
 			continue // it has expired
 		}
-		if list, ok := v.([]string); ok && sorted {
+		if list, ok := v.([]string); ok && needsSorting {
 			slices.Sort(list)
 		}
 		all[k] = fmt.Sprint(v, c.PExpireTime(ctx, k).Val())
@@ -126,73 +126,73 @@ func writeUntilRefused(c *redis.Client, id int, last *atomic.Int64) {
 // A Redis server under load is migrated to a cluster. No write is lost or applied twice, although
 // the replication link breaks and the leader stops during the migration.
 func TestMoveFromBusyRedis(t *testing.T) {
-	old := redisServer(t)
+	source := startRedis(t)
 	ctx := t.Context()
 	nodes, stops := startCluster(t, 3)
-	old.Set(ctx, "large", strings.Repeat("z", 3<<20), 0)
+	source.Set(ctx, "large", strings.Repeat("z", 3<<20), 0)
 	fill := []any{}
 	for i := range 500 {
 		fill = append(fill, fmt.Sprintf("k%d", i), i)
 	}
-	old.MSet(ctx, fill...)
+	source.MSet(ctx, fill...)
 	library := func(name string) string {
 		return "#!lua name=" + name + "\nredis.register_function('" + name + "', function() return '" + name + "' end)"
 	}
-	old.FunctionLoad(ctx, library("before"))
+	source.FunctionLoad(ctx, library("before"))
 	counts := make([]atomic.Int64, 4)
 	var writers sync.WaitGroup
 	for i := range counts {
-		writers.Go(func() { writeUntilRefused(redisClient(t, old.Options().Addr), i, &counts[i]) })
+		writers.Go(func() { writeUntilRefused(redisClient(t, source.Options().Addr), i, &counts[i]) })
 	}
-	host, port, _ := net.SplitHostPort(old.Options().Addr)
+	host, port, _ := net.SplitHostPort(source.Options().Addr)
 	if got := dial(t, nodes[1]).ask("REPLICAOF " + host + " " + port); got != "+OK" {
 		t.Fatal(got)
 	}
-	follows := func(n *Node) func() bool {
+	isReplicating := func(n *Node) func() bool {
 		c := redisClient(t, n.Addrs()["redis"])
 		return func() bool {
 			info := c.Info(ctx, "replication").Val()
 			return strings.Contains(info, "master_link_status:up") && strings.Contains(info, "master_sync_in_progress:0") && strings.Contains(info, "copy_lag_bytes:")
 		}
 	}
-	testkit.Eventually(t, "the snapshot", follows(nodes[0]))
+	testkit.Eventually(t, "the snapshot", isReplicating(nodes[0]))
 	if got := dial(t, nodes[2]).ask("SET a 1"); !strings.HasPrefix(got, "-READONLY") {
-		t.Errorf("another write: %s", got)
+		t.Errorf("write during the migration: %s", got)
 	}
-	old.FunctionLoad(ctx, library("later"))
-	old.Do(ctx, "CLIENT", "KILL", "TYPE", "replica")
+	source.FunctionLoad(ctx, library("later"))
+	source.Do(ctx, "CLIENT", "KILL", "TYPE", "replica")
 	if err := stops[0](); err != nil {
 		t.Fatal(err)
 	}
-	second, third := follows(nodes[1]), follows(nodes[2])
+	second, third := isReplicating(nodes[1]), isReplicating(nodes[2])
 	testkit.Eventually(t, "the next leader", func() bool { return second() || third() })
 	testkit.Eventually(t, "the switch", func() bool { return dial(t, nodes[1]).ask("PINGD FOLLOW SWITCH") == "+OK" })
 	writers.Wait()
-	taken := redisClient(t, nodes[2].Addrs()["redis"])
-	testkit.Eventually(t, "the last writes", func() bool { return taken.Set(ctx, "after", 1, 0).Err() == nil })
-	taken.Del(ctx, "after")
+	target := redisClient(t, nodes[2].Addrs()["redis"])
+	testkit.Eventually(t, "the last writes", func() bool { return target.Set(ctx, "after", 1, 0).Err() == nil })
+	target.Del(ctx, "after")
 	for i := range counts {
-		if got, _ := taken.Get(ctx, fmt.Sprintf("count:%d", i)).Int64(); got != counts[i].Load() {
-			t.Errorf("client %d: %d increments were acknowledged, %d are there", i, counts[i].Load(), got)
+		if got, _ := target.Get(ctx, fmt.Sprintf("count:%d", i)).Int64(); got != counts[i].Load() {
+			t.Errorf("client %d: %d increments were acknowledged, the store has %d", i, counts[i].Load(), got)
 		}
 	}
 	for _, name := range []string{"before", "later"} {
-		if got, err := taken.FCall(ctx, name, nil).Text(); got != name {
+		if got, err := target.FCall(ctx, name, nil).Text(); got != name {
 			t.Errorf("function %s: %q, %v", name, got, err)
 		}
 	}
-	testkit.Eventually(t, "the shortest expiries", func() bool { return len(old.Keys(ctx, "short:*").Val())+len(taken.Keys(ctx, "short:*").Val()) == 0 })
-	want, got := describeKeys(t, old), describeKeys(t, taken)
+	testkit.Eventually(t, "the short-lived keys to expire", func() bool { return len(source.Keys(ctx, "short:*").Val())+len(target.Keys(ctx, "short:*").Val()) == 0 })
+	want, got := describeKeys(t, source), describeKeys(t, target)
 	for k := range want {
 		if got[k] != want[k] {
-			t.Errorf("%s is %.300q, not %.300q", k, got[k], want[k])
+			t.Errorf("%s is %.300q, want %.300q", k, got[k], want[k])
 		}
 		delete(got, k)
 	}
 	if len(want) < 500 || len(got) > 0 {
-		t.Errorf("%d keys at the old server; more here: %v", len(want), got)
+		t.Errorf("the source has %d keys; extra keys in the store: %v", len(want), got)
 	}
 	if t.Failed() {
-		t.Log(old.Info(ctx, "replication").Val())
+		t.Log(source.Info(ctx, "replication").Val())
 	}
 }

@@ -13,18 +13,18 @@ import (
 )
 
 // info returns a field of INFO.
-func (d *connection) info(name string) int64 {
-	d.t.Helper()
-	size, _ := strconv.Atoi(strings.TrimPrefix(d.ask("INFO"), "$"))
+func (c *connection) info(name string) int64 {
+	c.t.Helper()
+	size, _ := strconv.Atoi(strings.TrimPrefix(c.ask("INFO"), "$"))
 	text := make([]byte, size+2)
-	if _, err := io.ReadFull(d.r, text); err != nil {
-		d.t.Fatal(err)
+	if _, err := io.ReadFull(c.r, text); err != nil {
+		c.t.Fatal(err)
 	}
 	_, after, _ := strings.Cut(string(text), "\r\n"+name+":")
 	value, _, _ := strings.Cut(after, "\r\n")
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil {
-		d.t.Fatalf("%s: %v", name, err)
+		c.t.Fatalf("%s: %v", name, err)
 	}
 	return n
 }

@@ -56,7 +56,7 @@ type Config struct {
 	Reserve         int64         // free disk bytes below which writes are refused; default 192 MiB, negative: never
 	RemoveDead      time.Duration // remove members that are unreachable for longer than this; 0: never
 	CompareInterval time.Duration // between comparisons of the nodes' data; default 5 min, negative: only on demand
-	MostClients     int           // highest value that CONFIG SET maxclients accepts; default: unlimited
+	MaxClientsLimit int           // highest value that CONFIG SET maxclients accepts; default: unlimited
 	Memory          int64         // bytes that the process may use; default: unlimited
 	HardMemory      int64         // bytes beyond which the process is killed; 0: unknown
 	MaxClients      int           // default 10000
@@ -163,10 +163,10 @@ func (n *Node) openServer(cfg Config) error {
 		MaxClients: cfg.MaxClients,
 		Memory:     cfg.Memory,
 
-		MostClients: cfg.MostClients,
-		MaxMemory:   cfg.MaxMemory,
-		Logger:      cfg.Logger,
-		Metrics:     cfg.Metrics,
+		MaxClientsLimit: cfg.MaxClientsLimit,
+		MaxMemory:       cfg.MaxMemory,
+		Logger:          cfg.Logger,
+		Metrics:         cfg.Metrics,
 
 		FollowerWrites: server.ParseWritePolicy(cfg.FollowerWrites),
 	})

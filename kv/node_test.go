@@ -92,14 +92,14 @@ func dial(t *testing.T, n *Node) *connection {
 }
 
 // ask sends a line and returns the first line of the reply.
-func (d *connection) ask(line string) string {
-	d.t.Helper()
-	if _, err := io.WriteString(d, line+"\r\n"); err != nil {
-		d.t.Fatal(err)
+func (c *connection) ask(line string) string {
+	c.t.Helper()
+	if _, err := io.WriteString(c, line+"\r\n"); err != nil {
+		c.t.Fatal(err)
 	}
-	reply, err := d.r.ReadString('\n')
+	reply, err := c.r.ReadString('\n')
 	if err != nil {
-		d.t.Fatalf("%s: %v", line, err)
+		c.t.Fatalf("%s: %v", line, err)
 	}
 	return strings.TrimSuffix(reply, "\r\n")
 }
@@ -129,7 +129,7 @@ func TestStopAndStart(t *testing.T) {
 				t.Errorf("run %d: the connection outlived the node", run)
 			}
 			if listens(t, n.Addrs()["redis"]) {
-				t.Errorf("run %d: it still listens", run)
+				t.Errorf("run %d: the port is still open", run)
 			}
 		}
 	})
@@ -137,7 +137,7 @@ func TestStopAndStart(t *testing.T) {
 
 // The server stops before the replica, so commands in flight are committed and get their replies.
 // Every acknowledged write survives a restart.
-func TestStopAnswersCommandsInFlight(t *testing.T) {
+func TestStopRepliesToCommandsInFlight(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
 		n, stop := startNode(t, singleNodeConfig(t, dir))
@@ -146,15 +146,15 @@ func TestStopAnswersCommandsInFlight(t *testing.T) {
 		if _, err := io.WriteString(c, strings.Repeat("INCR n\r\n", commands)); err != nil {
 			t.Fatal(err)
 		}
-		answered := 0
+		replies := 0
 		next := func() bool {
 			line, err := c.r.ReadString('\n')
 			if err != nil {
 				return false
 			}
-			answered++
-			if want := fmt.Sprintf(":%d\r\n", answered); line != want {
-				t.Fatalf("answer %d: %q", answered, line)
+			replies++
+			if want := fmt.Sprintf(":%d\r\n", replies); line != want {
+				t.Fatalf("reply %d: %q", replies, line)
 			}
 			return true
 		}
@@ -166,8 +166,8 @@ func TestStopAnswersCommandsInFlight(t *testing.T) {
 		}
 		n, stop = startNode(t, singleNodeConfig(t, dir))
 		var kept int
-		if _, err := fmt.Sscanf(dial(t, n).ask("INCRBY n 0"), ":%d", &kept); err != nil || answered < 1 || kept < answered || kept > commands {
-			t.Errorf("%d answered, %d kept of %d, %v", answered, kept, commands, err)
+		if _, err := fmt.Sscanf(dial(t, n).ask("INCRBY n 0"), ":%d", &kept); err != nil || replies < 1 || kept < replies || kept > commands {
+			t.Errorf("%d replies, %d writes kept of %d, %v", replies, kept, commands, err)
 		}
 		if err := stop(); err != nil {
 			t.Error(err)
@@ -191,25 +191,25 @@ func (l closeObserver) Close() error {
 func TestAnotherNodeLeadsBeforeThePortCloses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var nodes []*Node
-		another := make(chan bool, 1)
+		otherNodeLeads := make(chan bool, 1)
 		nodes, stops := startCluster(t, 3, func(cfg *Config) {
 			if cfg.Name == "s1" {
 				cfg.Redis = closeObserver{cfg.Redis, sync.OnceFunc(func() {
-					another <- slices.ContainsFunc(nodes, func(n *Node) bool { return n != nodes[0] && n.Replica().IsLeader() })
+					otherNodeLeads <- slices.ContainsFunc(nodes, func(n *Node) bool { return n != nodes[0] && n.Replica().IsLeader() })
 				})}
 			}
 		})
 		if err := stops[0](); err != nil {
 			t.Error(err)
 		}
-		if !<-another {
+		if !<-otherNodeLeads {
 			t.Error("no other node led when the port was closed")
 		}
 	})
 }
 
 // If the context is canceled before Run is called, the node stops without an error.
-func TestRunWithEndedContext(t *testing.T) {
+func TestRunWithCanceledContext(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		n, err := New(singleNodeConfig(t, t.TempDir()))
 		if err != nil {
@@ -248,19 +248,19 @@ func TestNewFails(t *testing.T) {
 		if err := os.WriteFile(file, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		taken := t.TempDir()
-		owner, err := New(singleNodeConfig(t, taken))
+		lockedDir := t.TempDir()
+		owner, err := New(singleNodeConfig(t, lockedDir))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer owner.Close()
-		for name, spoil := range map[string]func(*Config){
-			"a directory that is a file":    func(c *Config) { c.Dir = filepath.Join(file, "below") },
-			"a directory that has an owner": func(c *Config) { c.Dir = taken },
-			"an unknown log store":          func(c *Config) { c.LogStore = "paper" },
+		for name, breakConfig := range map[string]func(*Config){
+			"a directory that is a file": func(c *Config) { c.Dir = filepath.Join(file, "below") },
+			"a directory that is in use": func(c *Config) { c.Dir = lockedDir },
+			"an unknown log store":       func(c *Config) { c.LogStore = "paper" },
 		} {
 			cfg := singleNodeConfig(t, t.TempDir())
-			spoil(&cfg)
+			breakConfig(&cfg)
 			n, err := New(cfg)
 			if err == nil {
 				t.Errorf("%s: no error", name)
@@ -276,16 +276,16 @@ func TestNewFails(t *testing.T) {
 }
 
 // Discovery through a server that is not a pingd node fails with an error that names the address.
-func TestDiscoverInvalidAnswers(t *testing.T) {
+func TestDiscoverInvalidReplies(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		for name, answer := range map[string]string{
-			"another JSON":  "$2\r\n[]\r\n",
-			"no JSON":       "$3\r\n{,}\r\n",
-			"a number":      ":1\r\n",
-			"an error":      "-ERR unknown command 'PINGD'\r\n",
-			"no protocol":   "HTTP/1.1 400 Bad Request\r\n\r\n",
-			"a large claim": "$999999999999\r\nx",
-			"nothing":       "",
+		for name, reply := range map[string]string{
+			"unexpected JSON":  "$2\r\n[]\r\n",
+			"invalid JSON":     "$3\r\n{,}\r\n",
+			"a number":         ":1\r\n",
+			"an error":         "-ERR unknown command 'PINGD'\r\n",
+			"another protocol": "HTTP/1.1 400 Bad Request\r\n\r\n",
+			"a huge length":    "$999999999999\r\nx",
+			"nothing":          "",
 		} {
 			l := testkit.Listen(t)
 			var conns sync.WaitGroup
@@ -303,7 +303,7 @@ func TestDiscoverInvalidAnswers(t *testing.T) {
 							switch lines.Text() {
 							case "PEER":
 								asked.Store(true)
-								_, _ = io.WriteString(c, answer)
+								_, _ = io.WriteString(c, reply)
 								return
 							case "PING":
 								_, _ = io.WriteString(c, "+PONG\r\n")
@@ -328,13 +328,13 @@ func TestDiscoverInvalidAnswers(t *testing.T) {
 
 // When all nodes are stopped together, pending commands do not delay the stop by waiting for a new
 // leader.
-func TestStopWaitsForNoLeaderThatCannotCome(t *testing.T) {
-	for name, ended := range map[string]int{"the others have ended": 2, "the other one stops too": 1} {
+func TestStoppingAllNodesDoesNotWaitForALeader(t *testing.T) {
+	for name, numStopped := range map[string]int{"both other nodes have stopped": 2, "one other node is still stopping": 1} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
 				nodes, stops := startCluster(t, 3)
 				last := nodes[2]
-				testkit.Eventually(t, "answers of all nodes", func() bool {
+				testkit.Eventually(t, "responses of all nodes", func() bool {
 					return !slices.ContainsFunc(last.Replica().Status().Members, func(m replica.Member) bool { return m.Applied == 0 })
 				})
 				for _, n := range nodes[1:] {
@@ -347,7 +347,7 @@ func TestStopWaitsForNoLeaderThatCannotCome(t *testing.T) {
 						}
 					}
 				}
-				stop(stops[:ended])
+				stop(stops[:numStopped])
 				received := func() int64 { return last.Status().(Status).Redis.BytesIn }
 				c, before := dial(t, last), received()
 				// A write might still be sent to the stopped leader, and have an unknown outcome.
@@ -359,7 +359,7 @@ func TestStopWaitsForNoLeaderThatCannotCome(t *testing.T) {
 				if reply, err := c.r.ReadString('\n'); reply != "-"+replica.ErrClosed.Error()+"\r\n" {
 					t.Errorf("%q, %v", reply, err)
 				}
-				stop(stops[ended:2])
+				stop(stops[numStopped:2])
 			})
 		})
 	}

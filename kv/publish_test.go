@@ -12,13 +12,13 @@ import (
 )
 
 // askUntil sends a line and reads the reply up to the line last.
-func (d *connection) askUntil(line, last string) {
-	d.t.Helper()
-	got := d.ask(line)
+func (c *connection) askUntil(line, last string) {
+	c.t.Helper()
+	got := c.ask(line)
 	for got != last {
-		text, err := d.r.ReadString('\n')
+		text, err := c.r.ReadString('\n')
 		if err != nil {
-			d.t.Fatalf("%s: %v", line, err)
+			c.t.Fatalf("%s: %v", line, err)
 		}
 		got = strings.TrimSpace(text)
 	}

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// Live returns an error if the node is stuck in a way that a restart cures: a read keeps the
-// data locked, so that no log entry can be applied.
+// Live returns an error if the node is stuck in a way that a restart fixes: a read keeps the data
+// locked, so that no log entry can be applied.
 //
-// A node that is stuck within an entry is live. After a restart it would apply the same entry
-// from its beginning, so a watchdog would keep a long entry from ever finishing.
+// A node that is stuck inside an entry counts as live. After a restart it would apply the same
+// entry from its beginning, so a watchdog would keep a long entry from ever finishing.
 func (n *Node) Live() error {
 	if stuck := n.replica.Stuck(); stuck != nil && stuck.Waiting {
 		return stuck
@@ -21,10 +21,9 @@ func (n *Node) Live() error {
 // stuckPoll is how often a stopping node checks whether it is stuck.
 const stuckPoll = 250 * time.Millisecond
 
-// waitUnlessStuck returns the result of wait. Once ctx has ended, it gives up if the node is
-// stuck in a log entry. An entry cannot be interrupted, and the parts of the node wait for
-// the engine's lock, so they would never stop. They are left to end with the process, which
-// is as safe as a kill.
+// waitUnlessStuck returns the result of wait. Once ctx is done, it gives up if the node is stuck in
+// a log entry. An entry cannot be interrupted, and the node's goroutines wait for the engine's
+// lock, so they would never stop. They end when the process exits, which is as safe as a kill.
 func (n *Node) waitUnlessStuck(ctx context.Context, wait func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- wait() }()

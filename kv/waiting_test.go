@@ -11,7 +11,7 @@ import (
 )
 
 // startCluster starts a cluster of n nodes. The first node is the leader.
-func startCluster(t *testing.T, n int, changes ...func(*Config)) (nodes []*Node, stops []func() error) {
+func startCluster(t *testing.T, n int, configure ...func(*Config)) (nodes []*Node, stops []func() error) {
 	t.Helper()
 	for i := range n {
 		cfg := singleNodeConfig(t, t.TempDir())
@@ -21,7 +21,7 @@ func startCluster(t *testing.T, n int, changes ...func(*Config)) (nodes []*Node,
 		if i > 0 {
 			cfg.Join = []string{nodes[0].Addrs()["redis"]}
 		}
-		for _, change := range changes {
+		for _, change := range configure {
 			change(&cfg)
 		}
 		node, stop := startNode(t, cfg)
@@ -33,25 +33,27 @@ func startCluster(t *testing.T, n int, changes ...func(*Config)) (nodes []*Node,
 	return nodes, stops
 }
 
-// sendBlocking sends a blocking command, and returns once the command is in the leader's queue.
-func (d *connection) sendBlocking(line string, leader *Node, waiting int) {
-	d.t.Helper()
-	if _, err := io.WriteString(d, line+"\r\n"); err != nil {
-		d.t.Fatal(err)
+// sendBlocking sends a blocking command, and returns once the leader's queues hold the given number
+// of waiting commands.
+func (c *connection) sendBlocking(line string, leader *Node, waiting int) {
+	c.t.Helper()
+	if _, err := io.WriteString(c, line+"\r\n"); err != nil {
+		c.t.Fatal(err)
 	}
-	testkit.Eventually(d.t, fmt.Sprintf("%d waiting clients", waiting), func() bool { return leader.server.BlockedPops() == waiting })
+	testkit.Eventually(c.t, fmt.Sprintf("%d waiting clients", waiting), func() bool { return leader.server.BlockedPops() == waiting })
 }
 
 // readElement returns the element in the reply to BLPOP.
-func (d *connection) readElement() string {
-	d.t.Helper()
+func (c *connection) readElement() string {
+	c.t.Helper()
 	var lines []string
 	for range 5 {
-		line, err := d.r.ReadString('\n')
+		line, err := c.r.ReadString('\n')
 		if err != nil {
-			d.t.Fatal(err)
+			c.t.Fatal(err)
 		}
-		if lines = append(lines, strings.TrimSpace(line)); line[0] == '-' {
+		lines = append(lines, strings.TrimSpace(line))
+		if line[0] == '-' {
 			break
 		}
 	}
@@ -75,12 +77,12 @@ func TestOneQueueForAllNodes(t *testing.T) {
 			waiting = append(waiting, c)
 		}
 		for i, c := range waiting[:6] {
-			p := dial(t, nodes[i%3])
-			if got := p.ask(fmt.Sprintf("RPUSH k e%d", i)); got != ":1" {
+			client := dial(t, nodes[i%3])
+			if got := client.ask(fmt.Sprintf("RPUSH k e%d", i)); got != ":1" {
 				t.Fatal(got)
 			}
 			if got := dial(t, nodes[(i+1)%3]).ask("LLEN k"); got != ":0" {
-				t.Errorf("%s elements after the push, which a client waits for", got)
+				t.Errorf("LLEN is %s after a push that a client was waiting for", got)
 			}
 			if got, want := c.readElement(), fmt.Sprintf("e%d", i); got != want {
 				t.Errorf("client %d got %s, want %s", i, got, want)
@@ -99,8 +101,8 @@ func TestOneQueueForAllNodes(t *testing.T) {
 			}
 			return leader != nil && leader.server.BlockedPops() == 2
 		})
-		p := dial(t, nodes[1])
-		if got := p.ask("RPUSH k last last"); got != ":2" {
+		client := dial(t, nodes[1])
+		if got := client.ask("RPUSH k last last"); got != ":2" {
 			t.Fatal(got)
 		}
 		for _, i := range []int{6, 8} { // client 7 was connected to the former leader
@@ -113,7 +115,7 @@ func TestOneQueueForAllNodes(t *testing.T) {
 
 // No element is popped for a client whose node has just stopped responding, however the element is
 // added.
-func TestSilentNodeSwallowsNoElement(t *testing.T) {
+func TestNoElementIsPoppedForASilentNode(t *testing.T) {
 	for _, tc := range []struct {
 		name, push string
 		via        int

@@ -16,6 +16,7 @@ import (
 	"pingd/kv/spec"
 )
 
+// sampleCalls are the commands whose permissions are compared for each random user.
 var sampleCalls = strings.Split(strings.TrimSpace(`
 get a1
 GET b
@@ -109,9 +110,11 @@ func TestUsersLikeRedis(t *testing.T) {
 		changed++
 		u = next
 		compareUser(t, server, u, rules)
-		if again := DecodeUser(u.Encode()); again.String() != u.String() || !slices.EqualFunc(again.selectors, u.selectors, func(a, b selector) bool {
+		again := DecodeUser(u.Encode())
+		sameCommands := slices.EqualFunc(again.selectors, u.selectors, func(a, b selector) bool {
 			return slices.Equal(a.permitted, b.permitted) && a.allCommands == b.allCommands
-		}) {
+		})
+		if again.String() != u.String() || !sameCommands {
 			t.Fatalf("%s is %s after Encode and DecodeUser", u, again)
 		}
 		if rnd.Intn(8) == 0 {
@@ -124,6 +127,8 @@ func TestUsersLikeRedis(t *testing.T) {
 	}
 }
 
+// compareUser checks that u equals the user "u" in Redis. rules are the latest changes, for failure
+// messages.
 func compareUser(t *testing.T, server *redis, u *User, rules []string) {
 	t.Helper()
 	words := append([]string{"ACL", "SETUSER", "copy", "reset"}, u.Rules()...)
@@ -131,12 +136,12 @@ func compareUser(t *testing.T, server *redis, u *User, rules []string) {
 		t.Fatalf("%q: Redis refuses %q: %s", rules, words, got)
 	}
 	list := server.do(t, "ACL", "LIST").Items // copy, default, u
-	theirs, ofCopy := list[2].Text, list[0].Text
+	original, copied := list[2].Text, list[0].Text
 	sorted := func(line string) []string { return slices.Sorted(strings.FieldsSeq(line)) } // first arguments are in any order
-	if !slices.Equal(sorted(strings.TrimPrefix(theirs, "user u ")), sorted(strings.TrimPrefix(ofCopy, "user copy "))) {
-		t.Fatalf("%q: the rules %s are not those of Redis:\n got %s\nwant %s", rules, u, ofCopy, theirs)
+	if !slices.Equal(sorted(strings.TrimPrefix(original, "user u ")), sorted(strings.TrimPrefix(copied, "user copy "))) {
+		t.Fatalf("%q: the rules %s differ in Redis:\n got %s\nwant %s", rules, u, copied, original)
 	}
-	if got, want := withoutCommands(u.String()), withoutCommands(strings.TrimPrefix(theirs, "user u ")); got != want {
+	if got, want := withoutCommands(u.String()), withoutCommands(strings.TrimPrefix(original, "user u ")); got != want {
 		t.Fatalf("%q: ACL LIST\n got %s\nwant %s", rules, got, want)
 	}
 	for _, line := range sampleCalls {

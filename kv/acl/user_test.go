@@ -21,6 +21,7 @@ var sampleRules = strings.Fields(`on off nopass resetpass >a >b >c <a <b !x #x
 	(+get_~a*) (%R~b_+@all) (+@read_~*_&*) (-@all_+publish_&news.*_+set_~c) (+subscribe_&n) (x) (on) (~a_~*) ("+get"_~b) ("+get"x) ("~b)
 	clearselectors clearselectors reset`)
 
+// A user survives a round trip through Encode and through Rules, with the same permissions.
 func FuzzUserRules(f *testing.F) {
 	for _, rule := range sampleRules {
 		f.Add(strings.ReplaceAll(rule, "_", " "), "get a")
@@ -35,11 +36,11 @@ func FuzzUserRules(f *testing.F) {
 			t.Fatalf("%q is %q after Encode and DecodeUser", u.Encode(), again.Encode())
 		}
 		if same, err := NewUser().With(u.Rules()); err != nil || same.Encode() != u.Encode() {
-			t.Fatalf("%q is not made by its Rules %q: %v", u.Encode(), u.Rules(), err)
+			t.Fatalf("%q differs after applying its Rules %q: %v", u.Encode(), u.Rules(), err)
 		}
 		words := args(strings.Fields(call)...)
 		if cmd := spec.Find(words); cmd != nil && cmd.ArityOK(len(words)) && u.Check(cmd, words) != again.Check(cmd, words) {
-			t.Fatalf("%q: another answer to %q after Encode and DecodeUser", rules, call)
+			t.Fatalf("%q: a different decision for %q after Encode and DecodeUser", rules, call)
 		}
 	})
 }

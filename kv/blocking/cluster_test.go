@@ -45,7 +45,7 @@ type cluster struct {
 	leader    *node
 	link      context.Context // the connections to the leader; done when they fail
 	breakLink context.CancelFunc
-	failEvery int // on average, one in this many calls of Do fails; 0 means none
+	failEvery int // on average, one in this many calls of Do fails; 0 means never
 }
 
 // node is the Store of one Manager in a cluster.

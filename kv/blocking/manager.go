@@ -180,7 +180,7 @@ func (m *Manager) KeysChanged(events []engine.Event) {
 	defer m.mu.Unlock()
 	for i := range events {
 		e := &events[i]
-		if e.Key == nil { // a whole database has changed
+		if e.Key == nil { // an entire database has changed
 			m.wakeAll()
 			return
 		}

@@ -153,7 +153,7 @@ func TestLoadAndBackupOfARealStore(t *testing.T) {
 			})
 			_ = rc.Close()
 			if err != nil || header.Node != n.name {
-				t.Fatalf("%s: head %+v, %v", n.name, header, err)
+				t.Fatalf("%s: header %+v, %v", n.name, header, err)
 			}
 			if first == "" {
 				first = fmt.Sprint(keys)

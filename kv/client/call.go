@@ -165,7 +165,7 @@ func (c *call) collectPending() (winner *attempt) {
 			continue
 		}
 		c.recordFailure(a)
-		// otherwise the caller's deadline was too short to blame the node
+		// If the attempt was shorter, the caller's deadline was too short to blame the node.
 		if time.Since(a.started) >= c.client.cfg.TryTimeout {
 			c.recordOutcome(a.node, outcome, a.err)
 		}

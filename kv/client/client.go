@@ -76,7 +76,7 @@ type Client struct {
 	seeds            []string          // Addrs, resolved
 	seedHosts        map[string]string // by seed: the host name that it was resolved from
 	membersRefreshed time.Time         // when the last refresh of members finished
-	noMemberList     bool              // the server is a plain Redis, or this password may not run PINGD
+	noMemberList     bool              // the store is a plain Redis, or this password may not run PINGD
 	refreshing       bool              // a refresh of members is running
 	closed           bool
 	failingSince     time.Time // the first failure since the last reply; zero if there was none

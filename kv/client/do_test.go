@@ -92,7 +92,8 @@ func TestSecondNodeIsTried(t *testing.T) {
 				start := time.Now()
 				got, err := c.Do(testkit.Context(t), tc.args...)
 				took := time.Since(start)
-				if !errors.Is(err, tc.err) || tc.err == nil && got != "ok" {
+				wrongReply := tc.err == nil && got != "ok"
+				if !errors.Is(err, tc.err) || wrongReply {
 					t.Errorf("%v %v, want %v", got, err, tc.err)
 				}
 				if took != tc.delay {
@@ -128,7 +129,7 @@ func TestPausedNodeIsAvoided(t *testing.T) {
 }
 
 // A server that pauses after it has replied delays only the first read.
-func TestRealPausedServer(t *testing.T) {
+func TestServerPausesAfterAReply(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a, b := startSimRedis(t, "10.0.0.1", ""), startSimRedis(t, "10.0.0.2", "")
 		c := connect(t, a.addr, b.addr)
@@ -266,8 +267,8 @@ func TestErrorAtTheDeadline(t *testing.T) {
 	}{
 		{"no listener", "", ErrUnavailable},
 		{"no leader", "-CLUSTERDOWN no leader\r\n", ErrUnavailable},
-		{"no answer", replyHang, ErrUncertain},
-		{"connections end", replyClose, ErrUncertain},
+		{"no reply", replyHang, ErrUncertain},
+		{"connection closed", replyClose, ErrUncertain},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
@@ -343,7 +344,8 @@ func TestStartupFailuresAreNotLogged(t *testing.T) {
 		var log bytes.Buffer
 		tries := 0
 		f := startFake(t, func([]string) string {
-			if tries++; tries < 5 {
+			tries++
+			if tries < 5 {
 				return "-CLUSTERDOWN no leader\r\n"
 			}
 			return "+OK\r\n"

@@ -93,8 +93,8 @@ func (f *fakeNode) serve(conn net.Conn) {
 		if name := strings.ToUpper(args[0]); name != "HELLO" {
 			f.mu.Lock()
 			f.calls = append(f.calls, args)
-			if answer := f.handle(args); answer != "" {
-				reply = answer
+			if handled := f.handle(args); handled != "" {
+				reply = handled
 			}
 			f.mu.Unlock()
 		}

@@ -42,7 +42,7 @@ type lease struct {
 	key, value string
 	ttl        time.Duration
 	changes    *changeSet
-	backend    *Registration // set for a backend with options, whose value depends on Registration.Whole
+	backend    *Registration // set for a backend with options; its value depends on Registration.InlineOptions
 
 	written      bool // the key has been written at least once
 	optionsFresh bool // the options key was just written, so the next renewal can skip it
@@ -55,7 +55,8 @@ func (l *lease) run(ctx context.Context) error {
 	defer timer.Stop()
 	changed := l.chooseValue()
 	if l.backend != nil && l.value != l.backend.addrWithOptions() {
-		// Use the time until the format of the value is known.
+		// Write the options while the format of the value is still unknown, which saves a round
+		// trip later.
 		l.optionsFresh = l.setOptions(ctx) == nil
 	}
 	for l.backend != nil && l.value == "" {
@@ -106,7 +107,7 @@ func (l *lease) chooseValue() (changed <-chan struct{}) {
 	if l.backend == nil {
 		return nil
 	}
-	inline, known, changed := l.backend.Whole()
+	inline, known, changed := l.backend.InlineOptions()
 	switch {
 	case !known:
 	case inline:

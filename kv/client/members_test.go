@@ -29,7 +29,7 @@ func TestRankAddrs(t *testing.T) {
 		name    string
 		members []Member
 		seeds   []string
-		bad     map[string]time.Duration // for how long each address is avoided
+		avoided map[string]time.Duration // for how long each address is avoided
 		want    string
 	}{
 		{"seeds alone", nil, []string{"x:1", "y:1"}, nil, "x:1 y:1"},
@@ -49,13 +49,13 @@ func TestRankAddrs(t *testing.T) {
 			"y:1 x:1",
 		},
 	} {
-		bad := func(addr string) time.Time {
-			if d, ok := tc.bad[addr]; ok {
+		avoidUntil := func(addr string) time.Time {
+			if d, ok := tc.avoided[addr]; ok {
 				return now.Add(d)
 			}
 			return time.Time{}
 		}
-		if got := strings.Join(rankAddrs(tc.members, tc.seeds, bad, now), " "); got != tc.want {
+		if got := strings.Join(rankAddrs(tc.members, tc.seeds, avoidUntil, now), " "); got != tc.want {
 			t.Errorf("%s: %s, want %s", tc.name, got, tc.want)
 		}
 	}

@@ -17,10 +17,10 @@ type Registration struct {
 	Key, Addr string
 	Options   string // such as "weight=3 check=/healthz"; may be empty
 
-	// Whole reports whether the backend's own key must hold the options too, because a proxy of an
-	// earlier release reads it. The key is first written once known is true, and Whole is called
-	// again whenever changed is closed.
-	Whole func() (whole, known bool, changed <-chan struct{})
+	// InlineOptions reports whether the backend's own key must hold the options too, because a
+	// proxy of an earlier release reads it. The key is first written once known is true, and
+	// InlineOptions is called again whenever changed is closed.
+	InlineOptions func() (inline, known bool, changed <-chan struct{})
 }
 
 // addrWithOptions returns the address followed by the options.

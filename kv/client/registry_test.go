@@ -13,22 +13,22 @@ import (
 // fakeProxies stands for the proxies of a cluster, one of which may run an earlier release.
 type fakeProxies struct {
 	mu      sync.Mutex
-	whole   bool
+	inline  bool
 	known   bool
 	changed chan struct{}
 }
 
-func (r *fakeProxies) needOptionsInline() (whole, known bool, changed <-chan struct{}) {
+func (r *fakeProxies) needOptionsInline() (inline, known bool, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.whole, r.known, r.changed
+	return r.inline, r.known, r.changed
 }
 
-func (r *fakeProxies) set(whole bool) {
+func (r *fakeProxies) set(inline bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	close(r.changed)
-	r.whole, r.known, r.changed = whole, true, make(chan struct{})
+	r.inline, r.known, r.changed = inline, true, make(chan struct{})
 }
 
 // A backend's key holds only its address, as programs written for etcd's registry expect, unless a
@@ -41,60 +41,60 @@ func checkServersWithOptions(t *testing.T, addr string) {
 	ctx, stop := context.WithCancel(t.Context())
 	done, watched := make(chan error, 1), make(chan error, 1)
 	go func() {
-		done <- c.Register(ctx, Registration{Key: "/app/a", Addr: "h:1", Options: "weight=2 check=/ok", Whole: proxies.needOptionsInline}, time.Minute)
+		done <- c.Register(ctx, Registration{Key: "/app/a", Addr: "h:1", Options: "weight=2 check=/ok", InlineOptions: proxies.needOptionsInline}, time.Minute)
 	}()
-	seen, last := sync.Mutex{}, map[string]string{}
-	watching, end := context.WithCancel(t.Context())
+	mu, last := sync.Mutex{}, map[string]string{}
+	watching, stopWatching := context.WithCancel(t.Context())
 	go func() {
 		watched <- c.WatchServers(watching, "/app/", func(m map[string]string) {
-			seen.Lock()
+			mu.Lock()
 			last = m
-			seen.Unlock()
+			mu.Unlock()
 		})
 	}()
-	shows := func(key, want string) {
+	awaitWatched := func(key, want string) {
 		t.Helper()
 		testkit.Eventually(t, key+" = "+want, func() bool {
-			seen.Lock()
-			defer seen.Unlock()
+			mu.Lock()
+			defer mu.Unlock()
 			return last[key] == want
 		})
 	}
-	holds := func(key string, want any) {
+	awaitStored := func(key string, want any) {
 		t.Helper()
 		testkit.Eventually(t, key, func() bool { return mustDo(t, c, "GET", key) == want })
 	}
 
 	mustDo(t, c, "SET", "/app/old", "h:2 weight=3")
-	shows("/app/old", "h:2 weight=3")
-	holds("/app/a", nil) // it is not yet known what the proxies need
+	awaitWatched("/app/old", "h:2 weight=3")
+	awaitStored("/app/a", nil) // it is not yet known what the proxies need
 	proxies.set(false)
-	shows("/app/a", "h:1 weight=2 check=/ok")
-	holds("/app/a", "h:1")
+	awaitWatched("/app/a", "h:1 weight=2 check=/ok")
+	awaitStored("/app/a", "h:1")
 	proxies.set(true)
-	holds("/app/a", "h:1 weight=2 check=/ok")
+	awaitStored("/app/a", "h:1 weight=2 check=/ok")
 	proxies.set(false)
-	holds("/app/a", "h:1")
-	shows("/app/a", "h:1 weight=2 check=/ok")
+	awaitStored("/app/a", "h:1")
+	awaitWatched("/app/a", "h:1 weight=2 check=/ok")
 
 	// With manual registration, the options may arrive later, and they apply to one address only.
 	mustDo(t, c, "SET", "/app/b", "h:3")
-	shows("/app/b", "h:3")
+	awaitWatched("/app/b", "h:3")
 	mustDo(t, c, "SET", OptionsPrefix+"/app/b", "h:3 weight=9")
-	shows("/app/b", "h:3 weight=9")
+	awaitWatched("/app/b", "h:3 weight=9")
 	mustDo(t, c, "SET", "/app/b", "h:33")
-	shows("/app/b", "h:33")
+	awaitWatched("/app/b", "h:33")
 	mustDo(t, c, "SET", "/app/b", "h:3 weight=1")
-	shows("/app/b", "h:3 weight=1")
+	awaitWatched("/app/b", "h:3 weight=1")
 
 	stop()
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	shows("/app/a", "")
-	holds("/app/a", nil)
-	holds(OptionsPrefix+"/app/a", nil)
-	end()
+	awaitWatched("/app/a", "")
+	awaitStored("/app/a", nil)
+	awaitStored(OptionsPrefix+"/app/a", nil)
+	stopWatching()
 	if err := <-watched; !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}

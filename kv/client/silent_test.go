@@ -37,11 +37,11 @@ var silentFaults = map[string]func(network *simnet.Network, victim string, peers
 	},
 }
 
-// faultyStore is a cluster of three nodes. Calling lose makes the victim fail.
+// faultyStore is a cluster of three nodes. Calling failVictim makes the victim fail.
 type faultyStore struct {
-	victim *storeNode
-	others []*storeNode
-	lose   func()
+	victim     *storeNode
+	others     []*storeNode
+	failVictim func()
 }
 
 // addrs returns the addresses of all nodes, beginning with the victim.
@@ -59,9 +59,9 @@ func withEachSilentFault(t *testing.T, victimLeads bool, test func(*testing.T, *
 				t.Cleanup(func() { network.ThawAll(); network.HealAll() })
 				awaitLeader(t, nodes)
 				time.Sleep(2 * time.Second) // all nodes vote and have announced their addresses
-				i := slices.IndexFunc(nodes, func(m *storeNode) bool { return m.Replica().IsLeader() == victimLeads })
+				i := slices.IndexFunc(nodes, func(sn *storeNode) bool { return sn.Replica().IsLeader() == victimLeads })
 				s := &faultyStore{victim: nodes[i], others: slices.Delete(slices.Clone(nodes), i, i+1)}
-				s.lose = func() { fault(network, s.victim.machine, []string{s.others[0].machine, s.others[1].machine}) }
+				s.failVictim = func() { fault(network, s.victim.machine, []string{s.others[0].machine, s.others[1].machine}) }
 				test(t, s)
 			})
 		})
@@ -93,7 +93,7 @@ func TestVisitsWhileLeaderIsSilent(t *testing.T) {
 			return err
 		}
 		within(t, 0, "before the fault", visit)
-		s.lose()
+		s.failVictim()
 		within(t, time.Second, "the first visit", visit) // a split vote takes a second election
 		for range 30 {
 			within(t, 0, "a later visit", visit)
@@ -109,7 +109,7 @@ func TestVisitsWhileLeaderIsSilent(t *testing.T) {
 // A new client works even if its first address belongs to a failed node.
 func TestFirstAddressIsSilent(t *testing.T) {
 	withEachSilentFault(t, false, func(t *testing.T, s *faultyStore) {
-		s.lose()
+		s.failVictim()
 		time.Sleep(500 * time.Millisecond)
 		for name, step := range map[string]func(context.Context, *client.Client) error{
 			"read":  func(ctx context.Context, c *client.Client) error { _, err := c.Do(ctx, "GET", "k"); return err },
@@ -144,7 +144,7 @@ func TestWriteAvoidsSilentLeader(t *testing.T) {
 	withEachSilentFault(t, true, func(t *testing.T, s *faultyStore) {
 		c := newClient(t, "", s.addrs()...)
 		writeWithRetry(t.Context(), t, c, "INCR", "n")
-		s.lose()
+		s.failVictim()
 		time.Sleep(300 * time.Millisecond)
 		within(t, 700*time.Millisecond, "INCR", func(ctx context.Context) error {
 			got, err := c.Do(ctx, "INCR", "n")
@@ -166,7 +166,7 @@ func TestWatchLeavesSilentNode(t *testing.T) {
 		c := newClient(t, "", s.addrs()...)
 		watcher.Go(func() { _ = c.Watch(ctx, "/app/", func(list map[string]string) { sizes <- len(list) }) })
 		<-sizes
-		s.lose()
+		s.failVictim()
 		writeWithRetry(ctx, t, newClient(t, "", s.others[0].redis), "SET", "/app/a", "h:1")
 		within(t, 1500*time.Millisecond, "the change", func(context.Context) error { <-sizes; return nil })
 	})

@@ -24,13 +24,13 @@ type storeNode struct {
 	done                 chan error
 }
 
-func (m *storeNode) shutDown(t *testing.T) {
+func (sn *storeNode) shutDown(t *testing.T) {
 	t.Helper()
-	m.stop()
-	if err := <-m.done; err != nil {
-		t.Errorf("node %s: %v", m.name, err)
+	sn.stop()
+	if err := <-sn.done; err != nil {
+		t.Errorf("node %s: %v", sn.name, err)
 	}
-	m.done <- nil
+	sn.done <- nil
 }
 
 // machineOf returns the address of the machine of node i.
@@ -63,10 +63,10 @@ func startStore(t *testing.T, n int) []*storeNode {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		m := &storeNode{Node: node, name: name, machine: machineOf(i), redis: join[i], stop: cancel, done: make(chan error, 1)}
-		go func() { m.done <- node.Run(ctx) }()
-		nodes[i] = m
-		t.Cleanup(func() { m.shutDown(t) })
+		sn := &storeNode{Node: node, name: name, machine: machineOf(i), redis: join[i], stop: cancel, done: make(chan error, 1)}
+		go func() { sn.done <- node.Run(ctx) }()
+		nodes[i] = sn
+		t.Cleanup(func() { sn.shutDown(t) })
 	}
 	return nodes
 }
@@ -75,7 +75,7 @@ func awaitLeader(t *testing.T, nodes []*storeNode) *storeNode {
 	t.Helper()
 	var leader *storeNode
 	testkit.Eventually(t, "a leader", func() bool {
-		i := slices.IndexFunc(nodes, func(m *storeNode) bool { return m.Replica().IsLeader() })
+		i := slices.IndexFunc(nodes, func(sn *storeNode) bool { return sn.Replica().IsLeader() })
 		if i < 0 {
 			return false
 		}
@@ -128,7 +128,7 @@ func TestRealStoreLosesItsLeader(t *testing.T) {
 				t.Errorf("Watch: %v", err)
 			}
 		})
-		shows := func(want map[string]string) {
+		awaitWatched := func(want map[string]string) {
 			t.Helper()
 			testkit.Eventually(t, fmt.Sprint("list ", want), func() bool {
 				mu.Lock()
@@ -136,7 +136,7 @@ func TestRealStoreLosesItsLeader(t *testing.T) {
 				return maps.Equal(seen, want)
 			})
 		}
-		shows(map[string]string{"/app/a": "h:1"})
+		awaitWatched(map[string]string{"/app/a": "h:1"})
 
 		next := int64(1)
 		var longest time.Duration
@@ -160,9 +160,9 @@ func TestRealStoreLosesItsLeader(t *testing.T) {
 			}
 			return len(members) == 3 && !slices.ContainsFunc(members, func(m client.Member) bool { return m.Redis == "" })
 		})
-		gone := awaitLeader(t, nodes)
+		oldLeader := awaitLeader(t, nodes)
 		ended := make(chan struct{})
-		go func() { gone.shutDown(t); close(ended) }()
+		go func() { oldLeader.shutDown(t); close(ended) }()
 		count(100)
 		<-ended
 		count(50)
@@ -170,9 +170,9 @@ func TestRealStoreLosesItsLeader(t *testing.T) {
 			t.Errorf("a call took %v", longest)
 		}
 		writeWithRetry(ctx, t, c, "SET", "/app/b", "h:2")
-		shows(map[string]string{"/app/a": "h:1", "/app/b": "h:2"})
+		awaitWatched(map[string]string{"/app/a": "h:1", "/app/b": "h:2"})
 		writeWithRetry(ctx, t, c, "FLUSHALL")
-		shows(map[string]string{"/app/a": "h:1"}) // the lease writes its key again
+		awaitWatched(map[string]string{"/app/a": "h:1"}) // the lease writes its key again
 		stop()
 		wg.Wait()
 		if got, err := c.Do(ctx, "GET", "/app/a"); got != nil || err != nil {

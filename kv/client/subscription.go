@@ -64,6 +64,7 @@ func (s *subscription) run(ctx context.Context) error {
 			return authError(n.addr, len(s.client.cfg.Secrets) > 0, err)
 		}
 		// Losing the subscription counts as a failure even if the node sent a regular error reply.
+		// notRun is the first outcome that is not final.
 		s.client.recordOutcome(n, max(result, notRun), err)
 		s.report(event{disconnected: true})
 		if subscribed {

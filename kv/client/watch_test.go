@@ -27,34 +27,34 @@ type watchRecorder struct {
 func startWatch(t *testing.T, c *Client, prefix string) *watchRecorder {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	o := &watchRecorder{t: t, stop: cancel, done: make(chan error, 1)}
+	w := &watchRecorder{t: t, stop: cancel, done: make(chan error, 1)}
 	go func() {
-		o.done <- c.Watch(ctx, prefix, func(m map[string]string) {
-			o.mu.Lock()
-			o.last, o.calls = m, o.calls+1
-			o.mu.Unlock()
+		w.done <- c.Watch(ctx, prefix, func(m map[string]string) {
+			w.mu.Lock()
+			w.last, w.calls = m, w.calls+1
+			w.mu.Unlock()
 		})
 	}()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-o.done; !errors.Is(err, context.Canceled) {
+		if err := <-w.done; !errors.Is(err, context.Canceled) {
 			t.Errorf("Watch: %v", err)
 		}
 	})
-	return o
+	return w
 }
 
 // awaitList waits until the watch has reported exactly these keys and values.
-func (o *watchRecorder) awaitList(pairs ...string) {
-	o.t.Helper()
+func (w *watchRecorder) awaitList(pairs ...string) {
+	w.t.Helper()
 	want := map[string]string{}
 	for i := 0; i < len(pairs); i += 2 {
 		want[pairs[i]] = pairs[i+1]
 	}
-	testkit.Eventually(o.t, fmt.Sprint("list ", want), func() bool {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		return o.calls > 0 && maps.Equal(o.last, want)
+	testkit.Eventually(w.t, fmt.Sprint("list ", want), func() bool {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return w.calls > 0 && maps.Equal(w.last, want)
 	})
 }
 
@@ -64,10 +64,10 @@ func connectWithoutResync(t *testing.T, addr string) *Client {
 	return connectWith(t, Config{Addrs: []string{addr}, Resync: time.Hour})
 }
 
-func (o *watchRecorder) count() int {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.calls
+func (w *watchRecorder) count() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.calls
 }
 
 func TestWatchReportsEveryChange(t *testing.T) { withSimRedis(t, checkWatchReportsEveryChange) }
@@ -76,28 +76,28 @@ func checkWatchReportsEveryChange(t *testing.T, addr string) {
 	c := connectWithoutResync(t, addr)
 	mustDo(t, c, "SET", "/app/a", "1")
 	mustDo(t, c, "SET", "/other", "x")
-	o := startWatch(t, c, "/app/")
-	o.awaitList("/app/a", "1")
+	w := startWatch(t, c, "/app/")
+	w.awaitList("/app/a", "1")
 	mustDo(t, c, "SET", "/app/b", "2")
-	o.awaitList("/app/a", "1", "/app/b", "2")
+	w.awaitList("/app/a", "1", "/app/b", "2")
 	mustDo(t, c, "SET", "/app/b", "3")
-	o.awaitList("/app/a", "1", "/app/b", "3")
+	w.awaitList("/app/a", "1", "/app/b", "3")
 	mustDo(t, c, "RENAME", "/app/b", "/app/c")
-	o.awaitList("/app/a", "1", "/app/c", "3")
+	w.awaitList("/app/a", "1", "/app/c", "3")
 	mustDo(t, c, "DEL", "/app/a")
-	o.awaitList("/app/c", "3")
+	w.awaitList("/app/c", "3")
 	mustDo(t, c, "PEXPIRE", "/app/c", "20")
-	o.awaitList()
+	w.awaitList()
 	mustDo(t, c, "HSET", "/app/hash", "f", "v") // not a string: left out
 	mustDo(t, c, "SET", "/app/d", "4")
-	o.awaitList("/app/d", "4")
+	w.awaitList("/app/d", "4")
 
-	calls := o.count()
+	calls := w.count()
 	mustDo(t, c, "SET", "/app/d", "4")
 	mustDo(t, c, "SET", "/other", "y")
 	mustDo(t, c, "SET", "/app/e", "5")
-	o.awaitList("/app/d", "4", "/app/e", "5")
-	if got := o.count(); got != calls+1 {
+	w.awaitList("/app/d", "4", "/app/e", "5")
+	if got := w.count(); got != calls+1 {
 		t.Errorf("%d calls for one change", got-calls)
 	}
 }
@@ -112,14 +112,14 @@ func checkWatchPrefixWithSpecialCharacters(t *testing.T, addr string) {
 	for _, prefix := range []string{`a*b?[c]\d^`, ""} {
 		mustDo(t, c, "FLUSHALL")
 		mustDo(t, c, "SET", prefix+"1", "x")
-		o := startWatch(t, c, prefix)
-		o.awaitList(prefix+"1", "x")
+		w := startWatch(t, c, prefix)
+		w.awaitList(prefix+"1", "x")
 		mustDo(t, c, "SET", prefix+"2", "y")
 		if prefix != "" {
 			mustDo(t, c, "SET", "aXbYcZ", "z")
 		}
-		o.awaitList(prefix+"1", "x", prefix+"2", "y")
-		o.stop()
+		w.awaitList(prefix+"1", "x", prefix+"2", "y")
+		w.stop()
 	}
 }
 
@@ -138,10 +138,10 @@ func checkWatchLongList(t *testing.T, addr string) {
 		mustDo(t, c, args...)
 	}
 	set(0, 2500)
-	o := startWatch(t, c, "/app/")
-	o.awaitList(want...)
+	w := startWatch(t, c, "/app/")
+	w.awaitList(want...)
 	set(2500, 4000) // more than maxDirty
-	o.awaitList(want...)
+	w.awaitList(want...)
 }
 
 // Redis publishes no event for FLUSHALL, so only the periodic resync notices it.
@@ -150,10 +150,10 @@ func TestWatchResync(t *testing.T) { withSimRedis(t, checkWatchResync) }
 func checkWatchResync(t *testing.T, addr string) {
 	c := connectWith(t, Config{Addrs: []string{addr}, Resync: 50 * time.Millisecond})
 	mustDo(t, c, "SET", "/app/a", "1")
-	o := startWatch(t, c, "/app/")
-	o.awaitList("/app/a", "1")
+	w := startWatch(t, c, "/app/")
+	w.awaitList("/app/a", "1")
 	mustDo(t, c, "FLUSHALL")
-	o.awaitList()
+	w.awaitList()
 }
 
 // pingd publishes an event for FLUSHALL, which the watch acts on at once.
@@ -161,13 +161,13 @@ func TestWatchFlushEvent(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := connectWithoutResync(t, startSimRedis(t, "10.0.0.1", "").addr)
 		mustDo(t, c, "SET", "/app/a", "1")
-		o := startWatch(t, c, "/app/")
-		o.awaitList("/app/a", "1")
+		w := startWatch(t, c, "/app/")
+		w.awaitList("/app/a", "1")
 		mustDo(t, c, "FLUSHALL")
 		synctest.Wait()
-		o.awaitList("/app/a", "1")
+		w.awaitList("/app/a", "1")
 		mustDo(t, c, "PUBLISH", "__keyevent@0__:flushall", "")
-		o.awaitList()
+		w.awaitList()
 	})
 }
 
@@ -176,22 +176,22 @@ func TestWatchSurvivesARestart(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		server := startSimRedis(t, "10.0.0.1", "")
 		mustDo(t, connect(t, server.addr), "SET", "/app/a", "1")
-		o := startWatch(t, connectWithoutResync(t, server.addr), "/app/")
-		o.awaitList("/app/a", "1")
-		calls := o.count()
+		w := startWatch(t, connectWithoutResync(t, server.addr), "/app/")
+		w.awaitList("/app/a", "1")
+		calls := w.count()
 		server.kill()
 		c := connect(t, server.addr)
 		if _, err := c.Do(timeoutContext(t, 3*time.Second), "GET", "k"); !errors.Is(err, ErrUnavailable) {
 			t.Errorf("GET of a dead store: %v", err)
 		}
-		if o.count() != calls {
+		if w.count() != calls {
 			t.Error("called back while the store was down")
 		}
 		server.start()
 		mustDo(t, c, "SET", "/app/b", "2")
-		o.awaitList("/app/b", "2")
+		w.awaitList("/app/b", "2")
 		mustDo(t, c, "SET", "/app/c", "3")
-		o.awaitList("/app/b", "2", "/app/c", "3")
+		w.awaitList("/app/b", "2", "/app/c", "3")
 	})
 }
 
@@ -203,14 +203,14 @@ func TestWatchMovesFromAPausedNode(t *testing.T) {
 		for _, s := range []*simRedis{a, b} {
 			mustDo(t, connect(t, s.addr), "SET", "/app/x", "1")
 		}
-		o := startWatch(t, c, "/app/")
-		o.awaitList("/app/x", "1")
+		w := startWatch(t, c, "/app/")
+		w.awaitList("/app/x", "1")
 		testkit.Network(t).Freeze("10.0.0.1")
 		direct := connect(t, b.addr)
 		mustDo(t, direct, "SET", "/app/y", "2")
-		o.awaitList("/app/x", "1", "/app/y", "2")
+		w.awaitList("/app/x", "1", "/app/y", "2")
 		mustDo(t, direct, "SET", "/app/z", "3")
-		o.awaitList("/app/x", "1", "/app/y", "2", "/app/z", "3")
+		w.awaitList("/app/x", "1", "/app/y", "2", "/app/z", "3")
 	})
 }
 

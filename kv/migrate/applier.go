@@ -40,7 +40,7 @@ type applier struct {
 // applyStream applies the replication stream until an error occurs or the migration ends.
 func (s *session) applyStream(ctx context.Context) error {
 	a := &applier{session: s, commands: backup.NewCommands(s.spool, maxEntryBytes), startOffset: s.state.Offset}
-	if err := a.flush(ctx); err != nil { // stores that the link is up
+	if err := a.flush(ctx); err != nil { // records that the link is up
 		return err
 	}
 	for s.cfg.Store.Engine().Source().State != "" {
@@ -88,8 +88,7 @@ func (a *applier) addCommand(ctx context.Context, words [][]byte) error {
 	case "EXEC", "DISCARD":
 		a.inMulti = false
 		return nil
-	// REPLCONF GETACK
-	case "REPLCONF":
+	case "REPLCONF": // the source sends only REPLCONF GETACK
 		return a.conn.send("REPLCONF", "ACK", itoa(a.appliedOffset()))
 	case "PUBLISH", "SPUBLISH":
 		if len(words) == 3 {

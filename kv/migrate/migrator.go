@@ -35,7 +35,7 @@ type migrationState struct {
 // Progress is the part of a migration's state that exists only to inform operators.
 type Progress struct {
 	Addr      string `json:"addr,omitempty"`       // the address of the source, after any Sentinel lookup
-	Link      bool   `json:"link"`                 // the leader is connected to the source
+	LinkUp    bool   `json:"link"`                 // the leader is connected to the source
 	Size      int64  `json:"size,omitempty"`       // the size of the snapshot that is loading, in bytes
 	Loaded    int64  `json:"loaded,omitempty"`     // the bytes of the snapshot loaded so far
 	Behind    int64  `json:"behind"`               // the bytes received but not yet applied
@@ -246,11 +246,10 @@ func (m *Migrator) updateState(ctx context.Context, change func(st migrationStat
 
 // Status describes a migration. Its JSON form is the reply to PINGD FOLLOW without arguments.
 type Status struct {
-	Source string `json:"source,omitempty"` // the address without the password; empty if there is no migration
-	Loads  bool   `json:"loads,omitempty"`  // the snapshot has not been loaded completely
-	// the replication offset of the last applied command
-	Offset int64 `json:"offset,omitempty"`
-	Switch bool  `json:"switch,omitempty"` // a switch is in progress
+	Source  string `json:"source,omitempty"` // the address without the password; empty if there is no migration
+	Loading bool   `json:"loads,omitempty"`  // the snapshot has not been loaded completely
+	Offset  int64  `json:"offset,omitempty"` // the replication offset of the last applied command
+	Switch  bool   `json:"switch,omitempty"` // a switch is in progress
 	Progress
 }
 
@@ -268,5 +267,5 @@ func (st *migrationState) needsSnapshot() bool { return st.ID == "" || st.Parts 
 
 func (st *migrationState) status() Status {
 	from, _ := parseSource(st.URL)
-	return Status{Source: from.String(), Loads: st.needsSnapshot(), Offset: st.Offset, Switch: st.Switch, Progress: st.Progress}
+	return Status{Source: from.String(), Loading: st.needsSnapshot(), Offset: st.Offset, Switch: st.Switch, Progress: st.Progress}
 }

@@ -77,7 +77,7 @@ func (s *session) recordFailure(ctx context.Context, err error) {
 	}
 	s.state = st
 	s.version = s.cfg.Store.Engine().Source().Version
-	s.state.Link = false
+	s.state.LinkUp = false
 	s.state.Problem = text
 	s.state.Halted = errors.As(err, new(haltError))
 	_ = s.commit(ctx, nil) // if this fails, the next session will run into the same problem
@@ -117,7 +117,7 @@ func (s *session) run(ctx context.Context) error {
 	}
 	defer snapshot.Close()
 	s.applied, s.received = s.state.Offset, s.state.Offset
-	s.state.Progress = Progress{Addr: conn.addr, Link: true, Failed: s.state.Failed, FirstFail: s.state.FirstFail, Skipped: s.state.Skipped}
+	s.state.Progress = Progress{Addr: conn.addr, LinkUp: true, Failed: s.state.Failed, FirstFail: s.state.FirstFail, Skipped: s.state.Skipped}
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer conn.Close() // runs before Wait, and unblocks the goroutines

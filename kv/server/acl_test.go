@@ -163,100 +163,100 @@ const wrongPass = "-WRONGPASS invalid username-password pair or user is disabled
 // Whatever the rules of the user default say, the cluster's secret gives all rights.
 func TestNobodyIsLockedOut(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(cfg *Config) { cfg.Passwords.Full = []string{"secret"} })
-		operator := r.dial()
-		operator.talk("AUTH secret", "+OK\r\n")
-		operator.talk("ACL SETUSER default off -@all resetkeys resetchannels", "+OK\r\n")
-		operator.talk("SET k 1", "+OK\r\n")
+		srv := startServer(t, func(cfg *Config) { cfg.Passwords.Full = []string{"secret"} })
+		operator := srv.dial()
+		operator.exchange("AUTH secret", "+OK\r\n")
+		operator.exchange("ACL SETUSER default off -@all resetkeys resetchannels", "+OK\r\n")
+		operator.exchange("SET k 1", "+OK\r\n")
 		for _, login := range []string{"AUTH secret", "AUTH default secret"} {
-			p := r.dial()
-			p.talk("GET k", "-NOAUTH Authentication required.\r\n")
-			p.talk("AUTH other", wrongPass)
-			p.talk(login, "+OK\r\n")
-			p.talk("GET k", "$1\r\n1\r\n")
-			p.talk("ACL WHOAMI", "$7\r\ndefault\r\n")
-			p.talk("RESET", "+RESET\r\n")
-			p.talk("GET k", "-NOAUTH Authentication required.\r\n")
+			client := srv.dial()
+			client.exchange("GET k", "-NOAUTH Authentication required.\r\n")
+			client.exchange("AUTH other", wrongPass)
+			client.exchange(login, "+OK\r\n")
+			client.exchange("GET k", "$1\r\n1\r\n")
+			client.exchange("ACL WHOAMI", "$7\r\ndefault\r\n")
+			client.exchange("RESET", "+RESET\r\n")
+			client.exchange("GET k", "-NOAUTH Authentication required.\r\n")
 		}
-		operator.talk("ACL LIST", "*1\r\n"+bulk("user default off #"+strings.Repeat("0", 64)+" resetchannels -@all"))
+		operator.exchange("ACL LIST", "*1\r\n"+bulk("user default off #"+strings.Repeat("0", 64)+" resetchannels -@all"))
 
 		// An additional password of the user default is restricted by the rules.
-		operator.talk("ACL SETUSER default on >app ~* +get", "+OK\r\n")
-		app := r.dial()
-		app.talk("AUTH app", "+OK\r\n")
-		app.talk("GET k", "$1\r\n1\r\n")
-		app.talk("SET k 2", "-NOPERM this user has no permissions to run the 'set' command\r\n")
-		app.talk("AUTH secret", "+OK\r\n")
-		app.talk("SET k 2", "+OK\r\n")
-		operator.talk("ACL SETUSER default nopass",
+		operator.exchange("ACL SETUSER default on >app ~* +get", "+OK\r\n")
+		app := srv.dial()
+		app.exchange("AUTH app", "+OK\r\n")
+		app.exchange("GET k", "$1\r\n1\r\n")
+		app.exchange("SET k 2", "-NOPERM this user has no permissions to run the 'set' command\r\n")
+		app.exchange("AUTH secret", "+OK\r\n")
+		app.exchange("SET k 2", "+OK\r\n")
+		operator.exchange("ACL SETUSER default nopass",
 			"-ERR user default cannot be nopass: the cluster has a secret, and everybody would get in without it\r\n")
 	})
 }
 
 func TestDefaultUserWithoutSecret(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("ACL SETUSER default on nopass ~* &* +@all", "+OK\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("ACL SETUSER default on nopass ~* &* +@all", "+OK\r\n")
 		for _, rule := range []string{"off", ">pw", "-get", "resetkeys", "reset"} {
-			p.talk("ACL SETUSER default "+rule, "-ERR user default cannot be limited while the cluster has no secret: pingd's own "+
+			client.exchange("ACL SETUSER default "+rule, "-ERR user default cannot be limited while the cluster has no secret: pingd's own "+
 				"processes need it. Start all processes with --secret-file, or give clients other users\r\n")
 		}
-		r.dial().talk("PING", "+PONG\r\n")
+		srv.dial().exchange("PING", "+PONG\r\n")
 	})
 }
 
 // No data command can read or change the stored users, even for a user with all permissions.
-func TestUsersAreNoKeys(t *testing.T) {
+func TestUsersAreNotStoredAsKeys(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("ACL SETUSER al on >pw ~* +@all", "+OK\r\n")
-		p.talk("PINGD.USER al on +@all", "-ERR use ACL SETUSER and ACL DELUSER\r\n")
-		p.talk(`ONCE t 1000 PINGD.USER al "" ""`, "-ERR ONCE cannot run PINGD.USER\r\n")
-		p.talk(`EVAL "return redis.pcall('PINGD.USER','al','','').err" 0`, bulk("ERR This Redis command is not allowed from script"))
-		p.talk("ACL SETUSER part on nopass ~a +@all", "+OK\r\n")
-		part := r.dial()
-		part.talk("AUTH part x", "+OK\r\n")
-		part.talk("PINGD.LOAD x", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
-		p.talk("ACL SETUSER part allkeys -@dangerous", "+OK\r\n")
-		part.talk("PINGD.LOAD x", "-NOPERM this user has no permissions to run the 'pingd.load' command\r\n")
-		p.talk("DBSIZE", ":0\r\n")
-		p.talk("FLUSHALL", "+OK\r\n")
-		p.talk("AUTH al pw", "+OK\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("ACL SETUSER al on >pw ~* +@all", "+OK\r\n")
+		client.exchange("PINGD.USER al on +@all", "-ERR use ACL SETUSER and ACL DELUSER\r\n")
+		client.exchange(`ONCE t 1000 PINGD.USER al "" ""`, "-ERR ONCE cannot run PINGD.USER\r\n")
+		client.exchange(`EVAL "return redis.pcall('PINGD.USER','al','','').err" 0`, bulk("ERR This Redis command is not allowed from script"))
+		client.exchange("ACL SETUSER part on nopass ~a +@all", "+OK\r\n")
+		part := srv.dial()
+		part.exchange("AUTH part x", "+OK\r\n")
+		part.exchange("PINGD.LOAD x", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
+		client.exchange("ACL SETUSER part allkeys -@dangerous", "+OK\r\n")
+		part.exchange("PINGD.LOAD x", "-NOPERM this user has no permissions to run the 'pingd.load' command\r\n")
+		client.exchange("DBSIZE", ":0\r\n")
+		client.exchange("FLUSHALL", "+OK\r\n")
+		client.exchange("AUTH al pw", "+OK\r\n")
 	})
 }
 
 // ONCE runs only the commands that its user may run.
 func TestOnceNeedsThePermissionOfItsCommand(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		admin, p := r.dial(), r.dial()
-		admin.talk("ACL SETUSER al on nopass ~a +@all -del", "+OK\r\n")
-		p.talk("AUTH al x", "+OK\r\n")
-		p.talk("ONCE t1 1000 SET a 1", "+OK\r\n")
-		p.talk("ONCE t2 1000 SET b 1", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
-		p.talk("ONCE t3 1000 DEL a", "-NOPERM this user has no permissions to run the 'del' command\r\n")
-		p.talk(`ONCE t4 1000 EVAL "return redis.pcall('GET','b').err" 0`,
+		srv := startServer(t, nil)
+		admin, client := srv.dial(), srv.dial()
+		admin.exchange("ACL SETUSER al on nopass ~a +@all -del", "+OK\r\n")
+		client.exchange("AUTH al x", "+OK\r\n")
+		client.exchange("ONCE t1 1000 SET a 1", "+OK\r\n")
+		client.exchange("ONCE t2 1000 SET b 1", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
+		client.exchange("ONCE t3 1000 DEL a", "-NOPERM this user has no permissions to run the 'del' command\r\n")
+		client.exchange(`ONCE t4 1000 EVAL "return redis.pcall('GET','b').err" 0`,
 			bulk("ERR The user executing the script can't access at least one of the keys mentioned in the command arguments"))
-		p.talk("ONCEINCR b 1000 t", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
+		client.exchange("ONCEINCR b 1000 t", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
 	})
 }
 
 func TestACLLog(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		admin, p := r.dial(), r.dial()
-		admin.talk("ACL SETUSER al on >pw ~a +@all -del", "+OK\r\n")
-		p.talk("AUTH al nope", wrongPass)
-		p.talk("AUTH al pw", "+OK\r\n")
+		srv := startServer(t, nil)
+		admin, client := srv.dial(), srv.dial()
+		admin.exchange("ACL SETUSER al on >pw ~a +@all -del", "+OK\r\n")
+		client.exchange("AUTH al nope", wrongPass)
+		client.exchange("AUTH al pw", "+OK\r\n")
 		for range 3 {
-			p.talk("DEL a", "-NOPERM this user has no permissions to run the 'del' command\r\n")
+			client.exchange("DEL a", "-NOPERM this user has no permissions to run the 'del' command\r\n")
 		}
-		p.talk("MULTI", "+OK\r\n")
-		p.talk("GET secret", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
+		client.exchange("MULTI", "+OK\r\n")
+		client.exchange("GET secret", "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n")
 		var got []acl.LogEntry
-		for _, e := range r.aclLog.Latest(100) {
+		for _, e := range srv.aclLog.Latest(100) {
 			e.Time = time.Time{}
 			if !strings.Contains(e.Client, " user=") {
 				t.Errorf("client-info is %q", e.Client)
@@ -272,22 +272,22 @@ func TestACLLog(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("got  %+v\nwant %+v", got, want)
 		}
-		admin.talk("ACL LOG 0", "*0\r\n")
-		admin.talk("ACL LOG RESET", "+OK\r\n")
-		admin.talk("ACL LOG", "*0\r\n")
+		admin.exchange("ACL LOG 0", "*0\r\n")
+		admin.exchange("ACL LOG RESET", "+OK\r\n")
+		admin.exchange("ACL LOG", "*0\r\n")
 	})
 }
 
 // The application secret permits what an application needs, but no access to pingd's own state.
-func TestPasswordOfApplications(t *testing.T) {
+func TestApplicationSecret(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(cfg *Config) {
+		srv := startServer(t, func(cfg *Config) {
 			cfg.Passwords = session.Passwords{Full: []string{"secret"}, Apps: []string{"old", "app"}}
 		})
-		operator, app := r.dial(), r.dial()
-		operator.talk("AUTH secret", "+OK\r\n")
-		operator.talk("SET /pingd/nodes/n1 private", "+OK\r\n")
-		app.talk("AUTH app", "+OK\r\n")
+		operator, app := srv.dial(), srv.dial()
+		operator.exchange("AUTH secret", "+OK\r\n")
+		operator.exchange("SET /pingd/nodes/n1 private", "+OK\r\n")
+		app.exchange("AUTH app", "+OK\r\n")
 		const noKey = "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
 		for _, line := range []string{
 			"GET /pingd/nodes/n1", "SET /pingd/nodes/n2 x", "DEL /pingd/x", "RENAME /pingd/nodes/n1 mine", "COPY /pingd/nodes/n1 mine", "MGET a /pingd/x",
@@ -297,7 +297,7 @@ func TestPasswordOfApplications(t *testing.T) {
 			if line == "PINGD.LOAD x" {
 				want = "-NOPERM this user has no permissions to run the 'pingd.load' command\r\n"
 			}
-			app.talk(line, want)
+			app.exchange(line, want)
 		}
 		for line, name := range map[string]string{
 			"PINGD MEMBERS": "pingd|members", "PINGD STATUS": "pingd|status", "CONFIG SET maxclients 1": "config|set", "CLIENT KILL TYPE normal": "client|kill",
@@ -305,45 +305,45 @@ func TestPasswordOfApplications(t *testing.T) {
 			"DEBUG SLEEP 1": "debug", "SHUTDOWN": "shutdown", "MONITOR": "monitor", "SLOWLOG GET": "slowlog|get", "REPLICAOF NO ONE": "replicaof",
 			"PINGD.USER x a b": "pingd.user", "FAILOVER": "failover",
 		} {
-			app.talk(line, "-NOPERM this user has no permissions to run the '"+name+"' command\r\n")
+			app.exchange(line, "-NOPERM this user has no permissions to run the '"+name+"' command\r\n")
 		}
-		app.talk("SET /app/servers/x 127.0.0.1:1", "+OK\r\n")
-		app.talk("MGET /app/servers/x /pingd/options/app/servers/x", "*2\r\n$11\r\n127.0.0.1:1\r\n$-1\r\n")
-		app.talk("SET /pingd/options/app/servers/x 1", noKey)
+		app.exchange("SET /app/servers/x 127.0.0.1:1", "+OK\r\n")
+		app.exchange("MGET /app/servers/x /pingd/options/app/servers/x", "*2\r\n$11\r\n127.0.0.1:1\r\n$-1\r\n")
+		app.exchange("SET /pingd/options/app/servers/x 1", noKey)
 		for _, key := range []string{"k", "/", "/pin", "/pingd", "/pingdom/x", "/app/x", "x/pingd/y"} {
-			app.talk("SET "+key+" 1", "+OK\r\n")
-			app.talk("GET "+key, "$1\r\n1\r\n")
+			app.exchange("SET "+key+" 1", "+OK\r\n")
+			app.exchange("GET "+key, "$1\r\n1\r\n")
 		}
-		app.talk("ACL WHOAMI", "$7\r\ndefault\r\n")
-		app.talk("FLUSHALL", "+OK\r\n")
-		operator.talk("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
+		app.exchange("ACL WHOAMI", "$7\r\ndefault\r\n")
+		app.exchange("FLUSHALL", "+OK\r\n")
+		operator.exchange("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
 		// Scripts are limited on every node.
 		const script = `EVAL "return redis.call('GET', ARGV[1])" 0 `
-		app.talk("SET k v", "+OK\r\n")
-		app.talk(script+"k", "$1\r\nv\r\n")
+		app.exchange("SET k v", "+OK\r\n")
+		app.exchange(script+"k", "$1\r\nv\r\n")
 		app.send(script + "/pingd/nodes/n1\r\n")
-		if got, err := app.br.ReadString('\n'); err != nil || !strings.Contains(got, "can't access at least one of the keys") {
-			t.Errorf("a script reads what is pingd's own: %q %v", got, err)
+		if got, err := app.reader.ReadString('\n'); err != nil || !strings.Contains(got, "can't access at least one of the keys") {
+			t.Errorf("a script read one of pingd's own keys: %q %v", got, err)
 		}
-		app.talk("RPUSH l n1", ":1\r\n")
+		app.exchange("RPUSH l n1", ":1\r\n")
 		for _, sort := range []string{"SORT l BY nosort GET /pingd/nodes/*", `EVAL "return redis.call('SORT', 'l', 'BY', 'nosort', 'GET', '/pingd/nodes/*')" 1 l`} {
 			app.send(sort + "\r\n")
-			if got, err := app.br.ReadString('\n'); err != nil || !strings.Contains(got, "insufficient ACL permissions") {
+			if got, err := app.reader.ReadString('\n'); err != nil || !strings.Contains(got, "insufficient ACL permissions") {
 				t.Errorf("%s: %q %v", sort, got, err)
 			}
 		}
 
 		// ACL SETUSER default starts from the same rules, but does not change what the application
 		// secret permits.
-		operator.talk("ACL SETUSER default >further", "+OK\r\n")
-		further := r.dial()
-		further.talk("AUTH further", "+OK\r\n")
-		further.talk("GET /pingd/nodes/n1", noKey)
-		operator.talk("ACL SETUSER default allkeys +@all", "+OK\r\n")
-		further.talk("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
-		app.talk("GET /pingd/nodes/n1", noKey)
-		app.talk("AUTH secret", "+OK\r\n")
-		app.talk("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
+		operator.exchange("ACL SETUSER default >further", "+OK\r\n")
+		extra := srv.dial()
+		extra.exchange("AUTH further", "+OK\r\n")
+		extra.exchange("GET /pingd/nodes/n1", noKey)
+		operator.exchange("ACL SETUSER default allkeys +@all", "+OK\r\n")
+		extra.exchange("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
+		app.exchange("GET /pingd/nodes/n1", noKey)
+		app.exchange("AUTH secret", "+OK\r\n")
+		app.exchange("GET /pingd/nodes/n1", "$7\r\nprivate\r\n")
 	})
 }
 
@@ -351,15 +351,15 @@ func TestPasswordOfApplications(t *testing.T) {
 // refused before the other node times out, so that it can report the real cause.
 func TestWrongPasswordBeforeTheClusterForms(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, func(c *Config) {
+		srv := startServer(t, func(c *Config) {
 			store := c.Store.(*singleNodeStore)
 			store.state = replica.Forming
 			store.before = func(ctx context.Context, _ []engine.Command) error { <-ctx.Done(); return ctx.Err() }
 			c.Passwords.Full = []string{"right"}
 		})
 		began := time.Now()
-		p := r.dial()
-		p.talk("AUTH wrong", "-WRONGPASS invalid username-password pair or user is disabled.\r\n")
+		client := srv.dial()
+		client.exchange("AUTH wrong", "-WRONGPASS invalid username-password pair or user is disabled.\r\n")
 		wantElapsed(t, began, 0)
 	})
 }
@@ -368,36 +368,37 @@ func TestWrongPasswordBeforeTheClusterForms(t *testing.T) {
 // flight, and its response serves all clients that were waiting before it was sent.
 func TestWrongPasswordsShareOneRequest(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, nil)
-		var asked, atOnce atomic.Int64
-		answer := make(chan struct{})
-		r.store.before = func(_ context.Context, cmds []engine.Command) error {
+		srv := startServer(t, nil)
+		var requests, inFlight atomic.Int64
+		respond := make(chan struct{})
+		srv.store.before = func(_ context.Context, cmds []engine.Command) error {
 			if string(cmds[0].Args[0]) == "PINGD.USERS" {
-				if asked.Add(1); atOnce.Add(1) > 1 {
-					t.Error("several questions at once")
+				requests.Add(1)
+				if inFlight.Add(1) > 1 {
+					t.Error("several requests are in flight at once")
 				}
-				<-answer
-				atOnce.Add(-1)
+				<-respond
+				inFlight.Add(-1)
 			}
 			return nil
 		}
 		var list []*testClient
 		for range 50 {
-			p := r.dial()
-			p.send("AUTH al wrong\r\n")
-			list = append(list, p)
+			client := srv.dial()
+			client.send("AUTH al wrong\r\n")
+			list = append(list, client)
 		}
 		synctest.Wait()
-		if n := asked.Load(); n != 1 {
-			t.Errorf("%d questions before the first answer, want 1", n)
+		if n := requests.Load(); n != 1 {
+			t.Errorf("%d requests before the first response, want 1", n)
 		}
-		r.dial().talk("SET k v", "+OK\r\n")
-		close(answer)
+		srv.dial().exchange("SET k v", "+OK\r\n")
+		close(respond)
 		for _, p := range list {
 			p.want(wrongPass)
 		}
-		if n := asked.Load(); n > 2 {
-			t.Errorf("%d questions for 50 clients, want at most 2", n)
+		if n := requests.Load(); n > 2 {
+			t.Errorf("%d requests for 50 clients, want at most 2", n)
 		}
 	})
 }

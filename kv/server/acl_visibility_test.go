@@ -12,37 +12,40 @@ const noKeyPermission = "-NOPERM this user has no permissions to access one of t
 
 // startWithApplications starts a server with an application secret. login returns a connection that
 // has sent AUTH with the given arguments.
-func startWithApplications(t *testing.T) (r *testServer, login func(words string) *testClient) {
-	r = start(t, func(cfg *Config) { cfg.Passwords = session.Passwords{Full: []string{"secret"}, Apps: []string{"app"}} })
-	return r, func(words string) *testClient {
-		p := r.dial()
-		p.talk("AUTH "+words, "+OK\r\n")
-		return p
+func startWithApplications(t *testing.T) (srv *testServer, login func(words string) *testClient) {
+	srv = startServer(t, func(cfg *Config) { cfg.Passwords = session.Passwords{Full: []string{"secret"}, Apps: []string{"app"}} })
+	return srv, func(words string) *testClient {
+		client := srv.dial()
+		client.exchange("AUTH "+words, "+OK\r\n")
+		return client
 	}
 }
 
 // readUntil returns what the server sends up to and including the first line that contains end.
-func (p *testClient) readUntil(end string) string {
-	p.t.Helper()
+func (client *testClient) readUntil(end string) string {
+	client.t.Helper()
 	var all strings.Builder
 	for {
-		line, err := p.br.ReadString('\n')
+		line, err := client.reader.ReadString('\n')
 		if err != nil {
-			p.t.Fatalf("after %q: %v", all.String(), err)
+			client.t.Fatalf("after %q: %v", all.String(), err)
 		}
-		if all.WriteString(line); strings.Contains(line, end) {
+		all.WriteString(line)
+		if strings.Contains(line, end) {
 			return all.String()
 		}
 	}
 }
 
+// Repeated options, and names that are spelled like options, do not get a key past the permission
+// check.
 func TestOptionsCannotHideAKey(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		_, login := startWithApplications(t)
 		operator, app := login("secret"), login("app")
-		operator.talk("SET /pingd/x 1", "+OK\r\n")
-		operator.talk("ACL SETUSER shop on nopass ~[^/]* +@all", "+OK\r\n")
-		app.talk("GEOADD g 1 1 a", ":1\r\n")
+		operator.exchange("SET /pingd/x 1", "+OK\r\n")
+		operator.exchange("ACL SETUSER shop on nopass ~[^/]* +@all", "+OK\r\n")
+		app.exchange("GEOADD g 1 1 a", ":1\r\n")
 		for _, client := range []*testClient{app, login("shop x")} {
 			for _, call := range []string{
 				"GEORADIUS g 50 50 1 km STORE mine STORE /pingd/x",
@@ -51,36 +54,38 @@ func TestOptionsCannotHideAKey(t *testing.T) {
 				"XREADGROUP NOACK GROUP g STREAMS STREAMS /pingd/x >",
 				"ONCEINCR /pingd/options/x 1000 token",
 			} {
-				client.talk(call, noKeyPermission)
-				client.talk("MULTI\r\n"+call+"\r\nDISCARD", "+OK\r\n"+noKeyPermission+"+OK\r\n")
-				client.talk("ONCE token 1000 "+call, noKeyPermission)
+				client.exchange(call, noKeyPermission)
+				client.exchange("MULTI\r\n"+call+"\r\nDISCARD", "+OK\r\n"+noKeyPermission+"+OK\r\n")
+				client.exchange("ONCE token 1000 "+call, noKeyPermission)
 				client.send(`EVAL "return redis.call(unpack(ARGV))" 0 ` + call + "\r\n")
 				client.want("-ERR The user executing the script can't access")
 				client.readUntil("\n")
 			}
 		}
-		login("shop x").talk(`ONCE token 1000 PINGD.FOLLOW 0 "" 0 2 DEL /pingd/x`, noKeyPermission)
-		operator.talk("GET /pingd/x", bulk("1"))
+		login("shop x").exchange(`ONCE token 1000 PINGD.FOLLOW 0 "" 0 2 DEL /pingd/x`, noKeyPermission)
+		operator.exchange("GET /pingd/x", bulk("1"))
 	})
 }
 
+// A blocked command gets an error instead of an element if its user loses the permission during the
+// wait.
 func TestBlockedClientLosesItsPermission(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r, login := startWithApplications(t)
+		srv, login := startWithApplications(t)
 		operator := login("secret")
-		operator.talk("ACL SETUSER shop on nopass ~jobs ~done ~events +blpop +blmove +xread", "+OK\r\n")
+		operator.exchange("ACL SETUSER shop on nopass ~jobs ~done ~events +blpop +blmove +xread", "+OK\r\n")
 		pops, moves, other, reads := login("shop x"), login("shop x"), login("app"), login("shop x")
-		for i, wish := range []struct {
+		for i, blocked := range []struct {
 			client *testClient
 			call   string
 		}{{pops, "BLPOP jobs 0"}, {moves, "BLMOVE jobs done LEFT LEFT 0"}, {other, "BLPOP jobs 0"}} {
-			wish.client.send(wish.call + "\r\n")
-			testkit.Eventually(t, "a blocked client", func() bool { return r.BlockedPops() == i+1 })
+			blocked.client.send(blocked.call + "\r\n")
+			testkit.Eventually(t, "a blocked client", func() bool { return srv.BlockedPops() == i+1 })
 		}
 		reads.send("XREAD BLOCK 0 STREAMS events 0\r\n") // refused whether or not it blocks in time
-		operator.talk("ACL SETUSER shop resetkeys", "+OK\r\n")
-		operator.talk("RPUSH jobs a", ":1\r\n")
-		operator.talk("XADD events 1 a b", bulk("1-0"))
+		operator.exchange("ACL SETUSER shop resetkeys", "+OK\r\n")
+		operator.exchange("RPUSH jobs a", ":1\r\n")
+		operator.exchange("XADD events 1 a b", bulk("1-0"))
 		pops.want(noKeyPermission)
 		moves.want(noKeyPermission)
 		reads.want(noKeyPermission)
@@ -88,13 +93,15 @@ func TestBlockedClientLosesItsPermission(t *testing.T) {
 	})
 }
 
-func TestApplicationsDoNotSeeTheNamesOfPingd(t *testing.T) {
+// Clients without permission for a key under /pingd/ do not learn its name from any command or
+// message.
+func TestApplicationsDoNotSeeSystemKeys(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r, login := startWithApplications(t)
+		srv, login := startWithApplications(t)
 		operator, app := login("secret"), login("app")
-		operator.talk("ACL SETUSER observer on nopass +@all ~shop:* allchannels", "+OK\r\n")
-		operator.talk("CONFIG SET slowlog-log-slower-than 0 notify-keyspace-events AKE", "+OK\r\n")
-		login("secret").talk("SUBSCRIBE __keyspace@0__:/pingd/hidden", "*3\r\n"+bulk("subscribe")+bulk("__keyspace@0__:/pingd/hidden")+":1\r\n")
+		operator.exchange("ACL SETUSER observer on nopass +@all ~shop:* allchannels", "+OK\r\n")
+		operator.exchange("CONFIG SET slowlog-log-slower-than 0 notify-keyspace-events AKE", "+OK\r\n")
+		login("secret").exchange("SUBSCRIBE __keyspace@0__:/pingd/hidden", "*3\r\n"+bulk("subscribe")+bulk("__keyspace@0__:/pingd/hidden")+":1\r\n")
 
 		streams := map[string]string{
 			"PSUBSCRIBE __keyspace@*":             "psubscribe",
@@ -118,13 +125,15 @@ func TestApplicationsDoNotSeeTheNamesOfPingd(t *testing.T) {
 				listeners = append(listeners, listener{p, call, user})
 			}
 		}
-		testkit.Eventually(t, "both clients of MONITOR", func() bool { return r.monitors.count.Load() == 2 }) // they join after the reply
-		operator.talk("SET /pingd/hidden 1", "+OK\r\n")
-		operator.talk("SET /pingd/options/x 1", "+OK\r\n")
-		operator.talk("SET last 1", "+OK\r\n")
+		testkit.Eventually(t, "both clients of MONITOR", func() bool { return srv.monitors.count.Load() == 2 }) // they join after the reply
+		operator.exchange("SET /pingd/hidden 1", "+OK\r\n")
+		operator.exchange("SET /pingd/options/x 1", "+OK\r\n")
+		operator.exchange("SET last 1", "+OK\r\n")
 		for _, l := range listeners {
 			got := l.readUntil("last")
-			if strings.Contains(got, "/pingd/hidden") != (l.user == "secret") || strings.Contains(got, "/pingd/options/x") == (l.user == "observer x") {
+			isOperator, isObserver := l.user == "secret", l.user == "observer x"
+			seesHidden, seesOptions := strings.Contains(got, "/pingd/hidden"), strings.Contains(got, "/pingd/options/x")
+			if seesHidden != isOperator || seesOptions == isObserver {
 				t.Errorf("%s as %s: got %q", l.call, l.user, got)
 			}
 		}
@@ -142,19 +151,19 @@ func TestApplicationsDoNotSeeTheNamesOfPingd(t *testing.T) {
 				}
 			}
 		}
-		app.talk("PUBSUB NUMSUB __keyspace@0__:/pingd/hidden", "*2\r\n"+bulk("__keyspace@0__:/pingd/hidden")+":0\r\n")
+		app.exchange("PUBSUB NUMSUB __keyspace@0__:/pingd/hidden", "*2\r\n"+bulk("__keyspace@0__:/pingd/hidden")+":0\r\n")
 	})
 }
 
-func TestFunctionStatsHidesTheNamesOfPingd(t *testing.T) {
+func TestFunctionStatsHidesSystemKeys(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r, login := startWithApplications(t)
-		r.holdLongScripts()
+		srv, login := startWithApplications(t)
+		srv.holdLongScripts()
 		caller, operator, app := login("secret"), login("secret"), login("app")
-		operator.talk("CONFIG SET lua-time-limit 1", "+OK\r\n")
-		operator.talk(`FUNCTION LOAD "#!lua name=l\nredis.register_function('f', function() while true do end end)"`, bulk("l"))
+		operator.exchange("CONFIG SET lua-time-limit 1", "+OK\r\n")
+		operator.exchange(`FUNCTION LOAD "#!lua name=l\nredis.register_function('f', function() while true do end end)"`, bulk("l"))
 		caller.send("FCALL f 0 /pingd/hidden\r\n")
-		testkit.Eventually(t, "the function to be slow", r.scriptIsBusy)
+		testkit.Eventually(t, "the function to be slow", srv.scriptIsBusy)
 		app.send("FUNCTION STATS\r\n")
 		if got := app.readUntil("functions_count"); strings.Contains(got, "/pingd/hidden") {
 			t.Errorf("got %q", got)

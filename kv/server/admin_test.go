@@ -11,16 +11,16 @@ import (
 )
 
 // readBulk reads a bulk string.
-func (p *testClient) readBulk() string {
-	p.t.Helper()
+func (client *testClient) readBulk() string {
+	client.t.Helper()
 	var n int
-	line, err := p.br.ReadString('\n')
+	line, err := client.reader.ReadString('\n')
 	if _, scanErr := fmt.Sscanf(line, "$%d\r\n", &n); scanErr != nil {
-		p.t.Fatalf("not a bulk string: %q, %v", line, err)
+		client.t.Fatalf("not a bulk string: %q, %v", line, err)
 	}
 	b := make([]byte, n+2)
-	if _, err := io.ReadFull(p.br, b); err != nil {
-		p.t.Fatal(err)
+	if _, err := io.ReadFull(client.reader, b); err != nil {
+		client.t.Fatal(err)
 	}
 	return string(b[:n])
 }
@@ -28,7 +28,7 @@ func (p *testClient) readBulk() string {
 func TestConfig(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		const failed = "-ERR CONFIG SET failed (possibly related to argument "
-		runExchanges(t, start(t, nil).dial(), []exchange{
+		runExchanges(t, startServer(t, nil).dial(), []exchange{
 			{"CONFIG GET timeout", "*2\r\n$7\r\ntimeout\r\n$1\r\n0\r\n"},
 			{"CONFIG GET nothing", "*0\r\n"},
 			{"CONFIG GET", "-ERR wrong number of arguments for 'config|get' command\r\n"},
@@ -57,8 +57,8 @@ func TestConfig(t *testing.T) {
 
 func TestServerCommands(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		runExchanges(t, r.dial(), []exchange{
+		srv := startServer(t, nil)
+		runExchanges(t, srv.dial(), []exchange{
 			{"ROLE", "*3\r\n$6\r\nmaster\r\n:0\r\n*1\r\n*3\r\n$9\r\n127.0.0.1\r\n$4\r\n7002\r\n$1\r\n0\r\n"},
 			{"WAIT 1 100", ":1\r\n"},
 			{"WAIT x 0", "-ERR value is not an integer or out of range\r\n"},
@@ -83,26 +83,26 @@ func TestServerCommands(t *testing.T) {
 			{"COMMAND LIST FILTERBY PATTERN getr*", "*1\r\n$8\r\ngetrange\r\n"},
 			{"COMMAND DOCS echo", "*2\r\n$4\r\necho\r\n*6\r\n$7\r\nsummary\r\n$21\r\nEcho the given string\r\n$5\r\nsince\r\n$5\r\n1.0.0\r\n$5\r\ngroup\r\n$10\r\nconnection\r\n"},
 		})
-		if n := r.store.shortened.Load(); n != 1 {
+		if n := srv.store.shortened.Load(); n != 1 {
 			t.Errorf("BGREWRITEAOF shortened the log %d times", n)
 		}
 		for _, name := range []string{"SHUTDOWN", "DEBUG SLEEP 1", "CLIENT TRACKING maybe"} {
-			p := r.dial()
-			p.send(name + "\r\n")
-			p.want("-ERR ")
+			client := srv.dial()
+			client.send(name + "\r\n")
+			client.want("-ERR ")
 		}
 	})
 }
 
 func TestInfo(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("SET k v EX 100\r\nGET\r\nfoo a b", "+OK\r\n-ERR wrong number of arguments for 'get' command\r\n"+unknownFoo)
-		p.send("INFO\r\n")
-		all := p.readBulk()
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("SET k v EX 100\r\nGET\r\nfoo a b", "+OK\r\n-ERR wrong number of arguments for 'get' command\r\n"+unknownFoo)
+		client.send("INFO\r\n")
+		all := client.readBulk()
 		for _, want := range []string{
-			"# Server\r\nredis_version:7.0.15\r\n", "pingd_version:", "run_id:" + r.cfg.RunID, "# Clients\r\nconnected_clients:1\r\n",
+			"# Server\r\nredis_version:7.0.15\r\n", "pingd_version:", "run_id:" + srv.cfg.RunID, "# Clients\r\nconnected_clients:1\r\n",
 			"# Memory\r\n", "loading:0\r\n", "# Stats\r\n", "role:master\r\nconnected_slaves:1\r\nslave0:ip=127.0.0.1,port=7002,state=online,offset=0,lag=0\r\n",
 			"# Errorstats\r\nerrorstat_ERR:count=2\r\n", "# Raft\r\n", "# Keyspace\r\ndb0:keys=1,expires=1,avg_ttl=0\r\n",
 		} {
@@ -111,15 +111,18 @@ func TestInfo(t *testing.T) {
 			}
 		}
 		if strings.Contains(all, "cmdstat_") {
-			t.Error("command statistics are asked for by name only")
+			t.Error("INFO without arguments includes the command statistics")
 		}
-		p.send("INFO commandstats keyspace\r\n")
-		if some := p.readBulk(); !strings.Contains(some, "cmdstat_set:calls=1,usec=") || !strings.Contains(some, "cmdstat_get:calls=0,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0\r\n") || strings.Contains(some, "# Server") {
+		client.send("INFO commandstats keyspace\r\n")
+		some := client.readBulk()
+		if !strings.Contains(some, "cmdstat_set:calls=1,usec=") ||
+			!strings.Contains(some, "cmdstat_get:calls=0,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0\r\n") ||
+			strings.Contains(some, "# Server") {
 			t.Errorf("got %s", some)
 		}
-		r.store.isFollower.Store(true)
-		p.send("INFO replication\r\n")
-		if some := p.readBulk(); !strings.Contains(some, "role:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:7002\r\nmaster_link_status:up\r\n") {
+		srv.store.isFollower.Store(true)
+		client.send("INFO replication\r\n")
+		if some := client.readBulk(); !strings.Contains(some, "role:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:7002\r\nmaster_link_status:up\r\n") {
 			t.Errorf("got %s", some)
 		}
 	})
@@ -127,13 +130,13 @@ func TestInfo(t *testing.T) {
 
 func TestLastSave(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		r.dial().talk("LASTSAVE", ":"+itoa(r.started.Unix())+"\r\n")
-		r = start(t, func(c *Config) { c.Store.(*singleNodeStore).snapshot = "3-1000-1700000000123" })
-		p := r.dial()
-		p.talk("LASTSAVE", ":1700000000\r\n")
-		p.send("INFO persistence\r\n")
-		if text := p.readBulk(); !strings.Contains(text, "\r\nrdb_last_save_time:1700000000\r\n") {
+		srv := startServer(t, nil)
+		srv.dial().exchange("LASTSAVE", ":"+itoa(srv.started.Unix())+"\r\n")
+		srv = startServer(t, func(c *Config) { c.Store.(*singleNodeStore).snapshot = "3-1000-1700000000123" })
+		client := srv.dial()
+		client.exchange("LASTSAVE", ":1700000000\r\n")
+		client.send("INFO persistence\r\n")
+		if text := client.readBulk(); !strings.Contains(text, "\r\nrdb_last_save_time:1700000000\r\n") {
 			t.Errorf("%s", text)
 		}
 	})
@@ -141,15 +144,15 @@ func TestLastSave(t *testing.T) {
 
 func TestClientListAndKill(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p, other, sub := r.dial(), r.dial(), r.dial()
-		p.talk("CLIENT SETNAME boss", "+OK\r\n")
-		other.talk("CLIENT ID", ":2\r\n")
-		sub.talk("SUBSCRIBE c", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
-		testkit.Eventually(t, "the subscriber to be shown", func() bool { l := r.clients.All()[2].Info(); return l.Subscribed() })
+		srv := startServer(t, nil)
+		client, other, sub := srv.dial(), srv.dial(), srv.dial()
+		client.exchange("CLIENT SETNAME boss", "+OK\r\n")
+		other.exchange("CLIENT ID", ":2\r\n")
+		sub.exchange("SUBSCRIBE c", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
+		testkit.Eventually(t, "the subscriber to be shown", func() bool { l := srv.clients.All()[2].Info(); return l.Subscribed() })
 		lines := func(cmd string) []string {
-			p.send(cmd + "\r\n")
-			return strings.Split(strings.TrimSuffix(p.readBulk(), "\n"), "\n")
+			client.send(cmd + "\r\n")
+			return strings.Split(strings.TrimSuffix(client.readBulk(), "\n"), "\n")
 		}
 		if l := lines("CLIENT LIST"); len(l) != 3 || !strings.Contains(l[0], " name=boss ") || !strings.HasPrefix(l[2], "id=3 ") {
 			t.Errorf("got %q", l)
@@ -163,7 +166,7 @@ func TestClientListAndKill(t *testing.T) {
 		if l := lines("CLIENT INFO"); !strings.HasPrefix(l[0], "id=1 ") || !strings.Contains(l[0], " cmd=client|info ") || !strings.Contains(l[0], " qbuf=13 ") {
 			t.Errorf("got %q", l)
 		}
-		runExchanges(t, p, []exchange{
+		runExchanges(t, client, []exchange{
 			{"CLIENT LIST TYPE foo", "-ERR Unknown client type 'foo'\r\n"},
 			{"CLIENT KILL 1.2.3.4:5", "-ERR No such client\r\n"},
 			{"CLIENT KILL ID x", "-ERR client-id should be greater than 0\r\n"},
@@ -173,36 +176,36 @@ func TestClientListAndKill(t *testing.T) {
 		})
 		other.wantClosed()
 		sub.wantClosed()
-		p.talk("CLIENT KILL SKIPME no", ":1\r\n")
-		p.wantClosed()
+		client.exchange("CLIENT KILL SKIPME no", ":1\r\n")
+		client.wantClosed()
 	})
 }
 
 func TestClientPause(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p, other := r.dial(), r.dial()
-		runExchanges(t, p, []exchange{
+		srv := startServer(t, nil)
+		client, other := srv.dial(), srv.dial()
+		runExchanges(t, client, []exchange{
 			{"CLIENT PAUSE -1", "-ERR timeout is negative\r\n"},
 			{"CLIENT PAUSE 100 FOO", "-ERR CLIENT PAUSE mode must be WRITE or ALL\r\n"},
 			{"CLIENT PAUSE 600000 WRITE", "+OK\r\n"},
 		})
-		other.talk("GET k", "$-1\r\n")
-		p.talk("SCRIPT LOAD \"return 1\"", bulk("e0e1f9fabfc9d4800c877a703b823ac0578ff8db"))
-		p.talk(`EVAL "#!lua flags=no-writes\nreturn redis.call('get', 'k')" 0`, "$-1\r\n")
+		other.exchange("GET k", "$-1\r\n")
+		client.exchange("SCRIPT LOAD \"return 1\"", bulk("e0e1f9fabfc9d4800c877a703b823ac0578ff8db"))
+		client.exchange(`EVAL "#!lua flags=no-writes\nreturn redis.call('get', 'k')" 0`, "$-1\r\n")
 		other.send("SET k v\r\n")
-		r.awaitBlocked(1)
+		srv.awaitBlocked(1)
 		other.wantSilence()
-		p.talk("CLIENT UNPAUSE", "+OK\r\n")
+		client.exchange("CLIENT UNPAUSE", "+OK\r\n")
 		other.want("+OK\r\n")
 	})
 }
 
 func TestSlowlog(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		runExchanges(t, p, []exchange{
+		srv := startServer(t, nil)
+		client := srv.dial()
+		runExchanges(t, client, []exchange{
 			{"CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 2", "+OK\r\n"},
 			{"SET a 1", "+OK\r\n"},
 			{"SET b 1", "+OK\r\n"},
@@ -210,15 +213,15 @@ func TestSlowlog(t *testing.T) {
 			{"CONFIG SET slowlog-log-slower-than -1", "+OK\r\n"},
 			{"SLOWLOG LEN", ":2\r\n"},
 		})
-		p.send("SLOWLOG GET 1\r\n")
-		p.want("*1\r\n*6\r\n:3\r\n")
+		client.send("SLOWLOG GET 1\r\n")
+		client.want("*1\r\n*6\r\n:3\r\n")
 		for range 2 {
-			p.br.ReadString('\n')
+			client.reader.ReadString('\n')
 		}
-		p.want("*3\r\n$3\r\nSET\r\n$1\r\nc\r\n" + bulk(strings.Repeat("x", 128)+"... (72 more bytes)"))
-		p.readBulk()
-		p.readBulk()
-		runExchanges(t, p, []exchange{
+		client.want("*3\r\n$3\r\nSET\r\n$1\r\nc\r\n" + bulk(strings.Repeat("x", 128)+"... (72 more bytes)"))
+		client.readBulk()
+		client.readBulk()
+		runExchanges(t, client, []exchange{
 			{"COMMANDLOG LEN slow", ":2\r\n"},
 			{"COMMANDLOG GET 0 slow", "*0\r\n"},
 			{"COMMANDLOG GET 5 large-reply", "*0\r\n"},
@@ -235,7 +238,7 @@ func TestSlowlog(t *testing.T) {
 // Client libraries for newer versions of Redis and Valkey send these commands when they connect.
 func TestCommandsOfNewerServers(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		runExchanges(t, start(t, nil).dial(), []exchange{
+		runExchanges(t, startServer(t, nil).dial(), []exchange{
 			{"CLIENT CAPA redirect", "+OK\r\n"},
 			{"SET a 1", "+OK\r\n"},
 			{"WAITAOF 1 0 0", "*2\r\n:1\r\n:0\r\n"},
@@ -250,8 +253,8 @@ func TestCommandsOfNewerServers(t *testing.T) {
 // Every entry of COMMAND has the structure that clients expect.
 func TestCommandShape(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		p := start(t, nil).dial()
-		p.talk("COMMAND INFO get", "*1\r\n*10\r\n$3\r\nget\r\n:2\r\n*2\r\n+readonly\r\n+fast\r\n:1\r\n:1\r\n:1\r\n"+
+		client := startServer(t, nil).dial()
+		client.exchange("COMMAND INFO get", "*1\r\n*10\r\n$3\r\nget\r\n:2\r\n*2\r\n+readonly\r\n+fast\r\n:1\r\n:1\r\n:1\r\n"+
 			"*3\r\n+@read\r\n+@string\r\n+@fast\r\n*0\r\n*1\r\n*6\r\n$5\r\nflags\r\n*2\r\n+RO\r\n+access\r\n$12\r\nbegin_search\r\n"+
 			"*4\r\n$4\r\ntype\r\n$5\r\nindex\r\n$4\r\nspec\r\n*2\r\n$5\r\nindex\r\n:1\r\n$9\r\nfind_keys\r\n*4\r\n$4\r\ntype\r\n"+
 			"$5\r\nrange\r\n$4\r\nspec\r\n*6\r\n$7\r\nlastkey\r\n:0\r\n$7\r\nkeystep\r\n:1\r\n$5\r\nlimit\r\n:0\r\n*0\r\n")
@@ -261,17 +264,17 @@ func TestCommandShape(t *testing.T) {
 // DEBUG is refused until the setting enable-debug-command allows it.
 func TestDebug(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.send("DEBUG DIGEST\r\n")
-		p.want("-ERR DEBUG command not allowed.")
-		p = r.dial()
-		none := strings.Repeat("0", 40)
-		runExchanges(t, p, []exchange{
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.send("DEBUG DIGEST\r\n")
+		client.want("-ERR DEBUG command not allowed.")
+		client = srv.dial()
+		emptyDigest := strings.Repeat("0", 40)
+		runExchanges(t, client, []exchange{
 			{"CONFIG SET enable-debug-command local", "+OK\r\n"},
-			{"DEBUG DIGEST", "+" + none + "\r\n"},
+			{"DEBUG DIGEST", "+" + emptyDigest + "\r\n"},
 			{"SET k v", "+OK\r\n"},
-			{"DEBUG DIGEST-VALUE nosuch k", "*2\r\n+" + none + "\r\n+d79ee9fe5d5ad902d7f6620efc3b07b75ddd742f\r\n"},
+			{"DEBUG DIGEST-VALUE nosuch k", "*2\r\n+" + emptyDigest + "\r\n+d79ee9fe5d5ad902d7f6620efc3b07b75ddd742f\r\n"},
 			{"DEBUG RELOAD", "+OK\r\n"},
 			{"DEBUG OBJECT nosuch", "-ERR no such key\r\n"},
 			{"DEBUG SLEEP 0.001", "+OK\r\n"},

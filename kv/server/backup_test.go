@@ -17,42 +17,42 @@ import (
 
 func TestBackupCommand(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("SET a 1", "+OK\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("SET a 1", "+OK\r\n")
 		// Replies of a pipeline with a backup stay in order.
-		p.send("ECHO before\r\nPINGD BACKUP\r\nECHO after\r\n")
-		p.want("$6\r\nbefore\r\n")
-		s, err := resp.NewStreamReader(p.br)
+		client.send("ECHO before\r\nPINGD BACKUP\r\nECHO after\r\n")
+		client.want("$6\r\nbefore\r\n")
+		s, err := resp.NewStreamReader(client.reader)
 		if err != nil {
 			t.Fatal(err)
 		}
 		keys := 0
-		head, _, err := backup.Read(s, func(keyspace.Stored) error { keys++; return nil })
-		if err != nil || keys != 1 || head.Node != "n1" || head.Index != 7 {
-			t.Errorf("%d keys, head %+v, %v", keys, head, err)
+		header, _, err := backup.Read(s, func(keyspace.Stored) error { keys++; return nil })
+		if err != nil || keys != 1 || header.Node != "n1" || header.Index != 7 {
+			t.Errorf("%d keys, header %+v, %v", keys, header, err)
 		}
 		if _, err := io.Copy(io.Discard, s); err != nil {
 			t.Fatal(err)
 		}
-		p.want("$5\r\nafter\r\n")
+		client.want("$5\r\nafter\r\n")
 	})
 }
 
 func TestBackupRefused(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(cfg *Config) { cfg.Passwords.Full = []string{"s"} })
-		p := r.dial()
-		p.talk("PINGD BACKUP", "-NOAUTH Authentication required.\r\n")
-		p.talk("AUTH s", "+OK\r\n")
-		p.talk("PINGD BACKUP NOW", "-ERR wrong number of arguments for 'pingd|backup' command\r\n")
-		p.talk("MULTI", "+OK\r\n")
-		p.talk("PINGD BACKUP", "-ERR Command not allowed inside a transaction\r\n")
-		p.talk("DISCARD", "+OK\r\n")
-		p.talk("HELLO 3", "")
-		p.send("SUBSCRIBE c\r\nPINGD BACKUP\r\n")
+		srv := startServer(t, func(cfg *Config) { cfg.Passwords.Full = []string{"s"} })
+		client := srv.dial()
+		client.exchange("PINGD BACKUP", "-NOAUTH Authentication required.\r\n")
+		client.exchange("AUTH s", "+OK\r\n")
+		client.exchange("PINGD BACKUP NOW", "-ERR wrong number of arguments for 'pingd|backup' command\r\n")
+		client.exchange("MULTI", "+OK\r\n")
+		client.exchange("PINGD BACKUP", "-ERR Command not allowed inside a transaction\r\n")
+		client.exchange("DISCARD", "+OK\r\n")
+		client.exchange("HELLO 3", "")
+		client.send("SUBSCRIBE c\r\nPINGD BACKUP\r\n")
 		for {
-			line, err := p.br.ReadString('\n')
+			line, err := client.reader.ReadString('\n')
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -66,14 +66,14 @@ func TestBackupRefused(t *testing.T) {
 // failingStore returns incomplete backups, or none.
 type failingStore struct {
 	*singleNodeStore
-	begin, read error
+	startErr, readErr error
 }
 
 func (s *failingStore) Backup(context.Context, bool) (replica.Point, io.ReadCloser, error) {
-	if s.begin != nil {
-		return replica.Point{}, nil, s.begin
+	if s.startErr != nil {
+		return replica.Point{}, nil, s.startErr
 	}
-	return replica.Point{}, io.NopCloser(io.MultiReader(strings.NewReader(strings.Repeat("x", 1<<20)), errorReader{s.read})), nil
+	return replica.Point{}, io.NopCloser(io.MultiReader(strings.NewReader(strings.Repeat("x", 1<<20)), errorReader{s.readErr})), nil
 }
 
 type errorReader struct{ err error }
@@ -83,23 +83,23 @@ func (e errorReader) Read([]byte) (int, error) { return 0, e.err }
 // A client can distinguish an incomplete backup from a complete backup.
 func TestIncompleteBackup(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		store := &failingStore{singleNodeStore: newSingleNodeStore(), read: errors.New("disk says no")}
-		r := start(t, func(cfg *Config) { cfg.Store = store })
-		p := r.dial()
-		p.send("PINGD BACKUP\r\n")
-		s, err := resp.NewStreamReader(p.br)
+		store := &failingStore{singleNodeStore: newSingleNodeStore(), readErr: errors.New("disk says no")}
+		srv := startServer(t, func(cfg *Config) { cfg.Store = store })
+		client := srv.dial()
+		client.send("PINGD BACKUP\r\n")
+		s, err := resp.NewStreamReader(client.reader)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if n, err := io.Copy(io.Discard, s); !errors.Is(err, io.ErrUnexpectedEOF) || n < 1<<20 {
 			t.Errorf("read %d bytes, %v", n, err)
 		}
-		p.wantClosed()
+		client.wantClosed()
 
-		store.begin = replica.ErrNoLeader
-		p = r.dial()
-		p.talk("PINGD BACKUP STALE", "-CLUSTERDOWN no leader was found in time: the command was not applied\r\n")
-		p.talk("PING", "+PONG\r\n")
+		store.startErr = replica.ErrNoLeader
+		client = srv.dial()
+		client.exchange("PINGD BACKUP STALE", "-CLUSTERDOWN no leader was found in time: the command was not applied\r\n")
+		client.exchange("PING", "+PONG\r\n")
 	})
 }
 
@@ -107,13 +107,13 @@ func TestIncompleteBackup(t *testing.T) {
 func TestBackupOfSlowReader(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		endless := &endlessStore{singleNodeStore: newSingleNodeStore()}
-		r := start(t, func(cfg *Config) { cfg.Store, cfg.WriteTimeout = endless, 100*time.Millisecond })
-		slow, began := r.dial(), time.Now()
+		srv := startServer(t, func(cfg *Config) { cfg.Store, cfg.WriteTimeout = endless, 100*time.Millisecond })
+		slow, began := srv.dial(), time.Now()
 		slow.send("PINGD BACKUP\r\n")
-		other := r.dial()
-		other.talk("PING", "+PONG\r\n")
+		other := srv.dial()
+		other.exchange("PING", "+PONG\r\n")
 		wantElapsed(t, began, 0)
-		r.wantDisconnectAfter(100 * time.Millisecond)
+		srv.wantDisconnectAfter(100 * time.Millisecond)
 	})
 }
 
@@ -134,10 +134,10 @@ func (zeros) Read(p []byte) (int, error) {
 // A stop does not wait for a backup.
 func TestBackupEndsWithTheServer(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(cfg *Config) { cfg.Store = &endlessStore{newSingleNodeStore()} })
-		p := r.dial()
-		p.send("PINGD BACKUP\r\n")
-		s, err := resp.NewStreamReader(p.br)
+		srv := startServer(t, func(cfg *Config) { cfg.Store = &endlessStore{newSingleNodeStore()} })
+		client := srv.dial()
+		client.send("PINGD BACKUP\r\n")
+		s, err := resp.NewStreamReader(client.reader)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -145,9 +145,9 @@ func TestBackupEndsWithTheServer(t *testing.T) {
 			t.Fatal(err)
 		}
 		stopped := make(chan struct{})
-		go func() { r.stop(); close(stopped) }()
+		go func() { srv.stop(); close(stopped) }()
 		if _, err := io.Copy(io.Discard, s); err == nil {
-			t.Error("the backup ended as if it were whole")
+			t.Error("the backup ended as if it were complete")
 		}
 		<-stopped
 	})

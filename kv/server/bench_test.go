@@ -9,20 +9,20 @@ import (
 // benchPipeline sends pipelines of depth commands over one connection. The store is an engine
 // without a log, so the result is the cost of the server.
 func benchPipeline(b *testing.B, command, reply string, depth int) {
-	p := start(b, nil).dial()
-	p.talk("SET key value", "+OK\r\n")
-	pipeline(b, p, command, reply, depth)
+	client := startServer(b, nil).dial()
+	client.exchange("SET key value", "+OK\r\n")
+	runPipelines(b, client, command, reply, depth)
 }
 
-func pipeline(b *testing.B, p *testClient, command, reply string, depth int) {
+func runPipelines(b *testing.B, client *testClient, command, reply string, depth int) {
 	send := []byte(strings.Repeat(command, depth))
 	got := make([]byte, len(reply)*depth)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := p.nc.Write(send); err != nil {
+		if _, err := client.nc.Write(send); err != nil {
 			b.Fatal(err)
 		}
-		if _, err := io.ReadFull(p.nc, got); err != nil {
+		if _, err := io.ReadFull(client.nc, got); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -31,12 +31,12 @@ func pipeline(b *testing.B, p *testClient, command, reply string, depth int) {
 
 // BenchmarkGetAsUser100 is BenchmarkGet100 for a user with patterns.
 func BenchmarkGetAsUser100(b *testing.B) {
-	r := start(b, nil)
-	p := r.dial()
-	p.talk("ACL SETUSER al on nopass ~x* ~k* +@read", "+OK\r\n")
-	p.talk("SET key value", "+OK\r\n")
-	p.talk("AUTH al x", "+OK\r\n")
-	pipeline(b, p, benchGet, "$5\r\nvalue\r\n", 100)
+	srv := startServer(b, nil)
+	client := srv.dial()
+	client.exchange("ACL SETUSER al on nopass ~x* ~k* +@read", "+OK\r\n")
+	client.exchange("SET key value", "+OK\r\n")
+	client.exchange("AUTH al x", "+OK\r\n")
+	runPipelines(b, client, benchGet, "$5\r\nvalue\r\n", 100)
 }
 
 const (

@@ -69,17 +69,17 @@ var streamScripts = map[string]string{
 // A read with CLAIM blocks until another consumer's pending entry has been idle for long enough.
 func TestWaitingForIdleEntries(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		k := &conversationClients{t: t, addr: start(t, nil).addr, all: map[string]*replyClient{}, ids: map[string]string{}}
-		a, b := k.get("a"), k.get("b")
-		k.must(a, "XGROUP CREATE s g 0 MKSTREAM")
-		k.must(a, "XADD s 1 f v")
-		k.must(a, "XREADGROUP GROUP g a STREAMS s >")
+		conns := &conversationClients{t: t, addr: startServer(t, nil).addr, all: map[string]*replyClient{}, ids: map[string]string{}}
+		a, b := conns.get("a"), conns.get("b")
+		conns.mustAsk(a, "XGROUP CREATE s g 0 MKSTREAM")
+		conns.mustAsk(a, "XADD s 1 f v")
+		conns.mustAsk(a, "XREADGROUP GROUP g a STREAMS s >")
 		began := time.Now()
-		if reply := k.must(b, "XREADGROUP GROUP g b CLAIM 300 BLOCK 60000 STREAMS s >"); !strings.Contains(reply, "1-0") {
+		if reply := conns.mustAsk(b, "XREADGROUP GROUP g b CLAIM 300 BLOCK 60000 STREAMS s >"); !strings.Contains(reply, "1-0") {
 			t.Errorf("got %q", reply)
 		}
 		wantElapsed(t, began, 300*time.Millisecond)
-		if reply := k.must(a, "XPENDING s g - + 10 b"); !strings.Contains(reply, "1-0") {
+		if reply := conns.mustAsk(a, "XPENDING s g - + 10 b"); !strings.Contains(reply, "1-0") {
 			t.Errorf("pending: %q", reply)
 		}
 	})
@@ -88,20 +88,20 @@ func TestWaitingForIdleEntries(t *testing.T) {
 // An entry that a consumer releases with XNACK goes to a blocked consumer at once.
 func TestWaitingForReleasedEntries(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		s := start(t, nil)
-		k := &conversationClients{t: t, addr: s.addr, all: map[string]*replyClient{}, ids: map[string]string{}}
-		a, b := k.get("a"), k.get("b")
-		k.must(a, "XGROUP CREATE s g 0 MKSTREAM")
-		k.must(a, "XADD s 1 f v")
-		k.must(a, "XREADGROUP GROUP g a STREAMS s >")
+		srv := startServer(t, nil)
+		conns := &conversationClients{t: t, addr: srv.addr, all: map[string]*replyClient{}, ids: map[string]string{}}
+		a, b := conns.get("a"), conns.get("b")
+		conns.mustAsk(a, "XGROUP CREATE s g 0 MKSTREAM")
+		conns.mustAsk(a, "XADD s 1 f v")
+		conns.mustAsk(a, "XREADGROUP GROUP g a STREAMS s >")
 		got := make(chan string, 1)
 		go func() {
 			reply, _ := b.ask("XREADGROUP GROUP g b CLAIM 3600000 BLOCK 60000 STREAMS s >")
 			got <- reply
 		}()
-		testkit.Eventually(t, "a client that waits", func() bool { return strings.Contains(k.must(a, "INFO clients"), "blocked_clients:1") })
+		testkit.Eventually(t, "a client that waits", func() bool { return strings.Contains(conns.mustAsk(a, "INFO clients"), "blocked_clients:1") })
 		began := time.Now()
-		k.must(a, "XNACK s g FAIL IDS 1 1")
+		conns.mustAsk(a, "XNACK s g FAIL IDS 1 1")
 		if reply := <-got; !strings.Contains(reply, "1-0") {
 			t.Errorf("got %q", reply)
 		}

@@ -180,26 +180,26 @@ a: CLIENT REPLY OFF\nBLPOP k 0.01\nCLIENT REPLY ON | 0
 `,
 }
 
-var waitingClients = regexp.MustCompile(`blocked_clients:(\d+)`)
+var blockedClientsPattern = regexp.MustCompile(`blocked_clients:(\d+)`)
 
 // playBlocking runs one of blockingScripts. Each step of the result holds everything that one
 // connection received.
 func playBlocking(t *testing.T, addr, script string, _ transcript) (steps transcript) {
 	t.Helper()
 	info := newReplyClient(t, addr)
-	k := &conversationClients{t: t, addr: addr, all: map[string]*replyClient{}, ids: map[string]string{}}
-	k.must(info, "FLUSHALL")
+	conns := &conversationClients{t: t, addr: addr, all: map[string]*replyClient{}, ids: map[string]string{}}
+	conns.mustAsk(info, "FLUSHALL")
 	var names []string
 	received := map[string]string{}
 	before := "0"
 	for line := range strings.Lines(strings.TrimSpace(script)) {
 		line, waiting, _ := strings.Cut(strings.TrimSpace(line), " | ")
 		name, command, _ := strings.Cut(line, ": ")
-		if k.all[name] == nil {
+		if conns.all[name] == nil {
 			names = append(names, name)
 		}
-		a := k.get(name)
-		command = idOf.ReplaceAllStringFunc(command, func(m string) string { return k.ids[m[3:len(m)-1]] })
+		a := conns.get(name)
+		command = clientIDPattern.ReplaceAllStringFunc(command, func(m string) string { return conns.ids[m[3:len(m)-1]] })
 		a.nc.SetDeadline(time.Now().Add(testkit.Patience))
 		if _, err := io.WriteString(a.nc, strings.ReplaceAll(command, `\n`, "\r\n")+"\r\n"); err != nil {
 			t.Fatal(err)
@@ -210,48 +210,48 @@ func playBlocking(t *testing.T, addr, script string, _ transcript) (steps transc
 		before = waiting
 		settle(t)
 		testkit.Eventually(t, fmt.Sprintf("%s waiting clients after %s", waiting, line), func() bool {
-			return waitingClients.FindStringSubmatch(k.must(info, "INFO clients"))[1] == waiting
+			return blockedClientsPattern.FindStringSubmatch(conns.mustAsk(info, "INFO clients"))[1] == waiting
 		})
 	}
 	for _, n := range names {
-		steps = append(steps, fmt.Sprintf("> %s gets\n%q\n", n, received[n]+k.all[n].readUntilMarker()))
+		steps = append(steps, fmt.Sprintf("> %s gets\n%q\n", n, received[n]+conns.all[n].readUntilMarker()))
 	}
 	return steps
 }
 
 // readUntilMarker sends a PING and returns all replies that precede the reply to it.
-func (a *replyClient) readUntilMarker() (all string) {
-	if _, err := io.WriteString(a.nc, "PING marker\r\n"); err != nil {
+func (client *replyClient) readUntilMarker() (all string) {
+	if _, err := io.WriteString(client.nc, "PING marker\r\n"); err != nil {
 		return "(end)"
 	}
 	chunk := make([]byte, 4096)
 	for {
-		if before, ok := strings.CutSuffix(string(a.buf), bulk("marker")); ok {
-			a.buf = nil
+		if before, ok := strings.CutSuffix(string(client.buf), bulk("marker")); ok {
+			client.buf = nil
 			return before
 		}
-		n, err := a.nc.Read(chunk)
+		n, err := client.nc.Read(chunk)
 		if err != nil {
-			return string(a.buf) + "(end)"
+			return string(client.buf) + "(end)"
 		}
-		a.buf = append(a.buf, chunk[:n]...)
+		client.buf = append(client.buf, chunk[:n]...)
 	}
 }
 
 // block starts n clients that block in the given command, and returns them in order.
-func (r *testServer) block(n int, command string) (clients []*testClient) {
+func (srv *testServer) block(n int, command string) (clients []*testClient) {
 	for range n {
-		p := r.dial()
-		p.send(command + "\r\n")
-		clients = append(clients, p)
-		r.awaitBlocked(len(clients))
+		client := srv.dial()
+		client.send(command + "\r\n")
+		clients = append(clients, client)
+		srv.awaitBlocked(len(clients))
 	}
 	return clients
 }
 
 // recordWrites makes the store call written with each batch of commands that goes into the log.
-func (r *testServer) recordWrites(written func(cmds []engine.Command) error) {
-	r.store.before = func(_ context.Context, cmds []engine.Command) error {
+func (srv *testServer) recordWrites(written func(cmds []engine.Command) error) {
+	srv.store.before = func(_ context.Context, cmds []engine.Command) error {
 		if allReads(cmds) {
 			return nil
 		}
@@ -262,16 +262,16 @@ func (r *testServer) recordWrites(written func(cmds []engine.Command) error) {
 // One element wakes one client, and blocking on an empty list adds nothing to the log.
 func TestOneElementWakesOneClient(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
+		srv := startServer(t, nil)
 		var written atomic.Int64
-		r.recordWrites(func(cmds []engine.Command) error { written.Add(int64(len(cmds))); return nil })
-		clients := r.block(200, "BLPOP k 0")
+		srv.recordWrites(func(cmds []engine.Command) error { written.Add(int64(len(cmds))); return nil })
+		clients := srv.block(200, "BLPOP k 0")
 		if n := written.Load(); n != 0 {
 			t.Errorf("%d commands in the log for clients that wait", n)
 		}
-		p := r.dial()
+		client := srv.dial()
 		for i, c := range clients[:20] {
-			p.talk(fmt.Sprintf("RPUSH k %d", 100+i), ":1\r\n")
+			client.exchange(fmt.Sprintf("RPUSH k %d", 100+i), ":1\r\n")
 			c.want(fmt.Sprintf("*2\r\n$1\r\nk\r\n$3\r\n%d\r\n", 100+i))
 		}
 		if n := written.Load(); n != 40 {
@@ -282,26 +282,26 @@ func TestOneElementWakesOneClient(t *testing.T) {
 
 func TestBlockedClientDisconnects(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(c *Config) { c.DrainTimeout = time.Hour }) // the stop must not wait for it
-		p := r.dial()
+		srv := startServer(t, func(c *Config) { c.DrainTimeout = time.Hour }) // the stop must not wait for it
+		client := srv.dial()
 		for name, end := range map[string]func(c *testClient){
-			"gone":                     func(c *testClient) { c.nc.Close() },
-			"gone with unread input":   func(c *testClient) { c.send("PING\r\n"); c.nc.Close() },
-			"gone, with a read closed": func(c *testClient) { testkit.CloseWrite(c.nc) },
+			"closed":                   func(c *testClient) { c.nc.Close() },
+			"closed with unread input": func(c *testClient) { c.send("PING\r\n"); c.nc.Close() },
+			"half closed":              func(c *testClient) { testkit.CloseWrite(c.nc) },
 		} {
-			end(r.block(1, "BLPOP k 0")[0])
-			testkit.Eventually(t, "the end of a client that is "+name, func() bool { return r.stats.blocked.Load() == 0 })
-			p.talk("RPUSH k 1", ":1\r\n")
-			p.talk("LPOP k", "$1\r\n1\r\n")
+			end(srv.block(1, "BLPOP k 0")[0])
+			testkit.Eventually(t, "the end of a client that is "+name, func() bool { return srv.stats.blocked.Load() == 0 })
+			client.exchange("RPUSH k 1", ":1\r\n")
+			client.exchange("LPOP k", "$1\r\n1\r\n")
 		}
-		c := r.block(1, "BLPOP k 0")[0]
-		p.send("CLIENT LIST\r\n")
-		if list := p.readBulk(); !strings.Contains(list, " flags=b ") || !strings.Contains(list, " cmd=blpop ") {
+		c := srv.block(1, "BLPOP k 0")[0]
+		client.send("CLIENT LIST\r\n")
+		if list := client.readBulk(); !strings.Contains(list, " flags=b ") || !strings.Contains(list, " cmd=blpop ") {
 			t.Errorf("CLIENT LIST with a waiting client:\n%s", list)
 		}
-		p.nc.Close()
+		client.nc.Close()
 		begun := time.Now()
-		r.stop()
+		srv.stop()
 		c.wantClosed()
 		wantElapsed(t, begun, 0)
 	})
@@ -311,36 +311,36 @@ func TestBlockedClientDisconnects(t *testing.T) {
 // command gets the error.
 func TestBlockingWithoutLeader(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		var lost atomic.Int64
+		srv := startServer(t, nil)
+		var failuresLeft atomic.Int64
 		failure := replica.ErrNoLeader
-		r.recordWrites(func(cmds []engine.Command) error {
-			if string(cmds[len(cmds)-1].Args[0]) == "BLPOP" && lost.Add(-1) >= 0 {
+		srv.recordWrites(func(cmds []engine.Command) error {
+			if string(cmds[len(cmds)-1].Args[0]) == "BLPOP" && failuresLeft.Add(-1) >= 0 {
 				return failure
 			}
 			return nil
 		})
-		p := r.dial()
-		c := r.block(1, "BLPOP k 0")[0]
-		lost.Store(1)
-		p.talk("RPUSH k 1", "-"+replica.ErrNoLeader.Error()+"\r\n")
-		p.talk("RPUSH k 1", ":1\r\n")
+		client := srv.dial()
+		c := srv.block(1, "BLPOP k 0")[0]
+		failuresLeft.Store(1)
+		client.exchange("RPUSH k 1", "-"+replica.ErrNoLeader.Error()+"\r\n")
+		client.exchange("RPUSH k 1", ":1\r\n")
 		c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
 
-		c = r.block(1, "BLPOP k 0")[0]
-		lost.Store(2)
-		p.talk("EVAL \"return redis.call('RPUSH', 'k', '1')\" 0", ":1\r\n") // only the keyspace event reveals the key
+		c = srv.block(1, "BLPOP k 0")[0]
+		failuresLeft.Store(2)
+		client.exchange("EVAL \"return redis.call('RPUSH', 'k', '1')\" 0", ":1\r\n") // only the keyspace event reveals the key
 		c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
 
-		p.talk("RPUSH k 1", ":1\r\n")
-		lost.Store(1)
-		p.talk("BLPOP k 0", "-"+replica.ErrNoLeader.Error()+"\r\n")
-		p.talk("BLPOP k 0", "*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
+		client.exchange("RPUSH k 1", ":1\r\n")
+		failuresLeft.Store(1)
+		client.exchange("BLPOP k 0", "-"+replica.ErrNoLeader.Error()+"\r\n")
+		client.exchange("BLPOP k 0", "*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
 
 		failure = replica.ErrUncertain
-		c = r.block(1, "BLPOP k 0")[0]
-		lost.Store(1)
-		p.talk("RPUSH k 1", "-"+replica.ErrUncertain.Error()+"\r\n")
+		c = srv.block(1, "BLPOP k 0")[0]
+		failuresLeft.Store(1)
+		client.exchange("RPUSH k 1", "-"+replica.ErrUncertain.Error()+"\r\n")
 		c.want("-" + replica.ErrUncertain.Error() + "\r\n")
 	})
 }
@@ -348,18 +348,18 @@ func TestBlockingWithoutLeader(t *testing.T) {
 // ONCE makes a blocking command safe to retry. The token is used up only when an element is popped.
 func TestOnceWaits(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("ONCE t 60000 BLPOP k 0.01", "*-1\r\n")
-		c := r.block(1, "ONCE t 60000 BLPOP k 0")[0]
-		p.talk("RPUSH k 1", ":1\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("ONCE t 60000 BLPOP k 0.01", "*-1\r\n")
+		c := srv.block(1, "ONCE t 60000 BLPOP k 0")[0]
+		client.exchange("RPUSH k 1", ":1\r\n")
 		c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
-		p.talk("RPUSH k 2", ":1\r\n")
-		p.talk("ONCE t 60000 BLPOP k 0", "*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
-		p.talk("ONCE u 60000 BLMOVE k l LEFT LEFT 0", "$1\r\n2\r\n")
-		p.talk("ONCE u 60000 BLMOVE k l LEFT LEFT 0", "$1\r\n2\r\n")
-		p.talk("ONCE v 60000 BLMOVE k l LEFT UP 0", "-ERR syntax error\r\n")
-		p.talk("ONCE v 60000 BLPOP", "-ERR wrong number of arguments for 'blpop' command\r\n")
+		client.exchange("RPUSH k 2", ":1\r\n")
+		client.exchange("ONCE t 60000 BLPOP k 0", "*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
+		client.exchange("ONCE u 60000 BLMOVE k l LEFT LEFT 0", "$1\r\n2\r\n")
+		client.exchange("ONCE u 60000 BLMOVE k l LEFT LEFT 0", "$1\r\n2\r\n")
+		client.exchange("ONCE v 60000 BLMOVE k l LEFT UP 0", "-ERR syntax error\r\n")
+		client.exchange("ONCE v 60000 BLPOP", "-ERR wrong number of arguments for 'blpop' command\r\n")
 	})
 }
 
@@ -368,55 +368,55 @@ func TestConnectionAfterAWait(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		secured := simhttp.NewUnstartedServer(t, nil) // for its certificate
 		secured.StartTLS()
-		r := start(t, func(cfg *Config) { cfg.Listener = tls.NewListener(cfg.Listener, secured.TLS) })
+		srv := startServer(t, func(cfg *Config) { cfg.Listener = tls.NewListener(cfg.Listener, secured.TLS) })
 		dial := func() *testClient {
-			p := r.dial()
+			client := srv.dial()
 			roots := secured.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
-			p.nc = tls.Client(p.nc, &tls.Config{RootCAs: roots, ServerName: "example.com"})
-			p.br = bufio.NewReader(p.nc)
-			return p
+			client.nc = tls.Client(client.nc, &tls.Config{RootCAs: roots, ServerName: "example.com"})
+			client.reader = bufio.NewReader(client.nc)
+			return client
 		}
-		p, waiting := dial(), dial()
-		p.talk("CONFIG SET timeout 60", "+OK\r\n")
+		client, waiting := dial(), dial()
+		client.exchange("CONFIG SET timeout 60", "+OK\r\n")
 		for i := range 3 {
 			waiting.send("BLPOP k 0\r\nPING\r\n")
-			r.awaitBlocked(1)
+			srv.awaitBlocked(1)
 			if i == 0 && testkit.Simulated(t) {
-				time.Sleep(61 * time.Second) // longer than the setting
-				p = dial()
+				time.Sleep(61 * time.Second) // longer than the idle timeout
+				client = dial()
 			}
-			p.talk("RPUSH k 1", ":1\r\n")
+			client.exchange("RPUSH k 1", ":1\r\n")
 			waiting.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n+PONG\r\n")
 		}
 		waiting.send("BLPOP k 0\r\n")
-		r.awaitBlocked(1)
+		srv.awaitBlocked(1)
 		waiting.nc.Close()
-		r.awaitBlocked(0)
+		srv.awaitBlocked(0)
 	})
 }
 
 // An element passes through a chain of blocked moves within the log entry of the push.
 func TestChainOfMovesIsServedAtOnce(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		var rounds atomic.Int64
-		r.recordWrites(func([]engine.Command) error { rounds.Add(1); return nil })
+		srv := startServer(t, nil)
+		var entries atomic.Int64
+		srv.recordWrites(func([]engine.Command) error { entries.Add(1); return nil })
 		var chain []*testClient
 		for i, command := range []string{"BLPOP d 0", "BLMOVE c d LEFT LEFT 0", "BRPOPLPUSH b c 0", "BLMOVE a b LEFT RIGHT 0", "BLMOVE d a LEFT LEFT 0"} {
-			p := r.dial()
-			p.send(command + "\r\n")
-			r.awaitBlocked(i + 1)
-			chain = append(chain, p)
+			client := srv.dial()
+			client.send(command + "\r\n")
+			srv.awaitBlocked(i + 1)
+			chain = append(chain, client)
 		}
-		r.dial().talk("RPUSH a 1", ":1\r\n")
+		srv.dial().exchange("RPUSH a 1", ":1\r\n")
 		chain[0].want("*2\r\n$1\r\nd\r\n$1\r\n1\r\n")
 		for _, p := range chain[1:4] {
 			p.want("$1\r\n1\r\n")
 		}
-		if n := rounds.Load(); n != 1 {
-			t.Errorf("%d entries of the log for a push and what follows, want 1", n)
+		if n := entries.Load(); n != 1 {
+			t.Errorf("%d log entries for a push and its moves, want 1", n)
 		}
-		r.dial().talk("RPUSH d 2", ":1\r\n") // the last client is still blocked
+		srv.dial().exchange("RPUSH d 2", ":1\r\n") // the last client is still blocked
 		chain[4].want("$1\r\n2\r\n")
 	})
 }
@@ -425,8 +425,8 @@ func TestChainOfMovesIsServedAtOnce(t *testing.T) {
 // command in the pipeline of the push.
 func TestBlockedClientIsServedWithThePush(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
+		srv := startServer(t, nil)
+		client := srv.dial()
 		const element = "*2\r\n$1\r\nk\r\n$1\r\n1\r\n"
 		for push, replies := range map[string]string{
 			"RPUSH k 1\r\nLLEN k":                  ":1\r\n:0\r\n",
@@ -437,11 +437,11 @@ func TestBlockedClientIsServedWithThePush(t *testing.T) {
 			"RPUSH l 1\r\nRENAME l k\r\nEXISTS k":  ":1\r\n+OK\r\n:0\r\n",
 			"EVAL \"redis.call('RPUSH', KEYS[1], '1') return redis.call('LLEN', KEYS[1])\" 1 k\r\nEXISTS k": ":1\r\n:0\r\n",
 		} {
-			c := r.block(1, "BLPOP k 0")[0]
-			p.talk(push, replies)
-			p.talk("EXISTS k", ":0\r\n")
+			c := srv.block(1, "BLPOP k 0")[0]
+			client.exchange(push, replies)
+			client.exchange("EXISTS k", ":0\r\n")
 			c.want(element)
-			r.awaitBlocked(0)
+			srv.awaitBlocked(0)
 		}
 	})
 }
@@ -449,18 +449,18 @@ func TestBlockedClientIsServedWithThePush(t *testing.T) {
 // A client whose move fails leaves the element to the next client, in the same log entry.
 func TestFailedMoveLeavesTheElement(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("SET s string", "+OK\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("SET s string", "+OK\r\n")
 		var waiting []*testClient
 		for i, to := range []string{"s", "l"} {
-			c := r.dial()
+			c := srv.dial()
 			c.send("BRPOPLPUSH k " + to + " 0\r\n")
-			r.awaitBlocked(i + 1)
+			srv.awaitBlocked(i + 1)
 			waiting = append(waiting, c)
 		}
-		p.talk("RPUSH k 1", ":1\r\n")
-		p.talk("LRANGE l 0 -1", "*1\r\n$1\r\n1\r\n")
+		client.exchange("RPUSH k 1", ":1\r\n")
+		client.exchange("LRANGE l 0 -1", "*1\r\n$1\r\n1\r\n")
 		waiting[0].want("-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")
 		waiting[1].want("$1\r\n1\r\n")
 	})

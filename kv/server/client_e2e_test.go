@@ -18,8 +18,8 @@ import (
 
 func TestRedisCLI(t *testing.T) {
 	cli := testkit.Need(t, "redis-cli", "redis-tools")
-	r := start(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
-	host, port, err := net.SplitHostPort(r.addr)
+	srv := startServer(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
+	host, port, err := net.SplitHostPort(srv.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,11 +57,11 @@ func TestRedisCLI(t *testing.T) {
 }
 
 // goRedis returns a go-redis client of the server.
-func goRedis(t *testing.T, r *testServer, proto int) *redis.Client {
+func goRedis(t *testing.T, srv *testServer, proto int) *redis.Client {
 	t.Helper()
-	password := strings.Join(r.cfg.Passwords.Full, "") // there is at most one password
+	password := strings.Join(srv.cfg.Passwords.Full, "") // there is at most one password
 	rdb := redis.NewClient(&redis.Options{
-		Addr: r.addr, Password: password, Protocol: proto, MaxRetries: -1,
+		Addr: srv.addr, Password: password, Protocol: proto, MaxRetries: -1,
 		DialTimeout: testkit.Patience, ReadTimeout: testkit.Patience,
 	})
 	t.Cleanup(func() { rdb.Close() })
@@ -70,8 +70,8 @@ func goRedis(t *testing.T, r *testServer, proto int) *redis.Client {
 
 func TestGoRedis(t *testing.T) {
 	for _, proto := range []int{2, 3} {
-		r := start(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
-		rdb := goRedis(t, r, proto)
+		srv := startServer(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
+		rdb := goRedis(t, srv, proto)
 		ctx := t.Context()
 		if err := rdb.Set(ctx, "k", 1, time.Hour).Err(); err != nil {
 			t.Fatal(err)
@@ -105,13 +105,13 @@ func TestGoRedis(t *testing.T) {
 
 // Ten workers increment one number with WATCH: no increment is lost.
 func TestGoRedisWatch(t *testing.T) {
-	r := start(t, nil)
-	rdb := goRedis(t, r, 3)
+	srv := startServer(t, nil)
+	rdb := goRedis(t, srv, 3)
 	done := make(chan error)
-	const workers, each = 10, 20
+	const workers, incrementsPerWorker = 10, 20
 	for range workers {
 		go func() {
-			for i := 0; i < each; {
+			for i := 0; i < incrementsPerWorker; {
 				err := rdb.Watch(t.Context(), func(tx *redis.Tx) error {
 					n, err := tx.Get(t.Context(), "k").Int()
 					if err != nil && !errors.Is(err, redis.Nil) {
@@ -139,15 +139,15 @@ func TestGoRedisWatch(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n, err := rdb.Get(t.Context(), "k").Int(); err != nil || n != workers*each {
+	if n, err := rdb.Get(t.Context(), "k").Int(); err != nil || n != workers*incrementsPerWorker {
 		t.Errorf("%d, %v", n, err)
 	}
 }
 
 func TestGoRedisSubscribe(t *testing.T) {
 	for _, proto := range []int{2, 3} {
-		r := start(t, nil)
-		rdb := goRedis(t, r, proto)
+		srv := startServer(t, nil)
+		rdb := goRedis(t, srv, proto)
 		ctx := testkit.Context(t)
 		sub := rdb.PSubscribe(ctx, "__keyspace@0__:app/*")
 		if _, err := sub.Receive(ctx); err != nil {
@@ -163,16 +163,16 @@ func TestGoRedisSubscribe(t *testing.T) {
 		if err := sub.Close(); err != nil {
 			t.Error(err)
 		}
-		testkit.Eventually(t, "the hub to be idle", r.hub.Idle)
+		testkit.Eventually(t, "the hub to be idle", srv.hub.Idle)
 	}
 }
 
 func TestRedisCLIFetchesRDB(t *testing.T) {
 	cli := testkit.Need(t, "redis-cli", "redis-tools")
-	r := start(t, nil)
-	r.dial().talk("MSET a 1 b 2 c 3", "+OK\r\n")
+	srv := startServer(t, nil)
+	srv.dial().exchange("MSET a 1 b 2 c 3", "+OK\r\n")
 	file := filepath.Join(t.TempDir(), "copy.rdb")
-	_, port, _ := strings.Cut(r.addr, ":")
+	_, port, _ := strings.Cut(srv.addr, ":")
 	if out, err := exec.Command(cli, "-p", port, "--rdb", file).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

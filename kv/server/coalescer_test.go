@@ -50,7 +50,7 @@ func TestCoalescer(t *testing.T) {
 		call(t.Context(), 30*time.Millisecond)
 		wg.Wait()
 		if runs < 2 || runs > 4 {
-			t.Errorf("%d runs for those that remain", runs)
+			t.Errorf("%d runs with canceled callers, want 2 to 4", runs)
 		}
 	})
 }

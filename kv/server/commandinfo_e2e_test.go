@@ -55,16 +55,16 @@ func canonicalText(v any) string {
 type serverPair struct{ ours, theirs *replyClient }
 
 func newServerPair(t *testing.T) serverPair {
-	return serverPair{theirs: newReplyClient(t, startRedis(t)), ours: newReplyClient(t, start(t, nil).addr)}
+	return serverPair{theirs: newReplyClient(t, startRedis(t)), ours: newReplyClient(t, startServer(t, nil).addr)}
 }
 
-func (b serverPair) ask(t *testing.T, command string) (ours, theirs string) {
+func (servers serverPair) ask(t *testing.T, command string) (ours, theirs string) {
 	t.Helper()
-	ours, err := b.ours.ask(command)
+	ours, err := servers.ours.ask(command)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if theirs, err = b.theirs.ask(command); err != nil {
+	if theirs, err = servers.theirs.ask(command); err != nil {
 		t.Fatal(err)
 	}
 	return ours, theirs
@@ -73,7 +73,8 @@ func (b serverPair) ask(t *testing.T, command string) (ours, theirs string) {
 // commandsInRedis returns the commands and subcommands that Redis 7.0 has too.
 func commandsInRedis() []*spec.Command {
 	return slices.DeleteFunc(slices.Clone(spec.All()), func(c *spec.Command) bool {
-		return c.Since == "" || c.Since > "7.0" && !strings.HasPrefix(c.Since, "7.0")
+		isNewer := c.Since > "7.0" && !strings.HasPrefix(c.Since, "7.0")
+		return c.Since == "" || isNewer
 	})
 }
 
@@ -82,14 +83,14 @@ func gainedArgument(c *spec.Command) bool { return c.Name == "zrank" || c.Name =
 
 // COMMAND INFO has the same reply for every command and subcommand as in Redis, because
 // clients use it to find keys.
-func TestCommandInfoIsThatOfRedis(t *testing.T) {
-	b := newServerPair(t)
+func TestCommandInfoMatchesRedis(t *testing.T) {
+	servers := newServerPair(t)
 	compared := 0
 	for _, c := range commandsInRedis() {
 		if c.Is(spec.Hidden) {
 			continue
 		}
-		ours, theirs := b.ask(t, "COMMAND INFO "+c.Name)
+		ours, theirs := servers.ask(t, "COMMAND INFO "+c.Name)
 		var facts [2][]any
 		for i, text := range []string{ours, theirs} {
 			v, _ := parseReply(text)
@@ -115,7 +116,7 @@ func TestCommandInfoIsThatOfRedis(t *testing.T) {
 }
 
 // COMMAND DOCS has the same summaries as in Redis.
-func TestCommandDocsAreThoseOfRedis(t *testing.T) {
+func TestCommandDocsMatchRedis(t *testing.T) {
 	r := newReplyClient(t, startRedis(t))
 	text, err := r.ask("COMMAND DOCS")
 	if err != nil {
@@ -141,16 +142,17 @@ func TestCommandDocsAreThoseOfRedis(t *testing.T) {
 	read(v)
 	for _, c := range commandsInRedis() {
 		theirs := docs[c.Name]
-		if group := theirs["group"]; c.Summary != theirs["summary"] || c.Since != theirs["since"] || string(c.Group) != group && !strings.Contains(c.Name, "|") {
+		groupDiffers := string(c.Group) != theirs["group"] && !strings.Contains(c.Name, "|")
+		if c.Summary != theirs["summary"] || c.Since != theirs["since"] || groupDiffers {
 			t.Errorf("%s: group %s, since %s: %s\nRedis says %v", c.Name, c.Group, c.Since, c.Summary, theirs)
 		}
 	}
 }
 
 // COMMAND GETKEYSANDFLAGS returns the same keys and flags as in Redis.
-func TestKeysAreThoseOfRedis(t *testing.T) {
-	b := newServerPair(t)
-	r := rand.New(rand.NewPCG(1, 2))
+func TestCommandKeysMatchRedis(t *testing.T) {
+	servers := newServerPair(t)
+	rng := rand.New(rand.NewPCG(1, 2))
 	pool := strings.Fields("a b c d 1 1 2 GET STORE STOREDIST STREAMS COUNT LIMIT BY")
 	for _, c := range commandsInRedis() {
 		if len(c.Keys) == 0 {
@@ -161,10 +163,10 @@ func TestKeysAreThoseOfRedis(t *testing.T) {
 			words := strings.Split(c.Name, "|")
 			length := max(c.Arity, -c.Arity)
 			if c.Arity < 0 && !gainedArgument(c) {
-				length += r.IntN(5)
+				length += rng.IntN(5)
 			}
 			for len(words) < length {
-				words = append(words, pool[r.IntN(len(pool))])
+				words = append(words, pool[rng.IntN(len(pool))])
 			}
 			if c.Name == "pfmerge" && len(words) == 2 { // Redis runs it, but finds no keys
 				continue
@@ -176,11 +178,11 @@ func TestKeysAreThoseOfRedis(t *testing.T) {
 				commands = append(commands, command+strings.Join(words, " "))
 			}
 		}
-		if ours, theirs := b.ask(t, strings.Join(commands, "\r\n")); ours == theirs {
+		if ours, theirs := servers.ask(t, strings.Join(commands, "\r\n")); ours == theirs {
 			continue
 		}
 		for _, command := range commands {
-			if ours, theirs := b.ask(t, command); ours != theirs {
+			if ours, theirs := servers.ask(t, command); ours != theirs {
 				t.Errorf("%s\n got %q\nwant %q", command, ours, theirs)
 			}
 		}

@@ -55,9 +55,9 @@ func TestCommandInfo(t *testing.T) {
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestLooksLikeHTTP(t *testing.T) {
 	if !looksLikeHTTP([]byte("post")) || !looksLikeHTTP([]byte("Host:")) || looksLikeHTTP([]byte("get")) {
-		t.Error("cross protocol requests")
+		t.Error("looksLikeHTTP must match POST and Host: only")
 	}
 }
 

@@ -66,7 +66,7 @@ type conn struct {
 	// The state of the socket.
 	input           connInput
 	lastActive      time.Time
-	hasIdleDeadline bool // a read deadline enforces the setting timeout
+	hasIdleDeadline bool // a read deadline enforces the idle timeout
 	writeDeadline   time.Time
 	writeErr        error // the error of the first write that failed
 
@@ -172,7 +172,7 @@ func (c *conn) handlePassError(err error) {
 		if c.Authed {
 			c.linger()
 		}
-	case errors.Is(err, resp.ErrTooLarge) && !c.Authed:
+	case errors.Is(err, resp.ErrTooLarge) && !c.Authed: // not logged, so that unauthenticated clients cannot flood the log
 	case errors.Is(err, resp.ErrTooLarge):
 		c.srv.log.Warn("command exceeds client-query-buffer-limit, connection closed", "client", c.ID, "addr", c.Addr)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), c.closing.Load():
@@ -249,8 +249,8 @@ func (c *conn) updateJoinScore() {
 	}
 }
 
-// updateIdleDeadline sets or removes the read deadline that enforces the setting timeout.
-// Subscribers and monitors are exempt from that timeout.
+// updateIdleDeadline sets or removes the read deadline that enforces the idle timeout (CONFIG SET
+// timeout). Subscribers and monitors are exempt from that timeout.
 func (c *conn) updateIdleDeadline() error {
 	timeout := c.srv.live.timeout.Load()
 	wantDeadline := timeout > 0 && c.subs.Total() == 0 && !c.monitoring.Load()
@@ -301,8 +301,8 @@ func (c *conn) Drop() {
 
 // notifyLoop makes the event loop that owns the connection, if any, notice that closing is set.
 func (c *conn) notifyLoop() {
-	if m := c.inLoop.Load(); m != nil {
-		m.loop.post(loopEvent{conn: m})
+	if lc := c.inLoop.Load(); lc != nil {
+		lc.loop.post(loopEvent{conn: lc})
 	}
 }
 

@@ -13,17 +13,17 @@ const unknownFoo = "-ERR unknown command 'foo', with args beginning with: 'a' 'b
 // exchange is the input of a client and the exact reply.
 type exchange struct{ send, want string }
 
-func runExchanges(t *testing.T, p *testClient, exchanges []exchange) {
+func runExchanges(t *testing.T, client *testClient, exchanges []exchange) {
 	t.Helper()
 	for _, e := range exchanges {
 		t.Log(e.send)
-		p.talk(e.send, e.want)
+		client.exchange(e.send, e.want)
 	}
 }
 
 func TestConnectionCommands(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		runExchanges(t, start(t, nil).dial(), []exchange{
+		runExchanges(t, startServer(t, nil).dial(), []exchange{
 			{"PING", "+PONG\r\n"},
 			{"ping hello", "$5\r\nhello\r\n"},
 			{"PING a b", "-ERR wrong number of arguments for 'ping' command\r\n"},
@@ -64,16 +64,16 @@ func TestConnectionCommands(t *testing.T) {
 
 func TestQuitCloses(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		p := start(t, nil).dial()
-		p.talk("QUIT\r\nPING", "+OK\r\n")
-		p.wantClosed()
+		client := startServer(t, nil).dial()
+		client.exchange("QUIT\r\nPING", "+OK\r\n")
+		client.wantClosed()
 	})
 }
 
 func TestHello(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		p := start(t, nil).dial()
-		runExchanges(t, p, []exchange{
+		client := startServer(t, nil).dial()
+		runExchanges(t, client, []exchange{
 			{"HELLO 4", "-NOPROTO unsupported protocol version\r\n"},
 			{"HELLO x", "-ERR Protocol version is not an integer or out of range\r\n"},
 			{"HELLO 3 FOO", "-ERR Syntax error in HELLO option 'FOO'\r\n"},
@@ -91,17 +91,17 @@ func TestHello(t *testing.T) {
 
 func TestAuth(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
-		const no, wrong = "-NOAUTH Authentication required.\r\n",
+		srv := startServer(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
+		const noAuth, wrong = "-NOAUTH Authentication required.\r\n",
 			"-WRONGPASS invalid username-password pair or user is disabled.\r\n"
-		p := r.dial()
-		runExchanges(t, p, []exchange{
-			{"PING", no},
-			{"SET k v", no},
-			{"CONFIG GET *", no},
-			{"PINGD PEER", no},
-			{"SUBSCRIBE a", no},
-			{"MULTI", no},
+		client := srv.dial()
+		runExchanges(t, client, []exchange{
+			{"PING", noAuth},
+			{"SET k v", noAuth},
+			{"CONFIG GET *", noAuth},
+			{"PINGD PEER", noAuth},
+			{"SUBSCRIBE a", noAuth},
+			{"MULTI", noAuth},
 			{"foo a b", unknownFoo},
 			{"AUTH x", wrong},
 			{"AUTH other sesame", wrong},
@@ -112,16 +112,16 @@ func TestAuth(t *testing.T) {
 			{"PING", "+PONG\r\n"},
 			{"CONFIG GET requirepass", "*2\r\n$11\r\nrequirepass\r\n$5\r\n(set)\r\n"},
 			{"RESET", "+RESET\r\n"},
-			{"PING", no},
+			{"PING", noAuth},
 			{"AUTH sesame", "+OK\r\n"},
 			{"PING", "+PONG\r\n"},
 		})
-		p = r.dial()
-		p.send("HELLO 3 AUTH default sesame\r\nPING\r\n")
-		p.want("%7\r\n$6\r\nserver\r\n")
+		client = srv.dial()
+		client.send("HELLO 3 AUTH default sesame\r\nPING\r\n")
+		client.want("%7\r\n$6\r\nserver\r\n")
 
-		p = start(t, nil).dial()
-		p.talk("AUTH x", "-ERR AUTH <password> called without any password configured for the default user. "+
+		client = startServer(t, nil).dial()
+		client.exchange("AUTH x", "-ERR AUTH <password> called without any password configured for the default user. "+
 			"Are you sure your configuration is correct?\r\n")
 	})
 }
@@ -130,54 +130,54 @@ func TestAuth(t *testing.T) {
 // AUTH and the large command arrive together.
 func TestLimitsBeforeAuth(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
+		srv := startServer(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
 		for send, want := range map[string]string{
 			"*11\r\n":              "-ERR Protocol error: unauthenticated multibulk length\r\n",
 			"*2\r\n$16385\r\n":     "-ERR Protocol error: unauthenticated bulk length\r\n",
 			"*1\r\n$600000000\r\n": "-ERR Protocol error: invalid bulk length\r\n",
 		} {
-			p := r.dial()
-			p.send(send)
-			p.want(want)
-			p.wantClosed()
+			client := srv.dial()
+			client.send(send)
+			client.want(want)
+			client.wantClosed()
 		}
-		p := r.dial()
+		client := srv.dial()
 		large := strings.Repeat("x", 20_000)
-		p.send("AUTH sesame\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$20000\r\n" + large + "\r\n")
-		p.want("+OK\r\n+OK\r\n")
+		client.send("AUTH sesame\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$20000\r\n" + large + "\r\n")
+		client.want("+OK\r\n+OK\r\n")
 	})
 }
 
 // Unauthenticated connections cannot exhaust maxclients.
 func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(c *Config) { c.Passwords.Full, c.MaxClients = []string{"sesame"}, 4 })
-		authenticated := r.dial()
-		authenticated.talk("AUTH sesame", "+OK\r\n")
+		srv := startServer(t, func(c *Config) { c.Passwords.Full, c.MaxClients = []string{"sesame"}, 4 })
+		authenticated := srv.dial()
+		authenticated.exchange("AUTH sesame", "+OK\r\n")
 		var others []*testClient
 		for range 20 {
-			p := r.dial()
-			p.talk("PING", "-NOAUTH Authentication required.\r\n")
-			others = append(others, p)
+			client := srv.dial()
+			client.exchange("PING", "-NOAUTH Authentication required.\r\n")
+			others = append(others, client)
 		}
 		for range 3 {
-			p := r.dial()
-			p.talk("AUTH sesame", "+OK\r\n")
-			p.talk("PING", "+PONG\r\n")
+			client := srv.dial()
+			client.exchange("AUTH sesame", "+OK\r\n")
+			client.exchange("PING", "+PONG\r\n")
 		}
 		for _, p := range others {
 			p.wantClosed()
 		}
-		authenticated.talk("PING", "+PONG\r\n")
-		late := r.dial() // all four are authenticated
+		authenticated.exchange("PING", "+PONG\r\n")
+		late := srv.dial() // all four are authenticated
 		late.want("-ERR max number of clients reached\r\n")
-		if st := r.Status().(Status); st.Clients != 4 || st.Rejected != 21 {
+		if st := srv.Status().(Status); st.Clients != 4 || st.Rejected != 21 {
 			t.Errorf("status %+v", st)
 		}
 		// RESET logs out, but must not let a new client displace the connection, because connection
 		// pools use RESET.
-		authenticated.talk("RESET", "+RESET\r\n")
-		r.dial().want("-ERR max number of clients reached\r\n")
+		authenticated.exchange("RESET", "+RESET\r\n")
+		srv.dial().want("-ERR max number of clients reached\r\n")
 	})
 }
 
@@ -186,16 +186,16 @@ func TestTransactionsAreBounded(t *testing.T) {
 	for name, line := range map[string]string{"MULTI": "PING\r\n", "WATCH": "WATCH k\r\n"} {
 		t.Run(name, func(t *testing.T) {
 			testkit.InBothTiers(t, func(t *testing.T) {
-				r := start(t, nil)
-				p := r.dial()
-				p.talk("CONFIG SET client-query-buffer-limit 1mb", "+OK\r\n")
+				srv := startServer(t, nil)
+				client := srv.dial()
+				client.exchange("CONFIG SET client-query-buffer-limit 1mb", "+OK\r\n")
 				if name == "MULTI" {
-					p.talk("MULTI", "+OK\r\n")
+					client.exchange("MULTI", "+OK\r\n")
 				}
 				// 20,000 commands exceed a MiB only if their overhead is counted.
-				go io.WriteString(p.nc, strings.Repeat(line, 20_000)) //nolint:errcheck // the server closes the connection
-				io.Copy(io.Discard, p.br)                             //nolint:errcheck // ends with the connection
-				testkit.Eventually(t, "the cut", func() bool { return r.Status().(Status).Clients == 0 })
+				go io.WriteString(client.nc, strings.Repeat(line, 20_000)) //nolint:errcheck // the server closes the connection
+				io.Copy(io.Discard, client.reader)                         //nolint:errcheck // ends with the connection
+				testkit.Eventually(t, "the connection to be closed", func() bool { return srv.Status().(Status).Clients == 0 })
 			})
 		})
 	}

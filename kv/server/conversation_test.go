@@ -299,87 +299,91 @@ a: DBSIZE
 
 // conversationClients holds the connections of one conversation with one server.
 type conversationClients struct {
-	t    *testing.T
-	addr string
-	all  map[string]*replyClient
-	ids  map[string]string
-	gone map[string]bool
+	t      *testing.T
+	addr   string
+	all    map[string]*replyClient
+	ids    map[string]string
+	closed map[string]bool
 }
 
-func (k *conversationClients) get(name string) *replyClient {
-	if k.all[name] == nil {
-		a := newReplyClient(k.t, k.addr)
+// get returns the connection with a name, and opens it on first use.
+func (conns *conversationClients) get(name string) *replyClient {
+	if conns.all[name] == nil {
+		client := newReplyClient(conns.t, conns.addr)
 		if strings.HasSuffix(name, "3") {
-			k.must(a, "HELLO 3")
+			conns.mustAsk(client, "HELLO 3")
 		}
-		k.all[name], k.ids[name] = a, strings.Trim(k.must(a, "CLIENT ID"), ":\r\n")
+		conns.all[name], conns.ids[name] = client, strings.Trim(conns.mustAsk(client, "CLIENT ID"), ":\r\n")
 	}
-	return k.all[name]
+	return conns.all[name]
 }
 
-func (k *conversationClients) must(a *replyClient, line string) string {
-	k.t.Helper()
-	got, err := a.ask(line)
+// mustAsk returns the replies to a line, and fails the test if the connection closes.
+func (conns *conversationClients) mustAsk(client *replyClient, line string) string {
+	conns.t.Helper()
+	got, err := client.ask(line)
 	if err != nil {
-		k.t.Fatalf("%s: %v", line, err)
+		conns.t.Fatalf("%s: %v", line, err)
 	}
 	return got
 }
 
-var idOf = regexp.MustCompile(`ID\((\w+)\)`)
+var clientIDPattern = regexp.MustCompile(`ID\((\w+)\)`)
 
-// say runs one line and returns what every connection has received since the previous one.
-func (k *conversationClients) say(line string, names []string) (received map[string]string) {
+// playLine runs one line and returns what every connection has received since the previous one.
+func (conns *conversationClients) playLine(line string, names []string) (received map[string]string) {
 	name, command, _ := strings.Cut(line, ": ")
-	command = idOf.ReplaceAllStringFunc(command, func(m string) string { return k.ids[m[3:len(m)-1]] })
+	command = clientIDPattern.ReplaceAllStringFunc(command, func(m string) string { return conns.ids[m[3:len(m)-1]] })
 	received = map[string]string{}
-	k.ask(name, command, received)
-	settle(k.t)
-	k.receive(names, received)
+	conns.ask(name, command, received)
+	settle(conns.t)
+	conns.receive(names, received)
 	return received
 }
 
 // receive adds to received whatever has arrived on the connections in the meantime.
-func (k *conversationClients) receive(names []string, received map[string]string) {
+func (conns *conversationClients) receive(names []string, received map[string]string) {
 	for _, n := range names {
-		k.ask(n, "", received) // only the marker
+		conns.ask(n, "", received) // only the marker
 	}
 }
 
-func (k *conversationClients) ask(name, command string, received map[string]string) {
-	if k.gone[name] {
+// ask sends a command on the named connection and adds its replies to received. It adds "(end)" if
+// the server closes the connection.
+func (conns *conversationClients) ask(name, command string, received map[string]string) {
+	if conns.closed[name] {
 		return
 	}
-	got, err := k.get(name).ask(command)
+	got, err := conns.get(name).ask(command)
 	if err != nil {
-		k.gone[name] = true
+		conns.closed[name] = true
 		got += "(end)"
 	}
 	received[name] += got
 }
 
 // describe formats what was received, without the IDs of connections, which differ between servers.
-func (k *conversationClients) describe(line string, names []string, received map[string]string) string {
+func (conns *conversationClients) describe(line string, names []string, received map[string]string) string {
 	var b strings.Builder
 	for _, n := range names {
 		if received[n] != "" {
 			fmt.Fprintf(&b, "%s gets %q\n", n, received[n])
 		}
 	}
-	text := markers.ReplaceAllString(b.String(), "")
+	text := markerLines.ReplaceAllString(b.String(), "")
 	if strings.Contains(line, "CLIENT") || strings.Contains(text, "redir-broken") {
-		for n, id := range k.ids {
+		for n, id := range conns.ids {
 			text = strings.ReplaceAll(text, ":"+id+`\r\n`, ":ID("+n+`)\r\n`)
 		}
 	}
-	return monitored.ReplaceAllString(text, "+TIME [$1 ADDR]")
+	return monitorPrefix.ReplaceAllString(text, "+TIME [$1 ADDR]")
 }
 
-// markers matches the lines of MONITOR for commands of the test itself.
-var markers = regexp.MustCompile(`\+[0-9.]+ \[[^\]]+\] \\"PING\\" \\"marker\\"\\r\\n|m gets ""\n`)
+// markerLines matches the lines of MONITOR for commands of the test itself.
+var markerLines = regexp.MustCompile(`\+[0-9.]+ \[[^\]]+\] \\"PING\\" \\"marker\\"\\r\\n|m gets ""\n`)
 
-// monitored matches times and addresses in MONITOR.
-var monitored = regexp.MustCompile(`\+[0-9]+\.[0-9]+ \[([0-9]+) [^\]]+\]`)
+// monitorPrefix matches times and addresses in MONITOR.
+var monitorPrefix = regexp.MustCompile(`\+[0-9]+\.[0-9]+ \[([0-9]+) [^\]]+\]`)
 
 // allConversations returns conversations and aclConversations together.
 func allConversations() map[string]string {
@@ -392,23 +396,23 @@ func allConversations() map[string]string {
 
 // playConversation plays one of the conversations. Each line is a step.
 func playConversation(t *testing.T, addr, script string, want transcript) (steps transcript) {
-	k := &conversationClients{t: t, addr: addr, all: map[string]*replyClient{}, ids: map[string]string{}, gone: map[string]bool{}}
-	k.must(newReplyClient(t, addr), "FLUSHALL")
+	conns := &conversationClients{t: t, addr: addr, all: map[string]*replyClient{}, ids: map[string]string{}, closed: map[string]bool{}}
+	conns.mustAsk(newReplyClient(t, addr), "FLUSHALL")
 	var names []string // of the connections, in order
 	lines := strings.Split(strings.TrimSpace(script), "\n")
 	for _, line := range lines {
 		if name, _, _ := strings.Cut(line, ":"); !slices.Contains(names, name) {
 			names = append(names, name)
-			k.get(name)
+			conns.get(name)
 		}
 	}
 	for i, line := range lines {
-		received := k.say(line, names)
-		step := func() string { return "> " + line + "\n" + k.describe(line, names, received) }
+		received := conns.playLine(line, names)
+		step := func() string { return "> " + line + "\n" + conns.describe(line, names, received) }
 		// pingd sends messages to other connections after the reply. In fake time they have arrived by now.
 		if i < len(want) && !testkit.Simulated(t) && step() != want[i] {
 			testkit.Await(t, func(context.Context) error {
-				k.receive(names, received)
+				conns.receive(names, received)
 				if step() != want[i] {
 					return fmt.Errorf("line %d\ngot\n%swant\n%s", i+1, step(), want[i])
 				}

@@ -31,7 +31,7 @@ func (c *conn) cmdDebug(args [][]byte) {
 		c.Fail("ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", you can run it " +
 			"from a local connection, otherwise you need to set this option in the configuration file, and then restart " +
 			"the server.")
-	case name == "DIGEST" && len(args) == 2, (name == "RELOAD" || name == "LOADAOF"):
+	case name == "DIGEST" && len(args) == 2, name == "RELOAD", name == "LOADAOF":
 		c.debugDigest(name)
 	case name == "DIGEST-VALUE":
 		c.debugDigestValue(args[2:])

@@ -195,7 +195,7 @@ func (c *conn) checkCommand(cmd *command, args [][]byte) string {
 		return "NOREPLICAS Not enough good replicas to write."
 	case c.srv.cfg.FollowerWrites != "" && c.isRejectedWrite(cmd):
 		return c.srv.redirectError(cmd, args)
-	case c.Proto < 3 && cmd.mode&whileSubscribed == 0 && c.subs.Total() > 0:
+	case c.Proto < resp.RESP3 && cmd.mode&whileSubscribed == 0 && c.subs.Total() > 0:
 		return "ERR Can't execute '" + cmd.Name + "': only (P|S)SUBSCRIBE / " +
 			"(P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
 	case c.srv.scripts.since.Load() != 0 && !cmd.Is(spec.AllowBusy|spec.ClusterControl) && c.srv.scriptIsBusy():

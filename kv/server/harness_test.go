@@ -205,8 +205,9 @@ type testServer struct {
 	stop  func() // ends Run and waits for it
 }
 
-// start runs a server on a free port until the test ends.
-func start(t testing.TB, change func(*Config)) *testServer {
+// startServer runs a server on a free port until the test ends. change may be nil, or modifies the
+// configuration.
+func startServer(t testing.TB, change func(*Config)) *testServer {
 	t.Helper()
 	l := testkit.Listen(t)
 	store := newSingleNodeStore()
@@ -240,69 +241,69 @@ func start(t testing.TB, change func(*Config)) *testServer {
 
 // testClient is a connection whose replies are compared byte by byte.
 type testClient struct {
-	t  testing.TB
-	nc net.Conn
-	br *bufio.Reader
+	t      testing.TB
+	nc     net.Conn
+	reader *bufio.Reader
 }
 
-func (r *testServer) dial() *testClient {
-	r.t.Helper()
-	nc := testkit.Dial(r.t, r.addr)
+func (srv *testServer) dial() *testClient {
+	srv.t.Helper()
+	nc := testkit.Dial(srv.t, srv.addr)
 	nc.SetDeadline(time.Now().Add(testkit.Patience))
-	return &testClient{t: r.t, nc: nc, br: bufio.NewReader(nc)}
+	return &testClient{t: srv.t, nc: nc, reader: bufio.NewReader(nc)}
 }
 
-func (p *testClient) send(s string) {
-	p.t.Helper()
-	if _, err := io.WriteString(p.nc, s); err != nil {
-		p.t.Fatal(err)
+func (client *testClient) send(s string) {
+	client.t.Helper()
+	if _, err := io.WriteString(client.nc, s); err != nil {
+		client.t.Fatal(err)
 	}
 }
 
 // want expects the server to send exactly s next.
-func (p *testClient) want(s string) {
-	p.t.Helper()
+func (client *testClient) want(s string) {
+	client.t.Helper()
 	b := make([]byte, len(s))
-	n, err := io.ReadFull(p.br, b)
+	n, err := io.ReadFull(client.reader, b)
 	if string(b[:n]) != s {
-		more := make([]byte, p.br.Buffered())
-		p.br.Read(more)
-		p.t.Fatalf("got  %q (%v)\nwant %q", string(b[:n])+string(more), err, s)
+		more := make([]byte, client.reader.Buffered())
+		client.reader.Read(more)
+		client.t.Fatalf("got  %q (%v)\nwant %q", string(b[:n])+string(more), err, s)
 	}
 }
 
-// talk sends s and expects reply.
-func (p *testClient) talk(s, reply string) {
-	p.t.Helper()
-	p.send(s + "\r\n")
-	p.want(reply)
+// exchange sends s, followed by a line break, and expects exactly reply.
+func (client *testClient) exchange(s, reply string) {
+	client.t.Helper()
+	client.send(s + "\r\n")
+	client.want(reply)
 }
 
 // wantClosed expects the server to close the connection without another byte.
-func (p *testClient) wantClosed() {
-	p.t.Helper()
-	if b, err := p.br.ReadByte(); err == nil {
-		p.t.Fatalf("still open, got %q", b)
+func (client *testClient) wantClosed() {
+	client.t.Helper()
+	if b, err := client.reader.ReadByte(); err == nil {
+		client.t.Fatalf("still open, got %q", b)
 	} else if ne, ok := err.(net.Error); ok && ne.Timeout() {
-		p.t.Fatal("not closed in time")
+		client.t.Fatal("not closed in time")
 	}
 }
 
 // wantSilence expects the server to send nothing for a moment. Only fake time makes this check certain.
-func (p *testClient) wantSilence() {
-	p.t.Helper()
-	p.nc.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
-	if b, err := p.br.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
-		p.t.Fatalf("got %q, %v, want nothing", b, err)
+func (client *testClient) wantSilence() {
+	client.t.Helper()
+	client.nc.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
+	if b, err := client.reader.Peek(1); !errors.Is(err, os.ErrDeadlineExceeded) {
+		client.t.Fatalf("got %q, %v, want nothing", b, err)
 	}
-	p.nc.SetReadDeadline(time.Now().Add(testkit.Patience))
+	client.nc.SetReadDeadline(time.Now().Add(testkit.Patience))
 }
 
 // awaitBlocked waits until n clients are blocked.
-func (r *testServer) awaitBlocked(n int) {
-	r.t.Helper()
-	settle(r.t)
-	testkit.Eventually(r.t, fmt.Sprintf("%d blocked clients", n), func() bool { return r.stats.blocked.Load() == int64(n) })
+func (srv *testServer) awaitBlocked(n int) {
+	srv.t.Helper()
+	settle(srv.t)
+	testkit.Eventually(srv.t, fmt.Sprintf("%d blocked clients", n), func() bool { return srv.stats.blocked.Load() == int64(n) })
 }
 
 // settle lets a simulated server do everything that takes no time. It does nothing in real time.
@@ -321,18 +322,18 @@ func wantElapsed(t testing.TB, began time.Time, want time.Duration) {
 }
 
 // wantDisconnectAfter checks that the server drops one client after exactly d of fake time.
-func (r *testServer) wantDisconnectAfter(d time.Duration) {
-	r.t.Helper()
+func (srv *testServer) wantDisconnectAfter(d time.Duration) {
+	srv.t.Helper()
 	synctest.Wait()
-	clients := r.clients.Count()
+	clients := srv.clients.Count()
 	time.Sleep(d - time.Nanosecond)
 	synctest.Wait()
-	if r.clients.Count() != clients {
-		r.t.Errorf("a client was disconnected before %v", d)
+	if srv.clients.Count() != clients {
+		srv.t.Errorf("a client was disconnected before %v", d)
 	}
 	time.Sleep(time.Nanosecond)
 	synctest.Wait()
-	if n := r.clients.Count(); n != clients-1 {
-		r.t.Errorf("%d of %d clients are connected after %v", n, clients, d)
+	if n := srv.clients.Count(); n != clients-1 {
+		srv.t.Errorf("%d of %d clients are connected after %v", n, clients, d)
 	}
 }

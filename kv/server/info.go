@@ -6,7 +6,7 @@ import "strings"
 var infoSections = []struct {
 	title string
 	extra bool // not a default section: shown only by name, or for "all" and "everything"
-	write func(f *infoData, b *strings.Builder)
+	write func(d *infoData, b *strings.Builder)
 }{
 	{"Server", false, (*infoData).infoServer},
 	{"Clients", false, (*infoData).infoClients},
@@ -26,7 +26,7 @@ var infoSections = []struct {
 
 // render returns the text of INFO [section ...]. A section is selected by its name or by one of the
 // words default, all and everything. Without arguments, render returns the default sections.
-func (f *infoData) render(sections [][]byte) string {
+func (d *infoData) render(sections [][]byte) string {
 	want := map[string]bool{}
 	for _, a := range sections {
 		want[strings.ToLower(string(a))] = true
@@ -43,7 +43,7 @@ func (f *infoData) render(sections [][]byte) string {
 			b.WriteString("\r\n")
 		}
 		b.WriteString("# " + s.title + "\r\n")
-		s.write(f, &b)
+		s.write(d, &b)
 	}
 	return b.String()
 }

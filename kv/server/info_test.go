@@ -11,6 +11,7 @@ import (
 	"pingd/kv/resp"
 )
 
+// fakeCluster is a Store with only the methods that INFO and ROLE use.
 type fakeCluster struct {
 	Store
 	leads   bool
@@ -69,8 +70,8 @@ func TestInfoReplication(t *testing.T) {
 }
 
 func TestInfoSections(t *testing.T) {
-	f := newInfoData(fakeCluster{})
-	for ask, want := range map[string]string{
+	d := newInfoData(fakeCluster{})
+	for request, want := range map[string]string{
 		"":                  "Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Raft Keyspace",
 		"default":           "Server Clients Memory Persistence Stats Replication CPU Modules Errorstats Cluster Raft Keyspace",
 		"all":               "Server Clients Memory Persistence Stats Replication CPU Modules Commandstats Latencystats Errorstats Cluster Raft Keyspace",
@@ -79,20 +80,20 @@ func TestInfoSections(t *testing.T) {
 		"nope":              "",
 	} {
 		var sections [][]byte
-		for _, s := range strings.Fields(ask) {
+		for _, s := range strings.Fields(request) {
 			sections = append(sections, []byte(s))
 		}
 		var got []string
-		for l := range strings.SplitSeq(f.render(sections), "\r\n") {
+		for l := range strings.SplitSeq(d.render(sections), "\r\n") {
 			if name, ok := strings.CutPrefix(l, "# "); ok {
 				got = append(got, name)
 			}
 		}
 		if strings.Join(got, " ") != want {
-			t.Errorf("%q gives %v, want %s", ask, got, want)
+			t.Errorf("%q gives %v, want %s", request, got, want)
 		}
 	}
-	if got := f.render([][]byte{[]byte("errorstats")}); got != "# Errorstats\r\nerrorstat_A:count=2\r\nerrorstat_ERR:count=1\r\n" {
+	if got := d.render([][]byte{[]byte("errorstats")}); got != "# Errorstats\r\nerrorstat_A:count=2\r\nerrorstat_ERR:count=1\r\n" {
 		t.Errorf("%q", got)
 	}
 }
@@ -109,7 +110,8 @@ func TestErrorCodesAreLimited(t *testing.T) {
 	if len(all) > maxErrorCodes+1 || all["WRONGTYPE"] != 1 || all["ERR"] != 1 || all["OTHER"] == 0 {
 		t.Errorf("%d codes", len(all))
 	}
-	if c.reset(); len(c.all()) != 0 {
+	c.reset()
+	if len(c.all()) != 0 {
 		t.Error("not reset")
 	}
 }
@@ -157,7 +159,8 @@ func TestRole(t *testing.T) {
 		{fakeCluster{nil, false, nil}, "*5\r\n$5\r\nslave\r\n$0\r\n\r\n:0\r\n$7\r\nconnect\r\n:42\r\n"},
 	} {
 		w := &resp.Writer{Proto: 2}
-		if replyRole(w, c.cluster); string(w.Out) != c.want {
+		replyRole(w, c.cluster)
+		if string(w.Out) != c.want {
 			t.Errorf("got  %q\nwant %q", w.Out, c.want)
 		}
 	}

@@ -35,26 +35,26 @@ type replicaInfo struct {
 
 // newReplicationInfo describes the cluster as this node knows it.
 func newReplicationInfo(s Store) replicationInfo {
-	v := replicationInfo{master: s.IsLeader(), offset: int64(s.Status().Applied)}
+	info := replicationInfo{master: s.IsLeader(), offset: int64(s.Status().Applied)}
 	if lead, ok := s.Leader(); ok {
-		v.masterHost, v.masterPort = splitAddr(lead.Redis)
-		v.linkUp = true
+		info.masterHost, info.masterPort = splitAddr(lead.Redis)
+		info.linkUp = true
 	}
 	for _, m := range s.Members() {
 		if m.Leader || m.Redis == "" {
 			continue
 		}
 		host, port := splitAddr(m.Redis)
-		v.slaves = append(v.slaves, replicaInfo{
+		info.slaves = append(info.slaves, replicaInfo{
 			host: host, port: port, online: m.Alive, offset: int64(m.Applied), lag: int64(max(m.LastContactSeconds, 0)),
 		})
 	}
-	if st, ok := migrate.ReadStatus(s.Engine()); ok && v.master {
-		v.source = &st
-		v.master, v.linkUp, v.offset = false, st.Link, st.Offset
-		v.masterHost, v.masterPort = splitAddr(cmp.Or(st.Addr, st.Source))
+	if st, ok := migrate.ReadStatus(s.Engine()); ok && info.master {
+		info.source = &st
+		info.master, info.linkUp, info.offset = false, st.LinkUp, st.Offset
+		info.masterHost, info.masterPort = splitAddr(cmp.Or(st.Addr, st.Source))
 	}
-	return v
+	return info
 }
 
 func splitAddr(addr string) (host, port string) {
@@ -65,18 +65,18 @@ func splitAddr(addr string) (host, port string) {
 	return host, port
 }
 
-func (f *infoData) infoReplication(b *strings.Builder) {
-	v := f.replication
-	if v.master {
+func (d *infoData) infoReplication(b *strings.Builder) {
+	info := d.replication
+	if info.master {
 		writeField(b, "role", "master")
 	} else {
-		f.infoSlave(b, v)
-		if v.source == nil {
-			v.slaves = nil // only the master has slaves
+		d.infoSlave(b, info)
+		if info.source == nil {
+			info.slaves = nil // only the master has slaves
 		}
 	}
-	writeField(b, "connected_slaves", len(v.slaves))
-	for i, r := range v.slaves {
+	writeField(b, "connected_slaves", len(info.slaves))
+	for i, r := range info.slaves {
 		state := "online"
 		if !r.online {
 			state = "wait_bgsave"
@@ -85,48 +85,48 @@ func (f *infoData) infoReplication(b *strings.Builder) {
 			",offset="+strconv.FormatInt(r.offset, 10)+",lag="+strconv.FormatInt(r.lag, 10))
 	}
 	writeField(b, "master_failover_state", "no-failover")
-	writeField(b, "master_replid", f.runID)
+	writeField(b, "master_replid", d.runID)
 	writeField(b, "master_replid2", strings.Repeat("0", 40))
-	writeField(b, "master_repl_offset", v.offset)
+	writeField(b, "master_repl_offset", info.offset)
 	writeField(b, "second_repl_offset", -1)
-	writeFields(b, "repl_backlog_active", 0, "repl_backlog_size", f.setting("repl-backlog-size"),
+	writeFields(b, "repl_backlog_active", 0, "repl_backlog_size", d.setting("repl-backlog-size"),
 		"repl_backlog_first_byte_offset", 0, "repl_backlog_histlen", 0)
 }
 
 // infoSlave writes the fields that Redis shows on a replica.
-func (f *infoData) infoSlave(b *strings.Builder, v replicationInfo) {
+func (d *infoData) infoSlave(b *strings.Builder, info replicationInfo) {
 	status := "down"
-	if v.linkUp {
+	if info.linkUp {
 		status = "up"
 	}
 	writeField(b, "role", "slave")
-	writeField(b, "master_host", v.masterHost)
-	writeField(b, "master_port", v.masterPort)
+	writeField(b, "master_host", info.masterHost)
+	writeField(b, "master_port", info.masterPort)
 	writeField(b, "master_link_status", status)
-	idleSeconds, syncInProgress := int64(f.raft.LastHeard), 0
-	if v.source != nil {
-		idleSeconds = max(0, time.Now().UnixMilli()-v.source.Contact) / 1000
-		if v.source.Loads {
+	idleSeconds, syncInProgress := int64(d.raft.LastHeard), 0
+	if info.source != nil {
+		idleSeconds = max(0, time.Now().UnixMilli()-info.source.Contact) / 1000
+		if info.source.Loading {
 			syncInProgress = 1
 		}
 	}
 	writeField(b, "master_last_io_seconds_ago", idleSeconds)
 	writeField(b, "master_sync_in_progress", syncInProgress)
-	if !v.linkUp {
+	if !info.linkUp {
 		writeField(b, "master_link_down_since_seconds", idleSeconds)
 	}
-	if v.source != nil {
-		f.infoSource(b, v.source)
+	if info.source != nil {
+		d.infoSource(b, info.source)
 	}
-	writeField(b, "slave_read_repl_offset", v.offset)
-	writeField(b, "slave_repl_offset", v.offset)
-	if v.source == nil {
-		writeField(b, "slave_priority", f.setting("replica-priority"))
+	writeField(b, "slave_read_repl_offset", info.offset)
+	writeField(b, "slave_repl_offset", info.offset)
+	if info.source == nil {
+		writeField(b, "slave_priority", d.setting("replica-priority"))
 	} else {
 		writeField(b, "slave_priority", 0) // the Sentinels of the source must not promote this node
 	}
 	readOnly := 0
-	if v.readOnly {
+	if info.readOnly {
 		readOnly = 1
 	}
 	writeField(b, "slave_read_only", readOnly)
@@ -134,18 +134,18 @@ func (f *infoData) infoSlave(b *strings.Builder, v replicationInfo) {
 }
 
 // infoSource writes pingd's own fields about the progress of a migration.
-func (f *infoData) infoSource(b *strings.Builder, v *migrate.Status) {
-	writeField(b, "copy_lag_bytes", v.Behind)
-	writeField(b, "copy_lag_seconds", strconv.FormatFloat(float64(v.BehindMS)/1000, 'f', 1, 64))
-	writeField(b, "copy_failed_commands", v.Failed)
-	if v.Problem != "" {
-		writeField(b, "copy_problem", strings.Join(strings.Fields(v.Problem), " "))
+func (d *infoData) infoSource(b *strings.Builder, status *migrate.Status) {
+	writeField(b, "copy_lag_bytes", status.Behind)
+	writeField(b, "copy_lag_seconds", strconv.FormatFloat(float64(status.BehindMS)/1000, 'f', 1, 64))
+	writeField(b, "copy_failed_commands", status.Failed)
+	if status.Problem != "" {
+		writeField(b, "copy_problem", strings.Join(strings.Fields(status.Problem), " "))
 	}
 }
 
 // infoRaft writes pingd's own section about the replicated log.
-func (f *infoData) infoRaft(b *strings.Builder) {
-	st := f.raft
+func (d *infoData) infoRaft(b *strings.Builder) {
+	st := d.raft
 	writeField(b, "raft_cluster", st.Cluster)
 	writeField(b, "raft_name", st.Name)
 	writeField(b, "raft_state", st.State)
@@ -169,13 +169,13 @@ func programVersion() string {
 
 // replyRole implements ROLE.
 func replyRole(w *resp.Writer, s Store) {
-	v := newReplicationInfo(s)
-	if v.master {
+	info := newReplicationInfo(s)
+	if info.master {
 		w.Array(3)
 		w.BulkString("master")
-		w.Int(v.offset)
-		w.Array(len(v.slaves))
-		for _, r := range v.slaves {
+		w.Int(info.offset)
+		w.Array(len(info.slaves))
+		for _, r := range info.slaves {
 			w.Array(3)
 			w.BulkString(r.host)
 			w.BulkString(r.port)
@@ -184,17 +184,17 @@ func replyRole(w *resp.Writer, s Store) {
 		return
 	}
 	state := "connected"
-	if !v.linkUp {
+	if !info.linkUp {
 		state = "connect"
 	}
 	w.Array(5)
 	w.BulkString("slave")
-	w.BulkString(v.masterHost)
-	port, err := strconv.ParseInt(v.masterPort, 10, 64)
+	w.BulkString(info.masterHost)
+	port, err := strconv.ParseInt(info.masterPort, 10, 64)
 	if err != nil {
 		port = 0
 	}
 	w.Int(port)
 	w.BulkString(state)
-	w.Int(v.offset)
+	w.Int(info.offset)
 }

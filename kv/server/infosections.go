@@ -27,15 +27,15 @@ func writeFields(b *strings.Builder, fields ...any) {
 // lruClockMask cuts a Unix time down to the 24 bits of Redis's LRU clock.
 const lruClockMask = 1<<24 - 1
 
-func (f *infoData) infoServer(b *strings.Builder) {
-	up := time.Since(f.started)
+func (d *infoData) infoServer(b *strings.Builder) {
+	up := time.Since(d.started)
 	writeFields(b, "redis_version", resp.RedisVersion, "redis_git_sha1", "00000000", "redis_git_dirty", 0, "redis_build_id", "0",
-		"redis_mode", "standalone", "pingd_version", programVersion(), "pingd_name", f.name,
+		"redis_mode", "standalone", "pingd_version", programVersion(), "pingd_name", d.name,
 		"os", osDescription(), "arch_bits", strconv.IntSize, "monotonic_clock", "go", "multiplexing_api", "goroutines",
-		"go_version", runtime.Version(), "process_id", os.Getpid(), "process_supervised", "no", "run_id", f.runID,
-		"tcp_port", f.setting("port"), "server_time_usec", time.Now().UnixMicro(),
-		"uptime_in_seconds", int64(up.Seconds()), "uptime_in_days", int64(up.Hours()/24), "hz", f.setting("hz"),
-		"configured_hz", f.setting("hz"), "lru_clock", time.Now().Unix()&lruClockMask, "executable", executable(),
+		"go_version", runtime.Version(), "process_id", os.Getpid(), "process_supervised", "no", "run_id", d.runID,
+		"tcp_port", d.setting("port"), "server_time_usec", time.Now().UnixMicro(),
+		"uptime_in_seconds", int64(up.Seconds()), "uptime_in_days", int64(up.Hours()/24), "hz", d.setting("hz"),
+		"configured_hz", d.setting("hz"), "lru_clock", time.Now().Unix()&lruClockMask, "executable", executable(),
 		"config_file", "", "io_threads_active", 0)
 }
 
@@ -47,18 +47,18 @@ func executable() string {
 	return path
 }
 
-func (f *infoData) infoClients(b *strings.Builder) {
-	writeFields(b, "connected_clients", f.clients, "cluster_connections", 0, "maxclients", f.maxClients,
-		"client_recent_max_input_buffer", 0, "client_recent_max_output_buffer", 0, "blocked_clients", f.blocked,
-		"tracking_clients", f.tracking.Clients, "pubsub_clients", f.pubSubClients, "clients_in_timeout_table", 0)
+func (d *infoData) infoClients(b *strings.Builder) {
+	writeFields(b, "connected_clients", d.clients, "cluster_connections", 0, "maxclients", d.maxClients,
+		"client_recent_max_input_buffer", 0, "client_recent_max_output_buffer", 0, "blocked_clients", d.blocked,
+		"tracking_clients", d.tracking.Clients, "pubsub_clients", d.pubSubClients, "clients_in_timeout_table", 0)
 }
 
-func (f *infoData) infoMemory(b *strings.Builder) {
+func (d *infoData) infoMemory(b *strings.Builder) {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	data, rss := uint64(f.data.Bytes), m.Sys-m.HeapReleased
+	data, rss := uint64(d.data.Bytes), m.Sys-m.HeapReleased
 	peak := max(m.HeapSys, data)
-	limit, _ := strconv.ParseUint(f.setting("maxmemory"), 10, 64)
+	limit, _ := strconv.ParseUint(d.setting("maxmemory"), 10, 64)
 	total := hostMemory()
 	// used_memory is the figure that maxmemory limits: the size of the data, without garbage that
 	// Go has yet to collect.
@@ -68,10 +68,10 @@ func (f *infoData) infoMemory(b *strings.Builder) {
 		"used_memory_dataset", data, "used_memory_dataset_perc", "100.00%",
 		"allocator_allocated", m.HeapAlloc, "allocator_active", m.HeapInuse, "allocator_resident", rss,
 		"total_system_memory", total, "total_system_memory_human", humanBytes(total),
-		"used_memory_lua", 0, "used_memory_vm_eval", 0, "used_memory_scripts_eval", f.data.ScriptMem, "number_of_cached_scripts", f.data.Scripts,
-		"number_of_functions", f.data.Functions, "number_of_libraries", f.data.Libraries,
-		"used_memory_functions", f.data.FunctionMem, "used_memory_scripts", f.data.ScriptMem+f.data.FunctionMem,
-		"maxmemory", limit, "maxmemory_human", humanBytes(limit), "maxmemory_policy", f.setting("maxmemory-policy"),
+		"used_memory_lua", 0, "used_memory_vm_eval", 0, "used_memory_scripts_eval", d.data.ScriptMem, "number_of_cached_scripts", d.data.Scripts,
+		"number_of_functions", d.data.Functions, "number_of_libraries", d.data.Libraries,
+		"used_memory_functions", d.data.FunctionMem, "used_memory_scripts", d.data.ScriptMem+d.data.FunctionMem,
+		"maxmemory", limit, "maxmemory_human", humanBytes(limit), "maxmemory_policy", d.setting("maxmemory-policy"),
 		"mem_fragmentation_ratio", fmt.Sprintf("%.2f", float64(rss)/float64(max(m.HeapAlloc, 1))),
 		"mem_fragmentation_bytes", int64(rss)-int64(m.HeapAlloc), "mem_not_counted_for_evict", 0,
 		"mem_replication_backlog", 0, "mem_clients_slaves", 0, "mem_clients_normal", 0, "mem_aof_buffer", 0,
@@ -99,47 +99,47 @@ func humanBytes(n uint64) string {
 // infoPersistence writes the section Persistence. The AOF fields describe the Raft log, with the
 // snapshot as its base. The RDB fields describe the files of SAVE and BGSAVE, which durability does
 // not depend on.
-func (f *infoData) infoPersistence(b *strings.Builder) {
+func (d *infoData) infoPersistence(b *strings.Builder) {
 	running, status := 0, "ok"
 	current, took := -1, -1 // seconds of the running and of the latest save; -1 if there is none
-	if f.saves.running {
-		running, current = 1, int(f.saves.current.Seconds())
+	if d.saves.running {
+		running, current = 1, int(d.saves.current.Seconds())
 	}
-	if f.saves.failed {
+	if d.saves.failed {
 		status = "err"
 	}
-	if f.saves.took >= 0 {
-		took = int(f.saves.took.Seconds())
+	if d.saves.took >= 0 {
+		took = int(d.saves.took.Seconds())
 	}
 	writeFields(b, "loading", 0, "async_loading", 0, "current_cow_peak", 0, "current_cow_size", 0, "current_cow_size_age", 0,
 		"current_fork_perc", "0.00", "current_save_keys_processed", 0, "current_save_keys_total", 0,
-		"rdb_changes_since_last_save", f.saves.changes, "rdb_bgsave_in_progress", running, "rdb_last_save_time", f.lastSave,
+		"rdb_changes_since_last_save", d.saves.changes, "rdb_bgsave_in_progress", running, "rdb_last_save_time", d.lastSave,
 		"rdb_last_bgsave_status", status, "rdb_last_bgsave_time_sec", took, "rdb_current_bgsave_time_sec", current,
-		"rdb_saves", f.saves.succeeded, "rdb_last_cow_size", 0, "rdb_last_load_keys_expired", 0, "rdb_last_load_keys_loaded", 0,
+		"rdb_saves", d.saves.succeeded, "rdb_last_cow_size", 0, "rdb_last_load_keys_expired", 0, "rdb_last_load_keys_loaded", 0,
 		"aof_enabled", 1, "aof_rewrite_in_progress", 0, "aof_rewrite_scheduled", 0, "aof_last_rewrite_time_sec", -1,
 		"aof_current_rewrite_time_sec", -1, "aof_last_bgrewrite_status", "ok", "aof_rewrites", 0,
-		"aof_last_write_status", "ok", "aof_last_cow_size", 0, "aof_current_size", f.raft.SnapBytes+f.raft.LogBytes,
-		"aof_base_size", f.raft.SnapBytes, "aof_pending_rewrite", 0, "aof_buffer_length", 0, "aof_pending_bio_fsync", 0,
+		"aof_last_write_status", "ok", "aof_last_cow_size", 0, "aof_current_size", d.raft.SnapBytes+d.raft.LogBytes,
+		"aof_base_size", d.raft.SnapBytes, "aof_pending_rewrite", 0, "aof_buffer_length", 0, "aof_pending_bio_fsync", 0,
 		"aof_delayed_fsync", 0)
 }
 
-func (f *infoData) infoStats(b *strings.Builder) {
-	writeFields(b, "total_connections_received", f.accepted, "total_commands_processed", f.commands,
-		"instantaneous_ops_per_sec", f.rates.commands, "total_net_input_bytes", f.bytesIn,
-		"total_net_output_bytes", f.bytesOut, "total_net_repl_input_bytes", 0, "total_net_repl_output_bytes", 0,
-		"instantaneous_input_kbps", fmt.Sprintf("%.2f", f.rates.inKiB),
-		"instantaneous_output_kbps", fmt.Sprintf("%.2f", f.rates.outKiB),
-		"rejected_connections", f.rejected, "sync_full", 0, "sync_partial_ok", 0, "sync_partial_err", 0,
-		"client_output_buffer_limit_disconnections", f.cut, "expired_keys", f.engineCounters.Expired, "expired_subkeys", f.engineCounters.ExpiredField, "evicted_keys", f.engineCounters.Evicted,
-		"evicted_clients", 0, "keyspace_hits", f.engineCounters.Hits, "keyspace_misses", f.engineCounters.Misses,
-		"pubsub_channels", f.channels, "pubsub_patterns", f.patterns, "pubsubshard_channels", f.shards,
+func (d *infoData) infoStats(b *strings.Builder) {
+	writeFields(b, "total_connections_received", d.accepted, "total_commands_processed", d.commands,
+		"instantaneous_ops_per_sec", d.rates.commands, "total_net_input_bytes", d.bytesIn,
+		"total_net_output_bytes", d.bytesOut, "total_net_repl_input_bytes", 0, "total_net_repl_output_bytes", 0,
+		"instantaneous_input_kbps", fmt.Sprintf("%.2f", d.rates.inKiB),
+		"instantaneous_output_kbps", fmt.Sprintf("%.2f", d.rates.outKiB),
+		"rejected_connections", d.rejected, "sync_full", 0, "sync_partial_ok", 0, "sync_partial_err", 0,
+		"client_output_buffer_limit_disconnections", d.cut, "expired_keys", d.engineCounters.Expired, "expired_subkeys", d.engineCounters.ExpiredField, "evicted_keys", d.engineCounters.Evicted,
+		"evicted_clients", 0, "keyspace_hits", d.engineCounters.Hits, "keyspace_misses", d.engineCounters.Misses,
+		"pubsub_channels", d.channels, "pubsub_patterns", d.patterns, "pubsubshard_channels", d.shards,
 		"latest_fork_usec", 0, "total_forks", 0, "migrate_cached_sockets", 0, "slave_expires_tracked_keys", 0,
-		"tracking_total_keys", f.tracking.Keys, "tracking_total_items", f.tracking.Items,
-		"tracking_total_prefixes", f.tracking.Prefixes, "unexpected_error_replies", 0, "total_error_replies", f.errors,
+		"tracking_total_keys", d.tracking.Keys, "tracking_total_items", d.tracking.Items,
+		"tracking_total_prefixes", d.tracking.Prefixes, "unexpected_error_replies", 0, "total_error_replies", d.errors,
 		"dump_payload_sanitizations", 0)
 }
 
-func (f *infoData) infoCPU(b *strings.Builder) {
+func (d *infoData) infoCPU(b *strings.Builder) {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return
@@ -149,9 +149,9 @@ func (f *infoData) infoCPU(b *strings.Builder) {
 		"used_cpu_sys_children", "0.000000", "used_cpu_user_children", "0.000000")
 }
 
-func (f *infoData) infoCommands(b *strings.Builder) {
-	slices.SortFunc(f.calls, func(x, y commandStats) int { return strings.Compare(x.name, y.name) })
-	for _, c := range f.calls {
+func (d *infoData) infoCommands(b *strings.Builder) {
+	slices.SortFunc(d.calls, func(x, y commandStats) int { return strings.Compare(x.name, y.name) })
+	for _, c := range d.calls {
 		if c.calls+c.rejected == 0 {
 			continue
 		}
@@ -163,24 +163,24 @@ func (f *infoData) infoCommands(b *strings.Builder) {
 
 // infoLatencies writes the percentiles of each command's duration that the setting
 // latency-tracking-info-percentiles selects.
-func (f *infoData) infoLatencies(b *strings.Builder) {
-	if f.setting("latency-tracking") != "yes" {
+func (d *infoData) infoLatencies(b *strings.Builder) {
+	if d.setting("latency-tracking") != "yes" {
 		return
 	}
-	for _, c := range f.calls {
-		if c.durations.calls() == 0 || len(f.percentiles) == 0 {
+	for _, c := range d.calls {
+		if c.durations.calls() == 0 || len(d.percentiles) == 0 {
 			continue
 		}
 		var list []string
-		for _, p := range f.percentiles {
+		for _, p := range d.percentiles {
 			list = append(list, fmt.Sprintf("p%s=%d.000", strconv.FormatFloat(p, 'f', -1, 64), c.durations.percentile(p)))
 		}
 		writeField(b, "latency_percentiles_usec_"+c.name, strings.Join(list, ","))
 	}
 }
 
-func (f *infoData) infoErrors(b *strings.Builder) {
-	counts := f.errorCodes
+func (d *infoData) infoErrors(b *strings.Builder) {
+	counts := d.errorCodes
 	codes := make([]string, 0, len(counts))
 	for code := range counts {
 		codes = append(codes, code)
@@ -191,8 +191,8 @@ func (f *infoData) infoErrors(b *strings.Builder) {
 	}
 }
 
-func (f *infoData) infoKeyspace(b *strings.Builder) {
-	st := f.data
+func (d *infoData) infoKeyspace(b *strings.Builder) {
+	st := d.data
 	for db := range st.Keys {
 		if st.Keys[db] > 0 {
 			line := fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", st.Keys[db], st.Expires[db])

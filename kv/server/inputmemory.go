@@ -40,8 +40,8 @@ type connInput struct {
 
 // Read reads from the client for the RESP parser, and charges large commands to inputMemory.
 func (c *conn) Read(p []byte) (int, error) {
-	if m := c.inLoop.Load(); m != nil {
-		return m.readAvailable(p)
+	if lc := c.inLoop.Load(); lc != nil {
+		return lc.readAvailable(p)
 	}
 	in := &c.input
 	// While the parser skips an oversized command, it keeps nothing in memory.

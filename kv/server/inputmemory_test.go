@@ -18,35 +18,35 @@ func TestPartialCommandsAreBounded(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		const size, limit = 6 << 20, 8 << 20
 		var log lockedBuffer
-		r := start(t, func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-		r.replies.stallTimeout = time.Second
+		srv := startServer(t, func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		srv.replies.stallTimeout = time.Second
 		// The input is at its peak when a command is complete.
 		const bound = limit + size + 4*(maxUnchargedInput+inputChunk)
 		checkBound := func() {
-			if held := r.input.held.Load(); held > bound {
+			if held := srv.input.held.Load(); held > bound {
 				t.Errorf("%d bytes of commands, the limit is %d", held, limit)
 			}
 		}
-		r.recordWrites(func([]engine.Command) error { checkBound(); return nil })
-		p := r.dial()
-		p.talk(fmt.Sprintf("CONFIG SET maxmemory-clients %d", limit), "+OK\r\n")
+		srv.recordWrites(func([]engine.Command) error { checkBound(); return nil })
+		client := srv.dial()
+		client.exchange(fmt.Sprintf("CONFIG SET maxmemory-clients %d", limit), "+OK\r\n")
 		value := strings.Repeat("x", size)
 		for i := range 2 {
-			silent := r.dial()
+			silent := srv.dial()
 			go silent.nc.Write([]byte(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$2\r\ns%d\r\n$%d\r\n%s", i, size, value[1:]))) // ends with the connection
 		}
-		testkit.Eventually(t, "silent clients", func() bool { return r.input.held.Load() >= limit })
+		testkit.Eventually(t, "silent clients", func() bool { return srv.input.held.Load() >= limit })
 		done := make(chan string, 2)
 		for i := range 2 {
-			c := r.dial()
+			c := srv.dial()
 			go func() {
 				fmt.Fprintf(c.nc, "*3\r\n$3\r\nSET\r\n$2\r\nk%d\r\n$%d\r\n%s\r\n", i, size, value)
-				line, _ := c.br.ReadString('\n')
+				line, _ := c.reader.ReadString('\n')
 				done <- line
 			}()
 		}
 		testkit.Eventually(t, "both replies", func() bool {
-			p.talk("PING", "+PONG\r\n")
+			client.exchange("PING", "+PONG\r\n")
 			checkBound()
 			return len(done) == 2
 		})
@@ -58,9 +58,9 @@ func TestPartialCommandsAreBounded(t *testing.T) {
 		if !strings.Contains(log.String(), " MB of a command and then nothing for 1s") {
 			t.Error(log.String())
 		}
-		r.stop()
-		if n := r.input.held.Load(); n != 0 {
-			t.Errorf("%d bytes held by nobody", n)
+		srv.stop()
+		if n := srv.input.held.Load(); n != 0 {
+			t.Errorf("%d bytes are still charged after the stop", n)
 		}
 	})
 }
@@ -72,21 +72,21 @@ func TestLargeWriteIsRefusedAtItsLength(t *testing.T) {
 		t.Skip("sends tens of megabytes")
 	}
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
+		srv := startServer(t, nil)
 		const refused = "-ERR command is too large for one entry of the replicated log\r\n"
-		p := r.dial()
-		p.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$30000000\r\n")
-		p.want(refused)
+		client := srv.dial()
+		client.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$30000000\r\n")
+		client.want(refused)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		part := make([]byte, 1_000_000)
 		for range 30 {
-			if _, err := p.nc.Write(part); err != nil {
+			if _, err := client.nc.Write(part); err != nil {
 				t.Fatal(err)
 			}
 		}
-		p.send("\r\nPING\r\n")
-		p.want("+PONG\r\n")
+		client.send("\r\nPING\r\n")
+		client.want("+PONG\r\n")
 		runtime.ReadMemStats(&after)
 		allowed := uint64(5 << 20)
 		if testkit.Simulated(t) {
@@ -95,15 +95,15 @@ func TestLargeWriteIsRefusedAtItsLength(t *testing.T) {
 		if used := after.TotalAlloc - before.TotalAlloc; used > allowed {
 			t.Errorf("%d MB were allocated", used>>20)
 		}
-		if n := r.input.held.Load(); n != 0 {
+		if n := srv.input.held.Load(); n != 0 {
 			t.Errorf("%d bytes are held", n)
 		}
 		// The limit applies to the sum of the arguments. It aborts a transaction, and does not
 		// apply to commands that do not write.
 		half := strings.Repeat("y", 9<<20)
-		p.send("MULTI\r\n*5\r\n$4\r\nMSET\r\n$1\r\na\r\n$9437184\r\n" + half + "\r\n$1\r\nb\r\n$9437184\r\n" + half + "\r\nEXEC\r\nEXISTS a b k\r\n")
-		p.want("+OK\r\n" + refused + "-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n")
-		p.talk("*2\r\n$4\r\nECHO\r\n$18874368\r\n"+half+half+"\r\n", "$18874368\r\n"+half+half+"\r\n")
+		client.send("MULTI\r\n*5\r\n$4\r\nMSET\r\n$1\r\na\r\n$9437184\r\n" + half + "\r\n$1\r\nb\r\n$9437184\r\n" + half + "\r\nEXEC\r\nEXISTS a b k\r\n")
+		client.want("+OK\r\n" + refused + "-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n")
+		client.exchange("*2\r\n$4\r\nECHO\r\n$18874368\r\n"+half+half+"\r\n", "$18874368\r\n"+half+half+"\r\n")
 	})
 }
 
@@ -111,13 +111,13 @@ func TestLargeWriteIsRefusedAtItsLength(t *testing.T) {
 // connection reset.
 func TestProtocolErrorArrives(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.send("*2\r\n$4\r\nECHO\r\n$600000000\r\n")
-		if _, err := p.nc.Write(make([]byte, 10<<20)); err != nil {
-			t.Errorf("while it sends: %v", err)
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.send("*2\r\n$4\r\nECHO\r\n$600000000\r\n")
+		if _, err := client.nc.Write(make([]byte, 10<<20)); err != nil {
+			t.Errorf("write: %v", err)
 		}
-		p.want("-ERR Protocol error: invalid bulk length\r\n")
-		p.wantClosed()
+		client.want("-ERR Protocol error: invalid bulk length\r\n")
+		client.wantClosed()
 	})
 }

@@ -162,11 +162,11 @@ func drawSpikes(samples []latencySample, low, high, now int64) string {
 // shortAge formats a number of seconds in the largest unit that fits, such as "5m".
 func shortAge(seconds int64) string {
 	for _, unit := range []struct {
-		of   int64
-		name string
+		seconds int64
+		name    string
 	}{{24 * 3600, "d"}, {3600, "h"}, {60, "m"}} {
-		if seconds >= unit.of {
-			return strconv.FormatInt(seconds/unit.of, 10) + unit.name
+		if seconds >= unit.seconds {
+			return strconv.FormatInt(seconds/unit.seconds, 10) + unit.name
 		}
 	}
 	return strconv.FormatInt(max(seconds, 0), 10) + "s"

@@ -14,13 +14,6 @@ func captureReply(f func(*resp.Writer)) string {
 	return string(w.Out)
 }
 
-func call(words ...string) (args [][]byte) {
-	for _, w := range words {
-		args = append(args, []byte(w))
-	}
-	return args
-}
-
 func TestLatencyMonitor(t *testing.T) {
 	var m latencyMonitor
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
@@ -38,7 +31,7 @@ func TestLatencyMonitor(t *testing.T) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 	history := func(event string) string {
-		return captureReply(func(w *resp.Writer) { m.replyHistory(w, call("LATENCY", "HISTORY", event)) })
+		return captureReply(func(w *resp.Writer) { m.replyHistory(w, args("LATENCY", "HISTORY", event)) })
 	}
 	if got := history("command"); got != "*2\r\n*2\r\n:2\r\n:30\r\n*2\r\n:3\r\n:11\r\n" {
 		t.Errorf("history %q", got)
@@ -53,7 +46,7 @@ func TestLatencyMonitor(t *testing.T) {
 		t.Errorf("%d samples are kept", n)
 	}
 	reset := func(words ...string) string {
-		return captureReply(func(w *resp.Writer) { m.replyReset(w, call(append([]string{"LATENCY", "RESET"}, words...)...)) })
+		return captureReply(func(w *resp.Writer) { m.replyReset(w, args(append([]string{"LATENCY", "RESET"}, words...)...)) })
 	}
 	if got := reset("none", "command"); got != ":1\r\n" || history("command") != "*0\r\n" {
 		t.Errorf("reset of one: %q", got)
@@ -75,7 +68,8 @@ func TestHistogram(t *testing.T) {
 	if got != want {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	if h.reset(); h.calls() != 0 {
+	h.reset()
+	if h.calls() != 0 {
 		t.Error("not reset")
 	}
 }
@@ -85,8 +79,10 @@ func TestHistogramBuckets(t *testing.T) {
 	last := 0
 	for us := int64(1); us < 1<<30; us += 1 + us/50 {
 		i := bucketOf(us)
-		if b := bucketBound(i); b < us || b-us > us/8 || i < last || i > 0 && bucketBound(i-1) >= us {
-			t.Fatalf("%d us are in bucket %d up to %d us", us, i, b)
+		bound := bucketBound(i)
+		fitsEarlierBucket := i > 0 && bucketBound(i-1) >= us
+		if bound < us || bound-us > us/8 || i < last || fitsEarlierBucket {
+			t.Fatalf("%d us are in bucket %d up to %d us", us, i, bound)
 		}
 		last = i
 	}

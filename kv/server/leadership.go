@@ -96,20 +96,20 @@ const replicaCheckInterval = 100 * time.Millisecond
 // lacksReplicas reports whether a command must be refused because too few followers are responding.
 // This applies to writes, and to scripts that may write.
 func (s *Server) lacksReplicas(c *conn, cmd *command, args [][]byte) bool {
-	g := &s.replicas
-	rule := g.rule.Load()
+	check := &s.replicas
+	rule := check.rule.Load()
 	if rule.minReplicas == 0 || rule.maxLag == 0 || !c.isWrite(cmd) || cmd.Is(spec.ScriptCache) {
 		return false
 	}
-	if now := time.Now().UnixNano(); now-g.checkedAt.Load() > int64(replicaCheckInterval) {
-		good := int64(0)
+	if now := time.Now().UnixNano(); now-check.checkedAt.Load() > int64(replicaCheckInterval) {
+		responding := int64(0)
 		for _, m := range s.cfg.Store.Members() {
 			if !m.Leader && m.LastContactSeconds >= 0 && m.LastContactSeconds <= rule.maxLag {
-				good++
+				responding++
 			}
 		}
-		g.enough.Store(good >= rule.minReplicas)
-		g.checkedAt.Store(now)
+		check.enough.Store(responding >= rule.minReplicas)
+		check.checkedAt.Store(now)
 	}
-	return !g.enough.Load() && (cmd.Group != spec.GroupScripting || s.cfg.Store.Engine().ScriptWrites(cmd.Command, args))
+	return !check.enough.Load() && (cmd.Group != spec.GroupScripting || s.cfg.Store.Engine().ScriptWrites(cmd.Command, args))
 }

@@ -14,8 +14,8 @@ import (
 func TestFollowerWrites(t *testing.T) {
 	const readOnly = "-READONLY You can't write against a read only replica.\r\n"
 	for _, c := range []struct {
-		mode  WritePolicy
-		talks []exchange
+		mode      WritePolicy
+		exchanges []exchange
 	}{
 		{ForwardWrites, []exchange{{"SET k 1", "+OK\r\n"}, {"MULTI", "+OK\r\n"}, {"INCR k", "+QUEUED\r\n"}, {"EXEC", "*1\r\n:2\r\n"}}},
 		{ReplyReadOnly, []exchange{
@@ -41,26 +41,26 @@ func TestFollowerWrites(t *testing.T) {
 	} {
 		t.Run("mode "+string(c.mode), func(t *testing.T) {
 			testkit.InBothTiers(t, func(t *testing.T) {
-				r := start(t, func(cfg *Config) { cfg.FollowerWrites = c.mode })
-				r.store.isFollower.Store(true)
-				p := r.dial()
-				runExchanges(t, p, c.talks)
+				srv := startServer(t, func(cfg *Config) { cfg.FollowerWrites = c.mode })
+				srv.store.isFollower.Store(true)
+				client := srv.dial()
+				runExchanges(t, client, c.exchanges)
 				want := map[WritePolicy]string{ForwardWrites: "slave_read_only:0\r\n"}[c.mode]
 				if want == "" {
 					want = "slave_read_only:1\r\n"
 				}
-				p.send("INFO replication\r\n")
-				if got := p.readBulk(); !strings.Contains(got, "role:slave\r\n") || !strings.Contains(got, want) {
+				client.send("INFO replication\r\n")
+				if got := client.readBulk(); !strings.Contains(got, "role:slave\r\n") || !strings.Contains(got, want) {
 					t.Errorf("INFO lacks %q:\n%s", want, got)
 				}
 				// As the leader it accepts writes.
-				r.store.isFollower.Store(false)
-				runExchanges(t, p, []exchange{{"SET k 5", "+OK\r\n"}, {"GET k", "$1\r\n5\r\n"}})
+				srv.store.isFollower.Store(false)
+				runExchanges(t, client, []exchange{{"SET k 5", "+OK\r\n"}, {"GET k", "$1\r\n5\r\n"}})
 				// A transaction that began while it was the leader fails too.
-				runExchanges(t, p, []exchange{{"MULTI", "+OK\r\n"}, {"SET k 6", "+QUEUED\r\n"}})
-				r.store.isFollower.Store(true)
+				runExchanges(t, client, []exchange{{"MULTI", "+OK\r\n"}, {"SET k 6", "+QUEUED\r\n"}})
+				srv.store.isFollower.Store(true)
 				if c.mode == ReplyReadOnly {
-					runExchanges(t, p, []exchange{
+					runExchanges(t, client, []exchange{
 						{"EXEC", "-EXECABORT Transaction discarded because of: READONLY You can't write against a read only replica.\r\n"},
 						{"GET k", "$1\r\n5\r\n"},
 					})
@@ -74,22 +74,22 @@ func TestFollowerWrites(t *testing.T) {
 // their replies.
 func TestLosingLeadershipClosesConnections(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		idle, sub, busy := r.dial(), r.dial(), r.dial()
-		idle.talk("PING", "+PONG\r\n")
-		sub.talk("SUBSCRIBE c", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
-		entered, leave := make(chan struct{}), make(chan struct{})
-		r.store.before = func(context.Context, []engine.Command) error {
+		srv := startServer(t, nil)
+		idle, sub, busy := srv.dial(), srv.dial(), srv.dial()
+		idle.exchange("PING", "+PONG\r\n")
+		sub.exchange("SUBSCRIBE c", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
+		entered, release := make(chan struct{}), make(chan struct{})
+		srv.store.before = func(context.Context, []engine.Command) error {
 			close(entered)
-			<-leave
+			<-release
 			return nil
 		}
 		busy.send("SET k 1\r\n")
 		<-entered
-		r.store.stepDown()
+		srv.store.stepDown()
 		idle.wantClosed()
 		sub.wantClosed()
-		close(leave) // running commands get their replies first
+		close(release) // running commands get their replies first
 		busy.want("+OK\r\n")
 		busy.wantClosed()
 	})
@@ -99,69 +99,69 @@ func TestLosingLeadershipClosesConnections(t *testing.T) {
 // have cached.
 func TestTrackingAfterLeaderChange(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(c *Config) { c.Store.(*singleNodeStore).isFollower.Store(true) })
-		p := r.dial()
-		p.send("HELLO 3\r\nCLIENT TRACKING on\r\nGET k\r\n")
+		srv := startServer(t, func(c *Config) { c.Store.(*singleNodeStore).isFollower.Store(true) })
+		client := srv.dial()
+		client.send("HELLO 3\r\nCLIENT TRACKING on\r\nGET k\r\n")
 		for line := ""; line != "_\r\n"; {
 			var err error
-			if line, err = p.br.ReadString('\n'); err != nil {
+			if line, err = client.reader.ReadString('\n'); err != nil {
 				t.Fatal(err)
 			}
 		}
-		r.store.stepDown() // another leader, or none
-		p.want(">2\r\n$10\r\ninvalidate\r\n_\r\n")
+		srv.store.stepDown() // another leader, or none
+		client.want(">2\r\n$10\r\ninvalidate\r\n_\r\n")
 		// A snapshot has replaced all data.
-		p.talk("GET k", "_\r\n")
-		snap := r.store.engine.Snapshot()
+		client.exchange("GET k", "_\r\n")
+		snap := srv.store.engine.Snapshot()
 		image, w := io.Pipe()
 		go func() { _, err := snap.WriteTo(w); w.CloseWithError(err) }()
-		if err := r.store.engine.Restore(image); err != nil {
+		if err := srv.store.engine.Restore(image); err != nil {
 			t.Fatal(err)
 		}
 		snap.Close()
-		p.want(">2\r\n$10\r\ninvalidate\r\n_\r\n")
+		client.want(">2\r\n$10\r\ninvalidate\r\n_\r\n")
 	})
 }
 
 // Expired keys are invalidated.
 func TestTrackingOfExpiredKeys(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p, other := r.dial(), r.dial()
-		p.send("HELLO 3\r\nCLIENT TRACKING on BCAST PREFIX k\r\n")
-		p.readUntil("+OK")
-		other.talk("SET k v PX 1", "+OK\r\n")
-		p.want(">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n")
+		srv := startServer(t, nil)
+		client, other := srv.dial(), srv.dial()
+		client.send("HELLO 3\r\nCLIENT TRACKING on BCAST PREFIX k\r\n")
+		client.readUntil("+OK")
+		other.exchange("SET k v PX 1", "+OK\r\n")
+		client.want(">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n")
 		testkit.Eventually(t, "the key to expire", func() bool {
-			other.send("INCR tick\r\nDBSIZE\r\n") // in this test log time advances with commands only
-			_, _ = other.br.ReadString('\n')
-			line, _ := other.br.ReadString('\n')
+			other.send("INCR tick\r\nDBSIZE\r\n") // in this store, keys expire only when a command runs
+			_, _ = other.reader.ReadString('\n')
+			line, _ := other.reader.ReadString('\n')
 			return line == ":1\r\n"
 		})
-		p.want(">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n")
+		client.want(">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n")
 	})
 }
 
 // A setting limits the number of tracked keys, which INFO shows.
 func TestTrackingTableLimit(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("CONFIG SET tracking-table-max-keys 10", "+OK\r\n")
-		p.talk("CLIENT TRACKING on", "+OK\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("CONFIG SET tracking-table-max-keys 10", "+OK\r\n")
+		client.exchange("CLIENT TRACKING on", "+OK\r\n")
 		for i := range 50 {
-			p.talk(fmt.Sprintf("GET k%d", i), "$-1\r\n")
+			client.exchange(fmt.Sprintf("GET k%d", i), "$-1\r\n")
 		}
-		p.send("INFO stats\r\n")
-		if got := p.readBulk(); !strings.Contains(got, "tracking_total_keys:10\r\ntracking_total_items:10\r\n") {
+		client.send("INFO stats\r\n")
+		if got := client.readBulk(); !strings.Contains(got, "tracking_total_keys:10\r\ntracking_total_items:10\r\n") {
 			t.Error(got)
 		}
-		p.send("INFO clients\r\n")
-		if got := p.readBulk(); !strings.Contains(got, "tracking_clients:1\r\n") {
+		client.send("INFO clients\r\n")
+		if got := client.readBulk(); !strings.Contains(got, "tracking_clients:1\r\n") {
 			t.Error(got)
 		}
-		p.nc.Close()
-		testkit.Eventually(t, "the table to be empty", func() bool { return r.tracking.Counts().Keys == 0 })
+		client.nc.Close()
+		testkit.Eventually(t, "the table to be empty", func() bool { return srv.tracking.Counts().Keys == 0 })
 	})
 }
 
@@ -169,13 +169,13 @@ func TestTrackingTableLimit(t *testing.T) {
 func TestUnblock(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		for how, want := range map[string]string{"": ":0\r\n", " TIMEOUT": ":0\r\n", " ERROR": "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"} {
-			r := start(t, nil)
-			r.store.wait = func(ctx context.Context) int { <-ctx.Done(); return 0 }
-			p, other := r.dial(), r.dial()
-			p.talk("SET k 1", "+OK\r\n")
-			p.send("ECHO before\r\nWAIT 5 0\r\nPING\r\n")
-			p.want("$6\r\nbefore\r\n") // WAIT does not delay earlier replies
-			r.awaitBlocked(1)
+			srv := startServer(t, nil)
+			srv.store.wait = func(ctx context.Context) int { <-ctx.Done(); return 0 }
+			client, other := srv.dial(), srv.dial()
+			client.exchange("SET k 1", "+OK\r\n")
+			client.send("ECHO before\r\nWAIT 5 0\r\nPING\r\n")
+			client.want("$6\r\nbefore\r\n") // WAIT does not delay earlier replies
+			srv.awaitBlocked(1)
 			other.send("CLIENT LIST ID 1\r\n")
 			if got := other.readBulk(); !strings.Contains(got, " flags=b ") {
 				t.Error(got)
@@ -184,9 +184,9 @@ func TestUnblock(t *testing.T) {
 			if got := other.readBulk(); !strings.Contains(got, "blocked_clients:1\r\n") {
 				t.Error(got)
 			}
-			other.talk("CLIENT UNBLOCK 1"+how, ":1\r\n")
-			p.want(want + "+PONG\r\n")
-			other.talk("CLIENT UNBLOCK 1"+how, ":0\r\n")
+			other.exchange("CLIENT UNBLOCK 1"+how, ":1\r\n")
+			client.want(want + "+PONG\r\n")
+			other.exchange("CLIENT UNBLOCK 1"+how, ":0\r\n")
 		}
 	})
 }
@@ -194,17 +194,17 @@ func TestUnblock(t *testing.T) {
 // Invalidation messages follow the replies of a pipeline with reads and writes.
 func TestTrackingInPipeline(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.send("HELLO 3\r\nCLIENT TRACKING on\r\n")
-		p.readUntil("+OK")
-		p.send("GET a\r\nSET a 1\r\nGET a\r\nGET b\r\n")
-		p.want("_\r\n+OK\r\n$1\r\n1\r\n_\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\na\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.send("HELLO 3\r\nCLIENT TRACKING on\r\n")
+		client.readUntil("+OK")
+		client.send("GET a\r\nSET a 1\r\nGET a\r\nGET b\r\n")
+		client.want("_\r\n+OK\r\n$1\r\n1\r\n_\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\na\r\n")
 		// A read after a write returns the new value, which stays valid.
-		p.send("SET c 1\r\nGET c\r\n")
-		p.want("+OK\r\n$1\r\n1\r\n")
-		p.talk("PING", "+PONG\r\n")
-		r.dial().talk("SET c 2", "+OK\r\n")
-		p.want(">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nc\r\n")
+		client.send("SET c 1\r\nGET c\r\n")
+		client.want("+OK\r\n$1\r\n1\r\n")
+		client.exchange("PING", "+PONG\r\n")
+		srv.dial().exchange("SET c 2", "+OK\r\n")
+		client.want(">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nc\r\n")
 	})
 }

@@ -20,9 +20,9 @@ func TestEffectiveSettingsAreApplied(t *testing.T) {
 
 func TestSettingsThatFlagsDecide(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, func(c *Config) { c.Dir, c.Advertised, c.Passwords.Full = "/srv/s1", "h1:7001", []string{"hush"} })
-		p := r.dial()
-		p.talk("AUTH hush", "+OK\r\n")
+		srv := startServer(t, func(c *Config) { c.Dir, c.Advertised, c.Passwords.Full = "/srv/s1", "h1:7001", []string{"hush"} })
+		client := srv.dial()
+		client.exchange("AUTH hush", "+OK\r\n")
 		for _, c := range []struct{ name, value, other, flag string }{
 			{"dir", "/srv/s1", "/tmp", "--data"},
 			{"replica-announce-ip", "h1", "10.0.0.1", "--advertise"},
@@ -33,59 +33,59 @@ func TestSettingsThatFlagsDecide(t *testing.T) {
 			{"bind", "127.0.0.1", "0.0.0.0", "--bind"},
 			{"stop-writes-on-bgsave-error", "yes", "no", "--store-reserve"},
 		} {
-			p.talk("CONFIG GET "+c.name, "*2\r\n$"+itoa(int64(len(c.name)))+"\r\n"+c.name+"\r\n$"+itoa(int64(len(c.value)))+"\r\n"+c.value+"\r\n")
-			p.talk("CONFIG SET "+c.name+" "+c.value, "+OK\r\n")
-			p.send("CONFIG SET " + c.name + " " + c.other + "\r\n")
-			if line, err := p.br.ReadString('\n'); err != nil || !strings.HasPrefix(line, "-ERR CONFIG SET failed") || !strings.Contains(line, c.flag) {
+			client.exchange("CONFIG GET "+c.name, "*2\r\n$"+itoa(int64(len(c.name)))+"\r\n"+c.name+"\r\n$"+itoa(int64(len(c.value)))+"\r\n"+c.value+"\r\n")
+			client.exchange("CONFIG SET "+c.name+" "+c.value, "+OK\r\n")
+			client.send("CONFIG SET " + c.name + " " + c.other + "\r\n")
+			if line, err := client.reader.ReadString('\n'); err != nil || !strings.HasPrefix(line, "-ERR CONFIG SET failed") || !strings.Contains(line, c.flag) {
 				t.Errorf("%s: got %q", c.name, line)
 			}
 		}
 	})
 }
 
-func TestLogLevelIsSet(t *testing.T) {
+func TestConfigSetLogLevel(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		level := new(slog.LevelVar)
 		level.Set(slog.LevelError)
-		p := start(t, func(c *Config) { c.LogLevel = level }).dial()
-		p.talk("CONFIG GET loglevel", "*2\r\n$8\r\nloglevel\r\n$7\r\nwarning\r\n")
+		client := startServer(t, func(c *Config) { c.LogLevel = level }).dial()
+		client.exchange("CONFIG GET loglevel", "*2\r\n$8\r\nloglevel\r\n$7\r\nwarning\r\n")
 		if level.Level() != slog.LevelError {
 			t.Errorf("the start changed the level to %s", level.Level())
 		}
-		p.talk("CONFIG SET loglevel debug", "+OK\r\n")
+		client.exchange("CONFIG SET loglevel debug", "+OK\r\n")
 		if level.Level() != slog.LevelDebug {
 			t.Errorf("level %s", level.Level())
 		}
 	})
 }
 
-func TestPriority(t *testing.T) {
+func TestReplicaPriority(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("CONFIG SET slave-priority 0", "+OK\r\n")
-		if !r.store.yields.Load() {
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("CONFIG SET slave-priority 0", "+OK\r\n")
+		if !srv.store.yields.Load() {
 			t.Error("the node does not yield")
 		}
-		p.talk("CONFIG SET replica-priority 100", "+OK\r\n")
-		if r.store.yields.Load() {
+		client.exchange("CONFIG SET replica-priority 100", "+OK\r\n")
+		if srv.store.yields.Load() {
 			t.Error("the node still yields")
 		}
 	})
 }
 
-func TestWritesWaitForReplicas(t *testing.T) {
+func TestMinReplicasToWrite(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil) // with one follower, which is responding
-		p := r.dial()
+		srv := startServer(t, nil) // with one follower, which is responding
+		client := srv.dial()
 		const refused = "-NOREPLICAS Not enough good replicas to write.\r\n"
-		runExchanges(t, p, []exchange{
+		runExchanges(t, client, []exchange{
 			{"CONFIG SET min-replicas-to-write 1", "+OK\r\n"},
 			{"SET k v", "+OK\r\n"},
 			{"CONFIG SET min-replicas-to-write 2", "+OK\r\n"},
 		})
-		r.replicas.checkedAt.Store(0) // force a new count
-		runExchanges(t, p, []exchange{
+		srv.replicas.checkedAt.Store(0) // force a new count
+		runExchanges(t, client, []exchange{
 			{"SET k w", refused},
 			{"GET k", "$1\r\nv\r\n"},
 			{`EVAL "return redis.call('set', 'k', 'w')" 0`, refused},
@@ -101,9 +101,9 @@ func TestWritesWaitForReplicas(t *testing.T) {
 	})
 }
 
-func TestLatencyTrackingIsSet(t *testing.T) {
+func TestConfigSetLatencyTracking(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		runExchanges(t, start(t, nil).dial(), []exchange{
+		runExchanges(t, startServer(t, nil).dial(), []exchange{
 			{"PING", "+PONG\r\n"},
 			{"CONFIG SET latency-tracking no", "+OK\r\n"},
 			{"LATENCY HISTOGRAM ping", "*0\r\n"},
@@ -116,19 +116,19 @@ func TestLatencyTrackingIsSet(t *testing.T) {
 	})
 }
 
-func TestLengthOfACLLogIsSet(t *testing.T) {
+func TestConfigSetACLLogLength(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		p := start(t, func(c *Config) { c.Passwords.Full = []string{"hush"} }).dial()
-		p.talk("AUTH hush", "+OK\r\n")
+		client := startServer(t, func(c *Config) { c.Passwords.Full = []string{"hush"} }).dial()
+		client.exchange("AUTH hush", "+OK\r\n")
 		for _, user := range []string{"a", "b", "c"} {
-			p.send("AUTH " + user + " x\r\n")
-			p.want("-WRONGPASS ")
-			if _, err := p.br.ReadString('\n'); err != nil {
+			client.send("AUTH " + user + " x\r\n")
+			client.want("-WRONGPASS ")
+			if _, err := client.reader.ReadString('\n'); err != nil {
 				t.Fatal(err)
 			}
 		}
-		p.talk("CONFIG SET acllog-max-len 2", "+OK\r\n")
-		p.send("ACL LOG\r\n")
-		p.want("*2\r\n")
+		client.exchange("CONFIG SET acllog-max-len 2", "+OK\r\n")
+		client.send("ACL LOG\r\n")
+		client.want("*2\r\n")
 	})
 }

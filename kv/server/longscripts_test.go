@@ -28,39 +28,39 @@ func (o holdingObserver) Working(started *engine.ScriptRun, mayEnd bool) (end bo
 }
 
 // holdLongScripts installs a holdingObserver. Call it before the first script.
-func (r *testServer) holdLongScripts() {
-	r.store.engine.ObserveScripts(holdingObserver{scriptObserver{r.Server}, r.t.Context()})
+func (srv *testServer) holdLongScripts() {
+	srv.store.engine.ObserveScripts(holdingObserver{scriptObserver{srv.Server}, srv.t.Context()})
 }
 
 func TestLongScripts(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		r.holdLongScripts()
-		p, other := r.dial(), r.dial()
+		srv := startServer(t, nil)
+		srv.holdLongScripts()
+		client, other := srv.dial(), srv.dial()
 		runExchanges(t, other, []exchange{
 			{"SCRIPT KILL", "-" + msgNotBusy + "\r\n"},
 			{"CONFIG SET lua-time-limit 1", "+OK\r\n"},
 			{"MULTI", "+OK\r\n"},
 			{"SET k v", "+QUEUED\r\n"},
 		})
-		p.send("EVAL \"while true do end\" 0\r\n")
-		testkit.Eventually(t, "the script to be slow", r.scriptIsBusy)
+		client.send("EVAL \"while true do end\" 0\r\n")
+		testkit.Eventually(t, "the script to be slow", srv.scriptIsBusy)
 		runExchanges(t, other, []exchange{
 			{"EXEC", "-EXECABORT Transaction discarded because of: " + msgBusy + "\r\n"},
 			{"PING", "-" + msgBusy + "\r\n"},
 			{"SCRIPT KILL", "+OK\r\n"},
 		})
-		p.want("-ERR Script killed by user with SCRIPT KILL. script: ")
-		testkit.Eventually(t, "the end of the script", func() bool { return !r.scriptIsBusy() })
-		other.talk("EXISTS k", ":0\r\n")
+		client.want("-ERR Script killed by user with SCRIPT KILL. script: ")
+		testkit.Eventually(t, "the end of the script", func() bool { return !srv.scriptIsBusy() })
+		other.exchange("EXISTS k", ":0\r\n")
 	})
 }
 
 func TestLongFunctions(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		r.holdLongScripts()
-		p, other := r.dial(), r.dial()
+		srv := startServer(t, nil)
+		srv.holdLongScripts()
+		client, other := srv.dial(), srv.dial()
 		none := "*4\r\n$14\r\nrunning_script\r\n$-1\r\n$7\r\nengines\r\n*2\r\n$3\r\nLUA\r\n*4\r\n$15\r\nlibraries_count\r\n:1\r\n$15\r\nfunctions_count\r\n:1\r\n"
 		runExchanges(t, other, []exchange{
 			{"FUNCTION KILL", "-" + msgNotBusy + "\r\n"},
@@ -68,18 +68,18 @@ func TestLongFunctions(t *testing.T) {
 			{"FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() while true do end end)\"", "$1\r\nl\r\n"},
 			{"FUNCTION STATS", none},
 		})
-		p.send("FCALL f 0 arg\r\n")
-		testkit.Eventually(t, "the function to be slow", r.scriptIsBusy)
+		client.send("FCALL f 0 arg\r\n")
+		testkit.Eventually(t, "the function to be slow", srv.scriptIsBusy)
 		runExchanges(t, other, []exchange{
 			{"PING", "-" + msgBusyFunction + "\r\n"},
 			{"SCRIPT KILL", "-" + msgBusyFunction + "\r\n"},
 		})
 		other.send("FUNCTION STATS\r\n")
 		other.want("*4\r\n$14\r\nrunning_script\r\n*6\r\n$4\r\nname\r\n$1\r\nf\r\n$7\r\ncommand\r\n*4\r\n$5\r\nFCALL\r\n$1\r\nf\r\n$1\r\n0\r\n$3\r\narg\r\n$11\r\nduration_ms\r\n:")
-		r.dial().talk("FUNCTION KILL", "+OK\r\n")
-		p.want("-ERR Script killed by user with FUNCTION KILL. script: f, on @user_function:")
-		testkit.Eventually(t, "the end of the function", func() bool { return !r.scriptIsBusy() })
-		r.dial().talk("FUNCTION STATS", none)
+		srv.dial().exchange("FUNCTION KILL", "+OK\r\n")
+		client.want("-ERR Script killed by user with FUNCTION KILL. script: f, on @user_function:")
+		testkit.Eventually(t, "the end of the function", func() bool { return !srv.scriptIsBusy() })
+		srv.dial().exchange("FUNCTION STATS", none)
 	})
 }
 
@@ -87,14 +87,14 @@ func TestLongFunctions(t *testing.T) {
 // keep working during an upgrade, until every node supports functions.
 func TestFunctionsWhileANodeIsOlder(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		r.store.lackingLevel = 4
-		runExchanges(t, r.dial(), []exchange{
+		srv := startServer(t, nil)
+		srv.store.lackingLevel = 4
+		runExchanges(t, srv.dial(), []exchange{
 			{"FUNCTION FLUSH", "+OK\r\n"},
 			{"FUNCTION LIST", "*0\r\n"},
 			{"FUNCTION DELETE x", "-ERR Library not found\r\n"},
 		})
-		if n := r.store.doCalls.Load(); n != 0 {
+		if n := srv.store.doCalls.Load(); n != 0 {
 			t.Errorf("%d commands reached the store", n)
 		}
 	})

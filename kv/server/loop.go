@@ -134,14 +134,14 @@ func (l *eventLoop) runTurn(n int) {
 	l.backlog = nil
 	for i := range n {
 		key, hungUp := l.poller.event(i)
-		if m := l.findConn(key); m != nil {
-			m.readable = true
-			m.hungUp = m.hungUp || hungUp
-			l.runStep(m, m.serve)
+		if lc := l.findConn(key); lc != nil {
+			lc.readable = true
+			lc.hungUp = lc.hungUp || hungUp
+			l.runStep(lc, lc.serve)
 		}
 	}
-	for _, m := range backlog {
-		l.runStep(m, m.serve)
+	for _, lc := range backlog {
+		l.runStep(lc, lc.serve)
 	}
 	for {
 		if len(l.requests) > 0 {
@@ -193,39 +193,39 @@ func (l *eventLoop) takeEvents() []loopEvent {
 }
 
 func (l *eventLoop) handleEvent(event loopEvent) {
-	m := event.conn
+	lc := event.conn
 	switch {
-	case m.state == loopLeft:
+	case lc.state == loopLeft:
 	case event.request != nil:
-		if event.request == m.request { // otherwise abandonRequests has replaced it
-			l.runStep(m, m.handleReplies)
+		if event.request == lc.request { // otherwise abandonRequests has replaced it
+			l.runStep(lc, lc.handleReplies)
 		}
-	case m.state == loopJoining:
-		l.runStep(m, m.join)
-	case m.request == nil:
-		m.leave(nil) // the connection is closing; with a request in flight, writeReplies notices that
+	case lc.state == loopJoining:
+		l.runStep(lc, lc.join)
+	case lc.request == nil:
+		lc.leave(nil) // the connection is closing; with a request in flight, writeReplies notices that
 	}
 }
 
 // runStep calls do, unless the connection has left the loop. A panic closes only this connection.
-func (l *eventLoop) runStep(m *loopConn, do func()) {
+func (l *eventLoop) runStep(lc *loopConn, do func()) {
 	defer func() {
 		if p := recover(); p != nil {
-			l.srv.reportPanic(m.conn, p)
-			if m.request != nil {
+			l.srv.reportPanic(lc.conn, p)
+			if lc.request != nil {
 				l.srv.running.Add(-1)
 			}
-			if m.state == loopLeft { // a goroutine owns the connection now
+			if lc.state == loopLeft { // a goroutine owns the connection now
 				return
 			}
-			m.detach()
+			lc.detach()
 			go func() {
 				defer l.conns.Done()
-				l.srv.closeConn(m.conn)
+				l.srv.closeConn(lc.conn)
 			}()
 		}
 	}()
-	if m.state != loopLeft {
+	if lc.state != loopLeft {
 		do()
 	}
 }
@@ -234,20 +234,20 @@ func (l *eventLoop) runStep(m *loopConn, do func()) {
 func (l *eventLoop) abandonRequests() {
 	l.mu.Lock()
 	var busy []*loopConn
-	for _, m := range l.slots {
-		if m != nil && m.request != nil {
-			busy = append(busy, m)
+	for _, lc := range l.slots {
+		if lc != nil && lc.request != nil {
+			busy = append(busy, lc)
 		}
 	}
-	for _, m := range busy {
-		b := &m.batch
+	for _, lc := range busy {
+		b := &lc.batch
 		b.cmds = slices.Clone(b.cmds) // the store may still be reading the original
-		m.request = m.newRequest()
-		m.request.Err = replica.ErrCanceled
+		lc.request = lc.newRequest()
+		lc.request.Err = replica.ErrCanceled
 		if b.writes {
-			m.request.Err = replica.ErrUncertain
+			lc.request.Err = replica.ErrUncertain
 		}
-		l.post(loopEvent{m, m.request})
+		l.post(loopEvent{lc, lc.request})
 	}
 	l.mu.Unlock()
 }

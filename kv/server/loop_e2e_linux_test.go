@@ -92,7 +92,8 @@ func converse(addr string, lines []string, r *rand.Rand, client int) (string, er
 				sent <- err
 				return
 			}
-			if text = text[n:]; r.IntN(4) == 0 {
+			text = text[n:]
+			if r.IntN(4) == 0 {
 				time.Sleep(time.Duration(r.IntN(200)) * time.Microsecond)
 			}
 		}
@@ -119,12 +120,12 @@ func TestLoopsReplyLikeGoroutines(t *testing.T) {
 	for seed := range seeds {
 		const clients = 12
 		replies := func(loops int) (list [clients]string) {
-			s := start(t, func(c *Config) { c.loops = loops })
+			srv := startServer(t, func(c *Config) { c.loops = loops })
 			var wg sync.WaitGroup
 			for i := range clients {
 				wg.Go(func() {
 					lines := randomCommands(rand.New(rand.NewPCG(seed, uint64(i))), i)
-					got, err := converse(s.addr, lines, rand.New(rand.NewPCG(seed, uint64(100+i))), i)
+					got, err := converse(srv.addr, lines, rand.New(rand.NewPCG(seed, uint64(100+i))), i)
 					if err != nil {
 						t.Errorf("seed %d, %d loops, client %d: %v after %d bytes", seed, loops, i, err, len(got))
 					}
@@ -132,7 +133,7 @@ func TestLoopsReplyLikeGoroutines(t *testing.T) {
 				})
 			}
 			wg.Wait()
-			s.stop()
+			srv.stop()
 			return list
 		}
 		plain, looped := replies(-1), replies(2)
@@ -148,13 +149,13 @@ func TestLoopsReplyLikeGoroutines(t *testing.T) {
 	}
 }
 
-// The setting timeout applies from the next command on, even to a connection in an event loop.
+// The idle timeout applies from the next command on, even to a connection in an event loop.
 func TestTimeoutInLoop(t *testing.T) {
-	r := start(t, func(c *Config) { c.loops = 1 })
-	p := r.dial()
-	p.talk("SET k v", "+OK\r\n")
-	testkit.Eventually(t, "the client to join the loop", func() bool { return r.clients.Get(1).(*conn).inLoop.Load() != nil })
-	r.dial().talk("CONFIG SET timeout 1", "+OK\r\n")
-	p.talk("GET k", "$1\r\nv\r\n")
-	p.wantClosed()
+	srv := startServer(t, func(c *Config) { c.loops = 1 })
+	client := srv.dial()
+	client.exchange("SET k v", "+OK\r\n")
+	testkit.Eventually(t, "the client to join the loop", func() bool { return srv.clients.Get(1).(*conn).inLoop.Load() != nil })
+	srv.dial().exchange("CONFIG SET timeout 1", "+OK\r\n")
+	client.exchange("GET k", "$1\r\nv\r\n")
+	client.wantClosed()
 }

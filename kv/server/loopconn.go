@@ -103,17 +103,17 @@ func (c *conn) joinLoop() bool {
 		return false
 	}
 	l := s.loops[int(c.ID)%len(s.loops)]
-	m := &loopConn{conn: c, loop: l, raw: raw}
+	lc := &loopConn{conn: c, loop: l, raw: raw}
 	l.usedOnce.Do(func() { close(l.used) })
 	l.conns.Add(1) // until the connection leaves the loop
-	c.inLoop.Store(m)
-	l.post(loopEvent{conn: m})
+	c.inLoop.Store(lc)
+	l.post(loopEvent{conn: lc})
 	return true
 }
 
 // join gives the connection a slot in the loop and registers it with the poller.
-func (m *loopConn) join() {
-	l := m.loop
+func (lc *loopConn) join() {
+	l := lc.loop
 	slot := len(l.slots)
 	if n := len(l.freeSlots); n > 0 {
 		slot, l.freeSlots = l.freeSlots[n-1], l.freeSlots[:n-1]
@@ -121,49 +121,49 @@ func (m *loopConn) join() {
 		l.slots = append(l.slots, nil)
 	}
 	l.generation++
-	m.key = uint64(slot) | uint64(l.generation)<<32
-	l.slots[slot] = m
-	m.state = loopServing
-	if m.closing.Load() || l.poller.add(m.raw, m.key) != nil {
-		m.leave(nil)
+	lc.key = uint64(slot) | uint64(l.generation)<<32
+	l.slots[slot] = lc
+	lc.state = loopServing
+	if lc.closing.Load() || l.poller.add(lc.raw, lc.key) != nil {
+		lc.leave(nil)
 	}
 }
 
 // detach removes the connection from the loop.
-func (m *loopConn) detach() {
-	l := m.loop
-	l.poller.remove(m.raw)
-	slot := int(uint32(m.key))
+func (lc *loopConn) detach() {
+	l := lc.loop
+	l.poller.remove(lc.raw)
+	slot := int(uint32(lc.key))
 	l.slots[slot] = nil
 	l.freeSlots = append(l.freeSlots, slot)
-	m.state = loopLeft
-	m.conn.inLoop.Store(nil)
+	lc.state = loopLeft
+	lc.conn.inLoop.Store(nil)
 }
 
 // leave hands the connection to a new goroutine. That goroutine calls first, unless it is nil, and
 // then continues the current pass.
-func (m *loopConn) leave(first func()) {
-	m.detach()
+func (lc *loopConn) leave(first func()) {
+	lc.detach()
 	// Leaving for lack of load is not the connection's fault, so it does not delay the next join.
-	if m.uncontended < maxUncontended {
-		m.passesToJoin = min(2*m.passesToJoin, maxPassesToJoin)
+	if lc.uncontended < maxUncontended {
+		lc.passesToJoin = min(2*lc.passesToJoin, maxPassesToJoin)
 	}
-	m.joinScore = -max(m.passesToJoin, 1)
+	lc.joinScore = -max(lc.passesToJoin, 1)
 	go func() {
-		defer m.loop.conns.Done()
-		m.srv.runConn(m.conn, first)
+		defer lc.loop.conns.Done()
+		lc.srv.runConn(lc.conn, first)
 	}()
 }
 
 // readAvailable reads for the RESP parser without blocking.
-func (m *loopConn) readAvailable(p []byte) (int, error) {
-	if !m.readable {
+func (lc *loopConn) readAvailable(p []byte) (int, error) {
+	if !lc.readable {
 		return 0, errWouldBlock
 	}
-	n, err := m.loop.socketIO.do(m.raw, m.loop.socketIO.read, p)
-	m.readable = n == len(p) || (m.hungUp && err != errWouldBlock)
-	m.srv.stats.bytesIn.Add(int64(n))
-	m.input.bytes += int64(n)
+	n, err := lc.loop.socketIO.do(lc.raw, lc.loop.socketIO.read, p)
+	lc.readable = n == len(p) || (lc.hungUp && err != errWouldBlock)
+	lc.srv.stats.bytesIn.Add(int64(n))
+	lc.input.bytes += int64(n)
 	if n == 0 && err == nil {
 		err = io.EOF
 	}
@@ -171,27 +171,27 @@ func (m *loopConn) readAvailable(p []byte) (int, error) {
 }
 
 // serve dispatches the commands that have arrived, and submits their batch or writes their replies.
-func (m *loopConn) serve() {
-	if m.request != nil { // handleReplies calls serve again
+func (lc *loopConn) serve() {
+	if lc.request != nil { // handleReplies calls serve again
 		return
 	}
-	b := &m.batch
-	for m.reader.Buffered() || len(b.cmds)+len(m.Out) == 0 {
-		if !m.reader.Buffered() {
-			err := m.reader.Fill()
+	b := &lc.batch
+	for lc.reader.Buffered() || len(b.cmds)+len(lc.Out) == 0 {
+		if !lc.reader.Buffered() {
+			err := lc.reader.Fill()
 			switch {
-			case err == errWouldBlock && m.input.bytes <= maxLoopInput:
+			case err == errWouldBlock && lc.input.bytes <= maxLoopInput:
 				return
 			case err != nil:
-				m.leave(nil) // the goroutine reads again and handles the error or the large command
+				lc.leave(nil) // the goroutine reads again and handles the error or the large command
 				return
 			}
 			continue
 		}
-		args := m.reader.Peek()
-		cmd := m.srv.table.lookup(spec.Find(args))
-		if cmd == nil || !cmd.loopSafe || len(m.Out) > maxPassReplyBytes {
-			m.leave(nil)
+		args := lc.reader.Peek()
+		cmd := lc.srv.table.lookup(spec.Find(args))
+		if cmd == nil || !cmd.loopSafe || len(lc.Out) > maxPassReplyBytes {
+			lc.leave(nil)
 			return
 		}
 		// dispatch would run the batch, and so block, if it is full or if the first write follows reads.
@@ -199,120 +199,121 @@ func (m *loopConn) serve() {
 		if b.full() || writeAfterReads {
 			break
 		}
-		args, _ = m.reader.ReadCommand()
-		m.dispatch(args)
-		if m.quit {
-			m.leave(nil)
+		args, _ = lc.reader.ReadCommand()
+		lc.dispatch(args)
+		if lc.quit {
+			lc.leave(nil)
 			return
 		}
 	}
 	if len(b.cmds) == 0 {
-		m.writeReplies()
+		lc.writeReplies()
 		return
 	}
-	m.submitBatch()
+	lc.submitBatch()
 }
 
 // submitBatch queues the batch for the store. If running the batch might block, the connection
 // leaves the loop instead.
-func (m *loopConn) submitBatch() {
-	b := &m.batch
-	paused, _ := m.srv.pause.remaining(b.writes)
-	mayServeBlocked := b.writes && m.srv.blocking.BlockedPops() > 0 && b.mayAddElements()
-	mayBeLarge := !b.writes && m.mayReadLarge()
+func (lc *loopConn) submitBatch() {
+	b := &lc.batch
+	paused, _ := lc.srv.pause.remaining(b.writes)
+	mayServeBlocked := b.writes && lc.srv.blocking.BlockedPops() > 0 && b.mayAddElements()
+	mayBeLarge := !b.writes && lc.mayReadLarge()
 	if paused > 0 || mayServeBlocked || mayBeLarge {
-		m.leave(nil)
+		lc.leave(nil)
 		return
 	}
-	req := m.spare
+	req := lc.spare
 	if req == nil {
-		req = m.newRequest()
+		req = lc.newRequest()
 	}
 	b.replies.Reset()
 	b.replies.ReadLimit = maxUnchargedReplies
 	req.Cmds, req.Replies = b.cmds, b.replies
 	req.Err = nil
-	m.request, m.spare = req, nil
-	m.start = time.Now()
-	m.loop.requests = append(m.loop.requests, req)
-	m.recordConcurrency(m.srv.running.Add(1) - 1)
+	lc.request, lc.spare = req, nil
+	lc.start = time.Now()
+	lc.loop.requests = append(lc.loop.requests, req)
+	lc.recordConcurrency(lc.srv.running.Add(1) - 1)
 }
 
-func (m *loopConn) newRequest() *replica.Request {
-	return &replica.Request{Done: func(q *replica.Request) { m.loop.post(loopEvent{m, q}) }}
+func (lc *loopConn) newRequest() *replica.Request {
+	return &replica.Request{Done: func(q *replica.Request) { lc.loop.post(loopEvent{lc, q}) }}
 }
 
 // recordConcurrency records how many other clients are waiting for the store. It is called at the
 // start and at the end of each request.
-func (m *loopConn) recordConcurrency(others int64) {
-	m.uncontended++
+func (lc *loopConn) recordConcurrency(others int64) {
+	lc.uncontended++
 	if others >= minConcurrency {
-		m.uncontended = 0
+		lc.uncontended = 0
 	}
 }
 
 // handleReplies continues the pass after the store has completed the request.
-func (m *loopConn) handleReplies() {
-	b, req := &m.batch, m.request
-	took := time.Since(m.start)
+func (lc *loopConn) handleReplies() {
+	b, req := &lc.batch, lc.request
+	took := time.Since(lc.start)
 	b.replies, req.Replies = req.Replies, engine.Replies{}
-	m.request, m.spare = nil, req
-	m.recordConcurrency(m.srv.running.Add(-1))
+	lc.request, lc.spare = nil, req
+	lc.recordConcurrency(lc.srv.running.Add(-1))
 	if err := req.Err; err != nil {
 		if p := (*replica.PanicError)(nil); errors.As(err, &p) {
 			panic(p)
 		}
-		m.failBatch(resp.ErrorText(err))
+		lc.failBatch(resp.ErrorText(err))
 	} else if b.replies.Len() != len(b.cmds) {
-		m.failBatch(resp.ErrorText(errMissingReplies))
+		lc.failBatch(resp.ErrorText(errMissingReplies))
 	}
 	// Repeating reads with large replies may have to wait for replyMemory.
 	if b.replies.Cut && b.writeEnd < len(b.cmds) {
-		start := m.start
-		m.leave(func() { m.finishBatch(start, took) })
+		start := lc.start
+		lc.leave(func() { lc.finishBatch(start, took) })
 		return
 	}
-	m.finishBatch(m.start, took)
-	if m.reader.Buffered() && len(m.Out) <= maxPassReplyBytes {
-		m.serve()
+	lc.finishBatch(lc.start, took)
+	if lc.reader.Buffered() && len(lc.Out) <= maxPassReplyBytes {
+		lc.serve()
 		return
 	}
-	m.writeReplies()
+	lc.writeReplies()
 }
 
 // writeReplies ends a pass by writing its replies. Output that cannot be written without blocking
 // is left to a goroutine.
-func (m *loopConn) writeReplies() {
-	m.releaseCommands()
-	m.lastActive = time.Now()
-	m.updateInfo()
-	out := m.Out
-	hardLimit := m.srv.live.normalLimit.Load().Hard
+func (lc *loopConn) writeReplies() {
+	lc.releaseCommands()
+	lc.lastActive = time.Now()
+	lc.updateInfo()
+	out := lc.Out
+	hardLimit := lc.srv.live.normalLimit.Load().Hard
 	overLimit := hardLimit > 0 && int64(len(out)) > hardLimit
-	if len(out) > maxReusedBuffer || overLimit || !m.output.tryBeginSend() {
-		m.leave(nil)
+	if len(out) > maxReusedBuffer || overLimit || !lc.output.tryBeginSend() {
+		lc.leave(nil)
 		return
 	}
-	n, err := m.loop.socketIO.do(m.raw, m.loop.socketIO.write, out)
-	m.srv.stats.bytesOut.Add(int64(n))
+	n, err := lc.loop.socketIO.do(lc.raw, lc.loop.socketIO.write, out)
+	lc.srv.stats.bytesOut.Add(int64(n))
 	if n < len(out) {
-		m.Out = nil
-		m.leave(func() {
+		lc.Out = nil
+		lc.leave(func() {
 			if err == nil || err == errWouldBlock {
-				err = m.send(out[n:])
+				err = lc.send(out[n:])
 			}
-			m.output.endSend()
-			m.quit = err != nil
+			lc.output.endSend()
+			lc.quit = err != nil
 		})
 		return
 	}
-	m.output.endSend()
-	m.Out = out[:0]
+	lc.output.endSend()
+	lc.Out = out[:0]
+	lacksLoad := lc.uncontended >= maxUncontended && lc.passesToJoin > 0
 	switch {
-	case m.closing.Load(), m.srv.live.timeout.Load() > 0, m.uncontended >= maxUncontended && m.passesToJoin > 0:
-		m.leave(nil)
-	case m.readable || m.reader.Buffered():
-		m.loop.backlog = append(m.loop.backlog, m)
+	case lc.closing.Load(), lc.srv.live.timeout.Load() > 0, lacksLoad:
+		lc.leave(nil)
+	case lc.readable || lc.reader.Buffered():
+		lc.loop.backlog = append(lc.loop.backlog, lc)
 	}
 }
 
@@ -324,6 +325,6 @@ func (b *batch) mayAddElements() bool {
 
 // mayReadLarge reports whether a batch of reads may have large replies. A follower could find that
 // out only by reading its own data, which may block, so on a follower the result is always true.
-func (m *loopConn) mayReadLarge() bool {
-	return m.batch.largestReply > maxUnchargedReplies || !m.srv.cfg.Store.IsLeader()
+func (lc *loopConn) mayReadLarge() bool {
+	return lc.batch.largestReply > maxUnchargedReplies || !lc.srv.cfg.Store.IsLeader()
 }

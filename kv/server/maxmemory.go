@@ -9,7 +9,7 @@ import (
 // applyMemoryLimit passes the memory settings to the engine. It also sets the limit of replyMemory,
 // because maxmemory-clients may be a percentage of maxmemory.
 func (s *Server) applyMemoryLimit() {
-	s.replies.limit.Store(cmp.Or(s.settings.Share("maxmemory-clients"), s.replies.defaultLimit))
+	s.replies.limit.Store(cmp.Or(s.settings.Bytes("maxmemory-clients"), s.replies.defaultLimit))
 	s.cfg.Store.Engine().SetLimit(engine.Limit{
 		Bytes:   s.settings.Int("maxmemory"),
 		Policy:  s.settings.Get("maxmemory-policy"),

@@ -31,7 +31,7 @@ func startFakeMaster(t *testing.T, sessions ...func(c *replicaLink, psync string
 			served.Go(func() {
 				defer nc.Close()
 				c := &replicaLink{Conn: nc, in: backup.NewCommands(nc, 1<<20)}
-				version := false
+				versionAnnounced := false
 				for {
 					words, err := c.in.Next()
 					if err != nil {
@@ -44,13 +44,13 @@ func startFakeMaster(t *testing.T, sessions ...func(c *replicaLink, psync string
 						c.send(string(resp.AppendBulkString(nil, "# Replication\r\nmaster_repl_offset:0\r\n")))
 					case "REPLCONF":
 						if string(words[1]) == "version" {
-							version = true
+							versionAnnounced = true
 							c.send("-ERR Unrecognized REPLCONF option: version\r\n")
 						} else {
 							c.send("+OK\r\n")
 						}
 					case "PSYNC":
-						if !version {
+						if !versionAnnounced {
 							t.Error("the replica announced no version, so Valkey 9 would not send hashes with expiring fields")
 						}
 						if len(sessions) > 0 {
@@ -116,13 +116,13 @@ func TestSwitchFromIdleMaster(t *testing.T) {
 		addr := startFakeMaster(t,
 			func(c *replicaLink, _ string) { c.send(snapshot); c.drain() },
 			func(c *replicaLink, _ string) { c.send("+CONTINUE\r\n"); c.drain() })
-		s := start(t, nil)
-		p := s.dial()
-		p.talk("PINGD FOLLOW redis://"+addr, "+OK\r\n")
-		testkit.Eventually(t, "the snapshot", func() bool { v := s.migration(); return v.Link && !v.Loads })
-		p.talk("PINGD FOLLOW SWITCH", "+OK\r\n")
-		testkit.Eventually(t, "the switch", func() bool { return s.migration().Source == "" })
-		p.talk("INCR n", ":6\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("PINGD FOLLOW redis://"+addr, "+OK\r\n")
+		testkit.Eventually(t, "the snapshot", func() bool { v := srv.migration(); return v.LinkUp && !v.Loading })
+		client.exchange("PINGD FOLLOW SWITCH", "+OK\r\n")
+		testkit.Eventually(t, "the switch", func() bool { return srv.migration().Source == "" })
+		client.exchange("INCR n", ":6\r\n")
 	})
 }
 
@@ -144,32 +144,32 @@ func TestMigrationResumesAfterDisconnects(t *testing.T) {
 				c.send("+CONTINUE id2\r\n" + cut + encodeCommand("REPLCONF", "GETACK", "*") + encodeCommand("JSON.SET", "a", "$", "1") + encodeCommand("INCR", "n"))
 				c.drain()
 			})
-		s := start(t, nil)
-		p := s.dial()
-		p.talk("SET old 1", "+OK\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("SET old 1", "+OK\r\n")
 		host, port, _ := net.SplitHostPort(addr)
-		p.send("REPLICAOF " + host + " " + port + "\r\n")
-		p.want("-ERR the cluster has 1 keys")
-		p = s.dial()
-		p.talk("PINGD FOLLOW redis://"+addr+" REPLACE", "+OK\r\n")
-		testkit.Eventually(t, "the unknown command", func() bool { return s.migration().Halted })
-		if got := s.migration().Problem; !strings.Contains(got, `"JSON.SET", which the store does not support`) {
+		client.send("REPLICAOF " + host + " " + port + "\r\n")
+		client.want("-ERR the cluster has 1 keys")
+		client = srv.dial()
+		client.exchange("PINGD FOLLOW redis://"+addr+" REPLACE", "+OK\r\n")
+		testkit.Eventually(t, "the unknown command", func() bool { return srv.migration().Halted })
+		if got := srv.migration().Problem; !strings.Contains(got, `"JSON.SET", which the store does not support`) {
 			t.Error(got)
 		}
-		p.talk("GET n", "$1\r\n5\r\n")
-		p.talk("SELECT 3", "+OK\r\n")
-		p.talk("GET n", "$1\r\n3\r\n")
-		p.talk("SET n 9", "-"+"READONLY")
-		p = s.dial()
-		p.talk("REPLICAOF NO ONE", "+OK\r\n")
-		p.talk("EXISTS old", ":0\r\n")
-		p.talk("SET n 9", "+OK\r\n")
+		client.exchange("GET n", "$1\r\n5\r\n")
+		client.exchange("SELECT 3", "+OK\r\n")
+		client.exchange("GET n", "$1\r\n3\r\n")
+		client.exchange("SET n 9", "-READONLY")
+		client = srv.dial()
+		client.exchange("REPLICAOF NO ONE", "+OK\r\n")
+		client.exchange("EXISTS old", ":0\r\n")
+		client.exchange("SET n 9", "+OK\r\n")
 	})
 }
 
 // migration returns the status that PINGD FOLLOW reports.
-func (r *testServer) migration() migrate.Status {
-	status, _ := migrate.ReadStatus(r.store.engine)
+func (srv *testServer) migration() migrate.Status {
+	status, _ := migrate.ReadStatus(srv.store.engine)
 	return status
 }
 
@@ -178,11 +178,11 @@ func TestMigrationRelaysMessages(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		stream := fullResyncAt(t, 0) + encodeCommand("PUBLISH", "news", "a") + encodeCommand("SPUBLISH", "news", "b")
 		addr := startFakeMaster(t, func(c *replicaLink, _ string) { c.send(stream); c.drain() })
-		s := start(t, nil)
-		subscriber := s.dial()
-		subscriber.talk("SUBSCRIBE news", "*3\r\n"+bulk("subscribe")+bulk("news")+":1\r\n")
-		subscriber.talk("SSUBSCRIBE news", "*3\r\n"+bulk("ssubscribe")+bulk("news")+":1\r\n")
-		s.dial().talk("PINGD FOLLOW redis://"+addr, "+OK\r\n")
+		srv := startServer(t, nil)
+		subscriber := srv.dial()
+		subscriber.exchange("SUBSCRIBE news", "*3\r\n"+bulk("subscribe")+bulk("news")+":1\r\n")
+		subscriber.exchange("SSUBSCRIBE news", "*3\r\n"+bulk("ssubscribe")+bulk("news")+":1\r\n")
+		srv.dial().exchange("PINGD FOLLOW redis://"+addr, "+OK\r\n")
 		subscriber.want(encodeCommand("message", "news", "a") + encodeCommand("smessage", "news", "b"))
 	})
 }

@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-type lines struct{ got []string }
+// lineRecorder is a monitorClient that records its lines.
+type lineRecorder struct{ got []string }
 
-func (l *lines) seesCommand([][]byte) bool { return true }
+func (l *lineRecorder) seesCommand([][]byte) bool { return true }
 
-func (l *lines) pushLine(b []byte) { l.got = append(l.got, string(b)) }
+func (l *lineRecorder) pushLine(b []byte) { l.got = append(l.got, string(b)) }
 
 func args(words ...string) (list [][]byte) {
 	for _, w := range words {
@@ -21,9 +22,9 @@ func args(words ...string) (list [][]byte) {
 
 func TestMonitorClients(t *testing.T) {
 	var clients monitorClients
-	a, b := &lines{}, &lines{}
+	a, b := &lineRecorder{}, &lineRecorder{}
 	if clients.active() {
-		t.Error("on without clients")
+		t.Error("active without clients")
 	}
 	clients.leave(a) // was not added
 	clients.join(a)
@@ -36,8 +37,9 @@ func TestMonitorClients(t *testing.T) {
 	if want := "+1700000000.001234 [9 127.0.0.1:5] \"set\" \"k\" \"v\"\r\n|+1700000000.001234 [0 h:1] \"get\" \"k\"\r\n"; strings.Join(a.got, "|") != want {
 		t.Errorf("got %q\nwant %q", a.got, want)
 	}
-	if clients.leave(a); clients.active() || len(b.got) != 1 {
-		t.Errorf("on %v, %q", clients.active(), b.got)
+	clients.leave(a)
+	if clients.active() || len(b.got) != 1 {
+		t.Errorf("active: %v; the client that left got %q", clients.active(), b.got)
 	}
 }
 

@@ -8,7 +8,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// multi is the state of MULTI and WATCH on one connection.
+// multi is the state of MULTI and WATCH on one connection. The zero value has no open transaction
+// and no watched keys.
 type multi struct {
 	state   txnState
 	queue   []queuedCommand

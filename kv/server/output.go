@@ -16,7 +16,9 @@ func (c *conn) writeOutput() error {
 	if len(c.Out) == 0 {
 		return nil
 	}
-	if hard := c.srv.live.normalLimit.Load().Hard; hard > 0 && int64(len(c.Out)) > hard && !c.subscribed.Load() {
+	hardLimit := c.srv.live.normalLimit.Load().Hard
+	overLimit := hardLimit > 0 && int64(len(c.Out)) > hardLimit
+	if overLimit && !c.subscribed.Load() {
 		c.Out = nil
 		c.Cut("replies exceed client-output-buffer-limit normal")
 		return errClosing

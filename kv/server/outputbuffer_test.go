@@ -16,16 +16,16 @@ import (
 // recordingBuffer is an output buffer that records the calls of its callbacks.
 type recordingBuffer struct {
 	*outputBuffer
-	mu   sync.Mutex
-	sent strings.Builder
-	cuts int
-	lost int
+	mu         sync.Mutex
+	sent       strings.Builder
+	cuts       int
+	sendErrors int
 }
 
 func newRecordingBuffer(limit settings.Limit, send func([]byte) error) *recordingBuffer {
 	r := &recordingBuffer{}
-	enough := new(atomic.Int64)
-	enough.Store(1 << 30)
+	sharedLimit := new(atomic.Int64)
+	sharedLimit.Store(1 << 30)
 	if send == nil {
 		send = func(b []byte) error {
 			r.mu.Lock()
@@ -38,8 +38,8 @@ func newRecordingBuffer(limit settings.Limit, send func([]byte) error) *recordin
 		send:        send,
 		limit:       func() *settings.Limit { return &limit },
 		cut:         func(string) { r.cuts++ },
-		onSendError: func() { r.lost++ },
-		memory:      &messageMemory{limit: enough},
+		onSendError: func() { r.sendErrors++ },
+		memory:      &messageMemory{limit: sharedLimit},
 	})
 	return r
 }
@@ -72,11 +72,11 @@ func TestOutputBufferOrder(t *testing.T) {
 
 // Messages wait while a caller has reserved the socket with tryBeginSend, and tryBeginSend fails
 // while messages are pending.
-func TestOutputBufferForACallerThatSends(t *testing.T) {
+func TestOutputBufferWithReservedSocket(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		o := newRecordingBuffer(settings.Limit{}, nil)
 		if !o.tryBeginSend() || o.tryBeginSend() || o.hadMessages() {
-			t.Fatal("not for one caller at a time")
+			t.Fatal("tryBeginSend must admit exactly one caller")
 		}
 		o.add([]byte("message"), false)
 		synctest.Wait()
@@ -89,8 +89,9 @@ func TestOutputBufferForACallerThatSends(t *testing.T) {
 		if o.tryBeginSend() {
 			t.Error("the caller overtakes a message")
 		}
-		if o.endSend(); !o.hadMessages() {
-			t.Error("the message is forgotten")
+		o.endSend()
+		if !o.hadMessages() {
+			t.Error("hadMessages is false after a message")
 		}
 		o.finish()
 		if got := o.sent.String(); got != "message" {
@@ -148,16 +149,16 @@ func TestOutputBufferSendFails(t *testing.T) {
 		}
 		o.add([]byte("x"), false)
 		o.finish() // must return
-		if o.lost != 1 {
-			t.Errorf("lost %d times", o.lost)
+		if o.sendErrors != 1 {
+			t.Errorf("onSendError was called %d times, want 1", o.sendErrors)
 		}
 	})
 }
 
 func TestOutputBufferLimits(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		taken := make(chan struct{}) // closed when the client begins to read
-		o := newRecordingBuffer(settings.Limit{Hard: 10}, func([]byte) error { <-taken; return nil })
+		reading := make(chan struct{}) // closed when the client begins to read
+		o := newRecordingBuffer(settings.Limit{Hard: 10}, func([]byte) error { <-reading; return nil })
 		o.add(make([]byte, 10), false)
 		synctest.Wait()
 		if o.cuts != 0 || o.size() != 10 {
@@ -167,15 +168,15 @@ func TestOutputBufferLimits(t *testing.T) {
 		if o.cuts != 1 {
 			t.Error("not cut above the limit")
 		}
-		close(taken)
+		close(reading)
 		o.finish()
 		if o.size() != 0 {
 			t.Errorf("%d bytes left", o.size())
 		}
 	})
 	testkit.Simulate(t, func(t *testing.T) {
-		taken := make(chan struct{})
-		o := newRecordingBuffer(settings.Limit{Soft: 10, SoftSeconds: 60}, func([]byte) error { <-taken; return nil })
+		reading := make(chan struct{})
+		o := newRecordingBuffer(settings.Limit{Soft: 10, SoftSeconds: 60}, func([]byte) error { <-reading; return nil })
 		o.add(make([]byte, 11), false)
 		<-time.After(time.Minute)
 		o.add(make([]byte, 1), false)
@@ -187,23 +188,23 @@ func TestOutputBufferLimits(t *testing.T) {
 		if o.cuts != 1 {
 			t.Error("not cut")
 		}
-		close(taken)
+		close(reading)
 		o.finish()
 	})
 }
 
-func TestLimitOfReplies(t *testing.T) {
+func TestOutputBufferLimitAppliesToReplies(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("CONFIG SET client-output-buffer-limit \"normal 200000 0 0\"", "+OK\r\n")
-		p.talk("SETRANGE small 99999 x", ":100000\r\n")
-		p.talk("SETRANGE large 299999 x", ":300000\r\n")
-		other := r.dial()
-		other.talk("GET small", "$100000\r\n"+strings.Repeat("\x00", 99999)+"x\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("CONFIG SET client-output-buffer-limit \"normal 200000 0 0\"", "+OK\r\n")
+		client.exchange("SETRANGE small 99999 x", ":100000\r\n")
+		client.exchange("SETRANGE large 299999 x", ":300000\r\n")
+		other := srv.dial()
+		other.exchange("GET small", "$100000\r\n"+strings.Repeat("\x00", 99999)+"x\r\n")
 		other.send("GET large\r\n")
 		other.wantClosed()
-		p.talk("PING", "+PONG\r\n")
+		client.exchange("PING", "+PONG\r\n")
 	})
 }
 
@@ -211,17 +212,17 @@ func TestLimitOfReplies(t *testing.T) {
 // connections.
 func TestMessagesOfAllClientsAreBounded(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		taken := make(chan struct{})
-		var all *messageMemory
+		reading := make(chan struct{})
+		var shared *messageMemory
 		clients := make([]*recordingBuffer, 20)
 		for i := range clients {
-			clients[i] = newRecordingBuffer(settings.Limit{}, func([]byte) error { <-taken; return errors.New("closed") })
+			clients[i] = newRecordingBuffer(settings.Limit{}, func([]byte) error { <-reading; return errors.New("closed") })
 			if i > 0 {
-				clients[i].cfg.memory = all
+				clients[i].cfg.memory = shared
 			}
-			all = clients[i].cfg.memory
+			shared = clients[i].cfg.memory
 		}
-		all.limit.Store(1 << 20)
+		shared.limit.Store(1 << 20)
 		for range 10 {
 			for i, c := range clients {
 				if c.cuts == 0 {
@@ -234,15 +235,15 @@ func TestMessagesOfAllClientsAreBounded(t *testing.T) {
 				t.Errorf("client %d has %d bytes, closed: %t", i, c.size(), c.cuts > 0)
 			}
 		}
-		if n := all.unread.Load(); n > 4<<20 {
+		if n := shared.unread.Load(); n > 4<<20 {
 			t.Errorf("%d bytes are unread", n)
 		}
-		close(taken)
+		close(reading)
 		for _, c := range clients {
 			c.finish()
 		}
-		if n := all.unread.Load(); n != 0 {
-			t.Errorf("%d bytes are counted and gone", n)
+		if n := shared.unread.Load(); n != 0 {
+			t.Errorf("%d bytes are still counted after all clients have closed", n)
 		}
 	})
 }

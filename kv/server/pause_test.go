@@ -19,7 +19,7 @@ func TestPause(t *testing.T) {
 			return time.Since(start)
 		}
 		if took(true) != 0 {
-			t.Error("the zero value holds back")
+			t.Error("the zero value delays a write")
 		}
 		p.set(time.Now().Add(time.Second), false)
 		if got := took(false); got != 0 {
@@ -37,14 +37,15 @@ func TestPause(t *testing.T) {
 		p.set(time.Now().Add(time.Hour), true)
 		time.AfterFunc(time.Minute, p.lift)
 		if got := took(true); got != time.Minute {
-			t.Errorf("a write waited %v for the end", got)
+			t.Errorf("a write waited %v for CLIENT UNPAUSE", got)
 		}
 		p.set(time.Now().Add(time.Hour), true)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		start := time.Now()
-		if p.wait(ctx, true); time.Since(start) != time.Second {
-			t.Errorf("waited %v for a context", time.Since(start))
+		p.wait(ctx, true)
+		if time.Since(start) != time.Second {
+			t.Errorf("waited %v with a context that ends after a second", time.Since(start))
 		}
 	})
 }
@@ -63,7 +64,8 @@ func TestPauseCommand(t *testing.T) {
 			args = append(args, []byte(word))
 		}
 		w := &resp.Writer{Proto: 2}
-		if p.cmdPause(w, args); string(w.Out) != want {
+		p.cmdPause(w, args)
+		if string(w.Out) != want {
 			t.Errorf("%s: %q", line, w.Out)
 		}
 	}
@@ -72,19 +74,19 @@ func TestPauseCommand(t *testing.T) {
 // As in Redis, clients that a pause delays count as blocked.
 func TestPausedClientsCountAsBlocked(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("CLIENT PAUSE 60000 WRITE", "+OK\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("CLIENT PAUSE 60000 WRITE", "+OK\r\n")
 		for _, command := range []string{"SET k 1", "MULTI\r\nSET k 1\r\nEXEC", "BLPOP l 1"} {
-			r.dial().send(command + "\r\n")
+			srv.dial().send(command + "\r\n")
 		}
-		r.awaitBlocked(3)
-		p.talk("MULTI\r\nGET k\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n")
-		p.talk("CLIENT UNPAUSE", "+OK\r\n")
+		srv.awaitBlocked(3)
+		client.exchange("MULTI\r\nGET k\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n")
+		client.exchange("CLIENT UNPAUSE", "+OK\r\n")
 		began := time.Now()
-		r.awaitBlocked(1) // BLPOP
+		srv.awaitBlocked(1) // BLPOP
 		wantElapsed(t, began, 0)
-		r.awaitBlocked(0)
-		p.talk("GET k", "$1\r\n1\r\n")
+		srv.awaitBlocked(0)
+		client.exchange("GET k", "$1\r\n1\r\n")
 	})
 }

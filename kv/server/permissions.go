@@ -41,7 +41,7 @@ func (s *Server) usersChanged() {
 		case slices.Contains(deleted, acc):
 			c.End()
 		case slices.Contains(modified, acc) && c.subscribed.Load():
-			if u, _ := acc.User(); u != nil && !s.hub.All(c, u.PermitsChannel) {
+			if u, _ := acc.User(); u != nil && !s.hub.AllSubscriptions(c, u.PermitsChannel) {
 				c.End()
 			}
 		}

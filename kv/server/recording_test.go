@@ -12,7 +12,7 @@ import (
 // both servers, and checks that testdata has a recording of the replies of Redis. The first tier
 // compares pingd with that recording. After changing a script, record it again with Redis 7.0:
 //
-//	go test -tags e2e ./kv/server -run OfRedis -server.record
+//	go test -tags e2e ./kv/server -run LikeRedis -server.record
 
 // transcript is what clients received during a script. Each step is a line that begins with "> ",
 // followed by lines with replies.
@@ -47,7 +47,7 @@ func (c comparison) runAgainstRecording(t *testing.T) {
 	for title, script := range c.scripts {
 		t.Run(title, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
-				wantTranscript(t, "pingd", c.play(t, start(t, nil).addr, script, recorded[title]), recorded[title])
+				wantTranscript(t, "pingd", c.play(t, startServer(t, nil).addr, script, recorded[title]), recorded[title])
 			})
 		})
 	}

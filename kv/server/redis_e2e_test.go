@@ -44,13 +44,13 @@ func startRedis(t *testing.T) (addr string) {
 	return addr
 }
 
-func TestRepliesAreThoseOfRedis(t *testing.T) { replyComparison.runAgainstRedis(t) }
+func TestRepliesLikeRedis(t *testing.T) { replyComparison.runAgainstRedis(t) }
 
-func TestConversationsAreThoseOfRedis(t *testing.T) { conversationComparison.runAgainstRedis(t) }
+func TestConversationsLikeRedis(t *testing.T) { conversationComparison.runAgainstRedis(t) }
 
-func TestBlockingCommandsAreThoseOfRedis(t *testing.T) { blockingComparison.runAgainstRedis(t) }
+func TestBlockingCommandsLikeRedis(t *testing.T) { blockingComparison.runAgainstRedis(t) }
 
-func TestWaitingForStreamsIsThatOfRedis(t *testing.T) { streamComparison.runAgainstRedis(t) }
+func TestWaitingForStreamsLikeRedis(t *testing.T) { streamComparison.runAgainstRedis(t) }
 
 // runAgainstRedis plays the scripts to a real Redis, and compares pingd and the recording with its replies.
 func (c comparison) runAgainstRedis(t *testing.T) {
@@ -60,7 +60,7 @@ func (c comparison) runAgainstRedis(t *testing.T) {
 		t.Run(title, func(t *testing.T) {
 			want := c.play(t, redis, c.scripts[title], nil)
 			recording.WriteString("# " + title + "\n" + strings.Join(want, ""))
-			wantTranscript(t, "pingd", c.play(t, start(t, nil).addr, c.scripts[title], want), want)
+			wantTranscript(t, "pingd", c.play(t, startServer(t, nil).addr, c.scripts[title], want), want)
 			if !*record {
 				wantTranscript(t, c.recording, c.readRecording(t)[title], want)
 			}

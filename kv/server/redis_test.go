@@ -11,7 +11,7 @@ import (
 	"pingd/kv/resp"
 )
 
-// sameAsRedis are commands whose replies must equal those of a real Redis byte for byte. They
+// sameAsRedis holds commands whose replies must equal a real Redis's replies byte for byte. They
 // run in order on one connection.
 var sameAsRedis = `
 PING
@@ -440,30 +440,35 @@ RESET
 CLIENT GETNAME
 `
 
-// unlikeRedis are commands whose replies differ on purpose.
+// unlikeRedis maps the commands whose replies differ on purpose to the reason.
 var unlikeRedis = map[string]string{
-	"CONFIG GET hash-max-*-entries": "Redis gives them in any order",
-	"READONLY":                      "Redis has it in a cluster only; here it allows stale reads",
-	"READWRITE":                     "the same",
-	"ACL CAT transaction":           "Redis gives them in any order",
-	"COMMAND LIST FILTERBY ACLCAT transaction":            "the same",
-	"COMMAND LIST FILTERBY PATTERN client|t*":             "the same",
-	"CONFIG GET replica-read-only slave-serve-stale-data": "a node that does not lead takes writes",
-	"CONFIG GET zset-max-*":                               "Redis gives them in any order",
-	"CONFIG GET list-max-*":                               "the same",
-	"CONFIG GET *ziplist*":                                "the same",
-	"CONFIG GET *-priority":                               "the same",
-	"CONFIG GET databases timeout":                        "the same",
-	"CONFIG GET appendonly":                               "every write is logged",
-	"CONFIG GET tcp-keepalive":                            "dead connections end sooner",
-	"ROLE":                                                "a cluster has other nodes",
-	"HELLO 2 SETNAME ok":                                  "another number of the connection",
-	"UNSUBSCRIBE":                                         "Redis gives them in any order",
-	"ACL LOG":                                             "nothing is logged",
-	"DUMP i":                                              "the version of the format is older, so that every Redis since 5.0 takes it",
-	"DUMP s":                                              "the same",
-	"ACL SAVE x":                                          "",
+	"CONFIG GET hash-max-*-entries": unordered,
+	"CONFIG GET zset-max-*":         unordered,
+	"CONFIG GET list-max-*":         unordered,
+	"CONFIG GET *ziplist*":          unordered,
+	"CONFIG GET *-priority":         unordered,
+	"CONFIG GET databases timeout":  unordered,
+	"ACL CAT transaction":           unordered,
+	"UNSUBSCRIBE":                   unordered,
+
+	"COMMAND LIST FILTERBY ACLCAT transaction": unordered,
+	"COMMAND LIST FILTERBY PATTERN client|t*":  unordered,
+
+	"CONFIG GET replica-read-only slave-serve-stale-data": "a follower accepts writes",
+
+	"CONFIG GET appendonly":    "every write is logged",
+	"CONFIG GET tcp-keepalive": "dead connections are closed sooner",
+	"READONLY":                 "Redis supports it only in cluster mode; in pingd it allows stale reads",
+	"READWRITE":                "as for READONLY",
+	"ROLE":                     "a cluster has other nodes",
+	"HELLO 2 SETNAME ok":       "the client ID differs",
+	"ACL LOG":                  "nothing is logged",
+	"DUMP i":                   "the RDB version is older, so that every Redis since 5.0 accepts the dump",
+	"DUMP s":                   "as for DUMP i",
+	"ACL SAVE x":               "",
 }
+
+const unordered = "Redis replies in an unspecified order"
 
 // replyClient sends commands and reads their complete replies.
 type replyClient struct {
@@ -477,25 +482,25 @@ func newReplyClient(t *testing.T, addr string) *replyClient {
 }
 
 // ask returns all replies to one command. It sends a PING after the command to find where they end.
-func (a *replyClient) ask(command string) (string, error) {
-	a.nc.SetDeadline(time.Now().Add(testkit.Patience))
-	if _, err := fmt.Fprintf(a.nc, "%s\r\nPING marker\r\n", command); err != nil {
+func (client *replyClient) ask(command string) (string, error) {
+	client.nc.SetDeadline(time.Now().Add(testkit.Patience))
+	if _, err := fmt.Fprintf(client.nc, "%s\r\nPING marker\r\n", command); err != nil {
 		return "", err
 	}
 	all := ""
 	for {
-		n := resp.Skip(a.buf)
+		n := resp.Skip(client.buf)
 		if n == 0 {
 			chunk := make([]byte, 4096)
-			k, err := a.nc.Read(chunk)
+			k, err := client.nc.Read(chunk)
 			if err != nil {
 				return all, err
 			}
-			a.buf = append(a.buf, chunk[:k]...)
+			client.buf = append(client.buf, chunk[:k]...)
 			continue
 		}
-		reply := string(a.buf[:n])
-		a.buf = a.buf[n:]
+		reply := string(client.buf[:n])
+		client.buf = client.buf[n:]
 		switch {
 		case reply == bulk("marker"), reply == "*2\r\n$4\r\npong\r\n"+bulk("marker"),
 			reply == "+QUEUED\r\n" && (all != "" || command == ""): // in MULTI
@@ -520,14 +525,14 @@ func replyScripts() map[string]string {
 // unlikeRedis.
 func playReplies(t *testing.T, addr, script string, _ transcript) (steps transcript) {
 	proto, commands, _ := strings.Cut(strings.TrimSpace(script), "\n")
-	a := newReplyClient(t, addr)
+	client := newReplyClient(t, addr)
 	for _, line := range []string{"HELLO " + proto, "FLUSHALL", "CONFIG SET hash-max-listpack-entries 512 timeout 0 slowlog-log-slower-than -1", "SLOWLOG RESET"} {
-		if _, err := a.ask(line); err != nil {
+		if _, err := client.ask(line); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for command := range strings.SplitSeq(commands, "\n") {
-		reply, err := a.ask(command)
+		reply, err := client.ask(command)
 		if err != nil {
 			t.Fatalf("%s: %v", command, err)
 		}

@@ -13,17 +13,10 @@ import (
 	"pingd/kv/spec"
 )
 
-func words(text string) (args [][]byte) {
-	for _, w := range strings.Fields(text) {
-		args = append(args, []byte(w))
-	}
-	return args
-}
-
 // callHandler calls fn with the words of a command and returns its reply.
 func callHandler(proto uint8, text string, fn func(*resp.Writer, [][]byte)) string {
 	w := &resp.Writer{Proto: proto}
-	fn(w, words(text))
+	fn(w, splitWords(text))
 	return string(w.Out)
 }
 
@@ -45,9 +38,9 @@ func TestAdminReplies(t *testing.T) {
 		{"ACL GENPASS 99999999999999999999", acl.GenPass, "-" + resp.MsgNotInteger + "\r\n", ""},
 		{"ACL GENPASS 5 5", acl.GenPass, bad + "GENPASS'. Try ACL HELP.\r\n", ""},
 
-		{"SCRIPT debug yes", scriptRefuse, "-ERR SCRIPT DEBUG is not supported: scripts cannot be debugged on a replicated store\r\n", ""},
+		{"SCRIPT debug yes", refuseScriptDebug, "-ERR SCRIPT DEBUG is not supported: scripts cannot be debugged on a replicated store\r\n", ""},
 
-		{"MODULE LOAD x", noArgs(moduleRefuse), "-ERR MODULE is not supported: pingd does not load modules\r\n", ""},
+		{"MODULE LOAD x", noArgs(refuseModule), "-ERR MODULE is not supported: pingd does not load modules\r\n", ""},
 		{"MEMORY PURGE", noArgs(memoryPurge), "+OK\r\n", ""},
 		{"MEMORY MALLOC-STATS", noArgs(memoryMallocStats), bulk("Stats not supported for the current allocator"), ""},
 	} {
@@ -92,7 +85,7 @@ func TestACLGenPass(t *testing.T) {
 			t.Errorf("%s bits: %q: %v", bits, text, err)
 		}
 		if digits == 64 && seen[text] {
-			t.Errorf("%s came twice", text)
+			t.Errorf("%s was generated twice", text)
 		}
 		seen[text] = true
 	}
@@ -141,12 +134,12 @@ func TestHelpReplies(t *testing.T) {
 // An error that quotes an argument is a single reply of limited length, even if the argument is
 // very long or contains line breaks.
 func TestQuotedArguments(t *testing.T) {
-	evil := []byte("x'\r\n+OK\r\n$-1\r\n\x00\xff")
+	withLineBreaks := []byte("x'\r\n+OK\r\n$-1\r\n\x00\xff")
 	long := bytes.Repeat([]byte("é"), 1<<16)
 	for name, fn := range map[string]func(*resp.Writer, [][]byte){
-		"ScriptRefuse": scriptRefuse,
+		"SCRIPT DEBUG": refuseScriptDebug,
 	} {
-		for _, word := range [][]byte{evil, long, nil} {
+		for _, word := range [][]byte{withLineBreaks, long, nil} {
 			for n := 4; n <= 6; n++ {
 				args := [][]byte{[]byte("CONTAINER")}
 				for len(args) < n {

@@ -37,7 +37,7 @@ type saveState struct {
 	failed      bool          // the latest save failed
 	succeeded   int64         // number of successful saves since the node started
 	lastSave    int64         // the reply to LASTSAVE; it never decreases
-	lastAttempt time.Time     // when the latest save ended; the intervals of the setting save count from here
+	lastAttempt time.Time     // when the latest save ended; the intervals of CONFIG SET save count from here
 
 	changes atomic.Int64 // number of changed keys since the latest save began
 }
@@ -121,8 +121,8 @@ func (s *Server) lastSave(st replica.Status) int64 {
 	return s.saves.lastSave
 }
 
-// runSaves writes a file for each BGSAVE and whenever the setting save calls for one, until ctx is
-// done.
+// runSaves writes a file for each BGSAVE and whenever a save point (CONFIG SET save) is reached,
+// until ctx is done.
 func (s *Server) runSaves(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -239,8 +239,8 @@ func (c *conn) bgRewriteAOF([][]byte) {
 	c.Status("Background append only file rewriting started")
 }
 
-// syncSave implements SAVE.
-func (c *conn) syncSave([][]byte) {
+// cmdSave implements SAVE.
+func (c *conn) cmdSave([][]byte) {
 	s := c.srv
 	if !s.saves.begin(s.lastSave(s.cfg.Store.Status())) {
 		c.Fail(msgSaving)

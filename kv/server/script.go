@@ -104,8 +104,8 @@ func functionHelp(w *resp.Writer) {
 		"STATS", "    Return the function that is running on this node, and the number of functions.")
 }
 
-// scriptRefuse implements SCRIPT DEBUG, which always fails.
-func scriptRefuse(w *resp.Writer, args [][]byte) {
+// refuseScriptDebug implements SCRIPT DEBUG, which always fails.
+func refuseScriptDebug(w *resp.Writer, args [][]byte) {
 	w.Fail(notSupported("SCRIPT "+strings.ToUpper(resp.Quote(args[1])), "scripts cannot be debugged on a replicated store"))
 }
 
@@ -119,8 +119,8 @@ func scriptHelp(w *resp.Writer) {
 		"SHOW <sha1>", "    Return the text of a script.")
 }
 
-// moduleRefuse implements MODULE LOAD, LOADEX and UNLOAD, which always fail.
-func moduleRefuse(w *resp.Writer) { w.Fail(notSupported("MODULE", "pingd does not load modules")) }
+// refuseModule implements MODULE LOAD, LOADEX and UNLOAD, which always fail.
+func refuseModule(w *resp.Writer) { w.Fail(notSupported("MODULE", "pingd does not load modules")) }
 
 // moduleHelp implements MODULE HELP.
 func moduleHelp(w *resp.Writer) { w.Help("MODULE", "LIST", "    Always empty.") }

@@ -39,13 +39,13 @@ type Config struct {
 	LogLevel   *slog.LevelVar    // the level of Logger, which CONFIG SET loglevel changes; optional
 	Passwords  session.Passwords // of the user default
 	MaxClients int               // the initial value of the setting maxclients; default 10000
-	// MostClients is the highest value that CONFIG SET maxclients accepts. It follows from the
+	// MaxClientsLimit is the highest value that CONFIG SET maxclients accepts. It follows from the
 	// limit on open files. The default is unlimited.
-	MostClients int
-	Memory      int64        // bytes that the process may use; default: unlimited
-	MaxMemory   engine.Limit // initial values of the maxmemory settings; zero: Redis's defaults
-	RunID       string       // run_id in INFO, 40 hex digits; default random
-	Name        string       // of the node, for INFO
+	MaxClientsLimit int
+	Memory          int64        // bytes that the process may use; default: unlimited
+	MaxMemory       engine.Limit // initial values of the maxmemory settings; zero: Redis's defaults
+	RunID           string       // run_id in INFO, 40 hex digits; default random
+	Name            string       // of the node, for INFO
 
 	// FollowerWrites is the policy for writes while this node is not the leader. By default they
 	// are forwarded to the leader.

@@ -30,23 +30,23 @@ func TestNewChecksConfig(t *testing.T) {
 
 func TestMaxClients(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, func(c *Config) { c.MaxClients, c.MostClients = 2, 100 })
-		first := r.dial()
-		first.talk("PING", "+PONG\r\n")
-		r.dial().talk("PING", "+PONG\r\n")
-		third := r.dial()
+		srv := startServer(t, func(c *Config) { c.MaxClients, c.MaxClientsLimit = 2, 100 })
+		first := srv.dial()
+		first.exchange("PING", "+PONG\r\n")
+		srv.dial().exchange("PING", "+PONG\r\n")
+		third := srv.dial()
 		third.want("-ERR max number of clients reached\r\n")
 		third.wantClosed()
-		fourth := r.dial()
-		fourth.talk("GET k", "-ERR max number of clients reached\r\n")
+		fourth := srv.dial()
+		fourth.exchange("GET k", "-ERR max number of clients reached\r\n")
 		fourth.wantClosed()
-		operator := r.dial()
-		operator.talk("CONFIG GET maxclients", "*2\r\n$10\r\nmaxclients\r\n$1\r\n2\r\n")
-		operator.talk("CONFIG SET timeout 0 MaxClients 101", "-ERR CONFIG SET failed (possibly related to argument 'maxclients') - "+
+		operator := srv.dial()
+		operator.exchange("CONFIG GET maxclients", "*2\r\n$10\r\nmaxclients\r\n$1\r\n2\r\n")
+		operator.exchange("CONFIG SET timeout 0 MaxClients 101", "-ERR CONFIG SET failed (possibly related to argument 'maxclients') - "+
 			"The operating system is not able to handle the specified number of clients, try with 100\r\n")
-		operator.talk("CONFIG SET maxclients 4", "+OK\r\n")
-		r.dial().talk("PING", "+PONG\r\n")
-		if st := r.Status().(Status); st.Clients != 4 || st.Rejected != 2 {
+		operator.exchange("CONFIG SET maxclients 4", "+OK\r\n")
+		srv.dial().exchange("PING", "+PONG\r\n")
+		if st := srv.Status().(Status); st.Clients != 4 || st.Rejected != 2 {
 			t.Errorf("status %+v", st)
 		}
 	})
@@ -54,31 +54,31 @@ func TestMaxClients(t *testing.T) {
 
 func TestIdleTimeout(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("CONFIG SET timeout 1", "+OK\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("CONFIG SET timeout 1", "+OK\r\n")
 		time.Sleep(900 * time.Millisecond)
-		p.talk("PING", "+PONG\r\n") // a command restarts the timeout
-		r.wantDisconnectAfter(time.Second)
-		p.wantClosed()
+		client.exchange("PING", "+PONG\r\n") // a command restarts the timeout
+		srv.wantDisconnectAfter(time.Second)
+		client.wantClosed()
 	})
 }
 
 func TestProtocolErrorsCloseOnlyTheirConnection(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		healthy := r.dial()
+		srv := startServer(t, nil)
+		healthy := srv.dial()
 		for send, want := range map[string]string{
 			"*1\r\n$9223372036854775807\r\n": "-ERR Protocol error: invalid bulk length\r\n",
 			"*9223372036854775807\r\n":       "-ERR Protocol error: invalid multibulk length\r\n",
 			"PING\r\n*1\r\n:1\r\n":           "+PONG\r\n-ERR Protocol error: expected '$', got ':'\r\n",
 			"SET k \"v\r\n":                  "-ERR Protocol error: unbalanced quotes in request\r\n",
 		} {
-			p := r.dial()
-			p.send(send)
-			p.want(want)
-			p.wantClosed()
-			healthy.talk("PING", "+PONG\r\n")
+			client := srv.dial()
+			client.send(send)
+			client.want(want)
+			client.wantClosed()
+			healthy.exchange("PING", "+PONG\r\n")
 		}
 	})
 }
@@ -86,16 +86,16 @@ func TestProtocolErrorsCloseOnlyTheirConnection(t *testing.T) {
 // An HTTP request must not run commands from its body.
 func TestHTTPRequestIsClosed(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		p := start(t, nil).dial()
-		p.send("POST / HTTP/1.1\r\nHost: x\r\n\r\nSET k v\r\n")
-		p.want("-ERR unknown command 'POST', with args beginning with: '/' 'HTTP/1.1' \r\n")
-		p.wantClosed()
+		client := startServer(t, nil).dial()
+		client.send("POST / HTTP/1.1\r\nHost: x\r\n\r\nSET k v\r\n")
+		client.want("-ERR unknown command 'POST', with args beginning with: '/' 'HTTP/1.1' \r\n")
+		client.wantClosed()
 	})
 }
 
 func TestInvalidInput(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
+		srv := startServer(t, nil)
 		for _, garbage := range []string{
 			"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n", // TLS hello
 			strings.Repeat("\x00", 100_000),
@@ -104,76 +104,76 @@ func TestInvalidInput(t *testing.T) {
 			"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1", // an incomplete command
 			"*\r\n", "$\r\n", "\r\n\r\n",
 		} {
-			p := r.dial()
-			p.nc.Write([]byte(garbage))
-			testkit.CloseWrite(p.nc)
-			if _, err := io.Copy(io.Discard, p.nc); errors.Is(err, os.ErrDeadlineExceeded) {
+			client := srv.dial()
+			client.nc.Write([]byte(garbage))
+			testkit.CloseWrite(client.nc)
+			if _, err := io.Copy(io.Discard, client.nc); errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Errorf("the connection hangs after %.20q", garbage)
 			}
 		}
-		r.dial().talk("GET k", "$-1\r\n")
-		testkit.Eventually(t, "the connections to end", func() bool { return r.clients.Count() == 1 })
+		srv.dial().exchange("GET k", "$-1\r\n")
+		testkit.Eventually(t, "the connections to end", func() bool { return srv.clients.Count() == 1 })
 	})
 }
 
-// 50,000 writes of one byte, all of one command.
+// A command that arrives in 50,000 writes of one byte does not use much more memory than its size.
 func TestTinyWrites(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
 	testkit.Simulate(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.send("*2\r\n$4\r\nECHO\r\n$50000\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.send("*2\r\n$4\r\nECHO\r\n$50000\r\n")
 		var before, after runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&before)
 		for range 50_000 {
-			p.send("x")
+			client.send("x")
 			synctest.Wait() // the server reads each byte by itself
 		}
-		testkit.Eventually(t, "all bytes to arrive", func() bool { return r.stats.bytesIn.Load() >= 50_000 })
+		testkit.Eventually(t, "all bytes to arrive", func() bool { return srv.stats.bytesIn.Load() >= 50_000 })
 		runtime.GC()
 		runtime.ReadMemStats(&after)
 		if grown := int64(after.HeapAlloc+after.StackInuse) - int64(before.HeapAlloc+before.StackInuse); grown > 1<<20 {
 			t.Errorf("memory grew by %d bytes", grown)
 		}
-		p.send("\r\n")
-		p.want("$50000\r\n")
+		client.send("\r\n")
+		client.want("$50000\r\n")
 	})
 }
 
 // A panic in a handler ends one connection, not the process.
 func TestPanicEndsOneConnection(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		r.store.before = func(_ context.Context, cmds []engine.Command) error {
+		srv := startServer(t, nil)
+		srv.store.before = func(_ context.Context, cmds []engine.Command) error {
 			if string(cmds[0].Args[0]) == "TTL" {
 				panic("planted")
 			}
 			return nil
 		}
-		p := r.dial()
-		p.send("TTL k\r\n")
-		p.wantClosed()
-		r.dial().talk("SET k v", "+OK\r\n")
-		if r.stats.panics.Load() != 1 {
-			t.Error("not counted")
+		client := srv.dial()
+		client.send("TTL k\r\n")
+		client.wantClosed()
+		srv.dial().exchange("SET k v", "+OK\r\n")
+		if srv.stats.panics.Load() != 1 {
+			t.Error("the panic was not counted")
 		}
 	})
 }
 
 func TestStoreErrors(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
+		srv := startServer(t, nil)
 		fail := replica.ErrNoLeader
-		r.store.before = func(context.Context, []engine.Command) error { return fail }
-		p := r.dial()
-		p.send("SET k v\r\nPING\r\nGET k\r\n")
+		srv.store.before = func(context.Context, []engine.Command) error { return fail }
+		client := srv.dial()
+		client.send("SET k v\r\nPING\r\nGET k\r\n")
 		line := "-" + fail.Error() + "\r\n"
-		p.want(line + "+PONG\r\n" + line)
-		p.talk("WATCH k", line)
-		p.talk("MULTI\r\nSET k v\r\nEXEC", "+OK\r\n+QUEUED\r\n"+line)
+		client.want(line + "+PONG\r\n" + line)
+		client.exchange("WATCH k", line)
+		client.exchange("MULTI\r\nSET k v\r\nEXEC", "+OK\r\n+QUEUED\r\n"+line)
 		for err, want := range map[error]string{
 			errors.New("lower case"):           "ERR lower case",
 			errors.New("ERR as it is"):         "ERR as it is",
@@ -192,28 +192,28 @@ func TestStoreErrors(t *testing.T) {
 // their replies. It still accepts new connections.
 func TestLeadershipLoss(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		idle, busy, sub := r.dial(), r.dial(), r.dial()
-		idle.talk("PING", "+PONG\r\n")
-		sub.talk("SUBSCRIBE c", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
+		srv := startServer(t, nil)
+		idle, busy, sub := srv.dial(), srv.dial(), srv.dial()
+		idle.exchange("PING", "+PONG\r\n")
+		sub.exchange("SUBSCRIBE c", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n")
 		entered, release := make(chan struct{}), make(chan struct{})
-		r.store.before = func(context.Context, []engine.Command) error {
+		srv.store.before = func(context.Context, []engine.Command) error {
 			close(entered)
 			<-release
 			return nil
 		}
 		busy.send("SET k v\r\n")
 		<-entered
-		r.store.stepDown()
+		srv.store.stepDown()
 		idle.wantClosed()
 		sub.wantClosed()
-		r.store.before = nil
+		srv.store.before = nil
 		close(release)
 		busy.want("+OK\r\n")
 		busy.wantClosed()
-		p := r.dial()
-		p.talk("GET k", "$1\r\nv\r\n")
-		p.talk("ROLE", "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:7002\r\n$9\r\nconnected\r\n:0\r\n")
+		client := srv.dial()
+		client.exchange("GET k", "$1\r\nv\r\n")
+		client.exchange("ROLE", "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:7002\r\n$9\r\nconnected\r\n:0\r\n")
 	})
 }
 
@@ -221,12 +221,12 @@ func TestLeadershipLoss(t *testing.T) {
 func TestDrain(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		for _, finishes := range []bool{true, false} {
-			r := start(t, func(c *Config) { c.DrainTimeout = 100 * time.Millisecond })
+			srv := startServer(t, func(c *Config) { c.DrainTimeout = 100 * time.Millisecond })
 			if finishes {
-				r.cfg.DrainTimeout = time.Hour
+				srv.cfg.DrainTimeout = time.Hour
 			}
 			entered, release := make(chan struct{}), make(chan struct{})
-			r.store.before = func(ctx context.Context, _ []engine.Command) error {
+			srv.store.before = func(ctx context.Context, _ []engine.Command) error {
 				close(entered)
 				select {
 				case <-release:
@@ -235,12 +235,12 @@ func TestDrain(t *testing.T) {
 					return context.Cause(ctx)
 				}
 			}
-			busy, idle := r.dial(), r.dial()
-			idle.talk("PING", "+PONG\r\n")
+			busy, idle := srv.dial(), srv.dial()
+			idle.exchange("PING", "+PONG\r\n")
 			busy.send("SET k v\r\n")
 			<-entered
 			stopped, began := make(chan struct{}), time.Now()
-			go func() { r.stop(); close(stopped) }()
+			go func() { srv.stop(); close(stopped) }()
 			idle.wantClosed()
 			if finishes {
 				close(release)
@@ -251,7 +251,7 @@ func TestDrain(t *testing.T) {
 			if finishes {
 				wantElapsed(t, began, 0)
 			} else {
-				wantElapsed(t, began, r.cfg.DrainTimeout)
+				wantElapsed(t, began, srv.cfg.DrainTimeout)
 			}
 		}
 	})
@@ -260,9 +260,9 @@ func TestDrain(t *testing.T) {
 func TestMetrics(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		reg := prometheus.NewRegistry()
-		r := start(t, func(c *Config) { c.Metrics = reg })
-		p := r.dial()
-		p.talk("SET k v\r\nGET k\r\nfoo a b\r\nPING", "+OK\r\n$1\r\nv\r\n"+unknownFoo+"+PONG\r\n")
+		srv := startServer(t, func(c *Config) { c.Metrics = reg })
+		client := srv.dial()
+		client.exchange("SET k v\r\nGET k\r\nfoo a b\r\nPING", "+OK\r\n$1\r\nv\r\n"+unknownFoo+"+PONG\r\n")
 		families, err := reg.Gather()
 		if err != nil {
 			t.Fatal(err)
@@ -302,19 +302,19 @@ func FuzzServe(f *testing.F) {
 			t.Skip("would delay the end of the connection")
 		}
 		testkit.InBothTiers(t, func(t *testing.T) {
-			r := start(t, func(c *Config) {
+			srv := startServer(t, func(c *Config) {
 				c.Dir = t.TempDir()
 				c.dialSource = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no network") }
 			})
-			p := r.dial()
+			client := srv.dial()
 			go func() { // a failed write shows in the read below
-				_, _ = p.nc.Write(in)
-				_ = testkit.CloseWrite(p.nc)
+				_, _ = client.nc.Write(in)
+				_ = testkit.CloseWrite(client.nc)
 			}()
-			if _, err := io.Copy(io.Discard, p.nc); errors.Is(err, os.ErrDeadlineExceeded) {
+			if _, err := io.Copy(io.Discard, client.nc); errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Fatal("the connection hangs")
 			}
-			if r.stats.panics.Load() > 0 {
+			if srv.stats.panics.Load() > 0 {
 				t.Fatal("a handler panicked")
 			}
 		})

@@ -32,7 +32,7 @@ func serverCommands() handlers {
 		"role":                    {run: func(c *conn, _ [][]byte) { replyRole(&c.Writer, c.srv.cfg.Store) }},
 		"time":                    {run: replyOnly(replyTime)},
 		"lastsave":                {run: func(c *conn, _ [][]byte) { c.Int(c.srv.lastSave(c.srv.cfg.Store.Status())) }},
-		"save":                    {run: (*conn).syncSave},
+		"save":                    {run: (*conn).cmdSave},
 		"bgsave":                  {run: (*conn).bgSave},
 		"bgrewriteaof":            {run: (*conn).bgRewriteAOF},
 		"replicaof":               {run: (*conn).replicaOf},
@@ -77,9 +77,9 @@ func adminCommands() handlers {
 		"memory|stats":        {run: func(c *conn, _ [][]byte) { memoryStats(&c.Writer, c.srv.cfg.Store.Engine().Stats()) }},
 		"module|help":         {run: replyOnly(moduleHelp)},
 		"module|list":         {run: func(c *conn, _ [][]byte) { c.Array(0) }},
-		"module|load":         {run: replyOnly(moduleRefuse)},
-		"module|loadex":       {run: replyOnly(moduleRefuse)},
-		"module|unload":       {run: replyOnly(moduleRefuse)},
+		"module|load":         {run: replyOnly(refuseModule)},
+		"module|loadex":       {run: replyOnly(refuseModule)},
+		"module|unload":       {run: replyOnly(refuseModule)},
 		"debug":               {run: (*conn).cmdDebug, mode: notQueued},
 	}
 }
@@ -89,7 +89,7 @@ func scriptCommands() handlers {
 		"function|help":  {run: replyOnly(functionHelp)},
 		"function|kill":  {run: func(c *conn, _ [][]byte) { c.srv.scripts.kill(&c.Writer, true) }},
 		"function|stats": {run: (*conn).functionStats},
-		"script|debug":   {run: argsOnly(scriptRefuse)},
+		"script|debug":   {run: argsOnly(refuseScriptDebug)},
 		"script|help":    {run: replyOnly(scriptHelp)},
 		"script|kill":    {run: func(c *conn, _ [][]byte) { c.srv.scripts.kill(&c.Writer, false) }},
 	}
@@ -111,7 +111,7 @@ func replyLolwut(w *resp.Writer) {
 // configSet implements CONFIG SET. It first checks maxclients against the limit on open files,
 // which package settings does not know.
 func (c *conn) configSet(args [][]byte) {
-	if limit := c.srv.cfg.MostClients; limit > 0 {
+	if limit := c.srv.cfg.MaxClientsLimit; limit > 0 {
 		for i := 2; i+1 < len(args); i += 2 {
 			n, err := strconv.Atoi(string(args[i+1]))
 			if strings.EqualFold(string(args[i]), "maxclients") && err == nil && n > limit {

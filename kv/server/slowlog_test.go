@@ -48,19 +48,19 @@ func TestShortenArgs(t *testing.T) {
 // redacts passwords.
 func TestSlowLogHasAllCommands(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		r := start(t, nil)
-		p := r.dial()
-		p.talk("CONFIG SET slowlog-log-slower-than 0", "+OK\r\n")
-		p.talk("SLOWLOG RESET", "+OK\r\n")
-		p.talk("PING", "+PONG\r\n")
-		p.talk("SET k v", "+OK\r\n")
-		p.talk("BLPOP none 0.001", "*-1\r\n")
-		p.talk("MULTI\r\nGET k\r\nPING\r\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$1\r\nv\r\n+PONG\r\n")
-		p.send("CONFIG SET masterauth hidden\r\n")
-		p.want("-ERR CONFIG SET failed (possibly related to argument 'masterauth') - can't set immutable config: nodes authenticate with the secret in --secret-file\r\n")
-		p.talk("CONFIG SET slowlog-log-slower-than -1", "+OK\r\n")
+		srv := startServer(t, nil)
+		client := srv.dial()
+		client.exchange("CONFIG SET slowlog-log-slower-than 0", "+OK\r\n")
+		client.exchange("SLOWLOG RESET", "+OK\r\n")
+		client.exchange("PING", "+PONG\r\n")
+		client.exchange("SET k v", "+OK\r\n")
+		client.exchange("BLPOP none 0.001", "*-1\r\n")
+		client.exchange("MULTI\r\nGET k\r\nPING\r\nEXEC", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$1\r\nv\r\n+PONG\r\n")
+		client.send("CONFIG SET masterauth hidden\r\n")
+		client.want("-ERR CONFIG SET failed (possibly related to argument 'masterauth') - can't set immutable config: nodes authenticate with the secret in --secret-file\r\n")
+		client.exchange("CONFIG SET slowlog-log-slower-than -1", "+OK\r\n")
 		var got []string
-		for _, e := range r.slowLog.latest(-1) {
+		for _, e := range srv.slowLog.latest(-1) {
 			got = append(got, strings.Join(e.args, " "))
 		}
 		want := "CONFIG SET masterauth (redacted)|PING|MULTI|BLPOP none 0.001|SET k v|PING|SLOWLOG RESET"

@@ -84,15 +84,15 @@ func (s *Server) resetStats() {
 
 // cmdInfo implements INFO [section ...].
 func (c *conn) cmdInfo(args [][]byte) {
-	f := c.srv.collectInfo()
-	c.Verbatim(f.render(args[1:]))
+	d := c.srv.collectInfo()
+	c.Verbatim(d.render(args[1:]))
 }
 
 // collectInfo gathers the data for INFO.
 func (s *Server) collectInfo() *infoData {
 	st, store := &s.stats, s.cfg.Store
 	raft := store.Status()
-	f := &infoData{
+	d := &infoData{
 		started:  s.started,
 		lastSave: s.lastSave(raft),
 		saves:    s.saves.stats(),
@@ -119,28 +119,28 @@ func (s *Server) collectInfo() *infoData {
 		raft:           raft,
 		replication:    newReplicationInfo(store),
 	}
-	f.percentiles = *s.live.percentiles.Load()
-	f.replication.readOnly = s.cfg.FollowerWrites != ForwardWrites
-	f.channels, f.patterns, f.shards = s.hub.Counts()
+	d.percentiles = *s.live.percentiles.Load()
+	d.replication.readOnly = s.cfg.FollowerWrites != ForwardWrites
+	d.channels, d.patterns, d.shards = s.hub.Counts()
 	for _, c := range s.clients.All() {
 		info := c.Info()
 		if info.Closing {
 			continue
 		}
-		f.clients++
+		d.clients++
 		if info.Subscribed() {
-			f.pubSubClients++
+			d.pubSubClients++
 		}
 	}
 	for _, cmd := range s.table {
 		if !cmd.Is(spec.Hidden) {
-			f.calls = append(f.calls, commandStats{
+			d.calls = append(d.calls, commandStats{
 				name: cmd.Name, calls: cmd.calls.Load(), failed: cmd.failed.Load(), rejected: cmd.rejected.Load(),
 				took: time.Duration(cmd.nanos.Load()), durations: &cmd.durations,
 			})
 		}
 	}
-	return f
+	return d
 }
 
 // sampleRates regularly records the counters from which INFO computes rates, until ctx is done.

@@ -29,7 +29,7 @@ func Redial(dial DialFunc) DialFunc {
 		results := make(chan result)
 		tick := time.NewTicker(redialInterval)
 		defer tick.Stop()
-		for others := 0; ; others++ {
+		for earlierAttempts := 0; ; earlierAttempts++ {
 			go func() {
 				conn, err := dial(ctx, network, addr)
 				results <- result{conn, err}
@@ -38,7 +38,7 @@ func Redial(dial DialFunc) DialFunc {
 			case <-tick.C:
 			case first := <-results:
 				cancel()
-				for range others {
+				for range earlierAttempts {
 					if late := <-results; late.err == nil {
 						_ = late.conn.Close()
 					}

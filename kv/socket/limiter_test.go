@@ -63,19 +63,19 @@ func TestLimiterModel(t *testing.T) {
 		slot        *Slot
 		replaceable bool
 	}
-	g := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(1, 2))
 	var l Limiter
 	var dropped *conn
 	var open []*conn // the replaceable connections are in order, oldest first
 	for step := range 20000 {
-		limit := 1 + g.IntN(10)
-		switch at := g.IntN(max(len(open), 1)); {
-		case len(open) > 0 && g.IntN(3) == 0:
+		limit := 1 + rng.IntN(10)
+		switch at := rng.IntN(max(len(open), 1)); {
+		case len(open) > 0 && rng.IntN(3) == 0:
 			open[at].slot.Release()
 			open = slices.Delete(open, at, at+1)
-		case len(open) > 0 && g.IntN(3) == 0:
+		case len(open) > 0 && rng.IntN(3) == 0:
 			c := open[at]
-			if yes := g.IntN(2) == 0; yes != c.replaceable {
+			if yes := rng.IntN(2) == 0; yes != c.replaceable {
 				c.replaceable = yes
 				c.slot.SetReplaceable(yes)
 				open = append(slices.Delete(open, at, at+1), c)
@@ -83,7 +83,7 @@ func TestLimiterModel(t *testing.T) {
 		default:
 			first := slices.IndexFunc(open, func(c *conn) bool { return c.replaceable })
 			wantDisplaced := len(open) >= limit && first >= 0
-			c := &conn{replaceable: g.IntN(2) == 0}
+			c := &conn{replaceable: rng.IntN(2) == 0}
 			dropped = nil
 			var displaced bool
 			c.slot, displaced = l.Add(limit, c.replaceable, func() { dropped = c })

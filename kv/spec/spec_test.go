@@ -32,7 +32,7 @@ func TestFind(t *testing.T) {
 		}
 	}
 	if Named("Client|LIST") == nil || Named("nope") != nil {
-		t.Error("found by name")
+		t.Error("Named must ignore case and return nil for an unknown name")
 	}
 }
 
@@ -48,7 +48,7 @@ func TestEntriesAreComplete(t *testing.T) {
 			}
 		}
 		if c.NonBlocking != "" && (Named(c.NonBlocking) == nil || !c.Is(Blocking)) {
-			t.Errorf("%s stands for %q", c.Name, c.NonBlocking)
+			t.Errorf("%s has an invalid NonBlocking: %q", c.Name, c.NonBlocking)
 		}
 		for _, sub := range c.ShownSubs() {
 			if !strings.HasPrefix(sub.Name, c.Name+"|") || sub.Group != c.Group {
@@ -79,7 +79,7 @@ func TestArity(t *testing.T) {
 		{-1, 0, false},
 	} {
 		if c := (&Command{Arity: test.arity}); c.ArityOK(test.words) != test.ok {
-			t.Errorf("arity %d, %d words: %v", test.arity, test.words, !test.ok)
+			t.Errorf("arity %d, %d words: ArityOK = %v", test.arity, test.words, !test.ok)
 		}
 	}
 }
@@ -121,7 +121,8 @@ func TestKeys(t *testing.T) {
 		var got, flagged []string
 		c.EachKey(split(test.call), func(k []byte) { got = append(got, string(k)) })
 		c.EachKeyFlags(split(test.call), func(k []byte, f KeyFlags) {
-			if flagged = append(flagged, string(k)); len(f.Names()) == 0 {
+			flagged = append(flagged, string(k))
+			if len(f.Names()) == 0 {
 				t.Errorf("%s: no flags for %s", test.call, k)
 			}
 		})
@@ -220,25 +221,29 @@ var released = []string{
 	5: "delex delifeq digest increx msetex script|show xackdel xcfgset xdelex xnack",
 }
 
+// A released command keeps its log format version, and a new command gets a later version.
 func TestLevels(t *testing.T) {
-	of := map[string]uint8{}
+	levelOf := map[string]uint8{}
 	for level, names := range released {
 		for name := range strings.FieldsSeq(names) {
-			of[name] = uint8(level)
-			if c := Named(name); c == nil && level <= int(Level) || c != nil && int(c.Level) != level {
-				t.Errorf("%s of level %d is gone, or of another: the log of a released version may hold it", name, level)
+			levelOf[name] = uint8(level)
+			c := Named(name)
+			missing := c == nil && level <= int(Level)
+			changed := c != nil && int(c.Level) != level
+			if missing || changed {
+				t.Errorf("%s of level %d is missing or has another level, but the log of a released version may contain it", name, level)
 			}
 		}
 	}
 	for _, c := range All() {
-		if c.Is(Write|ReadOnly) && of[c.Name] == 0 && int(c.Level) < len(released) && !notData[c.Name] {
-			t.Errorf("%s is new: give its line Level: %d", c.Name, len(released))
+		if c.Is(Write|ReadOnly) && levelOf[c.Name] == 0 && int(c.Level) < len(released) && !runByServer[c.Name] {
+			t.Errorf("%s is new: give its entry Level: %d", c.Name, len(released))
 		}
 	}
 }
 
-// notData are the commands that the server handles itself, although Redis marks them as reads or
+// runByServer are the commands that the server handles itself, although Redis marks them as reads or
 // writes.
-var notData = map[string]bool{
+var runByServer = map[string]bool{
 	"lolwut": true,
 }

@@ -32,7 +32,7 @@ func (p *process) registration(name, addr, options string) registration {
 		// An application may neither list the proxies nor write the separate key for options.
 		p.proxyVersions.set(true)
 	}
-	return registration{p.store, client.Registration{Key: p.opts.Prefix + name, Addr: addr, Options: options, Whole: p.proxyVersions.needInlineOptions}}
+	return registration{p.store, client.Registration{Key: p.opts.Prefix + name, Addr: addr, Options: options, InlineOptions: p.proxyVersions.needInlineOptions}}
 }
 
 // proxyVersions tracks whether the cluster has a proxy of an older version. Current proxies read a

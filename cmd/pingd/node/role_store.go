@@ -47,7 +47,7 @@ func newStore(p *process, bound *listeners) (*storeRole, error) {
 		RemoveDead:      p.opts.StoreRemoveDead,
 		CompareInterval: cmp.Or(p.opts.StoreCompareInterval, -1), // the flag's 0 means never
 		MaxClients:      p.files.redis,
-		MostClients:     p.files.maxRedis,
+		MaxClientsLimit: p.files.maxRedis,
 		Memory:          p.memory.soft,
 		HardMemory:      p.memory.hard,
 		MaxMemory:       p.opts.MemoryLimit(),

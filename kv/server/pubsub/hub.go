@@ -123,8 +123,8 @@ func (h *Hub) unsubscribePattern(s Subscriber, p string) {
 	}
 }
 
-// All reports whether allowed returns true for every channel and pattern that s subscribes to.
-func (h *Hub) All(s Subscriber, allowed func(name string, pattern bool) bool) bool {
+// AllSubscriptions reports whether allowed returns true for every channel and pattern that s subscribes to.
+func (h *Hub) AllSubscriptions(s Subscriber, allowed func(name string, pattern bool) bool) bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	for _, channels := range []map[string][]Subscriber{h.channels, h.shards} {

@@ -46,6 +46,7 @@ func (r *recorder) Cut(reason string) {
 	r.arrived <- struct{}{}
 }
 
+// want waits for as many messages as are given, and compares them.
 func (r *recorder) want(t *testing.T, messages ...string) {
 	t.Helper()
 	for range messages {
@@ -103,7 +104,7 @@ func TestHub(t *testing.T) {
 	h.unsubscribePattern(b, "[cd]")
 	h.unsubscribePattern(b, "x*")
 	if channels, patterns, shards := h.Counts(); !h.Idle() || channels+patterns+shards != 0 {
-		t.Error("something is left")
+		t.Error("subscriptions remain after all were ended")
 	}
 }
 

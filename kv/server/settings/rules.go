@@ -114,14 +114,14 @@ func (r rule) checkNumber(v string) (value, errText string) {
 	return strconv.FormatInt(n, 10), ""
 }
 
-// SavePoint is one pair in the setting save. An RDB file is written when the previous file is at
-// least After old and there have been at least Changes changes.
+// SavePoint is one pair of numbers in the value of "save". An RDB file is written when the previous
+// file is at least After old and there have been at least Changes changes.
 type SavePoint struct {
 	After   time.Duration
 	Changes int64
 }
 
-// SavePoints parses the value of the setting save.
+// SavePoints parses the value of the setting "save".
 func SavePoints(v string) (points []SavePoint, ok bool) {
 	fields := strings.Fields(v)
 	if len(fields)%2 != 0 {
@@ -166,13 +166,8 @@ func normalizeEventFlags(v string) (canonical string, ok bool) {
 		return "", false
 	}
 	var b strings.Builder
-	all := strings.Contains(v, "A")
-	if !all {
-		all = true
-		for _, c := range classes {
-			all = all && strings.ContainsRune(v, c)
-		}
-	}
+	lacksClass := strings.ContainsFunc(classes, func(c rune) bool { return !strings.ContainsRune(v, c) })
+	all := strings.Contains(v, "A") || !lacksClass
 	order := classes + "KEmn"
 	if all {
 		order = "KEmn"

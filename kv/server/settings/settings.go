@@ -84,8 +84,8 @@ func (t *Table) Int(name string) int64 {
 	return n
 }
 
-// Share returns the value, in bytes, of a setting that may be given as a percentage of maxmemory.
-func (t *Table) Share(name string) int64 {
+// Bytes returns the value, in bytes, of a setting that may be given as a percentage of maxmemory.
+func (t *Table) Bytes(name string) int64 {
 	if percent, ok := strings.CutSuffix(t.Get(name), "%"); ok {
 		n, _ := strconv.ParseInt(percent, 10, 64)
 		return t.Int("maxmemory") / 100 * n

@@ -97,7 +97,7 @@ func TestShareOfMaxmemory(t *testing.T) {
 		if err := tab.set([]pair{{"maxmemory", "1000000"}, {"maxmemory-clients", c.value}}); err != nil {
 			t.Errorf("%s: %v", c.value, err)
 		}
-		if got := tab.Share("maxmemory-clients"); got != c.want {
+		if got := tab.Bytes("maxmemory-clients"); got != c.want {
 			t.Errorf("%s is %d, want %d", c.value, got, c.want)
 		}
 	}

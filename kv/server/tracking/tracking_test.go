@@ -69,13 +69,13 @@ func (nd *node) run(id int64, line string) string {
 
 // read runs a command that reads keys.
 func (nd *node) read(id int64, keys ...string) {
-	r := nd.trackers[id]
-	if !r.Tracks() {
+	tracker := nd.trackers[id]
+	if !tracker.Tracks() {
 		keys = nil
 	}
-	r.Begin(keys)
-	r.End()
-	r.EndCaching()
+	tracker.Begin(keys)
+	tracker.End()
+	tracker.EndCaching()
 }
 
 // change reports that the client with the ID writer has changed keys. 0 stands for an unknown
@@ -161,7 +161,7 @@ func TestNoLoop(t *testing.T) {
 	nd.run(1, "TRACKING on NOLOOP")
 	nd.run(2, "TRACKING on BCAST PREFIX a NOLOOP")
 	if nd.trackers[1].NoLoop() != 1 || nd.trackers[2].NoLoop() != 2 {
-		t.Error("writes are not marked")
+		t.Error("NoLoop does not return the client's ID")
 	}
 	nd.read(1, "a")
 	nd.change(1, "a")
@@ -242,31 +242,31 @@ func TestRESP2WithoutRedirect(t *testing.T) {
 func TestMessagesWaitForTheReply(t *testing.T) {
 	nd := newNode(1)
 	nd.run(1, "TRACKING on")
-	r := nd.trackers[1]
-	r.Begin([]string{"a", "b"})
+	tracker := nd.trackers[1]
+	tracker.Begin([]string{"a", "b"})
 	nd.change(0, "a")
-	r.Begin([]string{"c"})
+	tracker.Begin([]string{"c"})
 	nd.change(0, "b", "c")
 	nd.want(t, 1, "")
-	r.End()
+	tracker.End()
 	nd.want(t, 1, "invalidate a; invalidate b; invalidate c")
-	r.Begin([]string{"a"})
+	tracker.Begin([]string{"a"})
 	nd.change(0, "a")
 	nd.Flush()
 	nd.change(0, "a")
-	r.End()
+	tracker.End()
 	nd.want(t, 1, "invalidate _")
 	// The memory of held messages is limited.
 	var keys []string
 	for i := range 2 * maxHeldBytes / 1000 {
 		keys = append(keys, fmt.Sprint(i, strings.Repeat("x", 1000)))
 	}
-	r.Begin(keys)
+	tracker.Begin(keys)
 	nd.change(0, keys...)
-	if len(r.held) != 1 {
-		t.Errorf("%d messages held", len(r.held))
+	if len(tracker.held) != 1 {
+		t.Errorf("%d messages held", len(tracker.held))
 	}
-	r.End()
+	tracker.End()
 	nd.want(t, 1, "invalidate _")
 }
 
@@ -298,7 +298,7 @@ func TestTableIsBounded(t *testing.T) {
 
 // Under random reads and changes, no client ever keeps a stale value of a key that it tracks.
 func TestCachesAreNeverStale(t *testing.T) {
-	g := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(1, 2))
 	const clients, keys = 4, 12
 	nd := newNode(clients)
 	nd.SetMax(8)
@@ -323,13 +323,13 @@ func TestCachesAreNeverStale(t *testing.T) {
 		nd.clients[id].got = nil
 	}
 	for step := range 20000 {
-		key := fmt.Sprint("k", g.IntN(keys))
-		switch id := 1 + g.Int64N(clients); g.IntN(10) {
+		key := fmt.Sprint("k", rng.IntN(keys))
+		switch id := 1 + rng.Int64N(clients); rng.IntN(10) {
 		case 0, 1, 2:
 			store[key] = step
 			nd.change(0, key)
 		case 3:
-			if g.IntN(50) == 0 {
+			if rng.IntN(50) == 0 {
 				clear(store)
 				nd.Changed([]engine.Event{{Name: "flushall"}})
 			}
@@ -340,20 +340,20 @@ func TestCachesAreNeverStale(t *testing.T) {
 			if id == 4 {
 				nd.run(id, "CACHING yes")
 			}
-			r := nd.trackers[id]
+			tracker := nd.trackers[id]
 			var tracked []string
-			if r.Tracks() {
+			if tracker.Tracks() {
 				tracked = []string{key}
 			}
-			r.Begin(tracked)
+			tracker.Begin(tracked)
 			value := store[key]
-			if g.IntN(3) == 0 { // a write between the read and its reply
+			if rng.IntN(3) == 0 { // a write between the read and its reply
 				store[key] = -step
 				nd.change(0, key)
 			}
 			caches[id][key] = value
-			r.End()
-			r.EndCaching()
+			tracker.End()
+			tracker.EndCaching()
 		}
 		for id, cache := range caches {
 			applyInvalidations(id)
