@@ -117,7 +117,7 @@ func (r *Replica) hasAppliedOwnTerm() bool {
 
 func (r *Replica) leaderState() leaderState {
 	node := r.raftNode()
-	if node == nil { // a node may still take this one for the leader that it was before a restart
+	if node == nil {
 		// After a restart, another node may still treat this node as the leader.
 		return leaderState{}
 	}
