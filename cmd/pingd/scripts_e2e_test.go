@@ -61,18 +61,18 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"answers": cmdAnswers,
-			"shows":   cmdShows,
-			"busy":    cmdBusy,
+			"await-response": cmdAwaitResponse,
+			"await-output":   cmdAwaitOutput,
+			"occupy-port":    cmdOccupyPort,
 		},
 	})
 }
 
-// cmdAnswers implements "answers URL STATUS [TEXT]", which waits until a GET returns that status
-// and a body that contains the text.
-func cmdAnswers(ts *testscript.TestScript, neg bool, args []string) {
+// cmdAwaitResponse implements "await-response URL STATUS [TEXT]", which waits until a GET returns
+// that status and a body that contains the text.
+func cmdAwaitResponse(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 || len(args) > 3 {
-		ts.Fatalf("usage: answers URL STATUS [TEXT]")
+		ts.Fatalf("usage: await-response URL STATUS [TEXT]")
 	}
 	transport := &http.Transport{DisableKeepAlives: true}
 	ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
@@ -89,18 +89,19 @@ func cmdAnswers(ts *testscript.TestScript, neg bool, args []string) {
 		if err != nil {
 			return err
 		}
-		if strconv.Itoa(resp.StatusCode) != args[1] || len(args) == 3 && !strings.Contains(string(body), args[2]) {
+		hasText := len(args) < 3 || strings.Contains(string(body), args[2])
+		if strconv.Itoa(resp.StatusCode) != args[1] || !hasText {
 			return fmt.Errorf("%s: %.500s", resp.Status, body)
 		}
 		return nil
 	}))
 }
 
-// cmdShows implements "shows TEXT COMMAND...", which retries a command until it succeeds and its
-// output contains the text.
-func cmdShows(ts *testscript.TestScript, neg bool, args []string) {
+// cmdAwaitOutput implements "await-output TEXT COMMAND...", which retries a command until it
+// succeeds and its output contains the text.
+func cmdAwaitOutput(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
-		ts.Fatalf("usage: shows TEXT COMMAND...")
+		ts.Fatalf("usage: await-output TEXT COMMAND...")
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), testkit.Patience)
 	defer cancel()
@@ -115,10 +116,11 @@ func cmdShows(ts *testscript.TestScript, neg bool, args []string) {
 	}))
 }
 
-// cmdBusy implements "busy PORT", which occupies a port on 127.0.0.1 until the script ends.
-func cmdBusy(ts *testscript.TestScript, neg bool, args []string) {
+// cmdOccupyPort implements "occupy-port PORT", which listens on a port of 127.0.0.1 until the
+// script ends.
+func cmdOccupyPort(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
-		ts.Fatalf("usage: busy PORT")
+		ts.Fatalf("usage: occupy-port PORT")
 	}
 	ln, err := net.Listen("tcp", "127.0.0.1:"+args[0])
 	ts.Check(err)

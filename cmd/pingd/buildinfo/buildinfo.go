@@ -12,9 +12,9 @@ var Release string
 
 // Info identifies this binary.
 type Info struct {
-	Version string `json:"version"`          // of the release, or "devel"
+	Version string `json:"version"`          // the release, or "devel"
 	Commit  string `json:"commit,omitempty"` // abbreviated, with "+changes" if the tree was modified; may be empty
-	Go      string `json:"go"`               // of the compiler
+	Go      string `json:"go"`               // the version of the compiler
 	OS      string `json:"os"`
 	Arch    string `json:"arch"`
 }

@@ -158,13 +158,13 @@ func comparisonError(report *consistency.Report) error {
 		return fmt.Errorf("the data of %s differs from the majority's at log index %d\n"+
 			"hint: such a store stops serving, sets its data aside and rebuilds itself; pingd status shows its progress", names(consistency.Differs), report.Index)
 	case report.Outcome == consistency.NoMajority:
-		first := ""
+		missingHint := ""
 		if missing != "" {
-			first = "hint: first bring back or upgrade " + missing + ": with more stores a majority may agree\n"
+			missingHint = "hint: first bring back or upgrade " + missing + ": with more stores a majority may agree\n"
 		}
 		return fmt.Errorf("%s hold different data at log index %d and no majority agrees, so no store is rebuilt; clients get the leader's data\n%s"+
 			"hint: choose the store GOOD whose data you keep and run: pingd transfer GOOD. Then, for each store BAD with another hash: pingd remove BAD, "+
-			"move its data directory away, and start it with --join (docs/consistency.md)", names(consistency.Undecided), report.Index, first)
+			"move its data directory away, and start it with --join (docs/consistency.md)", names(consistency.Undecided), report.Index, missingHint)
 	case len(report.Nodes) == 1:
 		return errors.New("nothing was compared: the cluster has only one store")
 	}
@@ -177,11 +177,11 @@ func printRebuilds(w io.Writer, nodes []consistency.NodeResult, now time.Time) {
 		if !n.Status.RebuiltRecently(now) {
 			continue
 		}
-		kept := "its old data has been deleted"
+		oldData := "its old data has been deleted"
 		if n.Status.KeptIn != "" {
-			kept = "its old data is in " + n.Status.KeptIn
+			oldData = "its old data is in " + n.Status.KeptIn
 		}
-		fmt.Fprintf(w, "warning: the data of %s had diverged, and it began to rebuild itself at %s; %s\n", n.Name, n.Status.RebuiltAt.Local().Format(time.DateTime), kept)
+		fmt.Fprintf(w, "warning: the data of %s had diverged, and it began to rebuild itself at %s; %s\n", n.Name, n.Status.RebuiltAt.Local().Format(time.DateTime), oldData)
 	}
 }
 
@@ -196,7 +196,7 @@ func printConsistency(w io.Writer, self string, status consistency.Status, now t
 	var disputed []string
 	for i := range nodes {
 		n := &nodes[i]
-		if n.Name == self { // its own status is newer than the report
+		if n.Name == self { // the store's own status is newer than the report
 			n.Status = status.NodeStatus
 			n.Finding = ""
 		}

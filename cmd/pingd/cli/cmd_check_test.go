@@ -8,7 +8,7 @@ import (
 	"pingd/kv/replica/consistency"
 )
 
-func TestStatusWarnsOfDifferentData(t *testing.T) {
+func TestStatusWarnsOfDivergedData(t *testing.T) {
 	now := time.Now()
 	type status = consistency.NodeStatus
 	for _, tc := range []struct {
@@ -28,18 +28,18 @@ func TestStatusWarnsOfDifferentData(t *testing.T) {
 		report := &consistency.Report{Nodes: []consistency.NodeResult{{Name: "s1"}, {Name: "s2", Finding: tc.finding, Status: tc.status}}}
 		var out strings.Builder
 		printConsistency(&out, "s1", consistency.Status{Last: report}, now)
-		if got := out.String(); !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
+		if got := out.String(); !strings.Contains(got, tc.want) || (tc.want == "" && got != "") {
 			t.Errorf("%s, %+v: %q, want %q", tc.finding, tc.status, got, tc.want)
 		}
 	}
 }
 
-func TestCheckOfClusterSucceedsOnlyIfAllAreEqual(t *testing.T) {
+func TestComparisonFailsUnlessAllStoresAreEqual(t *testing.T) {
 	for outcome, want := range map[consistency.Outcome]string{
 		consistency.Incomplete:      "not all stores were compared: s3",
 		consistency.MinorityDiffers: "the data of s1 differs",
 		consistency.NoMajority:      "first bring back or upgrade s3",
-		"of a later version":        "not all stores were compared",
+		"unknown outcome":           "not all stores were compared",
 	} {
 		err := comparisonError(&consistency.Report{Outcome: outcome, Nodes: []consistency.NodeResult{
 			{Name: "s1", Finding: consistency.Differs}, {Name: "s2", Finding: consistency.Undecided}, {Name: "s3", Finding: consistency.NotCompared},

@@ -24,8 +24,8 @@ import (
 
 func TestReplaceWaitsForTheNewNode(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		old, by := client.Member{Name: "s3", Leader: true, Voter: true, Alive: true}, client.Member{Name: "s4"}
-		c := &changingCluster{fakeCluster: fakeCluster{members: []client.Member{old}}}
+		oldNode, newNode := client.Member{Name: "s3", Leader: true, Voter: true, Alive: true}, client.Member{Name: "s4"}
+		c := &changingCluster{fakeCluster: fakeCluster{members: []client.Member{oldNode}}}
 		var out bytes.Buffer
 		done := make(chan error, 1)
 		e := newEnv(config.Options{}, nil, &out, &out)
@@ -35,28 +35,30 @@ func TestReplaceWaitsForTheNewNode(t *testing.T) {
 			want string
 		}{
 			{func() {}, "it has not joined yet"},
-			{func() { c.members = []client.Member{old, by} }, "it does not respond"},
-			{func() { by.Alive = true; c.members = []client.Member{old, by} }, "it is still receiving the data"},
+			{func() { c.members = []client.Member{oldNode, newNode} }, "it does not respond"},
+			{func() { newNode.Alive = true; c.members = []client.Member{oldNode, newNode} }, "it is still receiving the data"},
 			{func() { c.err = client.ErrUnavailable }, "no store node"},
 		} {
 			c.change(step.with)
 			<-time.After(2 * replaceProgress)
 			synctest.Wait()
-			if !strings.Contains(out.String(), "waiting: ") || !strings.Contains(out.String(), step.want) || c.did != "" {
-				t.Fatalf("output %q, did %q, want %q", &out, c.did, step.want)
+			if !strings.Contains(out.String(), "waiting: ") || !strings.Contains(out.String(), step.want) || c.changes != "" {
+				t.Fatalf("output %q, changes %q, want %q", &out, c.changes, step.want)
 			}
 			out.Reset()
 		}
 		c.change(func() {
-			by.Voter, c.err = true, nil
-			c.members = []client.Member{old, by}
+			newNode.Voter = true
+			c.err = nil
+			c.members = []client.Member{oldNode, newNode}
 		})
-		if err := <-done; err != nil || c.did != "remove s3" {
-			t.Fatal(err, c.did)
+		if err := <-done; err != nil || c.changes != "remove s3" {
+			t.Fatal(err, c.changes)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := (&replaceCmd{"s3", "s5"}).runWith(ctx, e, c); !errors.Is(err, errNotReady) || !strings.Contains(err.Error(), "hint") && !strings.Contains(err.Error(), "--join") {
+		err := (&replaceCmd{"s3", "s5"}).runWith(ctx, e, c)
+		if !errors.Is(err, errNotReady) || (!strings.Contains(err.Error(), "hint") && !strings.Contains(err.Error(), "--join")) {
 			t.Fatal(err)
 		}
 	})
@@ -68,8 +70,8 @@ func TestReplaceNamesAnAddressConflict(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), replaceTimeout)
 		defer cancel()
 		err := (&replaceCmd{"s3", "s4"}).runWith(ctx, newEnv(config.Options{}, nil, io.Discard, io.Discard), c)
-		if err == nil || !strings.Contains(err.Error(), "s4 advertises the address of s1") || ctx.Err() != nil || c.did != "" {
-			t.Errorf("error %v, context %v, did %q", err, ctx.Err(), c.did)
+		if err == nil || !strings.Contains(err.Error(), "s4 advertises the address of s1") || ctx.Err() != nil || c.changes != "" {
+			t.Errorf("error %v, context %v, changes %q", err, ctx.Err(), c.changes)
 		}
 	})
 }
@@ -79,7 +81,7 @@ type fakeCluster struct {
 	status  string
 	err     error
 	members []client.Member
-	did     string
+	changes string
 }
 
 func (f *fakeCluster) Status(context.Context) (json.RawMessage, error) {
@@ -89,12 +91,12 @@ func (f *fakeCluster) Status(context.Context) (json.RawMessage, error) {
 func (f *fakeCluster) Members(context.Context) ([]client.Member, error) { return f.members, f.err }
 
 func (f *fakeCluster) Remove(_ context.Context, name string) error {
-	f.did += "remove " + name
+	f.changes += "remove " + name
 	return f.err
 }
 
 func (f *fakeCluster) Transfer(_ context.Context, name string) error {
-	f.did += "transfer " + name
+	f.changes += "transfer " + name
 	return f.err
 }
 
@@ -114,7 +116,11 @@ func (c *exitingLeader) Members(context.Context) ([]client.Member, error) {
 	c.queries++
 	c.members[0].Alive = c.queries < 4 // the other nodes do not notice the exit at once
 	for i := range c.members {
-		c.members[i].Leader = c.members[i].Name == c.next && c.queries > 6 || i == 0 && c.queries <= 6
+		if c.queries <= 6 {
+			c.members[i].Leader = i == 0
+		} else {
+			c.members[i].Leader = c.members[i].Name == c.next
+		}
 	}
 	return c.members, nil
 }
@@ -133,41 +139,45 @@ func TestTransferWhoseReplyIsLost(t *testing.T) {
 			}}}
 			var out bytes.Buffer
 			err := (&transferCmd{tt.to}).runWith(t.Context(), newEnv(config.Options{}, nil, &out, &out), c)
-			if tt.err == "" && (err != nil || out.String() != "leadership transferred\n") || tt.err != "" && (err == nil || !strings.HasPrefix(err.Error(), tt.err)) {
+			ok := err == nil && out.String() == "leadership transferred\n"
+			if tt.err != "" {
+				ok = err != nil && strings.HasPrefix(err.Error(), tt.err)
+			}
+			if !ok {
 				t.Errorf("to %q while %q becomes the leader: %v, output %q", tt.to, tt.next, err, &out)
 			}
 		})
 	}
 }
 
-// silentCluster is a cluster in which no node responds.
-type silentCluster struct{ fakeCluster }
+// unresponsiveCluster is a cluster in which no node responds.
+type unresponsiveCluster struct{ fakeCluster }
 
-var errSilent = fmt.Errorf("%w: connection refused", client.ErrUnavailable)
+var errNoResponse = fmt.Errorf("%w: connection refused", client.ErrUnavailable)
 
-func (*silentCluster) Members(ctx context.Context) ([]client.Member, error) {
+func (*unresponsiveCluster) Members(ctx context.Context) ([]client.Member, error) {
 	<-ctx.Done()
-	return nil, errSilent
+	return nil, errNoResponse
 }
 
-func (*silentCluster) Remove(ctx context.Context, _ string) error {
-	<-ctx.Done()
-	return fmt.Errorf("%w: %w", client.ErrUnavailable, ctx.Err())
-}
-
-func (*silentCluster) Transfer(ctx context.Context, _ string) error {
+func (*unresponsiveCluster) Remove(ctx context.Context, _ string) error {
 	<-ctx.Done()
 	return fmt.Errorf("%w: %w", client.ErrUnavailable, ctx.Err())
 }
 
-func TestCommandsEndWithoutStores(t *testing.T) {
+func (*unresponsiveCluster) Transfer(ctx context.Context, _ string) error {
+	<-ctx.Done()
+	return fmt.Errorf("%w: %w", client.ErrUnavailable, ctx.Err())
+}
+
+func TestCommandsFailQuicklyWithoutStores(t *testing.T) {
 	for _, cmd := range []clusterCommand{&removeCmd{"s3"}, &transferCmd{}, &transferCmd{"s2"}} {
 		testkit.Simulate(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), changeTimeout)
 			defer cancel()
 			start := time.Now()
-			err := cmd.runWith(ctx, newEnv(config.Options{}, nil, io.Discard, io.Discard), &silentCluster{})
-			if took := time.Since(start); !errors.Is(err, errSilent) || took > queryTimeout {
+			err := cmd.runWith(ctx, newEnv(config.Options{}, nil, io.Discard, io.Discard), &unresponsiveCluster{})
+			if took := time.Since(start); !errors.Is(err, errNoResponse) || took > queryTimeout {
 				t.Errorf("%T: %v after %s", cmd, err, took)
 			}
 		})
@@ -198,7 +208,7 @@ func (c *changingCluster) Status(ctx context.Context) (json.RawMessage, error) {
 	return c.fakeCluster.Status(ctx)
 }
 
-const threeNodes = `{"leader":"s1","term":7,"members":[
+const threeNodeStatus = `{"leader":"s1","term":7,"members":[
 {"name":"s1","redis":"h1:6379","voter":true,"leader":true,"alive":true},
 {"name":"s2","redis":"h2:6379","voter":true,"alive":true,"lag_entries":12,"last_contact_seconds":0.0213},
 {"name":"s3","alive":false,"last_contact_seconds":-1}]}`
@@ -215,23 +225,23 @@ func TestClusterCommands(t *testing.T) {
 		cluster fakeCluster
 		cmd     clusterCommand
 		want    []string // in the output
-		did     string
+		did     string   // the changes that the command must make
 		err     string
 	}{
-		{name: "status", cluster: fakeCluster{status: threeNodes}, cmd: &statusCmd{}, want: []string{
+		{name: "status", cluster: fakeCluster{status: threeNodeStatus}, cmd: &statusCmd{}, want: []string{
 			"leader s1, term 7, 2 of 3 members alive\n",
 			"s1     leader     alive   h1:6379   0     -\n",
 			"s2     follower   alive   h2:6379   12    21ms\n",
 			"s3     learner    dead    -         0     never\n",
 		}},
-		{name: "status with a full disk", cluster: fakeCluster{status: `{"name":"s2","refuses_writes":"MISCONF the disk is full",` + threeNodes[1:]}, cmd: &statusCmd{}, want: []string{
+		{name: "status with a full disk", cluster: fakeCluster{status: `{"name":"s2","refuses_writes":"MISCONF the disk is full",` + threeNodeStatus[1:]}, cmd: &statusCmd{}, want: []string{
 			"s2 refuses writes: MISCONF the disk is full\n",
 		}},
-		{name: "status of a busy machine", cluster: fakeCluster{status: `{"name":"s2","machine_busy":true,"election_timeout_seconds":0.41,` + threeNodes[1:]}, cmd: &statusCmd{}, want: []string{
+		{name: "status of a busy machine", cluster: fakeCluster{status: `{"name":"s2","machine_busy":true,"election_timeout_seconds":0.41,` + threeNodeStatus[1:]}, cmd: &statusCmd{}, want: []string{
 			"s2 runs on a busy machine: an unresponsive leader is replaced after 0.4s\n",
 		}},
 		{
-			name: "status as JSON", cluster: fakeCluster{status: threeNodes}, cmd: &statusCmd{jsonFlag{true}},
+			name: "status as JSON", cluster: fakeCluster{status: threeNodeStatus}, cmd: &statusCmd{jsonFlag{true}},
 			want: []string{`"leader": "s1"`, `"lag_entries": 12`, `"node": {`},
 		},
 		{
@@ -239,15 +249,15 @@ func TestClusterCommands(t *testing.T) {
 			want: []string{"no leader, term 3, 0 of 0"}, err: "the cluster has no leader",
 		},
 		{
-			name: "status of two that vote", cluster: fakeCluster{status: `{"leader":"s1","members":[{"name":"s1","voter":true,"alive":true},{"name":"s2","voter":true,"alive":true}]}`},
+			name: "status with two voters", cluster: fakeCluster{status: `{"leader":"s1","members":[{"name":"s1","voter":true,"alive":true},{"name":"s2","voter":true,"alive":true}]}`},
 			cmd: &statusCmd{}, want: []string{"warning: the cluster has two voting stores", "--join=127.0.0.1:6379", "pingd recover"},
 		},
 		{
-			name: "status of one of two", cluster: fakeCluster{status: `{"members":[{"name":"s1","voter":true,"alive":true},{"name":"s2","voter":true}]}`},
+			name: "status with one of two voters dead", cluster: fakeCluster{status: `{"members":[{"name":"s1","voter":true,"alive":true},{"name":"s2","voter":true}]}`},
 			cmd: &statusCmd{}, err: "s2 does not respond\nhint: start it again, and nothing is lost. If its disk is lost for good, stop s1",
 		},
 		{
-			name: "remove the third", cluster: fakeCluster{members: []client.Member{{Name: "s1", Voter: true, Leader: true, Alive: true}, {Name: "s2", Voter: true, Alive: true}}},
+			name: "remove one of three voters", cluster: fakeCluster{members: []client.Member{{Name: "s1", Voter: true, Leader: true, Alive: true}, {Name: "s2", Voter: true, Alive: true}}},
 			cmd: &removeCmd{"s3"}, did: "remove s3", want: []string{"s3 is no longer a member", "warning: the cluster has two voting stores"},
 		},
 		{name: "invalid status", cluster: fakeCluster{status: `[]`}, cmd: &statusCmd{}, err: "read the status of the store"},
@@ -274,7 +284,7 @@ func TestClusterCommands(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var out bytes.Buffer
 			err := tt.cmd.runWith(t.Context(), newEnv(config.Options{}, nil, &out, &out), &tt.cluster)
-			if (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
+			if (err == nil) != (tt.err == "") || (err != nil && !strings.Contains(err.Error(), tt.err)) {
 				t.Errorf("error %v, want %q", err, tt.err)
 			}
 			for _, want := range tt.want {
@@ -282,8 +292,8 @@ func TestClusterCommands(t *testing.T) {
 					t.Errorf("want %q in\n%s", want, &out)
 				}
 			}
-			if tt.cluster.did != tt.did {
-				t.Errorf("did %q, want %q", tt.cluster.did, tt.did)
+			if tt.cluster.changes != tt.did {
+				t.Errorf("changes %q, want %q", tt.cluster.changes, tt.did)
 			}
 		})
 	}
@@ -292,8 +302,8 @@ func TestClusterCommands(t *testing.T) {
 // "pingd status" begins with the verdict of the monitor page, from whichever monitor responds.
 func TestStatusBeginsWithTheVerdict(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		without := simhttp.NewServer(t, http.NotFoundHandler())
-		with := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		noMonitor := simhttp.NewServer(t, http.NotFoundHandler())
+		monitor := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/api/v1/verdict" {
 				_, _ = io.WriteString(w, `{"word": "DEGRADED", "headline": "h2 is down, visits go on", "why": "start\u001b it"}`)
 				return
@@ -305,17 +315,17 @@ func TestStatusBeginsWithTheVerdict(t *testing.T) {
 		member := func(s *httptest.Server) client.Member {
 			return client.Member{Alive: true, Admin: s.Listener.Addr().String()}
 		}
-		e.showVerdict(t.Context(), &fakeCluster{members: []client.Member{member(without), member(with), {Name: "s3"}}})
+		e.showVerdict(t.Context(), &fakeCluster{members: []client.Member{member(noMonitor), member(monitor), {Name: "s3"}}})
 		if got := out.String(); !strings.HasPrefix(got, "! h2 is down, visits go on\n  start. it\n  ! h2 does not answer") || !strings.Contains(got, "do: systemctl start pingd\n") {
 			t.Errorf("%q", got)
 		}
 		// pingd top finds the same monitor, even while the cluster has no leader.
 		m := &top.Client{HTTP: *simhttp.Client(t)}
-		if !chooseMemberMonitor(t.Context(), m, "http://", &fakeCluster{members: []client.Member{member(without), member(with)}}) || m.Base != with.URL {
-			t.Errorf("pingd top asks %s, want %s", m.Base, with.URL)
+		if !chooseMemberMonitor(t.Context(), m, "http://", &fakeCluster{members: []client.Member{member(noMonitor), member(monitor)}}) || m.Base != monitor.URL {
+			t.Errorf("pingd top asks %s, want %s", m.Base, monitor.URL)
 		}
 		out.Reset()
-		e.showVerdict(t.Context(), &fakeCluster{members: []client.Member{member(without)}})
+		e.showVerdict(t.Context(), &fakeCluster{members: []client.Member{member(noMonitor)}})
 		e.showVerdict(t.Context(), &fakeCluster{err: client.ErrUnavailable})
 		if out.Len() > 0 {
 			t.Errorf("without a monitor: %q", &out)
@@ -333,10 +343,12 @@ func TestStatusOmitsAnOutdatedVerdict(t *testing.T) {
 		members := &fakeCluster{members: []client.Member{{Voter: true, Alive: true, Admin: monitor.Listener.Addr().String()}, {Voter: true}}}
 		var out bytes.Buffer
 		e := simulatedEnv(t, config.Options{}, &out)
-		if e.showVerdict(t.Context(), members); out.Len() > 0 {
+		e.showVerdict(t.Context(), members)
+		if out.Len() > 0 {
 			t.Errorf("before the monitor has noticed: %q", &out)
 		}
-		if e.showVerdict(t.Context(), members); !strings.Contains(out.String(), "the verdict") {
+		e.showVerdict(t.Context(), members)
+		if !strings.Contains(out.String(), "the verdict") {
 			t.Errorf("after the monitor has noticed: %q", &out)
 		}
 	})

@@ -18,8 +18,8 @@ import (
 
 func (e *env) streams() datacmd.Streams { return datacmd.Streams{In: e.in, Out: e.out, Err: e.msg} }
 
-// backupCmd is "pingd backup". Package datacmd implements the commands in this file; here their
-// arguments are validated.
+// backupCmd is "pingd backup". Like the other subcommands in this file, it only validates its
+// arguments and leaves the work to package datacmd.
 type backupCmd struct{ datacmd.Backup }
 
 // Problems implements config.Checker.

@@ -14,8 +14,8 @@ import (
 	"pingd/proxy"
 )
 
-// maintenanceCmd is "pingd maintenance". A host and path that is closed for maintenance gets status
-// 503 from all proxies.
+// maintenanceCmd is "pingd maintenance". While a host and path is closed for maintenance, all
+// proxies respond to its requests with status 503.
 type maintenanceCmd struct {
 	State  string   `arg:"" optional:"" name:"on|off"`
 	At     string   `arg:"" optional:"" name:"HOST/PATH"`
@@ -57,7 +57,7 @@ func (c *maintenanceCmd) Run(ctx context.Context, e *env) error {
 		return err
 	}
 	return e.withProxies(ctx, func(ctx context.Context, p *proxyadmin.Client) error {
-		target, closed, err := p.Closed(ctx)
+		target, closed, err := p.Closures(ctx)
 		if err != nil {
 			return err
 		}
@@ -78,10 +78,10 @@ func (c *maintenanceCmd) Run(ctx context.Context, e *env) error {
 		case len(closed) == 0:
 			fmt.Fprintln(e.out, "nothing is closed for maintenance")
 		}
-		for _, o := range closed {
-			fmt.Fprint(e.out, o.At, " is closed for maintenance")
-			if len(o.Except) > 0 {
-				fmt.Fprint(e.out, ", except for ", strings.Join(o.Except, ", "))
+		for _, closure := range closed {
+			fmt.Fprint(e.out, closure.At, " is closed for maintenance")
+			if len(closure.Except) > 0 {
+				fmt.Fprint(e.out, ", except for ", strings.Join(closure.Except, ", "))
 			}
 			fmt.Fprintln(e.out)
 		}

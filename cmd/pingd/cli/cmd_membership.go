@@ -88,9 +88,9 @@ func (c *transferCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin)
 	if errors.Is(err, client.ErrUnavailable) {
 		return err
 	}
-	before := leaderOf(members)
+	oldLeader := leaderOf(members)
 	if err := cluster.Transfer(ctx, c.Name); err != nil {
-		if err = c.checkFailedTransfer(ctx, e, cluster, before, err); err != nil {
+		if err := c.checkFailedTransfer(ctx, e, cluster, oldLeader, err); err != nil {
 			return err
 		}
 	}
@@ -98,38 +98,38 @@ func (c *transferCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin)
 	return nil
 }
 
-// checkFailedTransfer finds out what became of a transfer that returned the error failed. It
-// returns nil if leadership moved anyway, as happens when the old leader, named before, exits
-// without replying. Otherwise it returns an error that explains the state of the cluster.
-func (c *transferCmd) checkFailedTransfer(ctx context.Context, e *env, cluster clusterAdmin, before string, failed error) error {
-	members, err := awaitLeader(ctx, cluster, before)
+// checkFailedTransfer finds out what became of a transfer that returned transferErr. It returns nil
+// if leadership moved anyway, as happens when the old leader exits without replying. Otherwise it
+// returns an error that explains the state of the cluster.
+func (c *transferCmd) checkFailedTransfer(ctx context.Context, e *env, cluster clusterAdmin, oldLeader string, transferErr error) error {
+	members, err := awaitLeader(ctx, cluster, oldLeader)
 	if err != nil || len(members) == 0 {
-		return failed
+		return transferErr
 	}
 	isLiveFollower := func(m client.Member) bool { return m.Voter && m.Alive && !m.Leader }
 	isTarget := func(m client.Member) bool { return m.Name == c.Name }
 	switch leader := leaderOf(members); {
 	case leader == "":
 		return fmt.Errorf("transfer leadership: %w", noLeaderError(members))
-	case leader == c.Name, c.Name == "" && before != "" && leader != before:
+	case leader == c.Name, c.Name == "" && oldLeader != "" && leader != oldLeader:
 		return nil
 	case c.Name == "" && !slices.ContainsFunc(members, isLiveFollower):
 		return errors.New("transfer leadership: no other voting store is alive\nhint: pingd members lists the stores")
 	case c.Name != "" && !slices.ContainsFunc(members, isTarget):
-		return e.withMembersHint(failed)
+		return e.withMembersHint(transferErr)
 	default:
-		return fmt.Errorf("%s is the leader: %w", leader, failed)
+		return fmt.Errorf("%s is the leader: %w", leader, transferErr)
 	}
 }
 
-// awaitLeader polls the members until one is the leader or an election should have ended. It
-// accepts the previous leader, named before, only after leaderLossDetection, because the other
-// nodes may not have noticed yet that it is gone.
-func awaitLeader(ctx context.Context, cluster clusterAdmin, before string) ([]client.Member, error) {
+// awaitLeader polls the members until there is a leader or an election should have ended. It
+// accepts oldLeader as the result only after leaderLossDetection, because the other nodes may not
+// have noticed yet that it is gone.
+func awaitLeader(ctx context.Context, cluster clusterAdmin, oldLeader string) ([]client.Member, error) {
 	for start := time.Now(); ; <-time.After(leaderPoll) {
 		members, err := currentMembers(ctx, cluster)
 		leader, waited := leaderOf(members), time.Since(start)
-		settled := leader != "" && (leader != before || waited > leaderLossDetection)
+		settled := leader != "" && (leader != oldLeader || waited > leaderLossDetection)
 		if err != nil || settled || waited > queryTimeout {
 			return members, err
 		}

@@ -12,13 +12,13 @@ import (
 	"pingd/monitor/cluster"
 )
 
-// word is one word of a note. It is a separate type because package config splits a []string at
+// noteWord is one word of a note. It is a separate type because package config splits a []string at
 // commas.
-type word string
+type noteWord string
 
 // noteCmd is "pingd note".
 type noteCmd struct {
-	Text []word `arg:"" name:"TEXT"`
+	Text []noteWord `arg:"" name:"TEXT"`
 }
 
 // text joins the arguments and validates the result.

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -173,12 +174,11 @@ func (cmd *redisCLICmd) runSession(ctx context.Context, e *env) error {
 
 // redisSession is a connection to a Redis server.
 type redisSession struct {
-	conn net.Conn
-	in   *bufio.Reader
-	addr string
-	// print replies with their types, as in a terminal
-	formatted bool
-	last      resp.Reply
+	conn      net.Conn
+	in        *bufio.Reader
+	addr      string
+	formatted bool       // print replies with their types, as in a terminal
+	last      resp.Reply // the most recent reply
 }
 
 // openRedisSession connects and logs in. It uses the password from redis-cli's arguments, or else
@@ -218,7 +218,9 @@ func (e *env) openRedisSession(ctx context.Context, c *redisCLIArgs) (*redisSess
 	}
 	s.in = bufio.NewReader(s.conn)
 	logins := e.StoreLogins()
-	if _, named := e.Given["secret-file"]; e.SecretFile == config.ServiceSecret && !named && (c.host != "" || c.port != "") {
+	_, secretFileGiven := e.Given["secret-file"]
+	usesServiceSecret := e.SecretFile == config.ServiceSecret && !secretFileGiven
+	if usesServiceSecret && (c.host != "" || c.port != "") {
 		logins = nil // -h and -p may name any server, which must not learn the service's secret
 	}
 	return s, s.login(c, logins)
@@ -292,7 +294,7 @@ func (s *redisSession) do(out io.Writer, command []string) error {
 	if _, err := s.conn.Write(b); err != nil {
 		return fmt.Errorf("send to %s: %w", s.addr, err)
 	}
-	streams := map[string]bool{"SUBSCRIBE": true, "PSUBSCRIBE": true, "SSUBSCRIBE": true, "MONITOR": true}[strings.ToUpper(command[0])]
+	keepsPrinting := slices.Contains([]string{"SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "MONITOR"}, strings.ToUpper(command[0]))
 	for {
 		var err error
 		s.last, err = resp.ReadReply(s.in, maxReplyBytes)
@@ -316,7 +318,7 @@ func (s *redisSession) do(out io.Writer, command []string) error {
 		if s.last.Kind == '-' && !s.formatted {
 			return fmt.Errorf("%s: %w", command[0], errReply)
 		}
-		if !streams {
+		if !keepsPrinting {
 			return nil
 		}
 	}

@@ -45,7 +45,8 @@ func (e *env) withProxies(ctx context.Context, do func(context.Context, *proxyad
 	defer c.Close() //nolint:errcheck // nothing is written through it after do
 	p.Store = node.SharedState{Client: c}
 	// Unlike the watch in announcedNodes, pingStore reports why no store node responds.
-	if err = pingStore(ctx, c); err == nil {
+	err = pingStore(ctx, c)
+	if err == nil {
 		p.Proxies, err = announcedNodes(ctx, c, config.Proxy)
 	}
 	if err != nil {
@@ -68,7 +69,7 @@ func pingStore(ctx context.Context, c *client.Client) error {
 func anyProxyResponds(ctx context.Context, p *proxyadmin.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	_, _, err := p.Servers(ctx)
+	_, _, err := p.Backends(ctx)
 	return err == nil
 }
 
@@ -101,9 +102,9 @@ func announcedNodes(ctx context.Context, c clusterstatus.Watcher, role string) (
 }
 
 // reportUnreachable prints the errors of the proxies that did not respond.
-func (e *env) reportUnreachable(silent map[string]error) {
-	for _, name := range slices.Sorted(maps.Keys(silent)) {
-		fmt.Fprintf(e.msg, "pingd: proxy %s does not respond: %v\n", name, silent[name])
+func (e *env) reportUnreachable(failed map[string]error) {
+	for _, name := range slices.Sorted(maps.Keys(failed)) {
+		fmt.Fprintf(e.msg, "pingd: proxy %s does not respond: %v\n", name, failed[name])
 	}
 }
 
@@ -116,14 +117,14 @@ type serversCmd struct {
 // Run lists the backends of the proxies.
 func (c *serversCmd) Run(ctx context.Context, e *env) error {
 	return e.withProxies(ctx, func(ctx context.Context, p *proxyadmin.Client) error {
-		rows, silent, err := p.Servers(ctx)
+		rows, failed, err := p.Backends(ctx)
 		if err != nil {
 			return err
 		}
-		e.reportUnreachable(silent)
+		e.reportUnreachable(failed)
 		if c.JSON {
 			if rows == nil {
-				rows = []proxyadmin.ServerRow{} // JSON: [], not null
+				rows = []proxyadmin.BackendRow{} // JSON: [], not null
 			}
 			return e.writeJSON(rows)
 		}
@@ -132,18 +133,18 @@ func (c *serversCmd) Run(ctx context.Context, e *env) error {
 }
 
 // writeTable prints a line per backend, or with --by-proxy a line per backend and proxy.
-func (c *serversCmd) writeTable(w io.Writer, rows []proxyadmin.ServerRow) error {
+func (c *serversCmd) writeTable(w io.Writer, rows []proxyadmin.BackendRow) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	differ := slices.ContainsFunc(rows, func(r proxyadmin.ServerRow) bool {
+	proxiesDisagree := slices.ContainsFunc(rows, func(r proxyadmin.BackendRow) bool {
 		_, dissenters := combinedStatus(&r)
 		return dissenters != ""
 	})
 	proxyColumn := ""
-	if c.ByProxy || differ {
+	if c.ByProxy || proxiesDisagree {
 		proxyColumn = "\tPROXY"
 	}
-	fmt.Fprintln(t, "SERVICE\tSERVER\tADDRESS\tSTATE\tCHECK\tWEIGHT\tACTIVE\tREQUESTS"+proxyColumn)
-	line := func(r *proxyadmin.ServerRow, b *proxy.BackendStatus, proxies string) {
+	fmt.Fprintln(t, "SERVICE\tBACKEND\tADDRESS\tSTATE\tCHECK\tWEIGHT\tACTIVE\tREQUESTS"+proxyColumn)
+	line := func(r *proxyadmin.BackendRow, b *proxy.BackendStatus, proxies string) {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d", r.Service, r.Name, b.Addr, b.State, orDash(b.Check), b.Weight, b.Current, b.Requests)
 		if proxyColumn != "" {
 			fmt.Fprint(t, "\t"+proxies)
@@ -168,7 +169,7 @@ func (c *serversCmd) writeTable(w io.Writer, rows []proxyadmin.ServerRow) error 
 // combinedStatus merges the views of all proxies on one backend. The request counts are summed. If
 // any proxy does not see the backend as up, the result has the state at the first such proxy. If
 // the proxies disagree, dissenters names those that do not see it as up.
-func combinedStatus(r *proxyadmin.ServerRow) (sum proxy.BackendStatus, dissenters string) {
+func combinedStatus(r *proxyadmin.BackendRow) (sum proxy.BackendStatus, dissenters string) {
 	var notUp []string
 	var current, requests int64
 	for _, name := range slices.Sorted(maps.Keys(r.Seen)) {
@@ -202,11 +203,11 @@ var errNoRequest = errors.New("no proxy remembers a request with this id\nhint: 
 // Run shows what happened to a request.
 func (c *explainCmd) Run(ctx context.Context, e *env) error {
 	return e.withProxies(ctx, func(ctx context.Context, p *proxyadmin.Client) error {
-		found, silent, err := p.Explain(ctx, c.ID)
+		found, failed, err := p.Explain(ctx, c.ID)
 		if err != nil {
 			return err
 		}
-		e.reportUnreachable(silent)
+		e.reportUnreachable(failed)
 		if c.ID == "" && !c.JSON {
 			return e.listFailedRequests(found)
 		}
@@ -246,38 +247,38 @@ func truncate(s string, limit int) string {
 	return s
 }
 
-// serverArgs holds the arguments that select a backend for "pingd drain", "ready" and "weight".
-type serverArgs struct {
-	Server  string `arg:"" name:"SERVER"`
+// backendArgs holds the arguments that select a backend for "pingd drain", "ready" and "weight".
+type backendArgs struct {
+	Backend string `arg:"" name:"BACKEND"`
 	Service string `name:"service" placeholder:"NAME" help:"The backend's service, if several services have a backend with this name."`
 }
 
 // change applies a to the backend at all proxies and prints result.
-func (s *serverArgs) change(ctx context.Context, e *env, a proxy.Action, result string) error {
+func (s *backendArgs) change(ctx context.Context, e *env, a proxy.Action, result string) error {
 	return e.withProxies(ctx, func(ctx context.Context, p *proxyadmin.Client) error {
-		a.Service, a.Server = s.Service, s.Server
+		a.Service, a.Server = s.Service, s.Backend
 		service, err := p.Act(ctx, a)
 		switch {
-		case errors.Is(err, proxyadmin.ErrNoServer):
+		case errors.Is(err, proxyadmin.ErrNoBackend):
 			return fmt.Errorf("%w\nhint: pingd servers lists them", err)
-		case errors.Is(err, proxyadmin.ErrWhichServer):
+		case errors.Is(err, proxyadmin.ErrAmbiguousBackend):
 			return fmt.Errorf("%w\nhint: --service=NAME selects one", err)
 		case err != nil:
 			return err
 		}
-		fmt.Fprintf(e.out, "%s of %s %s\n", s.Server, service, result)
+		fmt.Fprintf(e.out, "%s of %s %s\n", s.Backend, service, result)
 		return nil
 	})
 }
 
-type drainCmd struct{ serverArgs }
+type drainCmd struct{ backendArgs }
 
 // Run stops sending new requests to a backend.
 func (c *drainCmd) Run(ctx context.Context, e *env) error {
 	return c.change(ctx, e, proxy.Action{Do: "drain"}, "gets no new requests")
 }
 
-type readyCmd struct{ serverArgs }
+type readyCmd struct{ backendArgs }
 
 // Run resumes sending requests to a drained backend.
 func (c *readyCmd) Run(ctx context.Context, e *env) error {
@@ -285,17 +286,17 @@ func (c *readyCmd) Run(ctx context.Context, e *env) error {
 }
 
 type weightCmd struct {
-	serverArgs
+	backendArgs
 	Weight string `arg:"" name:"N"`
 }
 
-// ownWeight stands for the weight that a backend registered with.
-const ownWeight = -1
+// registeredWeight stands for the weight that a backend registered with.
+const registeredWeight = -1
 
-// weight returns the argument as a number, or ownWeight for "own".
+// weight returns the argument as a number, or registeredWeight for "own".
 func (c *weightCmd) weight() (n int, ok bool) {
 	if c.Weight == "own" {
-		return ownWeight, true
+		return registeredWeight, true
 	}
 	n, err := strconv.Atoi(c.Weight)
 	return n, err == nil && n >= 0 && n <= 256
@@ -307,8 +308,8 @@ func (c *weightCmd) Problems(config.Options) []config.Problem {
 		return nil
 	}
 	return []config.Problem{{
-		Where: "pingd weight " + c.Server + " " + c.Weight, Rule: `the weight must be a number from 0 to 256, or "own"`,
-		Hint: "pingd weight " + c.Server + ` 10; 0 drains the backend, "own" restores the weight it registered with`,
+		Where: "pingd weight " + c.Backend + " " + c.Weight, Rule: `the weight must be a number from 0 to 256, or "own"`,
+		Hint: "pingd weight " + c.Backend + ` 10; 0 drains the backend, "own" restores the weight it registered with`,
 	}}
 }
 
@@ -316,7 +317,7 @@ func (c *weightCmd) Problems(config.Options) []config.Problem {
 func (c *weightCmd) Run(ctx context.Context, e *env) error {
 	n, _ := c.weight()
 	result := fmt.Sprintf("has weight %d", n)
-	if n == ownWeight {
+	if n == registeredWeight {
 		result = "has the weight it registered with"
 	}
 	return c.change(ctx, e, proxy.Action{Do: "weight", Weight: n}, result)

@@ -86,7 +86,8 @@ type clusterStatus struct {
 // statusCmd is "pingd status".
 type statusCmd struct{ jsonFlag }
 
-// Run prints the monitor's verdict, the store nodes, the proxies and the virtual addresses.
+// Run prints the monitor's verdict (its one-line summary of the cluster's health), the store nodes,
+// the proxies and the virtual addresses.
 func (c *statusCmd) Run(ctx context.Context, e *env) error {
 	return e.withStore(0, func(store *client.Client) error {
 		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -102,7 +103,8 @@ func (c *statusCmd) Run(ctx context.Context, e *env) error {
 		if table.Len() > 0 {
 			e.showVerdict(ctx, store)
 		}
-		if _, writeErr := table.WriteTo(e.out); err != nil || writeErr != nil {
+		_, writeErr := table.WriteTo(e.out)
+		if err != nil || writeErr != nil {
 			return errors.Join(err, writeErr)
 		}
 		err = e.showProxies(ctx, store)
@@ -189,25 +191,26 @@ func (e *env) showProxies(ctx context.Context, store *client.Client) error {
 		return err
 	}
 	p := &proxyadmin.Client{Secrets: e.AdminLogins(), Dial: e.dial, DialTLS: node.AdminDialer(certificates)}
-	if p.Proxies, err = announcedNodes(ctx, store, config.Proxy); err != nil {
+	p.Proxies, err = announcedNodes(ctx, store, config.Proxy)
+	if err != nil {
 		return nil // no proxies, or no list yet; the stores have been shown
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	rows, silent, _ := p.Servers(ctx)
+	rows, failed, _ := p.Backends(ctx)
 	fmt.Fprintln(e.out)
-	for _, to := range p.Proxies {
-		if err := silent[to.Name]; err != nil {
-			fmt.Fprintf(e.out, "proxy %s does not respond: %v\n", to.Name, err)
+	for _, addr := range p.Proxies {
+		if err := failed[addr.Name]; err != nil {
+			fmt.Fprintf(e.out, "proxy %s does not respond: %v\n", addr.Name, err)
 			continue
 		}
-		fmt.Fprintln(e.out, summarizeBackends(to.Name, rows))
+		fmt.Fprintln(e.out, summarizeBackends(addr.Name, rows))
 	}
 	return nil
 }
 
 // summarizeBackends describes the backends of one proxy in a line.
-func summarizeBackends(name string, rows []proxyadmin.ServerRow) string {
+func summarizeBackends(name string, rows []proxyadmin.BackendRow) string {
 	const maxListed = 5
 	total := 0
 	var notUp []string

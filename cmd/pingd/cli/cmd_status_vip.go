@@ -19,7 +19,8 @@ import (
 func (e *env) showVirtualAddresses(ctx context.Context, store *client.Client) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	var first, last map[string]vip.Lease
+	// Every renewal changes a lease's counter N or, after a restart of its holder, its Run.
+	var first, last map[string]vip.Lease // the leases at the first and the latest notification
 	_ = store.Watch(ctx, vip.KeyPrefix, func(values map[string]string) {
 		last = vip.Leases(values)
 		if first == nil {

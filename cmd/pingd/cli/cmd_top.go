@@ -87,8 +87,11 @@ func (c *topCmd) monitorClient(ctx context.Context, e *env) (*top.Client, error)
 	}
 	m.HTTP.Transport = adminclient.LoggedIn(transport, e.AdminLogins())
 	return m, e.withStore(0, func(store *client.Client) error {
-		if err := pingStore(ctx, store); err != nil || chooseMemberMonitor(ctx, m, scheme, store) {
+		if err := pingStore(ctx, store); err != nil {
 			return err
+		}
+		if chooseMemberMonitor(ctx, m, scheme, store) {
+			return nil
 		}
 		monitors, err := announcedNodes(ctx, store, config.Monitor)
 		if err != nil {

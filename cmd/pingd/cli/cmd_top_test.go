@@ -11,7 +11,7 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
-func TestTopSkipsSilentMonitor(t *testing.T) {
+func TestTopSkipsUnresponsiveMonitor(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		m := &top.Client{HTTP: *simhttp.Client(t)}
 		monitor := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }))

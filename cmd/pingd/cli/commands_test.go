@@ -11,7 +11,8 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
-func load(args ...string) config.Loaded {
+// loadArgs parses a command line for a node named n1, without files or environment variables.
+func loadArgs(args ...string) config.Loaded {
 	return config.Load(append([]string{"--name=n1"}, args...), config.Sources{}, &commands{})
 }
 
@@ -26,11 +27,11 @@ func TestCommandLines(t *testing.T) {
 		"transfer":                               &transferCmd{},
 		"transfer s2":                            &transferCmd{"s2"},
 		"servers --json":                         &serversCmd{jsonFlag: jsonFlag{true}},
-		"drain a --service=b":                    &drainCmd{serverArgs{"a", "b"}},
-		"ready a":                                &readyCmd{serverArgs{Server: "a"}},
-		"weight a own":                           &weightCmd{serverArgs{Server: "a"}, "own"},
+		"drain a --service=b":                    &drainCmd{backendArgs{"a", "b"}},
+		"ready a":                                &readyCmd{backendArgs{Backend: "a"}},
+		"weight a own":                           &weightCmd{backendArgs{Backend: "a"}, "own"},
 		"explain 1 --json":                       &explainCmd{"1", jsonFlag{true}},
-		"note deployed 1.4 --join=h1":            &noteCmd{[]word{"deployed", "1.4"}},
+		"note deployed 1.4 --join=h1":            &noteCmd{[]noteWord{"deployed", "1.4"}},
 		"health --admin-addr=:1":                 &healthCmd{},
 		"health --ready --wait=3s":               &healthCmd{true, 3 * time.Second},
 		"top h2 --once":                          &topCmd{"h2", true},
@@ -44,7 +45,7 @@ func TestCommandLines(t *testing.T) {
 		"check d":                                &checkCmd{Path: "d"},
 		"completion zsh":                         &completionCmd{"zsh"},
 	} {
-		l := load(strings.Fields(line)...)
+		l := loadArgs(strings.Fields(line)...)
 		if len(l.Problems) > 0 || !reflect.DeepEqual(l.Command, want) {
 			t.Errorf("%q: got %+v %v, want %+v", line, l.Command, l.Problems, want)
 		}
@@ -62,7 +63,7 @@ func TestCommandMistakes(t *testing.T) {
 		"health --wait=2h":            "--wait=2h0m0s: must be from 0s to 1h\nhint: --wait=30s",
 		"completion fihs":             "pingd completion fihs: must be one of bash, zsh, fish\nhint: pingd completion fish",
 	} {
-		l := load(strings.Fields(line)...)
+		l := loadArgs(strings.Fields(line)...)
 		if len(l.Problems) != 1 || !strings.HasPrefix(l.Problems[0].Error(), want) {
 			t.Errorf("%q: got %v\nwant %s", line, l.Problems, want)
 		}
@@ -80,11 +81,11 @@ func TestCommandsAreComplete(t *testing.T) {
 			t.Errorf("%s has no Run(context.Context, *env) error", f.Name)
 		}
 		for _, args := range [][]string{{name, "--help"}, {name, "-h"}, {"help", name}} {
-			if text := load(args...).Help; !strings.HasPrefix(text, "usage: pingd "+name) || f.Tag.Get("help") == "" {
+			if text := loadArgs(args...).Help; !strings.HasPrefix(text, "usage: pingd "+name) || f.Tag.Get("help") == "" {
 				t.Errorf("%q: got %q", args, text)
 			}
 		}
-		if p := load(name).Problems; len(p) > 0 && !strings.HasPrefix(p[0].Hint, "pingd "+name+" ") {
+		if p := loadArgs(name).Problems; len(p) > 0 && !strings.HasPrefix(p[0].Hint, "pingd "+name+" ") {
 			t.Errorf("%s without arguments: %v", name, p)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// scriptOf returns a shell's path and a file with its completion script.
-func scriptOf(t *testing.T, name string) (path, script string) {
+// completionScript returns a shell's path and a file with its completion script.
+func completionScript(t *testing.T, name string) (path, script string) {
 	t.Helper()
 	path = testkit.Need(t, name, name)
 	script = filepath.Join(t.TempDir(), "_pingd")
@@ -46,45 +46,45 @@ func runShell(t *testing.T, path string, args ...string) []string {
 
 // completions lists what a user types, and what must and must not be offered.
 var completions = []struct {
-	typed  []string // the last word is incomplete
-	some   []string
-	never  string
-	exact  bool // nothing but the words in some may be offered
-	static bool // only for bash: split as readline does
+	typed    []string // the last word is incomplete
+	want     []string // must be offered
+	never    string   // must not be offered
+	exact    bool     // nothing but the words in want may be offered
+	bashOnly bool     // typed is split at "=", as readline does
 }{
-	{typed: []string{"ba"}, some: []string{"backup"}, exact: true},
-	{typed: []string{""}, some: []string{"status", "completion", "health"}, never: "start"},
-	{typed: []string{"--che"}, some: []string{"--check-rise", "--check"}, never: "--role"},
-	{typed: []string{"--role", "st"}, some: []string{"store"}, exact: true},
-	{typed: []string{"--role", "=", "store,p"}, some: []string{"store,proxy"}, exact: true, static: true},
-	{typed: []string{"--log-level", ""}, some: []string{"debug", "info", "warn", "error"}, never: "status"},
-	{typed: []string{"--log-level", "="}, some: []string{"debug", "info", "warn", "error"}, never: "status", static: true},
-	{typed: []string{"--insecure", "sta"}, some: []string{"status"}, exact: true},
-	{typed: []string{"--config", "a"}, some: []string{"a.conf"}},
-	{typed: []string{"--data", "a"}, some: []string{"a.d"}, never: "a.conf"},
-	{typed: []string{"backup", "--f"}, some: []string{"--format"}, exact: true},
-	{typed: []string{"backup", "--format", ""}, some: []string{"pingd", "rdb"}, never: "--stale"},
-	{typed: []string{"restore", "a.c"}, some: []string{"a.conf"}, exact: true},
-	{typed: []string{"status", "--"}, some: []string{"--json", "--join"}, never: "--check-rise"},
-	{typed: []string{"completion", ""}, some: config.Shells(), never: "status"},
+	{typed: []string{"ba"}, want: []string{"backup"}, exact: true},
+	{typed: []string{""}, want: []string{"status", "completion", "health"}, never: "start"},
+	{typed: []string{"--che"}, want: []string{"--check-rise", "--check"}, never: "--role"},
+	{typed: []string{"--role", "st"}, want: []string{"store"}, exact: true},
+	{typed: []string{"--role", "=", "store,p"}, want: []string{"store,proxy"}, exact: true, bashOnly: true},
+	{typed: []string{"--log-level", ""}, want: []string{"debug", "info", "warn", "error"}, never: "status"},
+	{typed: []string{"--log-level", "="}, want: []string{"debug", "info", "warn", "error"}, never: "status", bashOnly: true},
+	{typed: []string{"--insecure", "sta"}, want: []string{"status"}, exact: true},
+	{typed: []string{"--config", "a"}, want: []string{"a.conf"}},
+	{typed: []string{"--data", "a"}, want: []string{"a.d"}, never: "a.conf"},
+	{typed: []string{"backup", "--f"}, want: []string{"--format"}, exact: true},
+	{typed: []string{"backup", "--format", ""}, want: []string{"pingd", "rdb"}, never: "--stale"},
+	{typed: []string{"restore", "a.c"}, want: []string{"a.conf"}, exact: true},
+	{typed: []string{"status", "--"}, want: []string{"--json", "--join"}, never: "--check-rise"},
+	{typed: []string{"completion", ""}, want: config.Shells(), never: "status"},
 }
 
 func TestBashCompletes(t *testing.T) {
-	path, script := scriptOf(t, "bash")
+	path, script := completionScript(t, "bash")
 	const run = `source "$1"; shift; COMP_WORDS=(pingd "$@"); COMP_CWORD=$#; _pingd; printf '%s\n' "${COMPREPLY[@]}"`
 	for _, tc := range completions {
 		got := runShell(t, path, append([]string{"--norc", "-c", run, "bash", script}, tc.typed...)...)
 		for i := range got {
 			got[i] = strings.TrimSuffix(got[i], "=")
 		}
-		checkOffered(t, "bash", tc.typed, got, tc.some, tc.never, tc.exact)
+		checkOffered(t, "bash", tc.typed, got, tc.want, tc.never, tc.exact)
 	}
 }
 
 func TestFishCompletes(t *testing.T) {
-	path, script := scriptOf(t, "fish")
+	path, script := completionScript(t, "fish")
 	for _, tc := range completions {
-		if tc.static {
+		if tc.bashOnly {
 			continue
 		}
 		line := strings.Join(append([]string{"pingd"}, tc.typed...), " ")
@@ -92,18 +92,20 @@ func TestFishCompletes(t *testing.T) {
 		for i := range got {
 			got[i] = strings.TrimSuffix(got[i], "=")
 		}
-		checkOffered(t, "fish", tc.typed, got, tc.some, tc.never, tc.exact)
+		checkOffered(t, "fish", tc.typed, got, tc.want, tc.never, tc.exact)
 	}
 }
 
-func checkOffered(t *testing.T, shell string, typed, got, some []string, never string, exact bool) {
+func checkOffered(t *testing.T, shell string, typed, got, required []string, never string, exact bool) {
 	t.Helper()
-	for _, want := range some {
+	for _, want := range required {
 		if !slices.Contains(got, want) {
 			t.Errorf("%s: %q offers %q, without %s", shell, typed, got, want)
 		}
 	}
-	if exact && len(got) != len(some) || never != "" && slices.Contains(got, never) {
+	offersMore := exact && len(got) != len(required)
+	offersForbidden := never != "" && slices.Contains(got, never)
+	if offersMore || offersForbidden {
 		t.Errorf("%s: %q offers %q", shell, typed, got)
 	}
 }
@@ -111,7 +113,7 @@ func checkOffered(t *testing.T, shell string, typed, got, some []string, never s
 // zsh completes only in a terminal. This tests that it accepts the script, and that every flag
 // is quoted as _arguments needs it.
 func TestZshAcceptsTheScript(t *testing.T) {
-	path, script := scriptOf(t, "zsh")
+	path, script := completionScript(t, "zsh")
 	const run = `autoload -Uz compinit; compinit -u -D; source $1; print -r -- $_comps[pingd]
 _arguments() { print -rl -- "$@"; }; state=; _pingd; words=(backup); state=argument; _pingd`
 	got := strings.Join(runShell(t, path, "-f", "-c", run, "zsh", script), " ")
@@ -119,7 +121,7 @@ _arguments() { print -rl -- "$@"; }; state=; _pingd; words=(backup); state=argum
 		"_pingd -C --help[", // registered and called
 		`--role=[Roles to start\: any of store, proxy, counter, sentinel, monitor, or all]:role:_values -s , role store proxy`,
 		"--insecure[Let Redis, Raft, Sentinel and admin listen beyond loopback without a secret or client certificates]",
-		`--backend=[A static server, repeatable\: "host\:port \[weight=N\] \[check=/path\]"]:backend:`,
+		`--backend=[A static backend, repeatable\: "host\:port \[weight=N\] \[check=/path\]"]:backend:`,
 		"--data=[Directory for all durable state, used by one process at a time]:data:_files -/",
 	} {
 		if !strings.Contains(got, want) {

@@ -8,8 +8,9 @@ import (
 // headStart is how long an address may take to respond before firstToRespond also asks the next one.
 const headStart = 200 * time.Millisecond
 
-// firstToRespond calls ask for the addresses in order until one call succeeds, and returns that address. A silent
-// machine costs headStart, and a slow one is not cut off. If all calls fail, it returns the last error.
+// firstToRespond calls ask for the addresses in order until one call succeeds, and returns that
+// address. The calls overlap, so an unresponsive machine delays the result by only headStart, and a
+// slow machine is not cut off. If all calls fail, it returns the last error.
 func firstToRespond(ctx context.Context, addrs []string, ask func(ctx context.Context, addr string) error) (string, error) {
 	type result struct {
 		addr string

@@ -48,14 +48,14 @@ func run(ctx context.Context, args, environ []string, tryBind func(addr string) 
 		return statusUsage
 	}
 	if o.Check {
-		return report(stderr, checkSettings(o, tryBind, stdout, stderr))
+		return exitStatusFor(stderr, checkSettings(o, tryBind, stdout, stderr))
 	}
 	if loaded.Command != nil {
 		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		return report(stderr, loaded.Command.(command).Run(ctx, newEnv(o, os.Stdin, stdout, stderr)))
+		return exitStatusFor(stderr, loaded.Command.(command).Run(ctx, newEnv(o, os.Stdin, stdout, stderr)))
 	}
-	return report(stderr, node.Serve(ctx, o, stdout, stderr))
+	return exitStatusFor(stderr, node.Serve(ctx, o, stdout, stderr))
 }
 
 // checkSettings implements --check for valid settings: it tests the certificates, files and ports
@@ -84,8 +84,8 @@ func printWarnings(stderr io.Writer, warnings []string) {
 	}
 }
 
-// report prints err, if it is not nil, and returns the corresponding exit status.
-func report(stderr io.Writer, err error) int {
+// exitStatusFor prints err, if it is not nil, and returns the corresponding exit status.
+func exitStatusFor(stderr io.Writer, err error) int {
 	if err != nil {
 		fmt.Fprintln(stderr, "pingd:", sanitizeLines(err.Error()))
 		return statusFailed

@@ -58,8 +58,11 @@ func TestNewUserMistakes(t *testing.T) {
 		{[]string{"--secret=hush"}, "--secret-file=FILE, with the secret in that file, or the variable PINGD_SECRET"},
 	} {
 		l := config.Load(tt.typed, config.Sources{ReadFile: os.ReadFile, Stat: os.Stat, HostName: func() (string, error) { return "h0", nil }}, &commands{})
-		switch {
-		case tt.hint == "" && len(l.Problems) > 0, tt.hint != "" && (len(l.Problems) != 1 || l.Problems[0].Hint != tt.hint):
+		ok := len(l.Problems) == 0
+		if tt.hint != "" {
+			ok = len(l.Problems) == 1 && l.Problems[0].Hint == tt.hint
+		}
+		if !ok {
 			t.Errorf("pingd %q: %v, want the hint %q", tt.typed, l.Problems, tt.hint)
 		}
 	}

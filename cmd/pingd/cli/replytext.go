@@ -17,8 +17,7 @@ const maxReplyBytes = math.MaxInt32
 // line. A reply's Kind is its RESP type byte.
 func appendRaw(dst []byte, v resp.Reply) []byte {
 	switch v.Kind {
-	// array, map, set, push
-	case '*', '%', '~', '>':
+	case '*', '%', '~', '>': // array, map, set, push
 		for i, e := range v.List {
 			if i > 0 {
 				dst = append(dst, '\n')
@@ -26,8 +25,7 @@ func appendRaw(dst []byte, v resp.Reply) []byte {
 			dst = appendRaw(dst, e)
 		}
 		return dst
-	// boolean
-	case '#':
+	case '#': // boolean
 		return append(dst, map[string]string{"t": "true", "f": "false"}[v.Text]...)
 	}
 	return append(dst, v.Text...)
@@ -58,8 +56,7 @@ func appendFormatted(dst []byte, v resp.Reply, indent string) []byte {
 		return append(dst, map[byte]string{'*': "(empty array)", '%': "(empty hash)", '~': "(empty set)", '>': "(empty push)"}[v.Kind]...)
 	}
 	step, marker := 1, byte(')')
-	// a map alternates keys and values
-	if v.Kind == '%' {
+	if v.Kind == '%' { // a map alternates keys and values
 		step, marker = 2, '#'
 	} else if v.Kind == '~' {
 		marker = '~'

@@ -47,9 +47,9 @@ func TestRedisCLI(t *testing.T) {
 	for _, flags := range [][]string{nil, {"--no-raw"}, {"-3", "--no-raw"}} {
 		args := append([]string{"-p", port}, flags...)
 		testkit.Await(t, flush)
-		theirs := exec.CommandContext(t.Context(), "redis-cli", args...)
-		theirs.Stdin = strings.NewReader(commandsForCLI)
-		want, err := theirs.CombinedOutput()
+		realCLI := exec.CommandContext(t.Context(), "redis-cli", args...)
+		realCLI.Stdin = strings.NewReader(commandsForCLI)
+		want, err := realCLI.CombinedOutput()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -196,12 +196,12 @@ func TestSecretFileThatAllCanRead(t *testing.T) {
 // runCommand runs a subcommand on the simulated network, and returns what it prints.
 func runCommand(t *testing.T, args ...string) (status int, output string) {
 	t.Helper()
-	loaded := load(args...)
+	loaded := loadArgs(args...)
 	if loaded.Problems != nil {
 		t.Fatal(loaded.Problems)
 	}
 	var out bytes.Buffer
-	status = report(&out, loaded.Command.(command).Run(t.Context(), simulatedEnv(t, loaded.Options, &out)))
+	status = exitStatusFor(&out, loaded.Command.(command).Run(t.Context(), simulatedEnv(t, loaded.Options, &out)))
 	return status, out.String()
 }
 

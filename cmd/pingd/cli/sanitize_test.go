@@ -28,7 +28,7 @@ func TestControlCharactersAreReplaced(t *testing.T) {
 			}
 			_ = json.NewEncoder(w).Encode([]proxy.BackendStatus{{Service: evil, Name: evil, Addr: evil, Check: evil}})
 		}))
-		ask := func(c command) (shown string, err error) {
+		output := func(c command) (shown string, err error) {
 			var out bytes.Buffer
 			var o config.Options
 			o.AdminAddr = strings.TrimPrefix(srv.URL, "http://")
@@ -36,12 +36,12 @@ func TestControlCharactersAreReplaced(t *testing.T) {
 			return out.String(), err
 		}
 		for name, c := range map[string]command{"servers": &serversCmd{}, "explain": &explainCmd{ID: "x"}} {
-			shown, err := ask(c)
+			shown, err := output(c)
 			if err != nil || strings.ContainsAny(shown, "\x1b\u202e") || !strings.Contains(shown, "a.[2J.b") || !strings.Contains(shown, "\n") {
 				t.Errorf("%s: %q, %v", name, shown, err)
 			}
 		}
-		if shown, err := ask(&serversCmd{jsonFlag: jsonFlag{JSON: true}}); err != nil || !json.Valid([]byte(shown)) || !strings.Contains(shown, "\u202e") {
+		if shown, err := output(&serversCmd{jsonFlag: jsonFlag{JSON: true}}); err != nil || !json.Valid([]byte(shown)) || !strings.Contains(shown, "\u202e") {
 			t.Errorf("JSON must be complete: %q, %v", shown, err)
 		}
 		file := filepath.Join(t.TempDir(), "dump.rdb")
@@ -53,7 +53,7 @@ func TestControlCharactersAreReplaced(t *testing.T) {
 			t.Errorf("a file: %q, %v", &out, err)
 		}
 		var msg bytes.Buffer
-		report(&msg, errors.New("ask h1: "+evil+"\nhint: try again"))
+		exitStatusFor(&msg, errors.New("ask h1: "+evil+"\nhint: try again"))
 		if msg.String() != "pingd: ask h1: a.[2J.b\nhint: try again\n" {
 			t.Errorf("printed %q", &msg)
 		}

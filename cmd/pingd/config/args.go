@@ -133,7 +133,8 @@ func (l *commandLine) readFlag(m *model, node *kong.Node, arg string, rest []str
 	name, value, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 	f := findFlag(node, name)
 	if f == nil { // also accept upper case and underscores, as in an environment variable
-		if f = findFlag(node, strings.ReplaceAll(strings.ToLower(name), "_", "-")); f != nil {
+		f = findFlag(node, strings.ReplaceAll(strings.ToLower(name), "_", "-"))
+		if f != nil {
 			name = f.Name
 		}
 	}

@@ -15,7 +15,7 @@ var confExamples = map[string]string{
 	"route": "shop.example.org/cart=/app/cart/", "sticky": "SERVER", "rate-limit": "100/s burst=200", "proxy-trusted": "10.0.0.0/8",
 }
 
-const confHead = `# /etc/pingd.conf: every setting of pingd, commented out, with its default or an example.
+const confHeader = `# /etc/pingd.conf: every setting of pingd, commented out, with its default or an example.
 # Check it with: pingd --check --config=/etc/pingd.conf
 # The command line and variables (PINGD_PROXY_ADDR=:80) override this file.
 #
@@ -31,7 +31,7 @@ const confHead = `# /etc/pingd.conf: every setting of pingd, commented out, with
 func exampleConf() string {
 	m := allSettings()
 	var b strings.Builder
-	b.WriteString(confHead)
+	b.WriteString(confHeader)
 	for _, s := range sections {
 		b.WriteString("\n# ---- " + s.title + "\n")
 		for _, f := range m.settings() {

@@ -47,7 +47,7 @@ func (v *validator) checkDirectReturn() {
 			v.report(v.format("direct-backend", text), "is not needed: a proxy with return=direct configures its own machine if that machine is a backend", "leave it out")
 		}
 	}
-	virtual, err := o.VirtualAddresses()
+	virtualAddrs, err := o.VirtualAddresses()
 	if err != nil || !o.Starts(Proxy) {
 		return
 	}
@@ -57,7 +57,7 @@ func (v *validator) checkDirectReturn() {
 			continue
 		}
 		where, ip := v.format("proxy-tcp", text), spec.Direct.Addr()
-		if !slices.ContainsFunc(virtual, func(a vip.Address) bool { return a.Addr() == ip }) {
+		if !slices.ContainsFunc(virtualAddrs, func(a vip.Address) bool { return a.Addr() == ip }) {
 			v.report(where, "direct return needs a virtual address, and --vip does not name "+ip.String(), v.formatLike("proxy-tcp", "vip", ip.String()))
 		}
 		for j := range spec.Servers {
@@ -68,6 +68,7 @@ func (v *validator) checkDirectReturn() {
 		for j, otherText := range o.ProxyTCP {
 			addr, other, err := router.ParseTCP(otherText)
 			listensAt, _ := netip.ParseAddrPort(addr)
+			// Two direct listeners with the same address are reported once, at the later one.
 			if err == nil && listensAt == spec.Direct && (j < i || !other.Direct.IsValid()) {
 				v.report(where, "has the same address as another --proxy-tcp, "+addr, "keep one of them")
 			}

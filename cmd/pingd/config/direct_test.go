@@ -40,7 +40,7 @@ func TestDirectReturnRules(t *testing.T) {
 		for _, p := range Load(append([]string{"--name=n1", "--vip=10.0.0.100/24,fd00::100/64"}, c.args...), Sources{}, nil).Problems {
 			got += p.Rule
 		}
-		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if !strings.Contains(got, c.want) || (c.want == "" && got != "") {
 			t.Errorf("%q: got %q, want %q", c.args, got, c.want)
 		}
 	}

@@ -11,21 +11,21 @@ import (
 	"pingd/cmd/pingd/config/conftext"
 )
 
-// MaxFile is the maximum size of a configuration file, in bytes.
-const MaxFile = 1 << 20
+// MaxFileSize is the maximum size of a configuration file, in bytes.
+const MaxFileSize = 1 << 20
 
-var errFileTooLarge = fmt.Errorf("is larger than %d bytes", MaxFile)
+var errFileTooLarge = fmt.Errorf("is larger than %d bytes", MaxFileSize)
 
 // ReadFile reads a configuration or secret file. It returns an error as soon as the file exceeds
-// MaxFile, so it is safe to use on a device.
+// MaxFileSize, so it is safe to use on a device.
 func ReadFile(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, MaxFile+1))
-	if err == nil && len(text) > MaxFile {
+	text, err := io.ReadAll(io.LimitReader(f, MaxFileSize+1))
+	if err == nil && len(text) > MaxFileSize {
 		return nil, errFileTooLarge
 	}
 	return text, err
@@ -52,7 +52,7 @@ type Setting struct {
 func ParseFile(name, text string) ([]Setting, []Problem) {
 	var settings []Setting
 	var problems []Problem
-	if len(text) > MaxFile {
+	if len(text) > MaxFileSize {
 		return nil, []Problem{{Where: name, Rule: errFileTooLarge.Error(), Hint: "--config takes a file of lines such as: role = proxy"}}
 	}
 	text = strings.TrimPrefix(text, "\ufeff")
@@ -150,7 +150,8 @@ func parseValue(v string) (value, rule string) {
 	if !ok {
 		return "", "has no closing quote"
 	}
-	if rest = strings.TrimSpace(rest); rest != "" && rest[0] != '#' {
+	rest = strings.TrimSpace(rest)
+	if rest != "" && rest[0] != '#' {
 		return "", "has text after the closing quote"
 	}
 	return value, ""

@@ -81,11 +81,11 @@ func TestReadFileReadsNoMoreThanAllowed(t *testing.T) {
 		t.Errorf("an endless file: %v", err)
 	}
 	name := filepath.Join(t.TempDir(), "pingd.conf")
-	for size, want := range map[int]error{0: nil, MaxFile: nil, MaxFile + 1: errFileTooLarge} {
+	for size, want := range map[int]error{0: nil, MaxFileSize: nil, MaxFileSize + 1: errFileTooLarge} {
 		if err := os.WriteFile(name, make([]byte, size), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if text, err := ReadFile(name); !errors.Is(err, want) || err == nil && len(text) != size {
+		if text, err := ReadFile(name); !errors.Is(err, want) || (err == nil && len(text) != size) {
 			t.Errorf("%d bytes: %d, %v", size, len(text), err)
 		}
 	}

@@ -89,22 +89,43 @@ func helpText(m *model, command *kong.Node) string {
 	return b.String()
 }
 
+// clientFlagHelp describes the settings that mean something else to a subcommand than to the daemon:
+// they say where to connect, not where to listen.
+var clientFlagHelp = map[string]string{
+	"join":       "Redis addresses of store nodes to connect to (default: 127.0.0.1:" + DefaultRedisPort + ").",
+	"admin-addr": "Admin listener of the process to connect to.",
+	"bind":       "Host to connect to if --admin-addr has no host.",
+}
+
+// writeCommandHelp writes the help for the subcommand c.
 func writeCommandHelp(b *strings.Builder, m *model, c *kong.Node) {
 	used := settingsOf(c)
-	if len(c.Flags) == 0 && used[0] == "" {
-		fmt.Fprintf(b, "usage: pingd %s\n\n%s\n", commandUsage(c), c.Help)
+	hasFlags := len(c.Flags) > 0 || used[0] != ""
+	synopsis := commandUsage(c)
+	switch {
+	case c.Name == runCommand:
+		synopsis = "run [flags] -- PROGRAM [ARGUMENTS]"
+	case c.Name == redisCLICommand: // all arguments after the name are redis-cli's
+		synopsis += "\n       pingd [flags] " + synopsis
+	case hasFlags:
+		synopsis += " [flags]"
+	}
+	fmt.Fprintf(b, "usage: pingd %s\n\n", synopsis)
+	writeWrapped(b, "", c.Help)
+	if !hasFlags {
 		return
 	}
-	synopsis := commandUsage(c) + " [flags]"
-	if c.Name == runCommand {
-		synopsis = "run [flags] -- PROGRAM [ARGUMENTS]"
-	}
-	fmt.Fprintf(b, "usage: pingd %s\n\n%s\n\nflags:\n", synopsis, c.Help)
+	b.WriteString("\nflags:\n")
 	for _, f := range c.Flags {
 		writeFlagHelp(b, f)
 	}
 	for _, f := range m.settings() {
-		if slices.Contains(used, f.Name) {
+		if !slices.Contains(used, f.Name) {
+			continue
+		}
+		if text, ok := clientFlagHelp[f.Name]; ok && c.Name != runCommand {
+			writeHelpEntry(b, flagUsage(f), text)
+		} else {
 			writeFlagHelp(b, f)
 		}
 	}
@@ -160,12 +181,17 @@ func writeHelpEntry(b *strings.Builder, name, text string) {
 		b.WriteString(line + "\n")
 		line = ""
 	}
-	line += strings.Repeat(" ", helpTextColumn-len(line))
-	empty := true
+	writeWrapped(b, line+strings.Repeat(" ", helpTextColumn-len(line)), text)
+}
+
+// writeWrapped writes prefix and text, wrapped at helpWidth. Later lines are indented by the width of
+// prefix.
+func writeWrapped(b *strings.Builder, prefix, text string) {
+	line, empty := prefix, true
 	for word := range strings.FieldsSeq(text) {
 		if !empty && len(line)+1+len(word) > helpWidth {
 			b.WriteString(line + "\n")
-			line, empty = strings.Repeat(" ", helpTextColumn), true
+			line, empty = strings.Repeat(" ", len(prefix)), true
 		}
 		if !empty {
 			line += " "

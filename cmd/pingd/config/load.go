@@ -158,8 +158,7 @@ func (m *model) parse(args []string, env map[string]string, file map[string][]st
 	}
 	resolve := func(_ *kong.Context, _ *kong.Path, f *kong.Flag) (any, error) {
 		if v, ok := env[f.Name]; ok {
-			// sep:"none"; see listSep
-			if f.Tag.Sep == -1 {
+			if listSep(f.Value) == "\n" { // a variable separates the values of every list by commas
 				v = strings.ReplaceAll(v, ",", "\n")
 			}
 			return v, nil
@@ -177,26 +176,26 @@ func (m *model) parse(args []string, env map[string]string, file map[string][]st
 }
 
 // readSecret loads one secret into o from its file, from its environment variable (whose value is
-// variable) or from a systemd credential. A file named by a flag overrides the variable, and the
+// fromEnv) or from a systemd credential. A file named by a flag overrides the variable, and the
 // variable overrides a file named in the configuration file.
-func (m *model) readSecret(o *Options, s *secretSetting, variable string, src Sources, out *Loaded) {
+func (m *model) readSecret(o *Options, s *secretSetting, fromEnv string, src Sources, out *Loaded) {
 	at := m.given[s.flag]
-	file, secret := s.file(o), s.text(o)
-	if variable == "" && (*file == "" || at.Kind == FromFile) {
+	file, secret := s.file(o), s.secret(o)
+	if fromEnv == "" && (*file == "" || at.Kind == FromFile) {
 		if passed := s.credentialFile(o, src); passed != "" {
 			*file, at = passed, Source{}
 		}
 	}
 	switch {
-	case *file == "" && variable == "":
+	case *file == "" && fromEnv == "":
 		return
-	case *file == "", variable != "" && at.Kind == FromFile:
-		*file, *secret = "", NewSecret(variable)
-		if !secret.Set() {
+	case *file == "", fromEnv != "" && at.Kind == FromFile:
+		*file, *secret = "", NewSecret(fromEnv)
+		if !secret.IsSet() {
 			m.problems = append(m.problems, Problem{s.variable(), "contains only white space", "unset " + s.variable()})
 		}
 		return
-	case variable != "" && at.Kind == FromEnv:
+	case fromEnv != "" && at.Kind == FromEnv:
 		m.problems = append(m.problems, Problem{s.variable(), "conflicts with " + at.Name, "unset " + s.variable()})
 		return
 	}
@@ -210,7 +209,7 @@ func (m *model) readSecret(o *Options, s *secretSetting, variable string, src So
 	switch {
 	case err != nil:
 		m.problems = append(m.problems, Problem{where, err.Error(), "--" + s.flag + "=pingd.secret, created with " + createSecretCommand("pingd.secret")})
-	case !secret.Set():
+	case !secret.IsSet():
 		m.problems = append(m.problems, Problem{where, "the file is empty", createSecretCommand(*file)})
 	}
 	if info, err := src.Stat(*file); err == nil && info.Mode().Perm()&0o004 != 0 {

@@ -26,7 +26,8 @@ func fakeSources(files map[string]string, environ ...string) Sources {
 	}
 }
 
-func TestFlagBeforeVariableBeforeFileBeforeDefault(t *testing.T) {
+// A flag overrides a variable, a variable overrides the file, and the file overrides the default.
+func TestPrecedenceOfSources(t *testing.T) {
 	files := map[string]string{"pingd.conf": "check-rise = 7\ncheck-fall = 7\nproxy-retries = 7\n"}
 	l := Load([]string{"--config=pingd.conf", "--check-rise=9"}, fakeSources(files, "PINGD_CHECK_RISE=8", "PINGD_CHECK_FALL=8"), &testCommands{})
 	if len(l.Problems) > 0 {
@@ -58,7 +59,7 @@ func TestLists(t *testing.T) {
 		{name: "flags", args: []string{"--backend=a:1 check=/x,y", "--backend", "b:2"}, want: []string{"a:1 check=/x,y", "b:2"}},
 		{name: "variable", environ: []string{"PINGD_BACKEND=a:1 weight=2, b:2,"}, want: []string{"a:1 weight=2", "b:2"}},
 		{name: "file", file: "backend = a:1 check=/x,y\nbackend = b:2", want: []string{"a:1 check=/x,y", "b:2"}},
-		{name: "flags take the place of the file's", args: []string{"--backend=c:3"}, file: "backend = a:1", want: []string{"c:3"}},
+		{name: "flags override the file", args: []string{"--backend=c:3"}, file: "backend = a:1", want: []string{"c:3"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -83,22 +84,22 @@ func TestLoadMistakes(t *testing.T) {
 		args    []string
 		environ []string
 		files   map[string]string
-		want    []string // in the problems' texts, in this order
+		want    []string // in the problems' texts, in this order; \x00 matches the end of a text
 	}{
 		{"unknown flag", []string{"--raft-adr=:1"}, nil, nil, []string{"--raft-adr=:1: unknown flag\nhint: --raft-addr=:1"}},
 		{"unknown flag and its value", []string{"--redis-adress", "7"}, nil, nil, []string{"--redis-adress: unknown flag\nhint: --redis-addr=7"}},
 		{"underscores", []string{"--raft_adr=:1"}, nil, nil, []string{"hint: --raft-addr=:1"}},
-		{"nothing like it", []string{"--xyzzy"}, nil, nil, []string{"--xyzzy: unknown flag\nhint: pingd --help"}},
+		{"no similar flag", []string{"--xyzzy"}, nil, nil, []string{"--xyzzy: unknown flag\nhint: pingd --help"}},
 		{"one dash", []string{"-name=a"}, nil, nil, []string{"-name=a: unknown flag\nhint: --name=a"}},
 		{"no value", []string{"--name"}, nil, nil, []string{"--name: needs a value"}},
-		{"a flag for a value", []string{"--name", "--insecure"}, nil, nil, []string{"--name: needs a value"}},
-		{"word", []string{"stauts"}, nil, nil, []string{"stauts: unknown command\nhint: pingd status"}},
-		{"role as a word", []string{"store"}, nil, nil, []string{"store: unknown command\nhint: pingd --role=store"}},
-		{"node as a word", []string{"status", "h1"}, nil, nil, []string{"h1: unexpected argument of pingd status\nhint: pingd status --join=h1"}},
-		{"habit of other tools", []string{"stop"}, nil, nil, []string{"stop: unknown command\nhint: systemctl stop pingd, or Ctrl-C"}},
+		{"flag in place of a value", []string{"--name", "--insecure"}, nil, nil, []string{"--name: needs a value"}},
+		{"misspelled command", []string{"stauts"}, nil, nil, []string{"stauts: unknown command\nhint: pingd status"}},
+		{"role in place of a command", []string{"store"}, nil, nil, []string{"store: unknown command\nhint: pingd --role=store"}},
+		{"address without --join", []string{"status", "h1"}, nil, nil, []string{"h1: unexpected argument of pingd status\nhint: pingd status --join=h1"}},
+		{"command of other programs", []string{"stop"}, nil, nil, []string{"stop: unknown command\nhint: systemctl stop pingd, or Ctrl-C"}},
 		{"no value of a list", []string{"status", "--join"}, nil, nil, []string{"--join: needs a value\nhint: --join=127.0.0.1:6379\x00"}},
 		{"no value, with a default", []string{"--log-level"}, nil, nil, []string{"--log-level: needs a value\nhint: --log-level=info"}},
-		{"argument too many", []string{"version", "x"}, nil, nil, []string{"x: unexpected argument of pingd version"}},
+		{"too many arguments", []string{"version", "x"}, nil, nil, []string{"x: unexpected argument of pingd version"}},
 		{"argument missing", []string{"remove"}, nil, nil, []string{"pingd remove: needs NAME"}},
 		{"one of two arguments missing", []string{"replace", "s3"}, nil, nil, []string{"pingd replace: needs NEW\nhint: pingd replace s3 s4"}},
 		{"replaced by itself", []string{"replace", "s3", "s3"}, nil, nil, []string{"pingd replace: names one node twice to host1\nhint: pingd replace s3 s4"}},
@@ -190,25 +191,25 @@ func TestSecret(t *testing.T) {
 		environ []string
 		want    string
 	}{
-		{"file", []string{"--secret-file=f"}, nil, "of the file"},
-		{"variable", nil, []string{"PINGD_SECRET=of the variable"}, "of the variable"},
-		{"flag before variable", []string{"--secret-file=f"}, []string{"PINGD_SECRET=of the variable"}, "of the file"},
-		{"variable before the configuration's file", []string{"--config=c"}, []string{"PINGD_SECRET=of the variable"}, "of the variable"},
-		{"file named by a variable", nil, []string{"PINGD_SECRET_FILE=f"}, "of the file"},
-		{"two in a variable", nil, []string{"PINGD_SECRET=new\nold\n"}, "new|old"},
-		{"of a service", nil, []string{"CREDENTIALS_DIRECTORY=run/credentials/pingd.service"}, "of systemd"},
-		{"of a service before the configuration's file", []string{"--config=c"}, []string{"CREDENTIALS_DIRECTORY=run/credentials/pingd.service"}, "of systemd"},
-		{"flag before that of a service", []string{"--secret-file=f"}, []string{"CREDENTIALS_DIRECTORY=run/credentials/pingd.service"}, "of the file"},
-		{"service without a secret", []string{"--config=c"}, []string{"CREDENTIALS_DIRECTORY=blank"}, "of the file"},
-		{"check of the service's settings", []string{"--check", "--config=/etc/pingd.conf"}, nil, "of the service"},
-		{"settings of the service without a check", []string{"--config=/etc/pingd.conf"}, nil, "of the file"},
-		{"service with another credential", nil, []string{"CREDENTIALS_DIRECTORY=other"}, ""},
+		{"file", []string{"--secret-file=f"}, nil, "from the file"},
+		{"variable", nil, []string{"PINGD_SECRET=from the variable"}, "from the variable"},
+		{"flag overrides variable", []string{"--secret-file=f"}, []string{"PINGD_SECRET=from the variable"}, "from the file"},
+		{"variable overrides configuration file", []string{"--config=c"}, []string{"PINGD_SECRET=from the variable"}, "from the variable"},
+		{"file named by a variable", nil, []string{"PINGD_SECRET_FILE=f"}, "from the file"},
+		{"two passwords in a variable", nil, []string{"PINGD_SECRET=new\nold\n"}, "new|old"},
+		{"systemd credential", nil, []string{"CREDENTIALS_DIRECTORY=run/credentials/pingd.service"}, "from systemd"},
+		{"credential overrides configuration file", []string{"--config=c"}, []string{"CREDENTIALS_DIRECTORY=run/credentials/pingd.service"}, "from systemd"},
+		{"flag overrides credential", []string{"--secret-file=f"}, []string{"CREDENTIALS_DIRECTORY=run/credentials/pingd.service"}, "from the file"},
+		{"blank credential", []string{"--config=c"}, []string{"CREDENTIALS_DIRECTORY=blank"}, "from the file"},
+		{"service configuration with --check", []string{"--check", "--config=/etc/pingd.conf"}, nil, "from the service"},
+		{"service configuration without --check", []string{"--config=/etc/pingd.conf"}, nil, "from the file"},
+		{"unrelated credential", nil, []string{"CREDENTIALS_DIRECTORY=other"}, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			l := Load(tt.args, fakeSources(map[string]string{
-				"f": " of the file\n", "c": "secret-file = f", "run/credentials/pingd.service/secret": "of systemd\n", "blank/secret": "\n",
-				"/etc/pingd.conf": "secret-file = f", "/etc/pingd.secret": "of the service",
+				"f": " from the file\n", "c": "secret-file = f", "run/credentials/pingd.service/secret": "from systemd\n", "blank/secret": "\n",
+				"/etc/pingd.conf": "secret-file = f", "/etc/pingd.secret": "from the service",
 			}, tt.environ...), &testCommands{})
 			if len(l.Problems) > 0 {
 				t.Fatal(l.Problems)
@@ -223,16 +224,16 @@ func TestSecret(t *testing.T) {
 // A secret file yields the same passwords whatever its encoding and line ends.
 func TestSecretFiles(t *testing.T) {
 	for name, tt := range map[string]struct{ text, want string }{
-		"one line":            {"new", "new"},
-		"two lines":           {"new\nold\n", "new|old"},
-		"Windows":             {"new \t\r\n old\r\n\r\n  \r\n", "new|old"},
-		"old Macintosh":       {"new\rold\r", "new|old"},
-		"the same twice":      {"new\nnew\n", "new"},
-		"words":               {"correct horse\n\nbattery\n", "correct horse|battery"},
-		"UTF-8 with its mark": {"\xef\xbb\xbfnew\r\nold", "new|old|\ufeffnew"},
-		"UTF-16":              {"\xff\xfen\x00e\x00w\x00\r\x00\n\x00o\x00l\x00d\x00", "new|old"},
-		"UTF-16, big endian":  {"\xfe\xff\x00n\x00e\x00w\x00\n", "new"},
-		"UTF-16, no mark":     {"n\x00e\x00w\x00\n\x00", "new"},
+		"one line":             {"new", "new"},
+		"two lines":            {"new\nold\n", "new|old"},
+		"Windows":              {"new \t\r\n old\r\n\r\n  \r\n", "new|old"},
+		"old Macintosh":        {"new\rold\r", "new|old"},
+		"the same twice":       {"new\nnew\n", "new"},
+		"words":                {"correct horse\n\nbattery\n", "correct horse|battery"},
+		"UTF-8 with a BOM":     {"\xef\xbb\xbfnew\r\nold", "new|old|\ufeffnew"},
+		"UTF-16":               {"\xff\xfen\x00e\x00w\x00\r\x00\n\x00o\x00l\x00d\x00", "new|old"},
+		"UTF-16, big endian":   {"\xfe\xff\x00n\x00e\x00w\x00\n", "new"},
+		"UTF-16 without a BOM": {"n\x00e\x00w\x00\n\x00", "new"},
 	} {
 		l := Load([]string{"--app-secret-file=f", "--secret-file=c"}, fakeSources(map[string]string{"f": tt.text, "c": "c"}), &testCommands{})
 		if got := strings.Join(l.Options.AppSecret.Lines(), "|"); got != tt.want || len(l.Problems) > 0 {
@@ -307,16 +308,16 @@ type testCommands struct {
 	Remove  struct {
 		Name string `arg:"" name:"NAME"`
 	} `cmd:"" example:"pingd remove s1" help:"Remove a node."`
-	Replace replaceTest `cmd:"" example:"pingd replace s3 s4" help:"Replace a node."`
+	Replace replaceCommand `cmd:"" example:"pingd replace s3 s4" help:"Replace a node."`
 }
 
-type replaceTest struct {
+type replaceCommand struct {
 	Old string `arg:"" name:"OLD"`
 	New string `arg:"" name:"NEW"`
 }
 
 // Problems implements Checker.
-func (r *replaceTest) Problems(o Options) []Problem {
+func (r *replaceCommand) Problems(o Options) []Problem {
 	if r.Old != r.New {
 		return nil
 	}
@@ -325,7 +326,7 @@ func (r *replaceTest) Problems(o Options) []Problem {
 
 func TestSubcommand(t *testing.T) {
 	l := Load([]string{"--join", "h1", "replace", "s3", "--tls-ca=a", "s4"}, fakeSources(nil, "PINGD_BIND=0.0.0.0"), &testCommands{})
-	if got, ok := l.Command.(*replaceTest); !ok || *got != (replaceTest{"s3", "s4"}) || l.Options.Command != "replace" || len(l.Problems) > 0 {
+	if got, ok := l.Command.(*replaceCommand); !ok || *got != (replaceCommand{"s3", "s4"}) || l.Options.Command != "replace" || len(l.Problems) > 0 {
 		t.Errorf("got %+v %v", l.Command, l.Problems)
 	}
 	if l := Load(nil, fakeSources(nil), &testCommands{}); l.Command != nil || l.Options.Command != "" || len(l.Problems) > 0 {

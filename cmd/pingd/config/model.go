@@ -85,8 +85,8 @@ func (m *model) decode(ctx *kong.DecodeContext, target reflect.Value, decodeValu
 			text = strings.Join(strings.Fields(text), ",") // --role="store proxy"
 		}
 		for part := range strings.SplitSeq(text, listSep(ctx.Value)) {
-			// A trailing comma leaves an empty part.
-			if part = strings.TrimSpace(part); part != "" {
+			part = strings.TrimSpace(part)
+			if part != "" { // a trailing comma leaves an empty part
 				target.Set(reflect.Append(target, reflect.ValueOf(part)))
 			}
 		}

@@ -122,11 +122,11 @@ func (v *validator) checkMail() {
 // AlertRules returns the built-in alert rules with the changes and additions of --monitor-alert.
 // The options must be valid.
 func (o *Options) AlertRules() []alert.Rule {
-	var own []alert.Rule
+	var custom []alert.Rule
 	for _, line := range o.MonitorAlert {
 		if r, err := alert.Parse(line); err == nil {
-			own = append(own, r)
+			custom = append(custom, r)
 		}
 	}
-	return alert.With(alert.Defaults(), own)
+	return alert.With(alert.Defaults(), custom)
 }

@@ -8,6 +8,7 @@ import (
 )
 
 func TestMonitorMistakes(t *testing.T) {
+	// In args, | stands for a space within an argument.
 	for _, tt := range []struct{ args, want, hint string }{
 		{"--monitor-alert=nonsense", "--monitor-alert=nonsense: a rule begins with its name", "10min_cpu_usage: cpu.busy"},
 		{"--monitor-alert=a:nonsense.x|warn|>|1", `there is no series "nonsense.x"`, "they begin with"},
@@ -59,7 +60,8 @@ monitor-alert = "10min_cpu_usage: cpu.busy avg 5m warn > 50"
 	for _, r := range l.Options.AlertRules() {
 		text += r.String() + "\n"
 	}
-	if strings.Contains(text, "oom_kill:") && !strings.Contains(text, "cgroup_oom_kill:") || strings.Contains(text, "\noom_kill") {
+	hasOOMKill := strings.Contains(text, "oom_kill:") && !strings.Contains(text, "cgroup_oom_kill:")
+	if hasOOMKill || strings.Contains(text, "\noom_kill") {
 		t.Error("a disabled rule is still there")
 	}
 	for _, want := range []string{"my_queue: requests.queue min 10s crit > 5\n", "10min_cpu_usage: cpu.busy avg 5m warn > 50\n", "no_leader: "} {
@@ -81,15 +83,15 @@ func TestAlertRulesFromTheEnvironment(t *testing.T) {
 }
 
 func TestPostTemplates(t *testing.T) {
-	for value, fine := range map[string]bool{`https://h/x {"text": "{text}"}`: true, "https://h/x": true, `https://h/x {"text": {text}}`: false} {
-		if l := Load([]string{"--role=monitor", "--monitor-post=" + value}, fakeSources(nil), nil); (len(l.Problems) == 0) != fine {
+	for value, valid := range map[string]bool{`https://h/x {"text": "{text}"}`: true, "https://h/x": true, `https://h/x {"text": {text}}`: false} {
+		if l := Load([]string{"--role=monitor", "--monitor-post=" + value}, fakeSources(nil), nil); (len(l.Problems) == 0) != valid {
 			t.Errorf("%s: %v", value, l.Problems)
 		}
 	}
 }
 
 // A webhook's URL contains its key, which must not be printed.
-func TestHooksAreSecrets(t *testing.T) {
+func TestWebhookURLsAreMasked(t *testing.T) {
 	var text bytes.Buffer
 	Print(&text, validOptions(t, "--role=monitor", "--monitor-slack=https://hooks.example.org/services/T0/KEY", "--monitor-webhook=http://user:KEY@h/x?KEY",
 		"--monitor-heartbeat=https://hc.example.org/KEY", `--monitor-post=https://a.example.org/KEY {"key": "KEY"}`, "--monitor-post=https://b.example.org/KEY"))

@@ -133,7 +133,7 @@ type RunOptions struct {
 	Copies          string        `default:"1" placeholder:"N" roles:"run" help:"Number of instances of the program. With a Procfile it can be set per program: web=4,worker=2."`
 	Procfile        string        `default:"Procfile" placeholder:"FILE" complete:"file" roles:"run" help:"File with the programs to start if PROGRAM is omitted, one \"name: command\" per line. The program named web receives requests."`
 	AppPorts        int           `default:"8001" placeholder:"PORT" roles:"run" help:"First port to try. Each instance gets a free port in the variable PORT, which also replaces $PORT in its arguments."`
-	AppCheck        string        `placeholder:"/PATH" roles:"run" help:"Health check path; a status below 400 means healthy. Without it, an instance is healthy if it accepts connections."`
+	AppCheck        string        `placeholder:"/PATH" roles:"run" help:"Health check path; a status below 400 means healthy. Without it, an instance is healthy once it responds on its port."`
 	AppStartTimeout time.Duration `default:"1m" placeholder:"TIME" roles:"run" help:"How long an instance may take to become healthy. After that it is reported, and a reload in progress stops."`
 	AppStopTimeout  time.Duration `default:"10s" placeholder:"TIME" roles:"run" help:"How long an instance may take to exit after SIGTERM before it is killed."`
 }
@@ -155,8 +155,8 @@ func (o *Options) Starts(role string) bool {
 	return named(role) && (role != Sentinel || !named(Store))
 }
 
-// Started returns the roles that this process starts, in the order of Roles.
-func (o *Options) Started() []string {
+// StartedRoles returns the roles that this process starts, in the order of Roles.
+func (o *Options) StartedRoles() []string {
 	var started []string
 	for _, r := range Roles() {
 		if o.Starts(r) {

@@ -34,16 +34,16 @@ func Print(w io.Writer, o Options) {
 	for _, s := range []struct {
 		who    string
 		secret Secret
-		better string
+		advice string // shown if they share the cluster secret
 	}{
 		{"operators", o.AdminSecret, "--admin-secret-file=FILE gives them a password that cannot join the cluster or decrypt private keys"},
 		{"applications", o.AppSecret, "--app-secret-file=FILE gives them a password that cannot administer pingd or read its internal data"},
 	} {
 		switch {
-		case s.secret.Set():
+		case s.secret.IsSet():
 			fmt.Fprintf(w, "# secret of %s: set\n", s.who)
-		case o.Secret.Set() && o.Starts(Store):
-			fmt.Fprintf(w, "# secret of %s: the same; %s\n", s.who, s.better)
+		case o.Secret.IsSet() && o.Starts(Store):
+			fmt.Fprintf(w, "# secret of %s: the same; %s\n", s.who, s.advice)
 		}
 	}
 }

@@ -31,7 +31,7 @@ type ProxyOptions struct {
 	ProxyACMEChallenge string   `name:"proxy-acme-challenge" default:"any" placeholder:"KIND" roles:"proxy" complete:"any,http-01,tls-alpn-01" help:"How the CA verifies a host name: http-01 (port 80), tls-alpn-01 (port 443), or any, which tries both in turn."`
 	RedirectHTTPS      int      `name:"redirect-https" default:"0" example:"443" placeholder:"PORT" roles:"proxy" help:"Redirect plain HTTP to HTTPS on this port, usually 443; 0 disables the redirect."`
 	ProxyProtocol      []string `placeholder:"CIDR,..." roles:"proxy" help:"Networks of proxies whose connections begin with a PROXY protocol header, version 1 or 2."`
-	Backend            []string `sep:"none" placeholder:"SERVER" roles:"proxy" help:"A static backend, repeatable: \"host:port [weight=N] [check=/path]\". Use https://host:port for TLS and unix:FILE for a Unix socket."`
+	Backend            []string `sep:"none" placeholder:"HOST:PORT" roles:"proxy" help:"A static backend, repeatable: \"host:port [weight=N] [check=/path]\". Use https://host:port for TLS and unix:FILE for a Unix socket."`
 	Route              []string `sep:"none" placeholder:"ROUTE" roles:"proxy" help:"Send a host and path to their own backends, repeatable: \"shop.example.org/cart=/app/cart/ [balance=HOW] [sticky=COOKIE] [RULE ...]\" for the backends that register under /app/cart/, or \"/=host:port,...\". docs/proxy.md describes the rules for paths, headers, passwords, limits and more. *.example.org matches all subdomains, and a route without a host matches any host. Requests that match no route go to --backend and --prefix."`
 	ProxyTCP           []string `name:"proxy-tcp" sep:"none" placeholder:"LISTENER" roles:"proxy" help:"Forward the TCP connections of a port, repeatable: \":5432=/db/servers/ [balance=HOW]\", or \":5432=host:port,...\". On a virtual address, return=direct lets the backends reply directly to the clients."`
 	ErrorPages         string   `placeholder:"PATH" roles:"proxy" complete:"file" help:"Custom error pages: a directory with 503.html, 4xx.html, maintenance.html ..., or one page for all errors."`
@@ -140,7 +140,7 @@ func (v *validator) checkProxy() {
 	}
 	for _, b := range o.Backend {
 		var parseErr *upstream.ParseError
-		server, err := upstream.Parse("", b)
+		backend, err := upstream.Parse("", b)
 		if all := strings.Split(b, ","); errors.As(err, &parseErr) && len(all) > 1 && !strings.Contains(b, "=") {
 			for i := range all {
 				all[i] = v.format("backend", all[i])
@@ -152,7 +152,7 @@ func (v *validator) checkProxy() {
 			v.invalid("backend", b, parseErr.Rule, cmp.Or(parseErr.Instead, "127.0.0.1:8000 weight=1 check=/healthz"))
 			continue
 		}
-		v.checkBackendFiles("backend", b, server)
+		v.checkBackendFiles("backend", b, backend)
 	}
 	v.checkServices()
 	v.checkRegisteredFiles()
@@ -182,7 +182,7 @@ func (v *validator) checkProxy() {
 	if o.ProxyGrace > o.ShutdownTimeout && o.ShutdownTimeout >= time.Second {
 		v.report(v.format("proxy-grace", o.ProxyGrace), "is longer than the timeout for the whole stop, --shutdown-timeout="+formatDuration(o.ShutdownTimeout), "--shutdown-timeout="+formatDuration(o.ProxyGrace+10*time.Second))
 	}
-	if o.ProxyHandover != "" && len(o.Started()) > 1 {
+	if o.ProxyHandover != "" && len(o.StartedRoles()) > 1 {
 		v.report(v.format("proxy-handover", o.ProxyHandover), "the other roles of this process cannot run in two processes at once", "use --role=proxy, and run the other roles in a separate process")
 	}
 	if o.AccessLog == "" {
@@ -192,8 +192,8 @@ func (v *validator) checkProxy() {
 }
 
 // checkBackendFiles validates the TLS files named in the options of the backends.
-func (v *validator) checkBackendFiles(flag, text string, servers ...upstream.Backend) {
-	for _, b := range servers {
+func (v *validator) checkBackendFiles(flag, text string, backends ...upstream.Backend) {
+	for _, b := range backends {
 		if err := b.TLS.Check(); err != nil {
 			v.invalid(flag, text, err.Error(), "https://"+b.Addr+" tls-ca=/etc/ssl/certs/ca-certificates.crt")
 			return
@@ -333,8 +333,7 @@ func (v *validator) checkServices() {
 func (v *validator) checkRoutes() {
 	o := v.o
 	seen := map[string]router.Spec{}
-	// the patterns that have a route without a condition
-	unconditional := map[string]bool{}
+	unconditional := map[string]bool{} // the patterns that have a route without a condition
 	for _, text := range o.Route {
 		s, err := router.ParseSpec(text)
 		var backendErr *upstream.ParseError

@@ -19,7 +19,8 @@ type Secret struct{ lines []string }
 func NewSecret(text string) Secret {
 	var s Secret
 	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
-		if line = strings.TrimSpace(line); line != "" && !slices.Contains(s.lines, line) {
+		line = strings.TrimSpace(line)
+		if line != "" && !slices.Contains(s.lines, line) {
 			s.lines = append(s.lines, line)
 		}
 	}
@@ -33,7 +34,7 @@ const byteOrderMark = "\ufeff"
 func parseSecret(text []byte) (Secret, error) {
 	plain, err := tlscert.DecodeText(text)
 	s := NewSecret(plain)
-	if strings.HasPrefix(string(text), byteOrderMark) && s.Set() {
+	if strings.HasPrefix(string(text), byteOrderMark) && s.IsSet() {
 		// Older nodes read the mark as part of the password, so accept that form too.
 		s.lines = append(s.lines, byteOrderMark+s.lines[0])
 	}
@@ -44,12 +45,12 @@ func parseSecret(text []byte) (Secret, error) {
 // unset.
 func (s Secret) Lines() []string { return slices.Clone(s.lines) }
 
-// Set reports whether there is a password.
-func (s Secret) Set() bool { return len(s.lines) > 0 }
+// IsSet reports whether there is a password.
+func (s Secret) IsSet() bool { return len(s.lines) > 0 }
 
 // String returns "set" or "unset".
 func (s Secret) String() string {
-	if s.Set() {
+	if s.IsSet() {
 		return "set"
 	}
 	return "unset"
@@ -67,9 +68,9 @@ func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 // secretSetting describes one of the three secrets. Each can come from a file, or from an
 // environment variable that holds the secret itself.
 type secretSetting struct {
-	flag string
-	file func(*Options) *string
-	text func(*Options) *Secret
+	flag   string
+	file   func(*Options) *string
+	secret func(*Options) *Secret
 }
 
 var secretSettings = []secretSetting{
@@ -130,7 +131,7 @@ func (o *Options) AdminLogins() []string {
 func (o *Options) StoreLogins() []string { return append(o.AdminLogins(), o.AppSecret.Lines()...) }
 
 // HasOnlyAppRights reports whether this process can log in to the store only as an application.
-func (o *Options) HasOnlyAppRights() bool { return len(o.AdminLogins()) == 0 && o.AppSecret.Set() }
+func (o *Options) HasOnlyAppRights() bool { return len(o.AdminLogins()) == 0 && o.AppSecret.IsSet() }
 
 // minSecretLength is the minimum length of a password on a listener that other machines can reach.
 // A shorter cluster secret causes only a warning, because clusters set up with an earlier version
@@ -143,7 +144,7 @@ func (v *validator) checkSecrets() {
 	_, reachable := v.exposedListeners()
 	for i := range secretSettings {
 		s := &secretSettings[i]
-		lines, where := s.text(o).lines, s.variable()
+		lines, where := s.secret(o).lines, s.variable()
 		if file := *s.file(o); file != "" {
 			where = v.format(s.flag, file)
 		}
@@ -159,7 +160,7 @@ func (v *validator) checkSecrets() {
 				v.report(where, "a secret of fewer than 16 characters can be guessed by anyone who can reach "+strings.Join(reachable, ", "), printSecretCommand)
 			}
 		}
-		if s.flag != "secret-file" && len(lines) > 0 && !o.Secret.Set() && o.Command == "" && o.Starts(Store) {
+		if s.flag != "secret-file" && len(lines) > 0 && !o.Secret.IsSet() && o.Command == "" && o.Starts(Store) {
 			v.report(where, "also needs a cluster secret, which the stores use among themselves", "--secret-file=pingd.secret, created with "+createSecretCommand("pingd.secret"))
 		}
 	}
@@ -170,7 +171,7 @@ func (v *validator) checkSecrets() {
 func (o *Options) AppsUseClusterSecret() bool {
 	v := validator{o: o}
 	_, reachable := v.exposedListeners()
-	return o.Starts(Store) && o.Secret.Set() && !o.AppSecret.Set() && len(reachable) > 0
+	return o.Starts(Store) && o.Secret.IsSet() && !o.AppSecret.IsSet() && len(reachable) > 0
 }
 
 // checkRoleRights reports roles that cannot work with only the rights of an application.
@@ -197,7 +198,7 @@ func (o *Options) secretWarnings() (warnings []string) {
 		warnings = append(warnings, "the cluster's secret has fewer than 16 characters and can be guessed by anyone who can reach "+strings.Join(reachable, ", ")+
 			"; generate a better one with: "+printSecretCommand+", and rotate it without downtime: docs/security.md, Change a secret")
 	}
-	if len(o.ProxyACME) > 0 && o.Command == "" && o.Starts(Proxy) && !o.Secret.Set() && len(o.Join) > 0 {
+	if len(o.ProxyACME) > 0 && o.Command == "" && o.Starts(Proxy) && !o.Secret.IsSet() && len(o.Join) > 0 {
 		warnings = append(warnings, "without a secret no certificate is obtained or renewed, because its private key would be stored unencrypted"+
 			"; start all processes with --secret-file=pingd.secret, created with "+createSecretCommand("pingd.secret"))
 	}

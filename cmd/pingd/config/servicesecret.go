@@ -64,9 +64,9 @@ func isThisMachine(host string, src Sources) bool {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip.IsLoopback() || ip.IsUnspecified()
 	}
-	own := "localhost"
+	hostName := "localhost"
 	if src.HostName != nil {
-		own, _ = src.HostName() // without a name, only localhost counts
+		hostName, _ = src.HostName() // without a name, only localhost counts
 	}
-	return host != "" && (strings.EqualFold(host, "localhost") || strings.EqualFold(host, own))
+	return host != "" && (strings.EqualFold(host, "localhost") || strings.EqualFold(host, hostName))
 }

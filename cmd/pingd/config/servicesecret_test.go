@@ -32,8 +32,8 @@ func TestSubcommandsUseTheServiceSecret(t *testing.T) {
 			t.Errorf("pingd %s: uses the secret: %v; problems: %v", line, got, loaded.Problems)
 		}
 	}
-	loaded := Load([]string{"status"}, fakeSources(files, "PINGD_ADMIN_SECRET=that of an operator"), &commands{})
-	if loaded.Options.Secret.Set() {
+	loaded := Load([]string{"status"}, fakeSources(files, "PINGD_ADMIN_SECRET=an operator's secret"), &commands{})
+	if loaded.Options.Secret.IsSet() {
 		t.Error("the secret of the service is preferred to the one that the user gave")
 	}
 }

@@ -54,8 +54,8 @@ func TestSecretNeverShows(t *testing.T) {
 	if strings.Contains(all, "hush") {
 		t.Errorf("the secret shows in %s", all)
 	}
-	if strings.Join(s.Lines(), "|") != "hush" || !s.Set() || NewSecret("").Set() || NewSecret("").String() != "unset" {
-		t.Error("Lines, Set or String is wrong")
+	if strings.Join(s.Lines(), "|") != "hush" || !s.IsSet() || NewSecret("").IsSet() || NewSecret("").String() != "unset" {
+		t.Error("Lines, IsSet or String is wrong")
 	}
 }
 

@@ -8,8 +8,8 @@ const (
 	AuthAuto     = "auto"
 )
 
-// TLS reports whether this process uses TLS.
-func (o *Options) TLS() bool { return o.TLSCert != "" || o.TLSKey != "" || o.TLSCa != "" }
+// UsesTLS reports whether this process uses TLS for the cluster's own ports.
+func (o *Options) UsesTLS() bool { return o.TLSCert != "" || o.TLSKey != "" || o.TLSCa != "" }
 
 // AuthClients returns whether clients must present a certificate: AuthYes, AuthNo or AuthOptional.
 // It returns AuthNo without --tls-ca, because a certificate could not be verified.
@@ -29,7 +29,7 @@ func (o *Options) AuthClients() string {
 func (v *validator) checkTLS() {
 	o := v.o
 	v.checkOneOf("tls-auth-clients", o.TLSAuthClients, AuthAuto, AuthYes, AuthNo, AuthOptional)
-	if !o.TLS() {
+	if !o.UsesTLS() {
 		for _, f := range []struct{ flag, value string }{{"tls-auth-clients", o.TLSAuthClients}, {"tls-name", o.TLSName}} {
 			if at, ok := o.Given[f.flag]; ok && at.Kind == FromFlag {
 				v.report(v.format(f.flag, f.value), "has no effect without certificates", "--tls-cert=node.crt --tls-key=node.key --tls-ca=ca.crt")
@@ -54,7 +54,7 @@ func (v *validator) checkTLS() {
 		v.report(v.format("tls-ca", o.TLSCa), "enables TLS, but the listeners have no certificate", "--tls-cert=node.crt --tls-key=node.key")
 	case o.TLSCa == "" && o.TLSAuthClients != AuthAuto && o.TLSAuthClients != AuthNo:
 		v.report(v.format("tls-auth-clients", o.TLSAuthClients), "needs the CA that signs client certificates", "--tls-ca=ca.crt")
-	case o.TLSCa == "" && !o.Secret.Set() && o.Command == "" && o.Starts(Store):
+	case o.TLSCa == "" && !o.Secret.IsSet() && o.Command == "" && o.Starts(Store):
 		v.report(v.format("tls-cert", o.TLSCert), "encrypts the traffic, but without --tls-ca or a secret anyone can join the cluster",
 			"--tls-ca=ca.crt, or --secret-file=pingd.secret, created with "+createSecretCommand("pingd.secret"))
 	}

@@ -80,6 +80,7 @@ func OneOf(prefix, value string, allowed ...string) []Problem {
 	return []Problem{{prefix + quoteShell(value), "must be one of " + strings.Join(allowed, ", "), prefix + orFirst(closestMatch(strings.ToLower(value), allowed), allowed)}}
 }
 
+// orFirst returns s or, if s is empty, the first element of all.
 func orFirst(s string, all []string) string {
 	if s == "" {
 		return all[0]

@@ -18,22 +18,22 @@ func validOptions(t testing.TB, args ...string) Options {
 
 func TestValidateDefaults(t *testing.T) {
 	if p := Validate(validOptions(t)); p != nil {
-		t.Fatalf("the defaults break rules: %v", p)
+		t.Fatalf("the defaults are invalid: %v", p)
 	}
 }
 
 // A proxy without a store needs backends, but any one kind is enough.
-func TestProxyWithOneKindOfBackends(t *testing.T) {
-	for _, servers := range []string{"--backend=10.0.0.7:80", "--route=/a=10.0.0.7:80", "--proxy-tcp=:2525=10.0.0.7:25"} {
-		if p := Load([]string{"--name=n1", "--role=proxy", servers}, Sources{}, nil).Problems; p != nil {
-			t.Errorf("%s: %v", servers, p)
+func TestProxyWithOneKindOfBackend(t *testing.T) {
+	for _, backendFlag := range []string{"--backend=10.0.0.7:80", "--route=/a=10.0.0.7:80", "--proxy-tcp=:2525=10.0.0.7:25"} {
+		if p := Load([]string{"--name=n1", "--role=proxy", backendFlag}, Sources{}, nil).Problems; p != nil {
+			t.Errorf("%s: %v", backendFlag, p)
 		}
 	}
 }
 
 func TestValidate(t *testing.T) {
 	if testing.Short() {
-		t.Skip("one goroutine computes for long")
+		t.Skip("slow, and has no concurrency to test")
 	}
 	tests := []struct {
 		name   string
@@ -49,15 +49,15 @@ func TestValidate(t *testing.T) {
 		{name: "name begins with a dash", mutate: func(o *Options) { o.Name = "-a" }, want: "--name=-a"},
 		{name: "long name", mutate: func(o *Options) { o.Name = strings.Repeat("a", 64) }, want: "must be 1 to 63"},
 		{name: "no data", mutate: func(o *Options) { o.Data = "" }, want: "--data='': must name a directory"},
-		{name: "bind is no host", mutate: func(o *Options) { o.Bind = "1.2.3.4.5" }, want: "--bind=1.2.3.4.5: host is neither", hint: "--bind=127.0.0.1"},
+		{name: "bind is not a host", mutate: func(o *Options) { o.Bind = "1.2.3.4.5" }, want: "--bind=1.2.3.4.5: host is neither", hint: "--bind=127.0.0.1"},
 		{name: "bind with a port", mutate: func(o *Options) { o.Bind = "127.0.0.1:80" }, want: "must not have a port"},
-		{name: "bind to all without a secret", mutate: func(o *Options) { o.Bind = "0.0.0.0" }, want: "without a secret, anyone who can reach", hint: "--secret-file=pingd.secret"},
-		{name: "one listener to all", mutate: func(o *Options) { o.RaftAddr = "0.0.0.0:16379" }, want: "--raft-addr: without a secret", hint: "or --insecure"},
+		{name: "bind to all interfaces without a secret", mutate: func(o *Options) { o.Bind = "0.0.0.0" }, want: "without a secret, anyone who can reach", hint: "--secret-file=pingd.secret"},
+		{name: "one listener on all interfaces", mutate: func(o *Options) { o.RaftAddr = "0.0.0.0:16379" }, want: "--raft-addr: without a secret", hint: "or --insecure"},
 		{name: "a name is not loopback", mutate: func(o *Options) { o.RedisAddr = "db1:6379" }, want: "db1:6379 (--redis-addr)"},
-		{name: "advertise nothing", mutate: func(o *Options) { o.Advertise = "0.0.0.0" }, want: "no other machine can reach", hint: "--advertise=10.0.0.1"},
+		{name: "advertise the wildcard address", mutate: func(o *Options) { o.Advertise = "0.0.0.0" }, want: "no other machine can reach", hint: "--advertise=10.0.0.1"},
 		{name: "advertise a port", mutate: func(o *Options) { o.Advertise = "h:1" }, want: "a port needs the name of its listener"},
-		{name: "join nothing", mutate: func(o *Options) { o.Join = []string{"h1", ":6379"} }, want: `":6379": must name a host`},
-		{name: "join a word", mutate: func(o *Options) { o.Join = []string{"http://h1"} }, want: `"http://h1"`, hint: "--join=10.0.0.1:6379"},
+		{name: "join without a host", mutate: func(o *Options) { o.Join = []string{"h1", ":6379"} }, want: `":6379": must name a host`},
+		{name: "join an HTTP URL", mutate: func(o *Options) { o.Join = []string{"http://h1"} }, want: `"http://h1"`, hint: "--join=10.0.0.1:6379"},
 		{name: "join port 0", mutate: func(o *Options) { o.Join = []string{"h1:0"} }, want: "from 1 to 65535"},
 		{name: "admin host", mutate: func(o *Options) { o.AdminHost = []string{"a b"} }, want: `--admin-host='a b'`},
 		{name: "log level", mutate: func(o *Options) { o.LogLevel = "warning" }, want: "must be one of info, debug, warn, error", hint: "--log-level=warn"},
@@ -66,11 +66,11 @@ func TestValidate(t *testing.T) {
 		{name: "shutdown", mutate: func(o *Options) { o.ShutdownTimeout = 0 }, want: "must be from 1s to 1h"},
 		{name: "certificate without a key", args: []string{"--tls-cert=c"}, want: "--tls-cert=c: needs its private key", hint: "--tls-key=node.key"},
 		{name: "key without a certificate", args: []string{"--tls-key=k"}, want: "--tls-key=k: needs the certificate", hint: "--tls-cert=node.crt"},
-		{name: "authorities alone for a server", args: []string{"--tls-ca=a"}, want: "--tls-ca=a: enables TLS, but the listeners have no certificate"},
+		{name: "only a CA for a daemon", args: []string{"--tls-ca=a"}, want: "--tls-ca=a: enables TLS, but the listeners have no certificate"},
 		{name: "nodes without verification", args: []string{"--tls-cert=c", "--tls-key=k"}, want: "anyone can join", hint: "--tls-ca=ca.crt"},
-		{name: "client certificates without an authority", args: []string{"--tls-cert=c", "--tls-key=k", "--tls-auth-clients=yes"}, want: "--tls-auth-clients=yes: needs the CA", hint: "--tls-ca=ca.crt"},
-		{name: "unknown value for clients", args: []string{"--tls-cert=c", "--tls-key=k", "--tls-ca=a", "--tls-auth-clients=never"}, want: "must be one of auto, yes, no, optional"},
-		{name: "clients without TLS", args: []string{"--tls-auth-clients=no"}, want: "--tls-auth-clients=no: has no effect without certificates"},
+		{name: "client certificates without a CA", args: []string{"--tls-cert=c", "--tls-key=k", "--tls-auth-clients=yes"}, want: "--tls-auth-clients=yes: needs the CA", hint: "--tls-ca=ca.crt"},
+		{name: "unknown tls-auth-clients", args: []string{"--tls-cert=c", "--tls-key=k", "--tls-ca=a", "--tls-auth-clients=never"}, want: "must be one of auto, yes, no, optional"},
+		{name: "tls-auth-clients without TLS", args: []string{"--tls-auth-clients=no"}, want: "--tls-auth-clients=no: has no effect without certificates"},
 		{name: "name without TLS", args: []string{"--tls-name=a"}, want: "--tls-name=a: has no effect without certificates"},
 		{name: "invalid name", args: []string{"--tls-cert=c", "--tls-key=k", "--tls-ca=a", "--tls-name=a b"}, want: "--tls-name='a b'", hint: "--tls-name=pingd"},
 		{name: "public with optional certificates", args: []string{"--bind=0.0.0.0", "--tls-cert=c", "--tls-key=k", "--tls-ca=a", "--tls-auth-clients=optional"}, want: "without a secret, anyone"},
@@ -81,7 +81,7 @@ func TestValidate(t *testing.T) {
 		{name: "applications have the operators' secret", mutate: func(o *Options) {
 			o.Secret, o.AppSecret, o.AdminSecret = NewSecret("a"), NewSecret("b"), NewSecret("b")
 		}, want: "PINGD_APP_SECRET: is the same as the operators' secret"},
-		{name: "a secret of applications alone", mutate: func(o *Options) { o.AppSecret = NewSecret("a") }, want: "PINGD_APP_SECRET: also needs a cluster secret", hint: "--secret-file="},
+		{name: "only an application secret", mutate: func(o *Options) { o.AppSecret = NewSecret("a") }, want: "PINGD_APP_SECRET: also needs a cluster secret", hint: "--secret-file="},
 
 		{name: "address without a colon", mutate: func(o *Options) { o.ProxyAddr = []string{"80"} }, want: "--proxy-addr=80: must be host:port", hint: "--proxy-addr=:80"},
 		{name: "address with a word as port", mutate: func(o *Options) { o.ProxyAddr = []string{":http"} }, want: "port must be a number", hint: "--proxy-addr=:8080"},
@@ -92,7 +92,7 @@ func TestValidate(t *testing.T) {
 		{name: "monitor without admin", mutate: func(o *Options) { o.Role = []string{Monitor}; o.AdminAddr = Off }, want: "the monitor page needs the admin listener"},
 
 		{name: "expect without join", mutate: func(o *Options) { o.Expect = 3 }, want: "--expect=3: needs --join", hint: "--join=host1,host2,host3 --expect=3"},
-		{name: "expect less than nothing", mutate: func(o *Options) { o.Expect = -1 }, want: "must be from 0 to 99"},
+		{name: "negative expect", mutate: func(o *Options) { o.Expect = -1 }, want: "must be from 0 to 99"},
 		{name: "follower writes", mutate: func(o *Options) { o.FollowerWrites = "no" }, want: "must be one of forward, readonly, moved", hint: "--follower-writes=forward"},
 		{name: "log store", mutate: func(o *Options) { o.LogStore = "wall" }, want: "must be one of wal, bolt", hint: "--log-store=wal"},
 		{name: "election timeout", mutate: func(o *Options) { o.ElectionTimeout = time.Millisecond }, want: "must be from 20ms to 1m", hint: "--election-timeout=150ms"},
@@ -113,14 +113,14 @@ func TestValidate(t *testing.T) {
 		{name: "compression in loops", args: []string{"--proxy-compress=gzip", "--proxy-loops=2"}, want: "--proxy-loops=2: event loops do not compress", hint: "--proxy-loops=-1"},
 		{name: "rate", args: []string{"--rate-limit=fast"}, want: "--rate-limit=fast: is not a rate", hint: "--rate-limit='100/s burst=200'"},
 		{name: "trusted", args: []string{"--proxy-trusted=10.0.0.0/8,proxy1"}, want: `"proxy1" is neither a network nor an address`},
-		{name: "announced", args: []string{"--proxy-protocol=10.0.0.0/40"}, want: `"10.0.0.0/40" is neither a network nor an address`},
+		{name: "PROXY protocol network", args: []string{"--proxy-protocol=10.0.0.0/40"}, want: `"10.0.0.0/40" is neither a network nor an address`},
 		{name: "TLS without a certificate", args: []string{"--proxy-tls-addr=:443"}, want: "needs a certificate", hint: "--proxy-cert="},
 		{name: "redirect without TLS", args: []string{"--redirect-https=443"}, want: "needs a certificate: this proxy does not serve TLS", hint: "--proxy-cert="},
 		{name: "port without a target", args: []string{"--proxy-tcp=:5432"}, want: "is not an address and a target", hint: "--proxy-tcp=:5432=10.0.0.5:5432"},
 		{name: "cookies for TCP", args: []string{"--proxy-tcp=:5432=a:1 sticky=x"}, want: "sticky applies only to HTTP"},
 		{name: "paths for TCP", args: []string{"--proxy-tcp=:5432=a:1 balance=hash:path"}, want: "the only hash for TCP connections"},
 		{name: "TCP port in use", args: []string{"--proxy-tcp=:8080=a:1"}, want: "is the same address as --proxy-addr"},
-		{name: "TCP servers without a store", args: []string{"--role=proxy", "--backend=a:1", "--proxy-tcp=:5432=/db/"}, want: "needs a store for the backends to register in", hint: "--join=127.0.0.1:6379"},
+		{name: "TCP backends without a store", args: []string{"--role=proxy", "--backend=a:1", "--proxy-tcp=:5432=/db/"}, want: "needs a store for the backends to register in", hint: "--join=127.0.0.1:6379"},
 		{name: "ACME without a store", args: []string{"--role=proxy", "--backend=a:1", "--proxy-acme=a.example.org"}, want: "needs a store to keep the certificates in", hint: "--join=127.0.0.1:6379"},
 		{name: "ACME for a wildcard", args: []string{"--proxy-acme=*.example.org"}, want: `"*.example.org" is not a public host name`},
 		{name: "ACME for an address", args: []string{"--proxy-acme=10.0.0.1"}, want: `"10.0.0.1" is not a public host name`},
@@ -129,10 +129,10 @@ func TestValidate(t *testing.T) {
 		{name: "handover with other roles", args: []string{"--proxy-handover=/run/s"}, want: "the other roles of this process cannot run in two processes at once", hint: "--role=proxy"},
 		{name: "TLS on the plain port", args: []string{"--proxy-cert=x.pem", "--proxy-tls-addr=:8080"}, want: "is the same address as --proxy-addr"},
 		{name: "route without a target", args: []string{"--route=shop.example.org"}, want: "has no target", hint: "--route=shop.example.org/=/app/shop/"},
-		{name: "route to no server", args: []string{"--route=/=host"}, want: `"host" is not host:port`},
-		{name: "route to a socket of PHP", args: []string{"--route=a.org/=/run/php/php8.2-fpm.sock"}, want: "php-fpm speaks FastCGI", hint: "--route='a.org/=unix:/run/php/php8.2-fpm.sock proto=fastcgi files=/srv/www'"},
-		{name: "server that is a socket of PHP", args: []string{"--backend=unix:/run/php-fpm.sock"}, want: "php-fpm speaks FastCGI", hint: "--backend='unix:/run/php-fpm.sock proto=fastcgi fastcgi-root=/srv/www'"},
-		{name: "placeholder of a server", args: []string{"--backend={$HOST}:80"}, want: "write the server's own name"},
+		{name: "route to an invalid backend", args: []string{"--route=/=host"}, want: `"host" is not host:port`},
+		{name: "route to a php-fpm socket", args: []string{"--route=a.org/=/run/php/php8.2-fpm.sock"}, want: "php-fpm speaks FastCGI", hint: "--route='a.org/=unix:/run/php/php8.2-fpm.sock proto=fastcgi files=/srv/www'"},
+		{name: "backend that is a php-fpm socket", args: []string{"--backend=unix:/run/php-fpm.sock"}, want: "php-fpm speaks FastCGI", hint: "--backend='unix:/run/php-fpm.sock proto=fastcgi fastcgi-root=/srv/www'"},
+		{name: "placeholder in a backend", args: []string{"--backend={$HOST}:80"}, want: "write the server's own name"},
 		{name: "route twice", args: []string{"--route=/a=/app/a/", "--route=/a/=/app/b/"}, want: "another route is for /a/ as well"},
 		{name: "service twice", args: []string{"--route=/a=/app/a/", "--route=/b=/app/a balance=random"}, want: "another route to /app/a/ has different options"},
 		{name: "route to the default", args: []string{"--route=/a=/app/servers/"}, want: "these are the backends of --prefix"},
@@ -184,21 +184,21 @@ func TestValidateAccepts(t *testing.T) {
 		name   string
 		mutate func(*Options)
 	}{
-		{"loopback of IPv6", func(o *Options) { o.Bind = "::1" }},
+		{"IPv6 loopback", func(o *Options) { o.Bind = "::1" }},
 		{"loopback by name", func(o *Options) { o.Bind = "localhost" }},
 		{"another loopback address", func(o *Options) { o.Bind = "127.0.0.7" }},
-		{"a counter with the secret of applications", func(o *Options) {
+		{"a counter with the application secret", func(o *Options) {
 			o.Role, o.Join, o.AppSecret = []string{Counter}, []string{"h1"}, NewSecret("a")
 		}},
-		{"all with a secret", func(o *Options) { o.Bind = "0.0.0.0"; o.Secret = NewSecret("s") }},
-		{"all, insecure", func(o *Options) { o.Bind = "[::]"; o.Insecure = true }},
+		{"all interfaces with a secret", func(o *Options) { o.Bind = "0.0.0.0"; o.Secret = NewSecret("s") }},
+		{"all interfaces with --insecure", func(o *Options) { o.Bind = "[::]"; o.Insecure = true }},
 		{"the public may reach the proxy and the counter", func(o *Options) { o.ProxyAddr = []string{"0.0.0.0:80"}; o.CounterAddr = "0.0.0.0:8000" }},
 		{"any free port, several times", func(o *Options) { o.ProxyAddr, o.CounterAddr, o.AdminAddr = []string{":0"}, ":0", ":0" }},
 		{"no admin, no sentinel", func(o *Options) { o.AdminAddr, o.SentinelAddr = Off, Off }},
 		{"a listener that is off is not exposed", func(o *Options) {
 			o.Role, o.AdminAddr, o.Bind, o.Backend = []string{Proxy}, Off, "0.0.0.0", []string{"a:1"}
 		}},
-		{"a proxy with a server needs no store", func(o *Options) {
+		{"a proxy with a static backend needs no store", func(o *Options) {
 			o.Role, o.Backend = []string{Proxy}, []string{"a:1 weight=2 check=/h idempotency=key retry=connect"}
 		}},
 		{"a monitor without a store", func(o *Options) { o.Role = []string{Monitor} }},
@@ -209,10 +209,10 @@ func TestValidateAccepts(t *testing.T) {
 			o.Given["expect"] = Source{Kind: FromEnv, Name: "PINGD_EXPECT"}
 			o.Given["proxy-addr"] = Source{Kind: FromFile, Name: "f", Line: 1}
 		}},
-		{"all with certificates of clients", func(o *Options) { o.Bind, o.TLSCert, o.TLSKey, o.TLSCa = "0.0.0.0", "c", "k", "a" }},
-		{"certificates of the system, and a secret", func(o *Options) { o.TLSCert, o.TLSKey, o.Secret = "c", "k", NewSecret("s") }},
-		{"a command with authorities alone", func(o *Options) { o.TLSCa, o.Command = "a", "status" }},
-		{"a proxy without listeners of its own cluster", func(o *Options) {
+		{"all interfaces with client certificates", func(o *Options) { o.Bind, o.TLSCert, o.TLSKey, o.TLSCa = "0.0.0.0", "c", "k", "a" }},
+		{"the system's CAs and a secret", func(o *Options) { o.TLSCert, o.TLSKey, o.Secret = "c", "k", NewSecret("s") }},
+		{"a subcommand with only a CA", func(o *Options) { o.TLSCa, o.Command = "a", "status" }},
+		{"a proxy with only a CA and no private listener", func(o *Options) {
 			o.Role, o.AdminAddr, o.Join, o.TLSCa = []string{Proxy}, Off, []string{"h1"}, "a"
 		}},
 		{"two roles", func(o *Options) { o.Role = []string{Store, Sentinel} }},
@@ -270,7 +270,11 @@ func TestAuthClients(t *testing.T) {
 
 func TestValidateReportsAllMistakes(t *testing.T) {
 	o := validOptions(t)
-	o.Name, o.LogLevel, o.ProxyAddr, o.CheckRise, o.LogStore = "", "loud", []string{"x"}, 0, "paper"
+	o.Name = ""
+	o.LogLevel = "loud"
+	o.ProxyAddr = []string{"x"}
+	o.CheckRise = 0
+	o.LogStore = "paper"
 	if p := Validate(o); len(p) != 5 {
 		t.Errorf("got %d problems, want 5: %v", len(p), p)
 	}
@@ -307,7 +311,7 @@ func TestStarts(t *testing.T) {
 	}
 	for _, tt := range tests {
 		o := Options{General: General{Role: tt.roles}}
-		if got := strings.Join(o.Started(), " "); got != tt.want {
+		if got := strings.Join(o.StartedRoles(), " "); got != tt.want {
 			t.Errorf("roles %v start %q, want %q", tt.roles, got, tt.want)
 		}
 	}

@@ -87,7 +87,7 @@ func CheckStoreReachable(ctx context.Context, o config.Options) []config.Problem
 		return nil
 	}
 	hint := "--bind=0.0.0.0"
-	if !o.Secret.Set() && !o.TLS() {
+	if !o.Secret.IsSet() && !o.UsesTLS() {
 		hint += " --secret-file=pingd.secret, the same file on all of them"
 	}
 	return []config.Problem{{

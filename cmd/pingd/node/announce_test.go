@@ -12,10 +12,11 @@ import (
 	"pingd/monitor/clusterstatus"
 )
 
-// fakeLease fails a number of times, then holds the key until its context ends.
+// fakeLease fails a number of times. It then closes held, holds the key until its context ends, and
+// returns finalErr.
 type fakeLease struct {
 	failures int
-	last     error
+	finalErr error
 
 	mu    sync.Mutex
 	calls []string
@@ -32,12 +33,12 @@ func (f *fakeLease) Lease(ctx context.Context, key, value string, ttl time.Durat
 	}
 	close(f.held)
 	<-ctx.Done()
-	return f.last
+	return f.finalErr
 }
 
 func TestAnnouncement(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		store := &fakeLease{failures: 2, held: make(chan struct{}), last: errors.New("not removed")}
+		store := &fakeLease{failures: 2, held: make(chan struct{}), finalErr: errors.New("not removed")}
 		a := &announcer{store: store, log: slog.New(slog.DiscardHandler), announcement: clusterstatus.Announcement{
 			Name: "n1", Roles: []string{"proxy"}, Admin: "h1:19999", Addrs: map[string]string{"proxy": "h1:80"},
 		}}

@@ -34,17 +34,17 @@ func CheckStart(o config.Options, tryBind func(addr string) error) (warnings []s
 	if o.Command != "" {
 		return nil, nil
 	}
-	warn := func(flag, path string, parents bool) {
+	warnIfUnwritable := func(flag, path string, parents bool) {
 		if err := checkWritable(path, parents); err != nil {
 			warnings = append(warnings, fmt.Sprintf("--%s=%s: %v for this user", flag, path, err))
 		}
 	}
 	if o.Starts(config.Store) {
-		warn("data", o.Data, true)
+		warnIfUnwritable("data", o.Data, true)
 	}
 	if o.Starts(config.Proxy) {
 		if o.AccessLog != config.Off && o.AccessLog != "-" {
-			warn("access-log", o.AccessLog, false)
+			warnIfUnwritable("access-log", o.AccessLog, false)
 		}
 		if len(o.ProxyCert) > 0 {
 			_, err = tlscert.NewFiles(tlscert.New(), o.ProxyCert, slog.New(slog.DiscardHandler))
@@ -119,9 +119,9 @@ func checkPorts(o config.Options, tryBind func(addr string) error) (errs []error
 		}
 		err := tryBind(l.Addr)
 		if errors.Is(err, syscall.EADDRINUSE) {
-			taken := takenPort{l, err}
-			if owner := findPortOwners("/proc", []int{taken.port()})[taken.port()]; owner.name != "pingd" {
-				errs = append(errs, inUseError(taken, owner))
+			busy := busyPort{l, err}
+			if owner := findPortOwners("/proc", []int{busy.port()})[busy.port()]; owner.name != "pingd" {
+				errs = append(errs, inUseError(busy, owner))
 			}
 		} else if err != nil {
 			errs = append(errs, listenError(l, err))

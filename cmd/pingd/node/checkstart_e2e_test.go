@@ -29,20 +29,20 @@ func TestFilesThatTheServiceCannotRead(t *testing.T) {
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	open, closed := filepath.Join(dir, "node.crt"), filepath.Join(dir, "node key")
-	for file, mode := range map[string]os.FileMode{open: 0o644, closed: 0o600} {
+	readable, unreadable := filepath.Join(dir, "node.crt"), filepath.Join(dir, "node key")
+	for file, mode := range map[string]os.FileMode{readable: 0o644, unreadable: 0o600} {
 		if err := os.WriteFile(file, nil, mode); err != nil {
 			t.Fatal(err)
 		}
 	}
 	missing := filepath.Join(dir, "missing")
-	if got := unreadableFor(account, []string{open, closed, missing}); !slices.Equal(got, []string{closed, missing}) {
-		t.Errorf("nobody cannot read %q", got)
+	if got := unreadableFor(account, []string{readable, unreadable, missing}); !slices.Equal(got, []string{unreadable, missing}) {
+		t.Errorf("files that the user nobody cannot read: %q", got)
 	}
 }
 
 // The check reports the ports that a start could not bind, and does not report free ports.
-func TestCheckOfPorts(t *testing.T) {
+func TestCheckPorts(t *testing.T) {
 	ln := testkit.Listen(t)
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
 	for _, tt := range []struct{ bind, want string }{
@@ -55,7 +55,7 @@ func TestCheckOfPorts(t *testing.T) {
 		for _, err := range checkPorts(o, TryBind) {
 			all = append(all, err.Error())
 		}
-		if got := strings.Join(all, "\n"); tt.want == "" && got != "" || !strings.HasPrefix(got, tt.want) {
+		if got := strings.Join(all, "\n"); (tt.want == "" && got != "") || !strings.HasPrefix(got, tt.want) {
 			t.Errorf("%s: %q, want %q", tt.bind, got, tt.want)
 		}
 	}

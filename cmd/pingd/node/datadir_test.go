@@ -28,18 +28,18 @@ func releaseSlots(t *testing.T, all ...*dataSlot) {
 }
 
 // writeMark writes a file that identifies the slot, and reports whether it existed.
-func writeMark(t *testing.T, s *dataSlot) (was bool) {
+func writeMark(t *testing.T, s *dataSlot) (existed bool) {
 	t.Helper()
 	path := filepath.Join(s.dir, "log")
 	text, err := os.ReadFile(path)
 	if err == nil && string(text) != s.name {
 		t.Errorf("%s holds the file of %s", s.name, text)
 	}
-	was = err == nil
+	existed = err == nil
 	if err := os.WriteFile(path, []byte(s.name), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return was
+	return existed
 }
 
 func TestSlotsAreFoundAgain(t *testing.T) {
@@ -56,16 +56,19 @@ func TestSlotsAreFoundAgain(t *testing.T) {
 	}
 	// A node in the middle is replaced.
 	releaseSlots(t, b)
-	if b = claim(t, dir); b.name != "store-2" || b.founder || !writeMark(t, b) {
-		t.Errorf("the one that came back: %+v", b)
+	b = claim(t, dir)
+	if b.name != "store-2" || b.founder || !writeMark(t, b) {
+		t.Errorf("second slot after it was claimed again: %+v", b)
 	}
 	// Fewer nodes run, then as many as before. The first is still the founder.
 	releaseSlots(t, a, c)
-	if a = claim(t, dir); a.name != "store-1" || !a.founder || !writeMark(t, a) {
-		t.Errorf("the first: %+v", a)
+	a = claim(t, dir)
+	if a.name != "store-1" || !a.founder || !writeMark(t, a) {
+		t.Errorf("first slot: %+v", a)
 	}
-	if c = claim(t, dir); c.name != "store-3" || !writeMark(t, c) {
-		t.Errorf("the last: %+v", c)
+	c = claim(t, dir)
+	if c.name != "store-3" || !writeMark(t, c) {
+		t.Errorf("third slot: %+v", c)
 	}
 }
 
@@ -78,7 +81,8 @@ func TestLostFounderJoins(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if a = claim(t, dir); a.name != "store-1" || a.founder {
+		a = claim(t, dir)
+		if a.name != "store-1" || a.founder {
 			t.Errorf("%+v", a)
 		}
 		releaseSlots(t, a)
@@ -116,7 +120,8 @@ func TestSlotsClaimedAtOnce(t *testing.T) {
 	for i := range slots {
 		wg.Go(func() {
 			var err error
-			if slots[i], err = claimSlot(dir); err != nil {
+			slots[i], err = claimSlot(dir)
+			if err != nil {
 				t.Error(err)
 			}
 		})
@@ -144,7 +149,7 @@ func TestSlotsFull(t *testing.T) {
 		claim(t, dir)
 	}
 	if _, err := claimSlot(dir); !errors.Is(err, errSlotsFull) {
-		t.Errorf("one more: %v", err)
+		t.Errorf("claiming more than maxSlots: %v", err)
 	}
 }
 
@@ -154,14 +159,14 @@ func TestSlotsInUnusableDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := claimSlot(file); err == nil {
-		t.Error("a file is no directory of slots")
+		t.Error("accepted a file as the data directory")
 	}
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "store-1"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := claimSlot(dir); err == nil {
-		t.Error("a file is no slot")
+		t.Error("accepted a file as a slot")
 	}
 	// The failed claim must not keep its lock.
 	if err := os.Remove(filepath.Join(dir, "store-1")); err != nil {

@@ -12,7 +12,8 @@ import (
 	"pingd/proxy/direct"
 )
 
-// directPort returns the proxy configuration for a --proxy-tcp listener with return=direct.
+// directPort returns the proxy configuration for a --proxy-tcp listener with return=direct, whose
+// backends reply to the clients without going through the proxy (direct server return).
 func (p *process) directPort(l *config.TCPListener) proxy.Direct {
 	cfg := direct.Config{Addr: l.Direct, ByClient: l.Balance != proxy.Balance{}, Loopback: p.loopback}
 	virtual, _ := p.opts.VirtualAddresses() // validated

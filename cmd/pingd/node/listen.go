@@ -39,13 +39,13 @@ type listeners struct {
 // nil, the cluster's ports use TLS.
 func listen(ctx context.Context, o config.Options, certificates *certs.Reloader, log *slog.Logger) (*listeners, error) {
 	bound := &listeners{untaken: map[string]net.Listener{}, udp: map[string]*hotrestart.Packets{}, addrs: map[string]string{}}
-	// without TLS, to be passed to the next process
-	raw := map[string]net.Listener{}
+	raw := map[string]net.Listener{} // without TLS, to be passed to the next process
 	var errs []error
-	var taken []takenPort
+	var busy []busyPort
 	if o.ProxyHandover != "" {
 		var err error
-		if bound.inherited, err = hotrestart.Take(ctx, o.ProxyHandover); err != nil {
+		bound.inherited, err = hotrestart.Take(ctx, o.ProxyHandover)
+		if err != nil {
 			return nil, handoverError(o.ProxyHandover, err)
 		}
 	}
@@ -67,7 +67,7 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader,
 			})
 		}
 		if errors.Is(err, syscall.EADDRINUSE) {
-			taken = append(taken, takenPort{l, err})
+			busy = append(busy, busyPort{l, err})
 			continue
 		}
 		if err != nil {
@@ -81,13 +81,14 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader,
 		bound.untaken[l.Key()] = withTLS(ln, l.Flag, o, certificates)
 		bound.addrs[l.Key()] = ln.Addr().String()
 	}
-	errs = append(errs, takenPortErrors(taken)...)
+	errs = append(errs, busyPortErrors(busy)...)
 	if errs == nil {
 		errs = bound.listenHTTP3(ctx, o, kept)
 	}
 	if errs == nil {
 		var err error
-		if bound.keeper, err = hotrestart.NewKeeper(proxyListeners, bound.udp); err != nil {
+		bound.keeper, err = hotrestart.NewKeeper(proxyListeners, bound.udp)
+		if err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -242,13 +243,13 @@ func (l *listeners) closeSocketCopies() {
 	}
 }
 
-// takenPort is a listener whose port is in use.
-type takenPort struct {
+// busyPort is a listener whose port is in use.
+type busyPort struct {
 	config.Listener
 	err error
 }
 
-func (t takenPort) port() int {
+func (t busyPort) port() int {
 	_, port, _ := net.SplitHostPort(t.Addr)
 	n, _ := strconv.Atoi(port)
 	return n
@@ -257,21 +258,21 @@ func (t takenPort) port() int {
 // secondStoreCommand starts a store on a machine where the default ports are in use.
 const secondStoreCommand = "pingd --role=store --name=s2 --data=d2 --redis-addr=:7002 --raft-addr=:7102 --sentinel-addr=:7202 --admin-addr=:7302"
 
-// takenPortErrors returns an error for each port that is in use. If another pingd process holds all
+// busyPortErrors returns an error for each port that is in use. If another pingd process holds all
 // of them, as when pingd is started twice, it returns a single error that says so.
-func takenPortErrors(taken []takenPort) (errs []error) {
-	if taken == nil {
+func busyPortErrors(busy []busyPort) (errs []error) {
+	if busy == nil {
 		return nil
 	}
 	var ports []int
-	for _, t := range taken {
+	for _, t := range busy {
 		ports = append(ports, t.port())
 	}
 	owners := findPortOwners("/proc", ports)
 	first := owners[ports[0]]
 	self, _ := os.ReadFile("/proc/self/comm")
 	alreadyRunning := first.name != "" && first.name == strings.TrimSpace(string(self)) && first.pid != os.Getpid()
-	for _, t := range taken {
+	for _, t := range busy {
 		alreadyRunning = alreadyRunning && owners[t.port()].pid == first.pid
 		errs = append(errs, inUseError(t, owners[t.port()]))
 	}
@@ -287,11 +288,11 @@ func takenPortErrors(taken []takenPort) (errs []error) {
 		stop = "systemctl stop " + first.service
 	}
 	return []error{fmt.Errorf("already running: process %d%s, which has --%s=%s\nhint: stop it: %s   or start a second store: %s",
-		first.pid, where, taken[0].Flag, taken[0].Addr, stop, secondStoreCommand)}
+		first.pid, where, busy[0].Flag, busy[0].Addr, stop, secondStoreCommand)}
 }
 
 // inUseError describes a port that is in use, and names its owner if that is known.
-func inUseError(t takenPort, owner portOwner) error {
+func inUseError(t busyPort, owner portOwner) error {
 	if path, ok := t.UnixPath(); ok {
 		return fmt.Errorf("--%s=%s: %w\nhint: see which process has it: ss -lxp src %s   or choose another path", t.Flag, t.Addr, t.err, path)
 	}

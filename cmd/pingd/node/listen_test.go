@@ -27,7 +27,7 @@ func TestListenErrors(t *testing.T) {
 }
 
 func TestPortsInUse(t *testing.T) {
-	taken := takenPort{config.Listener{Flag: "proxy-addr", Addr: "127.0.0.1:80"}, syscall.EADDRINUSE}
+	busy := busyPort{config.Listener{Flag: "proxy-addr", Addr: "127.0.0.1:80"}, syscall.EADDRINUSE}
 	for _, c := range []struct {
 		owner portOwner
 		want  string
@@ -35,13 +35,13 @@ func TestPortsInUse(t *testing.T) {
 		{portOwner{}, "hint: see which process has it: ss -ltnp 'sport = :80'   or choose another port, or any free port: --proxy-addr=:0"},
 		{portOwner{pid: 7, name: "nginx"}, "hint: nginx (process 7) has it   or choose another port, or any free port: --proxy-addr=:0"},
 	} {
-		if got := inUseError(taken, c.owner).Error(); got != "--proxy-addr=127.0.0.1:80: address already in use\n"+c.want {
+		if got := inUseError(busy, c.owner).Error(); got != "--proxy-addr=127.0.0.1:80: address already in use\n"+c.want {
 			t.Errorf("got %s", got)
 		}
 	}
 }
 
-func TestOwnersOfPorts(t *testing.T) {
+func TestFindPortOwners(t *testing.T) {
 	proc := t.TempDir()
 	write := func(name, text string) {
 		path := filepath.Join(proc, name)

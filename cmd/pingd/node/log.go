@@ -26,8 +26,7 @@ func NewLogger(w io.Writer, o config.Options) (*slog.Logger, *slog.LevelVar) {
 // a new file at the original path.
 type logFile struct {
 	path string
-	// guards the pointer file
-	mu   sync.RWMutex
+	mu   sync.RWMutex // guards the field file, not the writes to it
 	file *os.File
 }
 

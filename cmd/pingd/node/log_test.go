@@ -18,7 +18,7 @@ func TestLogger(t *testing.T) {
 		log, _ := NewLogger(&out, config.Options{General: config.General{LogLevel: tt.level, LogFormat: tt.format}})
 		log.Debug("d")
 		log.Warn("w")
-		if !strings.Contains(out.String(), tt.want) || tt.want == "" && out.Len() > 0 {
+		if !strings.Contains(out.String(), tt.want) || (tt.want == "" && out.Len() > 0) {
 			t.Errorf("%s %s: got %q", tt.level, tt.format, &out)
 		}
 	}

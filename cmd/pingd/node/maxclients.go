@@ -22,7 +22,7 @@ const (
 	reservedWithoutStore = 288
 	// enoughFiles is a limit that gives every port its usual number of clients.
 	enoughFiles = 65_536
-	// enoughForStore does the same for a process without a proxy or counter.
+	// enoughForStore is such a limit for a process without a proxy or counter.
 	enoughForStore = 2*defaultClients + reservedFiles
 )
 

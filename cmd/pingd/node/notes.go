@@ -20,8 +20,7 @@ const noteTTL = 24 * time.Hour
 // NoteStore keeps users' timeline notes in the store, where all monitors see them.
 type NoteStore struct {
 	Store *client.Client
-	// used only by Watch
-	log *slog.Logger
+	log   *slog.Logger // used only by Watch
 }
 
 // Watch calls fn with all notes, initially and after each change, until ctx ends.

@@ -79,7 +79,7 @@ func (a pageActions) act(ctx context.Context, backend string, action proxy.Actio
 	action.Server = backend
 	_, err = p.Act(ctx, action)
 	for i, c := range backend { // A service's name may contain the separator, so try splitting at each occurrence.
-		if !errors.Is(err, proxyadmin.ErrNoServer) {
+		if !errors.Is(err, proxyadmin.ErrNoBackend) {
 			break
 		}
 		if string(c) == clusterstatus.ServiceSeparator {

@@ -58,11 +58,11 @@ func TestPageActions(t *testing.T) {
 				t.Fatalf("got %+v, want %+v", got, want)
 			}
 		}
-		if err := a.Drain(ctx, "a", true); !errors.Is(err, proxyadmin.ErrWhichServer) {
-			t.Errorf("a server name in two services: %v", err)
+		if err := a.Drain(ctx, "a", true); !errors.Is(err, proxyadmin.ErrAmbiguousBackend) {
+			t.Errorf("a backend name in two services: %v", err)
 		}
-		if err := a.SetWeight(ctx, "api/none", 1); !errors.Is(err, proxyadmin.ErrNoServer) {
-			t.Errorf("an unknown server: %v", err)
+		if err := a.SetWeight(ctx, "api/none", 1); !errors.Is(err, proxyadmin.ErrNoBackend) {
+			t.Errorf("an unknown backend: %v", err)
 		}
 		cancel()
 		if err := <-done; err != nil {

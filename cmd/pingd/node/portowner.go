@@ -28,10 +28,9 @@ var systemdServicePattern = regexp.MustCompile(`(?m):/system\.slice/([^/]+)\.ser
 // The file descriptors of other users' processes cannot be read, but the user who owns a socket is
 // known. If that user runs exactly one pingd process, that process is assumed to own the port.
 func findPortOwners(proc string, ports []int) map[int]portOwner {
-	sockets := map[string]int{} // port by the target of a link in /proc/PID/fd
-	users := map[int]string{}   // user ID by port
-	// pingd processes with unreadable descriptors, by user ID
-	hidden := map[string][]portOwner{}
+	sockets := map[string]int{}        // port by the target of a link in /proc/PID/fd
+	users := map[int]string{}          // user ID by port
+	hidden := map[string][]portOwner{} // pingd processes with unreadable descriptors, by user ID
 	for _, table := range []string{"net/tcp", "net/tcp6"} {
 		text, _ := os.ReadFile(filepath.Join(proc, table))
 		for line := range bytes.Lines(text) {

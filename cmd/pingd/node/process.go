@@ -56,8 +56,8 @@ type process struct {
 	proxy          *proxy.Proxy
 	loopback       *direct.Loopback // the addresses for which this machine is a backend with direct return
 	proxyVersions  *proxyVersions   // whether the cluster has a proxy of an older version
-	owners         backendOwners
-	pendingWatches pendingWatches // what the proxy has yet to read from the store
+	owners         backendOwners    // the other pingd processes, which the proxy probes
+	pendingWatches pendingWatches   // what the proxy has yet to read from the store
 
 	announced atomic.Pointer[clusterstatus.Announcement] // set when all roles are built
 	takenOver chan struct{}                              // closed when another process has taken over the listeners
@@ -169,7 +169,7 @@ func (p *process) buildComponents(stop func()) ([]component, error) {
 
 // logStart writes the first lines of the log.
 func (p *process) logStart(a *clusterstatus.Announcement) {
-	p.log.Info("pingd starts", "name", p.opts.Name, "version", p.build.Short(), "roles", p.opts.Started(), "addrs", a.Addrs, "admin", a.Admin)
+	p.log.Info("pingd starts", "name", p.opts.Name, "version", p.build.Short(), "roles", p.opts.StartedRoles(), "addrs", a.Addrs, "admin", a.Admin)
 	if pages := p.describeURLs(); pages != "" {
 		p.log.Info("open " + pages)
 	}
@@ -197,7 +197,7 @@ func (p *process) describeURLs() string {
 // announcement describes this process to the rest of the cluster. The roles must have been built.
 func (p *process) announcement(started []role) clusterstatus.Announcement {
 	a := clusterstatus.Announcement{
-		Name: p.opts.Name, Roles: p.opts.Started(), Admin: p.listenerAddr("admin-addr"), Addrs: map[string]string{}, Container: host.OwnContainerID("/proc/self"),
+		Name: p.opts.Name, Roles: p.opts.StartedRoles(), Admin: p.listenerAddr("admin-addr"), Addrs: map[string]string{}, Container: host.OwnContainerID("/proc/self"),
 		ServerOptions: p.opts.Starts(config.Proxy),
 	}
 	for _, r := range started {
@@ -246,9 +246,9 @@ func (p *process) buildRoles() (components []component, started []role, err erro
 		if p.admin == nil {
 			continue
 		}
-		p.admin.Add(def.name, r)
+		p.admin.AddRole(def.name, r)
 		if page, ok := r.(interface{ Handler() http.Handler }); ok {
-			p.admin.Mount(page.Handler())
+			p.admin.MountPage(page.Handler())
 		}
 		switch r := r.(type) {
 		case *proxy.Proxy:
@@ -272,7 +272,7 @@ func (p *process) adminConfig(ln net.Listener) admin.Config {
 		cfg.Shared = SharedState{p.store}
 	}
 	if p.certs != nil && p.opts.TLSCert != "" {
-		cfg.TLS = p.certs.Server(adminClientAuth(p.opts))
+		cfg.TLS = p.certs.ServerConfig(adminClientAuth(p.opts))
 		cfg.ClientCerts = p.opts.AuthClients() == config.AuthYes
 		cfg.NodeCerts = p.opts.TLSLimitClients
 	}
@@ -330,7 +330,7 @@ func (p *process) adminHosts() []string {
 func (p *process) beginStop(cause error) {
 	notifyStopping()
 	if p.admin != nil {
-		p.admin.Stopping()
+		p.admin.MarkStopping()
 	}
 	if errors.Is(cause, errRestart) {
 		p.keepSocketsForRestart()

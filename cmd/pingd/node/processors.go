@@ -13,8 +13,7 @@ import "time"
 // It switches to one P after the load has been light for probeDelay, and switches back as soon as
 // the P is saturated or goroutines run late. Each failed attempt doubles probeDelay.
 type procsTuner struct {
-	// GOMAXPROCS is 1
-	single     bool
+	single     bool          // GOMAXPROCS is 1
 	elapsed    time.Duration // since the last switch, or since the load was last too high for one P
 	probeDelay time.Duration // how long the load must be light before one P is tried
 }

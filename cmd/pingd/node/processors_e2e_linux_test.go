@@ -21,6 +21,6 @@ func TestUsage(t *testing.T) {
 		t.Errorf("%+v", u)
 	}
 	if m.latencies[0].Value.Kind() != metrics.KindFloat64Histogram {
-		t.Error("Go does not tell how long goroutines wait")
+		t.Error("the runtime does not report scheduling latencies")
 	}
 }

@@ -35,11 +35,12 @@ func tuneGOMAXPROCS(ctx context.Context, syncs func() (n int64, took time.Durati
 	meter.read()
 	var tuner procsTuner
 	for {
+		// The wait ends at a multiple of usageInterval, so that it shares a wakeup with other timers.
+		wakeAt := time.Now().Truncate(usageInterval).Add(usageInterval)
 		select {
 		case <-ctx.Done():
 			return
-		// aligned, so that it shares a wakeup with other timers
-		case <-time.After(time.Until(time.Now().Truncate(usageInterval).Add(usageInterval))):
+		case <-time.After(time.Until(wakeAt)):
 		}
 		if time.Since(meter.at) < idleInterval && cpuTime()-meter.ran < idleUsage {
 			continue

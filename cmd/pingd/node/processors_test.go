@@ -14,21 +14,21 @@ func TestProcsTuner(t *testing.T) {
 		change(&u)
 		return u
 	}
-	type while struct {
-		lasts time.Duration
-		does  cpuUsage
-		one   bool // whether a single P is in use at the end of the step
+	type phase struct {
+		duration   time.Duration
+		usage      cpuUsage
+		wantSingle bool // whether a single P is in use at the end of the phase
 	}
-	for name, whiles := range map[string][]while{
-		"calm": {{900 * time.Millisecond, usual, false}, {step, usual, true}, {time.Hour, usual, true}},
-		"idle": {{time.Second, cpuUsage{interval: step, waited: step / 50}, true}},
+	for name, phases := range map[string][]phase{
+		"light load": {{900 * time.Millisecond, usual, false}, {step, usual, true}, {time.Hour, usual, true}},
+		"idle":       {{time.Second, cpuUsage{interval: step, waited: step / 50}, true}},
 		"one command takes long": {
 			{time.Second, usual, true},
 			{step, with(func(u *cpuUsage) { u.ran = step }), false},
 			{1900 * time.Millisecond, usual, false},
 			{step, usual, true},
 		},
-		"needs two all the time": {
+		"needs two CPUs all the time": {
 			{time.Second, usual, true},
 			{time.Minute, with(func(u *cpuUsage) { u.ran = 2 * step }), false},
 		},
@@ -43,13 +43,13 @@ func TestProcsTuner(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var p procsTuner
-			for i, w := range whiles {
-				one := false
-				for range w.lasts / w.does.interval {
-					one = p.next(w.does)
+			for i, phase := range phases {
+				single := false
+				for range phase.duration / phase.usage.interval {
+					single = p.next(phase.usage)
 				}
-				if one != w.one {
-					t.Errorf("after part %d: one processor %t", i+1, one)
+				if single != phase.wantSingle {
+					t.Errorf("after phase %d: single P is %t", i+1, single)
 				}
 			}
 		})
@@ -60,14 +60,14 @@ func TestProcsTuner(t *testing.T) {
 func TestProcsTunerBacksOff(t *testing.T) {
 	const step = 100 * time.Millisecond
 	var p procsTuner
-	with := 0
+	singleSteps := 0
 	for range time.Hour / step {
 		if p.next(cpuUsage{interval: step, ran: step}) {
-			with++
+			singleSteps++
 		}
 	}
-	if share := float64(with) / float64(time.Hour/step); with == 0 || share > 0.01 {
-		t.Errorf("%.2f %% of the time with one processor", 100*share)
+	if share := float64(singleSteps) / float64(time.Hour/step); singleSteps == 0 || share > 0.01 {
+		t.Errorf("%.2f %% of the time with a single P", 100*share)
 	}
 }
 
@@ -76,13 +76,13 @@ func TestProcsTunerBacksOff(t *testing.T) {
 func TestProcsTunerToleratesRareStalls(t *testing.T) {
 	const step, steps = 100 * time.Millisecond, 36_000
 	var p procsTuner
-	with := 0
+	singleSteps := 0
 	for i := range steps {
 		if p.next(cpuUsage{interval: step, ran: step / 2, late: i%100 == 99}) {
-			with++
+			singleSteps++
 		}
 	}
-	if with < steps*85/100 {
-		t.Errorf("%.1f %% of the time with one processor", 100*float64(with)/steps)
+	if singleSteps < steps*85/100 {
+		t.Errorf("%.1f %% of the time with a single P", 100*float64(singleSteps)/steps)
 	}
 }

@@ -17,8 +17,7 @@ const (
 	readinessPoll      = 250 * time.Millisecond // polling interval while not ready
 	readinessWatch     = time.Second            // polling interval while ready
 	readinessWarnAfter = 5 * time.Second        // an election and most starts take less
-	// between repeated warnings
-	readinessRepeat = time.Minute
+	readinessRepeat    = time.Minute            // between repeated warnings
 )
 
 // run logs until ctx ends. It returns nil.

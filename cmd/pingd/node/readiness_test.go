@@ -22,7 +22,7 @@ func TestReadinessIsLogged(t *testing.T) {
 			return a
 		}}))
 		began := time.Now()
-		waits := func() []string { // depends on the time since the start
+		reasons := func() []string { // depends on the time since the start
 			switch at := time.Since(began); {
 			case at < time.Second: // a start
 			case at < 20*time.Second:
@@ -30,7 +30,7 @@ func TestReadinessIsLogged(t *testing.T) {
 			case at < 21*time.Second: // an election
 			case at < 40*time.Second:
 				return nil
-			case at < 110*time.Second:
+			case at < 110*time.Second: // a long outage
 			default:
 				return nil
 			}
@@ -38,7 +38,7 @@ func TestReadinessIsLogged(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 		defer cancel()
-		if err := (readinessLog{waits, log}).run(ctx); err != nil {
+		if err := (readinessLog{reasons, log}).run(ctx); err != nil {
 			t.Error(err)
 		}
 		const cause = `level=WARN msg="cannot serve" cause="store: no leader known" for=`

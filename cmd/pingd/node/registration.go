@@ -41,9 +41,8 @@ func (p *process) registration(name, addr, options string) registration {
 type proxyVersions struct {
 	mu            sync.Mutex
 	inlineOptions bool
-	// inlineOptions has been set
-	known   bool
-	changed chan struct{} // closed at the next change
+	known         bool          // inlineOptions has been set
+	changed       chan struct{} // closed at the next change
 }
 
 func newProxyVersions() *proxyVersions { return &proxyVersions{changed: make(chan struct{})} }

@@ -58,7 +58,7 @@ func newMonitor(p *process) (role, error) {
 		c = clusterstatus.New(p.store, p.opts.AdminLogins(), AdminDialer(p.certs), p.log)
 		cfg.Silences = alertSilences{p.store, p.log}
 		cfg.Notes = NoteStore{p.store, p.log}
-	case len(p.opts.Started()) > 1: // without a store, the cluster is just this process
+	case len(p.opts.StartedRoles()) > 1: // without a store, the cluster is just this process
 		c = clusterstatus.New(clusterstatus.Self(&p.announced), p.opts.AdminLogins(), AdminDialer(p.certs), p.log)
 	}
 	if c != nil {

@@ -117,14 +117,17 @@ func graceWithin(grace, shutdown time.Duration) time.Duration {
 // setParsedProxySettings sets the parts of cfg that must be parsed or read from files, and so may
 // fail.
 func (p *process) setParsedProxySettings(cfg *proxy.Config) (err error) {
-	if cfg.Secrets, err = sealSecrets(&p.opts); err != nil {
+	cfg.Secrets, err = sealSecrets(&p.opts)
+	if err != nil {
 		return err
 	}
-	if cfg.Balance, err = proxy.ParseBalance(p.opts.Balance); err != nil {
+	cfg.Balance, err = proxy.ParseBalance(p.opts.Balance)
+	if err != nil {
 		return err
 	}
 	if p.opts.RateLimit != "" {
-		if cfg.RateLimit, err = proxy.ParseRate(p.opts.RateLimit); err != nil {
+		cfg.RateLimit, err = proxy.ParseRate(p.opts.RateLimit)
+		if err != nil {
 			return err
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"pingd/kv/replica"
 )
 
-func TestSentinelViewNamesNoNodeWithoutAddress(t *testing.T) {
+func TestSentinelViewOmitsNodesWithoutAddress(t *testing.T) {
 	st := replica.Status{Name: "s1", Term: 3, Leader: "s2", Voters: 3, Members: []replica.Member{
 		{Name: "s1", Redis: "host1:6379", Sentinel: "host1:26379", Voter: true, Alive: true, Applied: 7, LastContactSeconds: -1},
 		{Name: "s2", Voter: true, Alive: true},

@@ -57,7 +57,7 @@ func newStore(p *process, bound *listeners) (*storeRole, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &storeRole{Node: node, tuneProcs: slices.Equal(p.opts.Started(), []string{config.Store})}
+	r := &storeRole{Node: node, tuneProcs: slices.Equal(p.opts.StartedRoles(), []string{config.Store})}
 	if ln := bound.take("sentinel-addr"); ln != nil {
 		r.sentinel, err = p.newSentinelServer(ln, nodeView{node.Replica()}, p.files.sentinel)
 		if err != nil {

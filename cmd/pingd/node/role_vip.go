@@ -94,7 +94,7 @@ func (p *process) notifyAddress(ctx context.Context, a vip.Address, held bool) e
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
 	var out []byte
-	err := timerslack.Usual(func() (err error) { out, err = cmd.CombinedOutput(); return err })
+	err := timerslack.WithDefault(func() (err error) { out, err = cmd.CombinedOutput(); return err })
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // ErrWaitDelay: it succeeded, and left a background process
 		return nil
 	}
@@ -116,8 +116,9 @@ const swapTokenTTL = 5 * time.Second
 
 // Swap sets key to next if its value is old, and returns the resulting value.
 func (s leaseStore) Swap(ctx context.Context, key, old, next string) (string, error) {
-	// Once can safely retry on another node when a node is unresponsive, such as a leader whose
-	// machine has just failed.
+	// Once sends the command with a token, so that it is applied at most once. It can therefore be
+	// retried on another node when a node is unresponsive, such as a leader whose machine has just
+	// failed.
 	reply, err := s.Once(ctx, swapTokenTTL, fmt.Sprintf("vip-%x", rand.Uint64()), "EVAL", engine.SwapScript, 1, key, old, next)
 	if err != nil {
 		return "", err

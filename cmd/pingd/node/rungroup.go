@@ -100,11 +100,11 @@ func (r *runningComponent) failure() error {
 // start runs c with its own context. If all components shared ctx, they would stop at the same time
 // instead of in order.
 func (g *group) start(ctx context.Context, c component) {
-	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	componentCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	r := &runningComponent{name: c.name, cancel: cancel, done: make(chan struct{})}
 	g.all = append(g.all, r)
 	go func() { // stop waits for r.done
-		r.err = c.run(own)
+		r.err = c.run(componentCtx)
 		close(r.done)
 		g.exited <- r
 	}()

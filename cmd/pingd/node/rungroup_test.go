@@ -148,7 +148,7 @@ func TestComponentThatHangsLeavesTimeForTheOthers(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 		if took := time.Since(j.began); took != 20*time.Second {
-			t.Errorf("stopped after %v, want the whole limit", took)
+			t.Errorf("stopped after %v, want the full timeout", took)
 		}
 		close(release)
 		synctest.Wait()

@@ -55,14 +55,14 @@ func TestNotifyStopping(t *testing.T) {
 // A service manager that is gone must not fail the process.
 func TestServiceManagerIsGone(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", filepath.Join(t.TempDir(), "gone"))
-	r := &reasons{}
+	r := &unreadyReasons{}
 	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: r.get})
 	notifyStopping()
 }
 
 func TestNotifyOverSocket(t *testing.T) {
 	m := newServiceManager(t)
-	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: (&reasons{}).get})
+	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: (&unreadyReasons{}).get})
 	for _, want := range [][]string{{"STATUS=starting"}, {"READY=1", "STATUS=serving"}} {
 		if got := m.next(); !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -55,19 +55,20 @@ func runNotifier(t *testing.T, s *serviceNotifier) {
 	})
 }
 
-// reasons is a list of reasons that a test changes.
-type reasons struct {
+// unreadyReasons holds the reasons why a process cannot serve. A test changes them while a notifier
+// reads them.
+type unreadyReasons struct {
 	mu  sync.Mutex
 	all []string
 }
 
-func (r *reasons) get() []string {
+func (r *unreadyReasons) get() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.all
 }
 
-func (r *reasons) set(all ...string) {
+func (r *unreadyReasons) set(all ...string) {
 	r.mu.Lock()
 	r.all = all
 	r.mu.Unlock()
@@ -75,7 +76,7 @@ func (r *reasons) set(all ...string) {
 
 func TestNotifyReady(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		n, r := &notifications{}, &reasons{all: []string{"store: no leader known"}}
+		n, r := &notifications{}, &unreadyReasons{all: []string{"store: no leader known"}}
 		runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), send: n.send, reasons: r.get, readyWait: time.Hour})
 		n.expect(t, time.Second, "STATUS=starting", "STATUS=waiting: store: no leader known")
 		r.set("store: no leader known", "proxy: no\nserver")
@@ -105,7 +106,7 @@ func startWatchdog(t *testing.T) (*notifications, chan<- error) {
 	t.Setenv("WATCHDOG_USEC", "2000000")
 	t.Setenv("WATCHDOG_PID", "")
 	n, results := &notifications{}, make(chan error)
-	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), send: n.send, reasons: (&reasons{}).get, check: func() error { return <-results }})
+	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), send: n.send, reasons: (&unreadyReasons{}).get, check: func() error { return <-results }})
 	t.Cleanup(func() { close(results) })
 	n.expect(t, 0, "STATUS=starting", "READY=1\nSTATUS=serving")
 	return n, results
@@ -142,7 +143,7 @@ func TestWatchdogOfAnotherProcess(t *testing.T) {
 		for _, env := range [][2]string{{"20000", otherPID}, {"x", ""}, {"0", ""}, {"", ""}} {
 			t.Setenv("WATCHDOG_USEC", env[0])
 			t.Setenv("WATCHDOG_PID", env[1])
-			s := &serviceNotifier{check: func() error { t.Error("asked"); return nil }, log: slog.New(slog.DiscardHandler)}
+			s := &serviceNotifier{check: func() error { t.Error("the status was checked"); return nil }, log: slog.New(slog.DiscardHandler)}
 			s.feedWatchdog(t.Context()) // returns at once
 		}
 	})
@@ -152,7 +153,7 @@ func TestWatchdogOfAnotherProcess(t *testing.T) {
 func TestWithoutServiceManager(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		t.Setenv("NOTIFY_SOCKET", "")
-		runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: func() []string { t.Error("asked"); return nil }})
+		runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: func() []string { t.Error("readiness was checked"); return nil }})
 		time.Sleep(time.Minute)
 		notifyStopping()
 	})

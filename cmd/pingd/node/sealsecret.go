@@ -26,9 +26,9 @@ func sealSecrets(o *config.Options) (tlscert.Secrets, error) {
 	}
 	name := filepath.Join(o.Data, ownSecretFile)
 	text, err := os.ReadFile(name)
-	alone := len(s.Cluster) == 0 && len(o.Join) == 0
+	standalone := len(s.Cluster) == 0 && len(o.Join) == 0
 	if errors.Is(err, fs.ErrNotExist) {
-		if !alone {
+		if !standalone {
 			return s, nil
 		}
 		text = []byte(rand.Text() + rand.Text())

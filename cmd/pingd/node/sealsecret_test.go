@@ -25,7 +25,10 @@ func TestStandaloneStoreSecret(t *testing.T) {
 	if again, err := sealSecrets(&o); err != nil || again.Own != first.Own || len(again.Cluster) != 1 {
 		t.Error(again, err)
 	}
-	o.Data, o.Secret, o.Join = t.TempDir(), config.Secret{}, []string{"h1"}
+	// A store that joins a cluster must not get a secret of its own.
+	o.Data = t.TempDir()
+	o.Secret = config.Secret{}
+	o.Join = []string{"h1"}
 	if s, err := sealSecrets(&o); err != nil || s.Own != "" {
 		t.Errorf("the other nodes could not read what %v encrypts, %v", s, err)
 	}

@@ -89,7 +89,7 @@ func (p *process) reopenOnSignal(ctx context.Context) error {
 
 func (p *process) reopenFiles(s os.Signal) {
 	if p.certs != nil {
-		p.certs.Check()
+		p.certs.ReloadNow()
 	}
 	log := p.log.With("signal", s.String())
 	if p.accessFile == nil {

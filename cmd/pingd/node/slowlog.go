@@ -53,14 +53,14 @@ func parseSlowLogEntry(store, prefix string, entry any) (c api.SlowCommand, ok b
 	if !isTime || !isDuration || !isList {
 		return c, false
 	}
-	words, own := make([]string, len(args)), false
+	words, fromPingd := make([]string, len(args)), false
 	for i, a := range args {
 		word := fmt.Sprint(a)
 		isInternalCommand := i == 0 && strings.HasPrefix(word, "PINGD")
-		own = own || isInternalCommand || strings.HasPrefix(word, internalKeyPrefix) || strings.HasPrefix(word, prefix)
+		fromPingd = fromPingd || isInternalCommand || strings.HasPrefix(word, internalKeyPrefix) || strings.HasPrefix(word, prefix)
 		words[i] = clusterstatus.Quoted(word)
 	}
-	c = api.SlowCommand{Store: store, Time: time.Unix(at, 0).UTC(), MS: float64(took) / 1000, Command: strings.Join(words, " "), Own: own}
+	c = api.SlowCommand{Store: store, Time: time.Unix(at, 0).UTC(), MS: float64(took) / 1000, Command: strings.Join(words, " "), Own: fromPingd}
 	if len(fields) >= 6 {
 		c.Client = strings.TrimSpace(fmt.Sprint(fields[4], " ", fields[5]))
 	}

@@ -16,7 +16,7 @@ const tlsRequired = "-ERR this port speaks TLS only: redis-cli --tls --cacert FI
 // OpenCerts loads the cluster certificates named in o. It returns nil if o does not use TLS. log
 // may be nil.
 func OpenCerts(o config.Options, log *slog.Logger) (*certs.Reloader, error) {
-	if !o.TLS() {
+	if !o.UsesTLS() {
 		return nil, nil
 	}
 	if o.TLSCa == "" {

@@ -34,15 +34,15 @@ func TestMain(m *testing.M) {
 		fmt.Printf("child %s", out)
 		return err
 	}
-	if err := Usual(child); err != nil {
+	if err := WithDefault(child); err != nil {
 		fmt.Println(err)
 	}
 	_ = child()
 }
 
 // All threads of the daemon have the larger timer slack, including Go's sysmon thread. A program
-// started through Usual does not.
-func TestProgram(t *testing.T) {
+// started through WithDefault does not.
+func TestDaemonTimerSlack(t *testing.T) {
 	testkit.NeedRoot(t) // to read the timer slack of other threads
 	// The program inherits the timer slack of this thread, which ends with the test.
 	runtime.LockOSThread()

@@ -23,9 +23,9 @@ func init() {
 	_ = syscall.Exec(path, os.Args, os.Environ()) // if this fails, the process just continues
 }
 
-// Usual runs f with the default timer slack, so that a program that f starts does not inherit the
-// daemon's slack.
-func Usual(f func() error) error {
+// WithDefault runs f with the default timer slack, so that a program that f starts does not inherit
+// the daemon's slack.
+func WithDefault(f func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if getSlack() == daemonSlack && setSlack(defaultSlack) {

@@ -2,5 +2,5 @@
 
 package timerslack
 
-// Usual runs f. Only Linux has timer slack.
-func Usual(f func() error) error { return f() }
+// WithDefault runs f. Only Linux has timer slack.
+func WithDefault(f func() error) error { return f() }

@@ -41,14 +41,14 @@ func (b *Backup) Write(ctx context.Context, c *client.Client, std Streams) (err 
 		return err
 	}
 	defer stream.Close()
-	bar := newProgress(std.Err, "backup")
+	meter := newProgress(std.Err, "backup")
 	w := bufio.NewWriterSize(out, 256<<10)
 	keys := 0
 	if b.Format == FormatRDB {
-		keys, err = backup.ToRDB(w, bar.reader(stream), isProcessState)
+		keys, err = backup.ToRDB(w, meter.reader(stream), isProcessState)
 	} else {
 		// Verify the backup while it is written.
-		_, _, err = backup.Read(io.TeeReader(bar.reader(stream), w), func(k keyspace.Stored) error {
+		_, _, err = backup.Read(io.TeeReader(meter.reader(stream), w), func(k keyspace.Stored) error {
 			if !isProcessState(k.DB, k.Name, k.ExpireAt) {
 				keys++
 			}
@@ -64,7 +64,7 @@ func (b *Backup) Write(ctx context.Context, c *client.Client, std Streams) (err 
 	if err != nil {
 		return fmt.Errorf("write backup to %s: %w", b.File, errors.Join(err, ctx.Err()))
 	}
-	bar.done("%d keys", keys)
+	meter.done("%d keys", keys)
 	return nil
 }
 
@@ -80,9 +80,9 @@ type progress struct {
 // progressInterval is the minimum time between progress lines.
 const progressInterval = 2 * time.Second
 
-func newProgress(w io.Writer, what string) *progress {
+func newProgress(w io.Writer, operation string) *progress {
 	now := time.Now()
-	return &progress{w: w, operation: what, started: now, printed: now}
+	return &progress{w: w, operation: operation, started: now, printed: now}
 }
 
 // add counts n bytes, and prints a progress line if one is due.

@@ -68,8 +68,8 @@ func checkFile(path string, std Streams) error {
 		return fmt.Errorf("check %s: %w", path, err)
 	}
 	defer f.Close()
-	bar := newProgress(std.Err, "check")
-	report, err := backup.Verify(bar.reader(io.Reader(f)), isProcessState)
+	meter := newProgress(std.Err, "check")
+	report, err := backup.Verify(meter.reader(io.Reader(f)), isProcessState)
 	if err != nil {
 		return fmt.Errorf("check %s: %w", path, err)
 	}

@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func read(t *testing.T, path string) string {
+func readFile(t *testing.T, path string) string {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -57,7 +57,7 @@ func TestOutFile(t *testing.T) {
 		if _, err := io.WriteString(f, "after"); err != nil {
 			t.Fatal(err)
 		}
-		if got := read(t, path); got != "before" {
+		if got := readFile(t, path); got != "before" {
 			t.Errorf("while it is written the file has %q", got)
 		}
 		want := "before"
@@ -69,11 +69,11 @@ func TestOutFile(t *testing.T) {
 		}
 		f.abort()
 		f.abort() // does nothing
-		if got := read(t, path); got != want {
+		if got := readFile(t, path); got != want {
 			t.Errorf("committed %v: %q", commit, got)
 		}
 		if got := listDir(t, dir); len(got) != 1 {
-			t.Errorf("committed %v: there are %q", commit, got)
+			t.Errorf("committed %v: the directory has %q", commit, got)
 		}
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
@@ -172,10 +172,10 @@ func TestProgress(t *testing.T) {
 // A restore ignores the process state in a backup, but not data or settings.
 func TestProcessState(t *testing.T) {
 	for _, test := range []struct {
-		db     uint8
-		name   string
-		expire int64
-		is     bool
+		db       uint8
+		name     string
+		expireAt int64
+		want     bool
 	}{
 		{0, "/app/servers/a", 1, true},
 		{0, "/app/servers/a", 0, false}, // set by hand, which counts as data
@@ -191,7 +191,7 @@ func TestProcessState(t *testing.T) {
 		{0, "/pingd/notes/1", 1, false},
 		{0, "", 1, false},
 	} {
-		if got := isProcessState(test.db, []byte(test.name), test.expire); got != test.is {
+		if got := isProcessState(test.db, []byte(test.name), test.expireAt); got != test.want {
 			t.Errorf("%+v: %v", test, got)
 		}
 	}

@@ -65,14 +65,14 @@ func (r *Restore) follow(ctx context.Context, c *client.Client, std Streams) err
 		}
 		fmt.Fprintf(std.Out, "asked %s to refuse writes; the cluster takes over once it has received the last write\n", status.Source)
 	case status.Source == "" || status.Halted || r.Replace:
-		words := []any{r.File}
+		args := []any{r.File}
 		if r.Replace {
-			words = append(words, "REPLACE")
+			args = append(args, "REPLACE")
 		}
 		if r.SkipUnsupported {
-			words = append(words, "SKIP")
+			args = append(args, "SKIP")
 		}
-		if _, err := sendFollow(ctx, c, words...); err != nil {
+		if _, err := sendFollow(ctx, c, args...); err != nil {
 			return err
 		}
 		fmt.Fprintf(std.Out, "the cluster is copying %s; Ctrl-C stops this display, not the copy\n", RedactURL(r.File))

@@ -80,12 +80,12 @@ func (c Recover) Run(ctx context.Context, std Streams) (err error) {
 		return err
 	}
 	if likely := likelySuspects(r.Suspects, c.Drop); len(likely) > 0 && !c.Confirmed {
-		more := c.Drop
-		more.Skip = slices.Concat(more.Skip, likely)
+		withSkips := c.Drop
+		withSkips.Skip = slices.Concat(withSkips.Skip, likely)
 		return fmt.Errorf("nothing was changed, and the log was not replayed, because entry %d may crash or hang this command too\n"+
 			"hint: to see what dropping it would lose: %s\n"+
 			"hint: to apply it anyway, for example with more memory, add --confirm=%s in place of that --skip",
-			likely[0].Index, c.command(more), replica.ShellWord(c.Name))
+			likely[0].Index, c.command(withSkips), replica.ShellWord(c.Name))
 	}
 	if err := c.replay(ctx, r, std); err != nil {
 		return err
@@ -129,11 +129,11 @@ func (c Recover) printNode(r *replica.Recovery, w io.Writer) {
 func (c Recover) replay(ctx context.Context, r *replica.Recovery, std Streams) error {
 	fmt.Fprintln(std.Err, "Replaying the log. If that crashes, run this command again: it will name the entry.")
 	keys, err := r.Replay(ctx, func(entry replica.EntrySummary, stuck replica.StuckEntry) {
-		more := c.Drop
-		more.Skip = append(slices.Clone(more.Skip), replica.CommandRef{Index: entry.Index})
+		withSkip := c.Drop
+		withSkip.Skip = append(slices.Clone(withSkip.Skip), replica.CommandRef{Index: entry.Index})
 		fmt.Fprintf(std.Err, "%v, written %s\n", &stuck, entry.Time.Format(replica.EntryTimeLayout))
 		printIndented(std.Err, entry.Lines)
-		fmt.Fprintf(std.Err, "hint: wait, or press Ctrl-C and see what dropping it would lose: %s\n", c.command(more))
+		fmt.Fprintf(std.Err, "hint: wait, or press Ctrl-C and see what dropping it would lose: %s\n", c.command(withSkip))
 	})
 	if err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)

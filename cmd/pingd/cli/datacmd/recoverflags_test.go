@@ -55,7 +55,7 @@ func TestParseUntil(t *testing.T) {
 
 func TestParseSkip(t *testing.T) {
 	for text, valid := range map[string]bool{"7": true, "7:2": true, "": false, "0": false, "7:": false, "7:0": false, "-7": false, "7-9": false} {
-		if ref, err := ParseSkip(text); (err == nil) != valid || valid && ref.String() != text {
+		if ref, err := ParseSkip(text); (err == nil) != valid || (valid && ref.String() != text) {
 			t.Errorf("%q: %v, %v", text, ref, err)
 		}
 	}

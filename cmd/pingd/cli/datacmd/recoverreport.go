@@ -74,14 +74,14 @@ func (l *commandList) add(c *replica.LoggedCommand) {
 	l.byName[name].count++
 }
 
-// print prints the first commands. If there are more, it also prints the count of each name,
-// rare names first: the command that someone wants to undo is usually rare.
-func (l *commandList) print(w io.Writer, whereAll string) {
+// print prints the first commands. If there are more, it also prints fullListHint and the count of
+// each command name, rare names first: the command that someone wants to undo is usually rare.
+func (l *commandList) print(w io.Writer, fullListHint string) {
 	printIndented(w, l.first)
 	if l.total == len(l.first) {
 		return
 	}
-	lines := []string{fmt.Sprintf("and %d more; %s. All by name:", l.total-len(l.first), whereAll)}
+	lines := []string{fmt.Sprintf("and %d more; %s. All by name:", l.total-len(l.first), fullListHint)}
 	names := slices.SortedFunc(maps.Keys(l.byName), func(a, b string) int {
 		return cmp.Or(cmp.Compare(l.byName[a].count, l.byName[b].count), cmp.Compare(a, b))
 	})

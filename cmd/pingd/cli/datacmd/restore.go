@@ -74,7 +74,7 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 	if _, err := in.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("read %s: %w", r.File, err)
 	}
-	l := &loader{ctx: ctx, c: c, restoreID: rand.Text(), slots: make(chan struct{}, maxConcurrentParts)}
+	l := &loader{ctx: ctx, client: c, restoreID: rand.Text(), slots: make(chan struct{}, maxConcurrentParts)}
 	err = l.load(newProgress(std.Err, "restore"), in, plan, r.Replace)
 	if err != nil {
 		retryFlag := "--merge"
@@ -83,8 +83,8 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 		}
 		return fmt.Errorf("restore %s: %w\nhint: part of the file has been loaded; run the same command with %s again when the cluster is healthy", r.File, err, retryFlag)
 	}
-	fmt.Fprintf(std.Out, "%d keys restored", l.sum.Set)
-	if expired := l.sum.Expired + l.sum.Orphans; expired > 0 {
+	fmt.Fprintf(std.Out, "%d keys restored", l.totals.Set)
+	if expired := l.totals.Expired + l.totals.Orphans; expired > 0 {
 		fmt.Fprintf(std.Out, ", %d left out because they had expired", expired)
 	}
 	fmt.Fprintln(std.Out)
@@ -293,12 +293,10 @@ func (r *Restore) checkSupported(report *backup.Report, stdout io.Writer) error 
 
 // restorePlan describes what a restore will do.
 type restorePlan struct {
-	// the description for the user
-	text string
-	// why the restore must not proceed, or nil
-	refusal error
+	text    string          // the description for the user
+	refusal error           // why the restore must not proceed, or nil
 	empty   bool            // the cluster holds no data
-	keep    map[string]bool // pingd's own keys in the cluster, which a restore leaves as they are
+	keep    map[string]bool // the system keys in the cluster, which a restore leaves as they are
 }
 
 func (r *Restore) plan(ctx context.Context, c *client.Client) (p restorePlan, err error) {
@@ -308,17 +306,17 @@ func (r *Restore) plan(ctx context.Context, c *client.Client) (p restorePlan, er
 	if err != nil {
 		return p, err
 	}
-	data := keys.userKeys
-	p.keep, p.empty = keys.own, data == 0
+	userKeys := keys.userKeys
+	p.keep, p.empty = keys.systemKeys, userKeys == 0
 	switch {
 	case p.empty:
 		p.text = "the cluster has no keys: the file's keys are added"
 	case r.Replace:
-		p.text = fmt.Sprintf("the cluster has %d keys: they are removed, then the file's keys are added", data)
+		p.text = fmt.Sprintf("the cluster has %d keys: they are removed, then the file's keys are added", userKeys)
 	case r.Merge:
-		p.text = fmt.Sprintf("the cluster has %d keys: they are kept, unless the file has a key with the same name", data)
+		p.text = fmt.Sprintf("the cluster has %d keys: they are kept, unless the file has a key with the same name", userKeys)
 	default:
-		p.text = fmt.Sprintf("the cluster has %d keys", data)
+		p.text = fmt.Sprintf("the cluster has %d keys", userKeys)
 		p.refusal = fmt.Errorf("restore %s: the cluster is not empty; nothing was changed\nhint: --replace removes its keys first, --merge keeps those that the file does not have", r.File)
 	}
 	return p, nil
@@ -327,26 +325,25 @@ func (r *Restore) plan(ctx context.Context, c *client.Client) (p restorePlan, er
 // loader sends the parts of a file to the cluster, several at a time.
 type loader struct {
 	ctx       context.Context
-	c         *client.Client
-	restoreID string // makes the tokens of this restore unique
-	// limits the number of parts in flight
-	slots chan struct{}
-	wg    sync.WaitGroup
-	// the number of parts sent so far
-	parts int
+	client    *client.Client
+	restoreID string         // makes the tokens of this restore unique
+	slots     chan struct{}  // limits the number of parts in flight
+	wg        sync.WaitGroup // waits for the parts in flight
+	parts     int            // the number of parts sent so far
 
 	maintenance bool // a route that is closed for maintenance was loaded
 	overrides   bool // the drain or weight of a backend was loaded
 
-	mu  sync.Mutex
-	sum client.Loaded
-	err error
+	mu     sync.Mutex // guards totals and err
+	totals client.Loaded
+	err    error // the first error of any part
 
-	failed atomic.Bool
+	failed atomic.Bool // err is set
 }
 
-// load sends the backup in to the cluster. If replace is set, it first removes the cluster's keys.
-func (l *loader) load(bar *progress, in io.Reader, plan restorePlan, replace bool) error {
+// load reads a backup from in and sends it to the cluster. If replace is set, it first removes the
+// cluster's keys.
+func (l *loader) load(meter *progress, in io.Reader, plan restorePlan, replace bool) error {
 	ctx, cancel := context.WithCancel(l.ctx)
 	defer cancel()
 	l.ctx = ctx
@@ -373,7 +370,7 @@ func (l *loader) load(bar *progress, in io.Reader, plan restorePlan, replace boo
 		}
 		return false
 	}
-	err := backup.Load(bar.reader(in), ignore, l.send)
+	err := backup.Load(meter.reader(in), ignore, l.send)
 	if err != nil {
 		cancel() // abandon the parts in flight
 	}
@@ -382,7 +379,7 @@ func (l *loader) load(bar *progress, in io.Reader, plan restorePlan, replace boo
 		return first
 	}
 	if err == nil {
-		bar.done("%d keys", l.sum.Set)
+		meter.done("%d keys", l.totals.Set)
 	}
 	return err
 }
@@ -408,7 +405,7 @@ func (l *loader) send(payload []byte, ordered bool) error {
 		defer func() { <-l.slots }()
 		ctx, cancel := context.WithTimeout(l.ctx, loadTimeout)
 		defer cancel()
-		got, err := l.c.Load(ctx, token, payload)
+		got, err := l.client.Load(ctx, token, payload)
 		l.recordResult(got, err)
 		expired = got.Expired > 0
 	})
@@ -424,9 +421,9 @@ func (l *loader) send(payload []byte, ordered bool) error {
 func (l *loader) recordResult(got client.Loaded, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sum.Set += got.Set
-	l.sum.Expired += got.Expired
-	l.sum.Orphans += got.Orphans
+	l.totals.Set += got.Set
+	l.totals.Expired += got.Expired
+	l.totals.Orphans += got.Orphans
 	if err != nil && l.err == nil {
 		l.err = err
 		l.failed.Store(true)

@@ -66,7 +66,8 @@ type Client struct {
 	HTTP http.Client // must add the secret, if the monitor requires one
 }
 
-// statusError is an error response from the monitor. text is the reason that the monitor gave.
+// statusError is an error response from the monitor. prefix names the request and the status, and
+// text is the reason that the monitor gave.
 type statusError struct{ prefix, text string }
 
 func (r *statusError) Error() string { return r.prefix + r.text }

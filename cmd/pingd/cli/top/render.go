@@ -28,7 +28,7 @@ func overview(s *Snapshot, l layout) []Line {
 	now := l.now
 	if e := headlineEvent(s.Events); e != nil {
 		mark, style := severityMark(e.Severity)
-		out = append(out, Line{{"  just happened  ", Dim}, {mark + " ", style}, {termtext.Sanitize(e.Text), Normal}, {"  " + api.Ago(now.Sub(e.Time)) + " ago", Dim}})
+		out = append(out, Line{{"  latest event  ", Dim}, {mark + " ", style}, {termtext.Sanitize(e.Text), Normal}, {"  " + api.Ago(now.Sub(e.Time)) + " ago", Dim}})
 	}
 	out = append(out, alertLines(s, now, false)...)
 	out = append(append(out, Line{}), keyFigureLines(s, l.width)...)
@@ -51,7 +51,7 @@ func verdictLines(s *Snapshot, now time.Time) []Line {
 	first := Line{{s.Verdict.Sign() + " " + api.Headline(&s.Verdict, now), style}}
 	switch {
 	case s.Cluster.Leader != "":
-		first = append(first, Span{"  ★ " + termtext.Sanitize(s.Cluster.Leader) + " leads", Normal})
+		first = append(first, Span{"  ★ leader " + termtext.Sanitize(s.Cluster.Leader), Normal})
 	case len(s.Cluster.Stores) > 0:
 		first = append(first, Span{"  no leader", Bad})
 	}
@@ -101,8 +101,8 @@ func severityMark(s cluster.Severity) (mark string, style Style) {
 }
 
 // alertLines lists the current problems, each with the suggested next step. By default it shows
-// only the first few and omits quiet problems. With all, it shows every problem and what still
-// works.
+// only the first few and omits the problems that the monitor marks as Quiet. With all, it shows
+// every problem and what still works.
 func alertLines(s *Snapshot, now time.Time, all bool) []Line {
 	const maxShown = 4
 	var out []Line
@@ -125,7 +125,8 @@ func alertLines(s *Snapshot, now time.Time, all bool) []Line {
 		case p.Severity == alert.Crit:
 			mark = Span{"✕ ", Bad}
 		}
-		out = append(out, Line{{"  ", Normal}, mark, {termtext.Sanitize(p.Title), Normal}, {strings.TrimRight("  "+termtext.Sanitize(p.Node), " ") + "  for " + api.Ago(now.Sub(time.Unix(p.Since, 0))), Dim}})
+		nodeAndAge := strings.TrimRight("  "+termtext.Sanitize(p.Node), " ") + "  for " + api.Ago(now.Sub(time.Unix(p.Since, 0)))
+		out = append(out, Line{{"  ", Normal}, mark, sanitizedSpan(p.Title), {nodeAndAge, Dim}})
 		if all && p.Works != "" && !p.Quiet {
 			out = append(out, Line{{"    " + termtext.Sanitize(p.Works), Dim}})
 		}
@@ -144,15 +145,14 @@ func keyFigureLines(s *Snapshot, screenWidth int) []Line {
 	v := s.value
 	cells := []struct {
 		title, text, series string
-		// the value of a full bar; 0 scales to the maximum
-		top   float64
-		style Style
+		top                 float64 // the value of a full bar; 0 scales to the maximum
+		style               Style
 	}{
 		{"requests", formatRate(v("requests.rate")) + "/s", "requests.rate", 0, Info},
 		{"errors", formatPercent(v("requests.error_share")), "requests.error_share", 5, thresholdStyle(v("requests.error_share"), 0.1, 1)},
 		{"p99", formatMillis(v("latency.p99")) + "  p50 " + formatMillis(v("latency.p50")), "latency.p99", 0, Info},
 		{"commits", formatRate(v("raft.commits")) + "/s  sync " + formatMillis(v("raft.fsync.p99")), "raft.commits", 0, Good},
-		{"cpu", formatPercent(v("cpu.busy")) + "  waits " + formatPercent(v("psi.cpu")), "cpu.busy", 100, thresholdStyle(v("cpu.busy"), 85, 95)},
+		{"cpu", formatPercent(v("cpu.busy")) + "  waiting " + formatPercent(v("psi.cpu")), "cpu.busy", 100, thresholdStyle(v("cpu.busy"), 85, 95)},
 		{"memory", formatBytes(v("mem.used")) + " of " + formatBytes(v("mem.total")), "mem.used", v("mem.total"), Info},
 	}
 	cellWidth := 46
@@ -170,8 +170,13 @@ func keyFigureLines(s *Snapshot, screenWidth int) []Line {
 			out = append(out, Line{})
 		}
 		last := &out[len(out)-1]
-		text := fmt.Sprintf("%-22s", c.text)
-		*last = append(*last, Span{fmt.Sprintf("%9s ", c.title), Dim}, Span{text, Bold}, Span{chart(s.Past.values(c.series), cellWidth-10-max(22, len(text))-2, c.top) + "  ", c.style})
+		const titleWidth, valueWidth, gapWidth = 10, 22, 2
+		text := fmt.Sprintf("%-*s", valueWidth, c.text)
+		chartWidth := cellWidth - titleWidth - max(valueWidth, len(text)) - gapWidth
+		*last = append(*last,
+			Span{fmt.Sprintf("%*s ", titleWidth-1, c.title), Dim},
+			Span{text, Bold},
+			Span{chart(s.Past.values(c.series), chartWidth, c.top) + "  ", c.style})
 	}
 	return out
 }
@@ -190,7 +195,7 @@ func thresholdStyle(v, warn, bad float64) Style {
 // nodeTable has a row for each node that covers all its roles, so that a cluster fits on a small
 // screen. It is empty for a single node.
 func nodeTable(s *Snapshot, now time.Time) *table {
-	t := &table{header: []string{"NODE ", "STATE ", "STORE ", "SERVER", "PROXY", "CPU", "MEMORY", "DISK"}}
+	t := &table{header: []string{"NODE ", "STATE ", "STORE ", "BACKEND", "PROXY", "CPU", "MEMORY", "DISK"}}
 	if len(s.Cluster.Nodes) < 2 {
 		return t
 	}
@@ -212,11 +217,15 @@ func nodeTable(s *Snapshot, now time.Time) *table {
 				}
 			}
 		}
-		row := []Span{sanitizedSpan(n.Name), state, store, textSpan(formatSeriesRate(s, "backend."+n.Name+".requests")), textSpan(formatSeriesRate(s, "proxy."+n.Name+".requests"))}
+		row := []Span{
+			sanitizedSpan(n.Name), state, store,
+			textSpan(formatSeriesRate(s, "backend."+n.Name+".requests")),
+			textSpan(formatSeriesRate(s, "proxy."+n.Name+".requests")),
+		}
 		for j := range s.Cluster.Hosts {
 			if h := &s.Cluster.Hosts[j]; h.Name == n.Name && h.Alive && n.Alive {
 				memory := 100 * float64(h.Memory) / max(float64(h.MemoryMax), 1)
-				row = append(row, Span{formatPercent(100 * h.CPU), thresholdStyle(100*h.CPU, 85, 95)}, textSpan(formatPercent(memory)), Span{formatPercent(100 * h.Space), thresholdStyle(100*h.Space, 90, 98)})
+				row = append(row, cpuSpan(100*h.CPU), textSpan(formatPercent(memory)), diskSpaceSpan(100*h.Space))
 			}
 		}
 		t.add(row...)
@@ -245,9 +254,14 @@ func storeTable(s *Snapshot, now time.Time) *table {
 		case !n.Voter:
 			state = Span{"○ " + termtext.Sanitize(n.State), Warn}
 		}
-		t.add(sanitizedSpan(n.Name), state, valueSpan(n.Term), valueSpan(n.Commit), valueSpan(n.Applied), Span{fmt.Sprint(n.Lag), thresholdStyle(float64(n.Lag), 1000, 10000)},
-			textSpan(formatMillis(n.LastContactMS)), textSpan(formatMillis(s.value("store."+n.Name+".p99"))), textSpan(formatRate(s.value("store."+n.Name+".commands"))),
-			valueSpan(n.Keys), textSpan(formatBytes(float64(n.Bytes))))
+		t.add(
+			sanitizedSpan(n.Name), state, valueSpan(n.Term), valueSpan(n.Commit), valueSpan(n.Applied),
+			Span{fmt.Sprint(n.Lag), thresholdStyle(float64(n.Lag), 1000, 10000)},
+			textSpan(formatMillis(n.LastContactMS)),
+			textSpan(formatMillis(s.value("store."+n.Name+".p99"))),
+			textSpan(formatRate(s.value("store."+n.Name+".commands"))),
+			valueSpan(n.Keys), textSpan(formatBytes(float64(n.Bytes))),
+		)
 	}
 	return t
 }
@@ -255,7 +269,7 @@ func storeTable(s *Snapshot, now time.Time) *table {
 // backendTable has a row for each backend, with the counters of all proxies summed. If any proxy
 // does not see the backend as up, the row shows that proxy's state.
 func backendTable(s *Snapshot, now time.Time) *table {
-	t := &table{header: []string{"SERVER ", "ADDRESS ", "STATE ", "CHECK ", "WEIGHT", "REQ/S", "CONNS", "QUEUE", "ERRORS", "RETRIES", "P50", "P99", "SINCE"}}
+	t := &table{header: []string{"BACKEND ", "ADDRESS ", "STATE ", "CHECK ", "WEIGHT", "REQ/S", "CONNS", "QUEUE", "ERRORS", "RETRIES", "P50", "P99", "SINCE"}}
 	var order []string
 	sum := map[string]*cluster.Backend{}
 	for i := range s.Cluster.Proxies {
@@ -293,19 +307,32 @@ func backendTable(s *Snapshot, now time.Time) *table {
 			state = Span{"◐ " + termtext.Sanitize(b.State), Warn}
 		}
 		series := "backend." + b.Name + "."
-		t.add(sanitizedSpan(b.Name), Span{termtext.Sanitize(b.Addr), Dim}, state, Span{termtext.Sanitize(cluster.CheckText(b.Check)), Dim}, valueSpan(b.Weight), textSpan(formatRate(s.value(series+"requests"))), valueSpan(b.Current), valueSpan(b.Queue),
-			Span{fmt.Sprint(b.ConnErrors + b.RespErrors), thresholdStyle(float64(b.ConnErrors+b.RespErrors), 0, math.Inf(1))}, valueSpan(b.Retries),
-			textSpan(formatMillis(s.value(series+"p50"))), textSpan(formatMillis(s.value(series+"p99"))), textSpan(api.Ago(now.Sub(b.LastChange))))
+		failures := b.ConnErrors + b.RespErrors
+		t.add(
+			sanitizedSpan(b.Name), Span{termtext.Sanitize(b.Addr), Dim}, state,
+			Span{termtext.Sanitize(cluster.CheckText(b.Check)), Dim},
+			valueSpan(b.Weight), textSpan(formatRate(s.value(series+"requests"))), valueSpan(b.Current), valueSpan(b.Queue),
+			Span{fmt.Sprint(failures), thresholdStyle(float64(failures), 0, math.Inf(1))}, valueSpan(b.Retries),
+			textSpan(formatMillis(s.value(series+"p50"))), textSpan(formatMillis(s.value(series+"p99"))),
+			textSpan(api.Ago(now.Sub(b.LastChange))),
+		)
 	}
 	return t
 }
 
+// hostTable has a row for each host, starting with the host of the monitor. PSI C/M/I is the
+// pressure stall information of Linux for CPU, memory and I/O, in percent.
 func hostTable(s *Snapshot) *table {
 	t := &table{header: []string{"HOST ", "CPU", "IOWAIT", "STEAL", "LOAD", "MEMORY", "PSI C/M/I", "DISK", "SPACE", "IN", "OUT"}}
 	v := s.value
 	add := func(host string, cpu, iowait, steal, load, mem, psiCPU, psiMemory, psiIO, disk, space, rx, tx float64) {
-		t.add(sanitizedSpan(host), Span{formatPercent(cpu), thresholdStyle(cpu, 85, 95)}, textSpan(formatPercent(iowait)), textSpan(formatPercent(steal)), textSpan(gapsAsDashes("%.2f", load)), textSpan(formatBytes(mem)),
-			textSpan(gapsAsDashes("%.0f/%.0f/%.0f", psiCPU, psiMemory, psiIO)), textSpan(formatPercent(disk)), Span{formatPercent(space), thresholdStyle(space, 90, 98)}, textSpan(formatBytes(rx)+"/s"), textSpan(formatBytes(tx)+"/s"))
+		t.add(
+			sanitizedSpan(host), cpuSpan(cpu), textSpan(formatPercent(iowait)), textSpan(formatPercent(steal)),
+			textSpan(gapsAsDashes("%.2f", load)), textSpan(formatBytes(mem)),
+			textSpan(gapsAsDashes("%.0f/%.0f/%.0f", psiCPU, psiMemory, psiIO)),
+			textSpan(formatPercent(disk)), diskSpaceSpan(space),
+			textSpan(formatBytes(rx)+"/s"), textSpan(formatBytes(tx)+"/s"),
+		)
 	}
 	space := 0.0
 	for i := range s.Details.Spaces {
@@ -374,6 +401,16 @@ func deadLabel(seen, now time.Time) string {
 func valueSpan[T any](v T) Span { return Span{fmt.Sprint(v), Normal} }
 
 func textSpan(s string) Span { return Span{s, Normal} }
+
+// cpuSpan shows CPU usage in percent, colored by how high it is.
+func cpuSpan(percent float64) Span {
+	return Span{formatPercent(percent), thresholdStyle(percent, 85, 95)}
+}
+
+// diskSpaceSpan shows how full a file system is in percent, colored by how full it is.
+func diskSpaceSpan(percent float64) Span {
+	return Span{formatPercent(percent), thresholdStyle(percent, 90, 98)}
+}
 
 // formatNumber formats v with about three significant digits, or as a dash if it is NaN.
 func formatNumber(v float64) string {

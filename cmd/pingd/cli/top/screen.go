@@ -35,14 +35,13 @@ func Once(ctx context.Context, c *Client, w io.Writer) error {
 
 // view is the state of the interactive screen.
 type view struct {
-	screen tcell.Screen
-	last   *Snapshot
-	err    error // the error of the last fetch, if it failed
-	// when last was fetched
-	updated time.Time
-	scroll  int // lines scrolled down
+	screen  tcell.Screen
+	last    *Snapshot
+	err     error     // the error of the last fetch, if it failed
+	updated time.Time // when last was fetched
+	scroll  int       // lines scrolled down
 
-	tab       int
+	tab       int           // the index of the open tab
 	expanded  bool          // show the details of each row
 	polledTab *atomic.Int32 // the tab whose data poll fetches
 	wake      chan struct{} // makes poll fetch at once
@@ -85,13 +84,13 @@ func Follow(ctx context.Context, c *Client, screen tcell.Screen) error {
 	for {
 		v.draw()
 		select {
-		case a, ok := <-results:
+		case result, ok := <-results:
 			if !ok { // ctx has ended
 				return nil
 			}
-			v.err = a.err
-			if a.err == nil {
-				v.show(a.snapshot)
+			v.err = result.err
+			if result.err == nil {
+				v.show(result.snapshot)
 			}
 		case e, ok := <-keys:
 			if !ok || v.handleEvent(e) {
@@ -248,7 +247,7 @@ var helpLines = []Line{
 	{{"q, Escape   quit", Normal}},
 	{{"Tab, 1 to 7 switch view; Shift-Tab goes back", Normal}},
 	{{"↑ ↓ Page    scroll", Normal}},
-	{{"Enter       requests: what happened to each; events: whole lines", Normal}},
+	{{"Enter       requests: what happened to each; events: full lines", Normal}},
 	{{"/           show only lines that contain a word; Escape clears the filter", Normal}},
 	{{"s           sort by the next column: CPU, memory, requests ...", Normal}},
 	{{"?           show or hide this help", Normal}},
@@ -269,22 +268,22 @@ func (v *view) draw() {
 	if v.sortIndex > 0 {
 		column = sortableColumns[v.sortIndex-1]
 	}
-	head := verdictLines(v.last, v.updated)
+	verdict := verdictLines(v.last, v.updated)
 	if v.err != nil && time.Since(v.updated) > lostAfter {
-		head = connectionLostLines(v.last, v.updated)
+		verdict = connectionLostLines(v.last, v.updated)
 	}
 	lines := tabs[v.tab].lines(v.last, layout{width: screenWidth, sortColumn: column, expanded: v.expanded, now: v.updated})
 	switch {
 	case v.help:
 		lines = helpLines
 	case v.tab == 0:
-		lines = append(head[1:len(head):len(head)], lines...)
+		lines = append(verdict[1:len(verdict):len(verdict)], lines...)
 	}
 	lines = v.filterLines(lines)
 	keys := "s sort"
 	if tabs[v.tab].truncates && !v.expanded {
 		if slices.ContainsFunc(lines, func(l Line) bool { return width(l.String()) > screenWidth }) {
-			keys = "Enter whole lines"
+			keys = "Enter full lines"
 		}
 	} else {
 		lines = wrapLines(lines, screenWidth)
@@ -292,22 +291,22 @@ func (v *view) draw() {
 	const above, below = 2, 1 // lines that do not scroll
 	v.scroll = max(min(v.scroll, len(lines)-height+above+below), 0)
 	v.screen.Clear()
-	v.drawLine(0, head[0])
+	v.drawLine(0, verdict[0])
 	v.drawLine(1, tabBar(v.tab))
 	for y := above; y < height-below && y-above+v.scroll < len(lines); y++ {
 		v.drawLine(y, lines[y-above+v.scroll])
 	}
-	foot := Line{{v.updated.Format(time.TimeOnly) + "  q quit  Tab views  ↑↓ scroll  / filter  " + keys + "  ? help", Dim}}
+	footer := Line{{v.updated.Format(time.TimeOnly) + "  q quit  Tab views  ↑↓ scroll  / filter  " + keys + "  ? help", Dim}}
 	if column != "" {
-		foot = append(foot, Span{"  sorted by " + column, Normal})
+		footer = append(footer, Span{"  sorted by " + column, Normal})
 	}
 	if v.typing || v.filter != "" {
-		foot = Line{{"/" + v.filter, Normal}}
+		footer = Line{{"/" + v.filter, Normal}}
 	}
 	if v.err != nil {
-		foot = Line{{"out of date: " + v.err.Error(), Warn}}
+		footer = Line{{"out of date: " + v.err.Error(), Warn}}
 	}
-	v.drawLine(height-1, foot)
+	v.drawLine(height-1, footer)
 	v.screen.Show()
 }
 

@@ -33,9 +33,8 @@ type tab struct {
 
 // tabData holds the data that is fetched only while a particular tab is open.
 type tabData struct {
-	tab string // the name of the tab that it was fetched for
-	// why the fetch failed
-	failure  string
+	tab      string // the name of the tab that it was fetched for
+	failure  string // why the fetch failed
 	requests []api.Request
 	slow     []api.SlowCommand
 	events   []cluster.Event
@@ -44,7 +43,7 @@ type tabData struct {
 
 var tabs = [...]tab{
 	{name: "overview", lines: overview},
-	{name: "servers", lines: func(s *Snapshot, l layout) []Line { return l.tables(backendTable(s, l.now)) }},
+	{name: "backends", lines: func(s *Snapshot, l layout) []Line { return l.tables(backendTable(s, l.now)) }},
 	{name: "requests", lines: failedRequests, fetchExtra: func(ctx context.Context, c *Client, s *Snapshot) error {
 		return c.get(ctx, "requests", "", &s.tabData.requests)
 	}},
@@ -119,16 +118,16 @@ func (l layout) tables(all ...*table) []Line {
 	return out
 }
 
-// emptyListLines explains an empty list: its data is still loading, could not be fetched, or is
-// really empty, in which case the text none is shown.
-func (s *Snapshot) emptyListLines(tab, none string) []Line {
+// emptyListLines explains why the list in a tab is empty: its data is still loading, or could not
+// be fetched, or there really is none, in which case it shows noneText.
+func (s *Snapshot) emptyListLines(tab, noneText string) []Line {
 	switch {
 	case s.tabData.tab != tab:
 		return []Line{{{"…", Dim}}}
 	case s.tabData.failure != "":
 		return []Line{{{termtext.Sanitize(s.tabData.failure), Warn}}}
 	}
-	return []Line{{{none, Dim}}}
+	return []Line{{{noneText, Dim}}}
 }
 
 func formatTime(t, now time.Time) string {
@@ -143,7 +142,7 @@ func failedRequests(s *Snapshot, l layout) []Line {
 	if len(list) == 0 {
 		return s.emptyListLines("requests", "no recent request failed or was slow")
 	}
-	t := &table{header: []string{"TIME ", "STATUS", "TOOK", "SERVER ", "WHY ", "REQUEST "}}
+	t := &table{header: []string{"TIME ", "STATUS", "TOOK", "BACKEND ", "WHY ", "REQUEST "}}
 	for i := range list {
 		q := &list[i]
 		style := Warn
@@ -185,7 +184,7 @@ func fileSystemTable(s *Snapshot) *table {
 	for i := range s.Details.Spaces {
 		f := &s.Details.Spaces[i]
 		used := 100 * f.Used()
-		t.add(sanitizedSpan(f.Mount), Span{formatPercent(used), thresholdStyle(used, 90, 98)}, textSpan(formatBytes(float64(f.Avail))), textSpan(formatBytes(float64(f.Size))), Span{termtext.Sanitize(f.Device), Dim})
+		t.add(sanitizedSpan(f.Mount), diskSpaceSpan(used), textSpan(formatBytes(float64(f.Avail))), textSpan(formatBytes(float64(f.Size))), Span{termtext.Sanitize(f.Device), Dim})
 	}
 	return t
 }

@@ -106,7 +106,7 @@ func TestOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, want := range []string{
-			"✓ Healthy  ★ h1 leads", "leader h1, term 8, 3 stores, 3 backends", "★ leader", "● follower", "responds 200", "NODE", "HOST", "PROCESS", "EVENTS", "requests", "commits", " of ",
+			"✓ Healthy  ★ leader h1", "leader h1, term 8, 3 stores, 3 backends", "★ leader", "● follower", "responds 200", "NODE", "HOST", "PROCESS", "EVENTS", "requests", "commits", " of ",
 		} {
 			if !strings.Contains(out.String(), want) {
 				t.Errorf("no %q in\n%s", want, &out)
@@ -118,11 +118,11 @@ func TestOnce(t *testing.T) {
 // The screen shows a failure, keys scroll, and q restores the terminal.
 func TestFollow(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c, made := startMonitor(t)
+		c, demoCluster := startMonitor(t)
 		screen := terminal{tcell.NewSimulationScreen("UTF-8"), make(chan struct{})}
 		done := make(chan error)
 		go func() { done <- Follow(t.Context(), c, screen) }()
-		<-screen.taken
+		<-screen.initialized
 		screen.SetSize(120, 12)
 		_ = screen.PostEvent(tcell.NewEventResize(120, 12))
 		waitForText(t, screen, "✓ Healthy")
@@ -148,7 +148,7 @@ func TestFollow(t *testing.T) {
 			waitForText(t, screen, want)
 			waitForText(t, screen, "["+tabs[tab].name+"]")
 		}
-		waitForText(t, screen, "Enter whole lines")
+		waitForText(t, screen, "Enter full lines")
 		screen.InjectKey(tcell.KeyEnter, 0, tcell.ModNone)
 		waitForText(t, screen, "long: the end")
 		screen.InjectKey(tcell.KeyRune, '3', tcell.ModNone)
@@ -158,7 +158,7 @@ func TestFollow(t *testing.T) {
 		waitForText(t, screen, "0 ms first byte")
 		screen.InjectKey(tcell.KeyRune, '1', tcell.ModNone)
 		waitForText(t, screen, "p99 ")
-		made.Break("h3", true)
+		demoCluster.Break("h3", true)
 		waitForText(t, screen, "! h3 is down, visits go on")
 		for range 200 {
 			screen.InjectKey(tcell.KeyPgDn, 0, tcell.ModNone)
@@ -168,7 +168,7 @@ func TestFollow(t *testing.T) {
 			t.Error("the first line scrolls")
 		}
 		screen.InjectKey(tcell.KeyHome, 0, tcell.ModNone)
-		waitForText(t, screen, "just happened")
+		waitForText(t, screen, "latest event")
 		screen.SetSize(20, 3)
 		_ = screen.PostEvent(tcell.NewEventResize(20, 3))
 		waitForText(t, screen, "q qui")
@@ -179,15 +179,15 @@ func TestFollow(t *testing.T) {
 	})
 }
 
-// terminal is a screen that closes taken once Follow has initialized it. It must not be read before
-// that.
+// terminal is a simulated screen that closes initialized once Follow has called Init. The screen
+// must not be read before that.
 type terminal struct {
 	tcell.SimulationScreen
-	taken chan struct{}
+	initialized chan struct{}
 }
 
 func (t terminal) Init() error {
-	defer close(t.taken)
+	defer close(t.initialized)
 	return t.SimulationScreen.Init()
 }
 
@@ -229,7 +229,7 @@ func TestOutOfDate(t *testing.T) {
 		done := make(chan error)
 		c := &Client{Base: srv.URL, HTTP: *simhttp.Client(t)}
 		go func() { done <- Follow(ctx, c, screen) }()
-		<-screen.taken
+		<-screen.initialized
 		waitForText(t, screen, "as ever")
 		close(broken)
 		waitForText(t, screen, "out of date: ")
@@ -248,7 +248,7 @@ func TestMonitorErrors(t *testing.T) {
 		status := http.StatusOK
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Authorization") != "Bearer hush" {
-				t.Errorf("no secret shown: %v", r.Header)
+				t.Errorf("the request lacks the secret: %v", r.Header)
 			}
 			w.WriteHeader(status)
 			_, _ = w.Write([]byte("x"))
@@ -322,7 +322,7 @@ func TestTableFits(t *testing.T) {
 		t.Errorf("lines %q", lines)
 	}
 	if (&table{}).lines(80) != nil {
-		t.Error("an empty table has a head")
+		t.Error("an empty table has a header")
 	}
 }
 
@@ -344,7 +344,7 @@ func TestSort(t *testing.T) {
 		}
 	}
 	if lines := tab.lines(80); len(lines) != 6 {
-		t.Errorf("%d lines, want the head and 5 rows", len(lines))
+		t.Errorf("%d lines, want the header and 5 rows", len(lines))
 	}
 }
 

@@ -1,5 +1,6 @@
-// Package conftext holds what the settings loader and the importer both need to know about the text of
-// a configuration file: which program it is for, and how to undo the damage of copying it from a web page.
+// Package conftext holds what the settings loader and the importer both need to know about the text
+// of a configuration file: which program it is for, and how to replace the typographic characters
+// that come with text copied from a web page.
 package conftext
 
 import "regexp"

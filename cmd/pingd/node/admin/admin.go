@@ -76,10 +76,9 @@ type Server struct {
 	started     time.Time
 	auth        *authenticator
 	history     *statusLog
-	fullStatus  statusCache // for /status
-	briefStatus statusCache // for /status?brief, which monitors request
-	// the host names that requests may use
-	hosts map[string]bool
+	fullStatus  statusCache     // for /status
+	briefStatus statusCache     // for /status?brief, which monitors request
+	hosts       map[string]bool // the host names that requests may use
 
 	mu       sync.Mutex
 	roles    []namedRole
@@ -114,15 +113,15 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// Add adds a role, whose status is reported under name.
-func (s *Server) Add(name string, role Role) {
+// AddRole adds a role, whose status is reported under name.
+func (s *Server) AddRole(name string, role Role) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.roles = append(s.roles, namedRole{name, role})
 }
 
-// Mount serves page at /, subject to the same checks as the other paths.
-func (s *Server) Mount(page http.Handler) {
+// MountPage serves the monitor page at /, subject to the same checks as the other paths.
+func (s *Server) MountPage(page http.Handler) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.page = page
@@ -142,8 +141,8 @@ func (s *Server) MountProgram(api http.Handler) {
 	s.program = api
 }
 
-// Stopping makes /readyz report that the process is stopping.
-func (s *Server) Stopping() {
+// MarkStopping makes /readyz report that the process is stopping.
+func (s *Server) MarkStopping() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopping = true

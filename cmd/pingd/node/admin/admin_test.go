@@ -65,7 +65,7 @@ func request(s *Server, method, target string, change ...func(*http.Request)) *h
 func TestPaths(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, nil)
-		s.Add("proxy", &fakeRole{status: map[string]int{"requests": 7}})
+		s.AddRole("proxy", &fakeRole{status: map[string]int{"requests": 7}})
 		for path, want := range map[string]string{
 			"/healthz": "ok\n",
 			"/readyz":  "ok\n",
@@ -75,7 +75,7 @@ func TestPaths(t *testing.T) {
 		} {
 			w := request(s, http.MethodGet, path)
 			if path == "/metrics" {
-				w = request(s, http.MethodGet, path)
+				w = request(s, http.MethodGet, path) // the second response counts the first request
 			}
 			if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), want) {
 				t.Errorf("%s: got %d %q, want %q", path, w.Code, w.Body, want)
@@ -93,7 +93,7 @@ func TestPaths(t *testing.T) {
 func TestStatus(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, nil)
-		s.Add("proxy", &fakeRole{status: "fine"})
+		s.AddRole("proxy", &fakeRole{status: "fine"})
 		var st struct {
 			statusHeader
 			statusBody
@@ -118,10 +118,10 @@ func (r *countingRole) Status() any { r.full++; time.Sleep(time.Millisecond); re
 func (r *countingRole) Brief() any  { r.brief++; return r.brief }
 
 // A hundred monitors cost no more than one, yet each response has the current time.
-func TestStatusOnceASecond(t *testing.T) {
+func TestStatusIsCached(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s, r := newServer(t, nil), &countingRole{}
-		s.Add("proxy", r)
+		s.AddRole("proxy", r)
 		start := time.Unix(1_800_000_000, 0)
 		for i := range 100 {
 			now := start.Add(time.Duration(i) * 10 * time.Millisecond)
@@ -138,7 +138,7 @@ func TestStatusOnceASecond(t *testing.T) {
 			}
 		}
 		if _, err := s.statusText(start.Add(time.Second), true); err != nil || r.brief != 2 {
-			t.Errorf("made %d times, %v", r.brief, err)
+			t.Errorf("brief status collected %d times, %v", r.brief, err)
 		}
 		// The full status is refreshed after 50 times the time that it took to collect.
 		for _, after := range []time.Duration{0, 49 * time.Millisecond, 50 * time.Millisecond} {
@@ -147,7 +147,7 @@ func TestStatusOnceASecond(t *testing.T) {
 			}
 		}
 		if r.full != 2 {
-			t.Errorf("made %d times for people", r.full)
+			t.Errorf("full status collected %d times", r.full)
 		}
 		if w := request(s, http.MethodGet, "/status?brief=1"); strings.Contains(w.Body.String(), "  ") || r.brief != 3 {
 			t.Errorf("brief: %s", w.Body)
@@ -158,7 +158,7 @@ func TestStatusOnceASecond(t *testing.T) {
 func TestStatusThatCannotBeEncoded(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, nil)
-		s.Add("proxy", &fakeRole{status: func() {}})
+		s.AddRole("proxy", &fakeRole{status: func() {}})
 		if w := request(s, http.MethodGet, "/status"); w.Code != http.StatusInternalServerError {
 			t.Errorf("got %d", w.Code)
 		}
@@ -169,7 +169,7 @@ func TestReady(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, nil)
 		r := &fakeRole{ready: errors.New("no leader yet")}
-		s.Add("store", r)
+		s.AddRole("store", r)
 		if w := request(s, http.MethodGet, "/readyz"); w.Code != http.StatusServiceUnavailable || w.Body.String() != "store: no leader yet\n" {
 			t.Errorf("got %d %q", w.Code, w.Body)
 		}
@@ -177,7 +177,7 @@ func TestReady(t *testing.T) {
 		if w := request(s, http.MethodGet, "/readyz"); w.Code != http.StatusOK {
 			t.Errorf("got %d", w.Code)
 		}
-		s.Stopping()
+		s.MarkStopping()
 		if w := request(s, http.MethodGet, "/readyz"); w.Code != http.StatusServiceUnavailable || w.Body.String() != "stopping\n" {
 			t.Errorf("got %d %q", w.Code, w.Body)
 		}
@@ -190,7 +190,7 @@ func TestReady(t *testing.T) {
 func TestPageNeedsTheSecret(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, func(c *Config) { c.Secrets = []string{"hush"} })
-		s.Mount(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "page "+r.URL.Path) }))
+		s.MountPage(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "page "+r.URL.Path) }))
 		if w := request(s, http.MethodGet, "/api/v1/x"); w.Code != http.StatusUnauthorized {
 			t.Errorf("without the secret: %d", w.Code)
 		}
@@ -235,7 +235,7 @@ func TestHosts(t *testing.T) {
 	})
 }
 
-func TestOnlyReads(t *testing.T) {
+func TestOnlyGETAndHEADAreAllowed(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, nil)
 		for _, method := range []string{"POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "CONNECT", "X"} {
@@ -266,7 +266,7 @@ func TestSecret(t *testing.T) {
 		}{
 			{"nothing", func(*http.Request) {}, 401},
 			{"bearer", set("Authorization", "Bearer hush"), 200},
-			{"bearer in small letters", set("Authorization", "bearer hush"), 200},
+			{"bearer in lower case", set("Authorization", "bearer hush"), 200},
 			{"wrong bearer", set("Authorization", "Bearer hus"), 401},
 			{"empty bearer", set("Authorization", "Bearer "), 401},
 			{"no scheme", set("Authorization", "hush"), 401},
@@ -276,8 +276,8 @@ func TestSecret(t *testing.T) {
 			{"cookie", set("Cookie", cookieName+"="+good), 200},
 			{"second of two cookies", set("Cookie", cookieName+"=x; "+cookieName+"="+good), 200},
 			{"cookie of another secret", set("Cookie", cookieName+"="+newAuthenticator([]string{"x"}).newCookie(time.Now().Add(time.Hour))), 401},
-			{"old cookie", set("Cookie", cookieName+"="+s.auth.newCookie(time.Now().Add(-time.Second))), 401},
-			{"cookie with another end", set("Cookie", cookieName+"=9999999999."+strings.SplitN(good, ".", 2)[1]), 401},
+			{"expired cookie", set("Cookie", cookieName+"="+s.auth.newCookie(time.Now().Add(-time.Second))), 401},
+			{"cookie with a changed expiry", set("Cookie", cookieName+"=9999999999."+strings.SplitN(good, ".", 2)[1]), 401},
 			{"cookie without a signature", set("Cookie", cookieName+"=9999999999"), 401},
 			{"wrong header, right cookie", func(r *http.Request) {
 				r.Header.Set("Authorization", "Bearer x")
@@ -328,7 +328,7 @@ func TestLogin(t *testing.T) {
 	})
 }
 
-func TestLoginIsSlowedDown(t *testing.T) {
+func TestLoginIsRateLimited(t *testing.T) {
 	a := newAuthenticator([]string{"hush"})
 	now := time.Now()
 	a.now = func() time.Time { return now }
@@ -338,14 +338,14 @@ func TestLoginIsSlowedDown(t *testing.T) {
 		}
 	}
 	if a.allowLoginAttempt("192.0.2.1:9") {
-		t.Fatal("one try more than allowed")
+		t.Fatal("allowed more than maxLoginAttempts")
 	}
 	if !a.allowLoginAttempt("192.0.2.2:9") || !a.allowLoginAttempt("[2001:db8::1]:9") || !a.allowLoginAttempt("") {
 		t.Error("another address is refused")
 	}
 	for i := range 2 * maxLoginAttempts { // a host can use all addresses of its /64
 		if got, want := a.allowLoginAttempt(fmt.Sprintf("[2001:db8:5::%x%%eth0]:9", i)), i < maxLoginAttempts; got != want {
-			t.Errorf("address %d of a network of version 6: %v", i, got)
+			t.Errorf("address %d of an IPv6 network: allowed is %v", i, got)
 		}
 	}
 	if a.allowLoginAttempt("[::ffff:192.0.2.1]:9") {
@@ -353,7 +353,7 @@ func TestLoginIsSlowedDown(t *testing.T) {
 	}
 	now = now.Add(loginWindow)
 	if !a.allowLoginAttempt("192.0.2.1:9") {
-		t.Error("refused for ever")
+		t.Error("still refused after loginWindow")
 	}
 	for i := range 3 * maxAddresses {
 		a.allowLoginAttempt(fmt.Sprintf("[2001:db8:0:%x::1]:9", i))
@@ -404,7 +404,7 @@ func TestRunServesAndStops(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, nil)
 		streaming := make(chan struct{})
-		s.Mount(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.MountPage(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(200)
 			_ = http.NewResponseController(w).Flush()
 			close(streaming)
@@ -467,8 +467,8 @@ func TestLargeHeadersAreRefused(t *testing.T) {
 func TestStatusHistory(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, func(c *Config) { c.RecordHistory = true })
-		s.Add("proxy", &fakeRole{status: "busy"})
-		s.Add("monitor", &fakeRole{status: "long"})
+		s.AddRole("proxy", &fakeRole{status: "busy"})
+		s.AddRole("monitor", &fakeRole{status: "long"})
 		serve(t, s)
 		time.Sleep(2 * time.Second)
 		body := request(s, http.MethodGet, fmt.Sprintf("/status/past?from=%d&to=%d", time.Now().Unix()-60, time.Now().Unix()+1)).Body.String()
@@ -500,15 +500,15 @@ func TestActions(t *testing.T) {
 			with   func(*http.Request)
 			want   int
 		}{
-			"off":          {func(c *Config) { c.Secrets = []string{"hush"} }, "/api/v1/x", bearer, 405},
-			"no secret":    {func(c *Config) { c.Actions = true }, "/api/v1/x", bearer, 405},
-			"without it":   {func(c *Config) { c.Actions, c.Secrets = true, []string{"hush"} }, "/api/v1/x", func(*http.Request) {}, 401},
-			"another path": {func(c *Config) { c.Actions, c.Secrets = true, []string{"hush"} }, "/status", bearer, 405},
-			"with it":      {func(c *Config) { c.Actions, c.Secrets = true, []string{"hush"} }, "/api/v1/x", bearer, 200},
-			"unknown host": {func(c *Config) { c.Actions, c.Secrets = true, []string{"hush"} }, "/api/v1/x", func(r *http.Request) { bearer(r); r.Host = "evil.example.com" }, 421},
+			"actions off":          {func(c *Config) { c.Secrets = []string{"hush"} }, "/api/v1/x", bearer, 405},
+			"no secret configured": {func(c *Config) { c.Actions = true }, "/api/v1/x", bearer, 405},
+			"secret not sent":      {func(c *Config) { c.Actions, c.Secrets = true, []string{"hush"} }, "/api/v1/x", func(*http.Request) {}, 401},
+			"another path":         {func(c *Config) { c.Actions, c.Secrets = true, []string{"hush"} }, "/status", bearer, 405},
+			"secret sent":          {func(c *Config) { c.Actions, c.Secrets = true, []string{"hush"} }, "/api/v1/x", bearer, 200},
+			"unknown host":         {func(c *Config) { c.Actions, c.Secrets = true, []string{"hush"} }, "/api/v1/x", func(r *http.Request) { bearer(r); r.Host = "evil.example.com" }, 421},
 		} {
 			s := newServer(t, tc.change)
-			s.Mount(page)
+			s.MountPage(page)
 			w := request(s, http.MethodPost, tc.path, tc.with)
 			if w.Code != tc.want {
 				t.Errorf("%s: %d, want %d", name, w.Code, tc.want)
@@ -527,13 +527,13 @@ func TestProxyAPI(t *testing.T) {
 		from := func(addr, kind string) func(*http.Request) {
 			return func(r *http.Request) { r.RemoteAddr = addr; r.Header.Set("Content-Type", kind) }
 		}
-		key := func(r *http.Request) { r.Header.Set("Authorization", "Bearer s3cret") }
-		open, closed := newServer(t, nil), newServer(t, func(c *Config) { c.Secrets = []string{"s3cret"} })
-		if w := request(open, http.MethodGet, "/proxy/servers"); w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "hint: ") {
+		withSecret := func(r *http.Request) { r.Header.Set("Authorization", "Bearer s3cret") }
+		unprotected, protected := newServer(t, nil), newServer(t, func(c *Config) { c.Secrets = []string{"s3cret"} })
+		if w := request(unprotected, http.MethodGet, "/proxy/servers"); w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "hint: ") {
 			t.Errorf("without a proxy: %d %s", w.Code, w.Body)
 		}
-		open.MountProxy(api)
-		closed.MountProxy(api)
+		unprotected.MountProxy(api)
+		protected.MountProxy(api)
 		for _, c := range []struct {
 			name   string
 			s      *Server
@@ -541,18 +541,18 @@ func TestProxyAPI(t *testing.T) {
 			change []func(*http.Request)
 			want   int
 		}{
-			{"read from anywhere", open, "GET", []func(*http.Request){from("10.1.2.3:4", "")}, 200},
-			{"change from this machine", open, "POST", []func(*http.Request){from("127.0.0.1:4", "application/json")}, 200},
-			{"change from this machine over IPv6", open, "POST", []func(*http.Request){from("[::1]:4", "application/json")}, 200},
-			{"change from another machine", open, "POST", []func(*http.Request){from("10.1.2.3:4", "application/json")}, 405},
-			{"form from this machine", open, "POST", []func(*http.Request){from("127.0.0.1:4", "application/x-www-form-urlencoded")}, 405},
-			{"change without the secret", closed, "POST", []func(*http.Request){from("127.0.0.1:4", "application/json")}, 401},
-			{"change with the secret", closed, "POST", []func(*http.Request){from("10.1.2.3:4", "application/json"), key}, 200},
-			{"form with the secret", closed, "POST", []func(*http.Request){from("10.1.2.3:4", "text/plain"), key}, 405},
-			{"read without the secret", closed, "GET", nil, 401},
+			{"read from anywhere", unprotected, "GET", []func(*http.Request){from("10.1.2.3:4", "")}, 200},
+			{"change from this machine", unprotected, "POST", []func(*http.Request){from("127.0.0.1:4", "application/json")}, 200},
+			{"change from this machine over IPv6", unprotected, "POST", []func(*http.Request){from("[::1]:4", "application/json")}, 200},
+			{"change from another machine", unprotected, "POST", []func(*http.Request){from("10.1.2.3:4", "application/json")}, 405},
+			{"form from this machine", unprotected, "POST", []func(*http.Request){from("127.0.0.1:4", "application/x-www-form-urlencoded")}, 405},
+			{"change without the secret", protected, "POST", []func(*http.Request){from("127.0.0.1:4", "application/json")}, 401},
+			{"change with the secret", protected, "POST", []func(*http.Request){from("10.1.2.3:4", "application/json"), withSecret}, 200},
+			{"form with the secret", protected, "POST", []func(*http.Request){from("10.1.2.3:4", "text/plain"), withSecret}, 405},
+			{"read without the secret", protected, "GET", nil, 401},
 		} {
 			w := request(c.s, c.method, "/proxy/servers", c.change...)
-			if w.Code != c.want || c.want == 200 && w.Body.String() != c.method+" /servers" {
+			if w.Code != c.want || (c.want == 200 && w.Body.String() != c.method+" /servers") {
 				t.Errorf("%s: %d %s", c.name, w.Code, w.Body)
 			}
 		}

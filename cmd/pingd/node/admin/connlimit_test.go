@@ -44,10 +44,10 @@ func connect(t *testing.T, addr, beginning string) net.Conn {
 // Unauthenticated connections, whatever they send, do not lock out other clients.
 func TestIdleConnectionsAreReplaced(t *testing.T) {
 	for name, beginning := range map[string]string{
-		"silent":       "",
-		"half a head":  "GET /status HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Slow: ",
-		"half a login": "POST /login HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 100\r\n\r\nsecret=",
-		"kept alive":   "GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n",
+		"silent":             "",
+		"incomplete headers": "GET /status HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Slow: ",
+		"incomplete login":   "POST /login HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 100\r\n\r\nsecret=",
+		"kept alive":         "GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n",
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
@@ -96,7 +96,7 @@ func TestResponsesAreNotCutOff(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, func(c *Config) { c.Secrets = []string{"sesame"} })
 		more := make(chan struct{})
-		s.Mount(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.MountPage(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprint(w, "begun,")
 			http.NewResponseController(w).Flush()
 			<-more

@@ -10,7 +10,8 @@ import (
 func knownHosts(cfg Config) map[string]bool {
 	hosts := map[string]bool{"localhost": true}
 	for _, h := range append([]string{cfg.Name}, cfg.Hosts...) {
-		if h = normalizeHost(h); h != "" {
+		h = normalizeHost(h)
+		if h != "" {
 			hosts[h] = true
 		}
 	}

@@ -15,14 +15,14 @@ import (
 
 // sharedKeys is an in-memory Shared.
 type sharedKeys struct {
-	mu     sync.Mutex
-	values map[string]string
-	tell   []func(map[string]string)
+	mu       sync.Mutex
+	values   map[string]string
+	watchers []func(map[string]string)
 }
 
 func (s *sharedKeys) Watch(ctx context.Context, _ string, fn func(map[string]string)) error {
 	s.mu.Lock()
-	s.tell = append(s.tell, fn)
+	s.watchers = append(s.watchers, fn)
 	fn(s.values)
 	s.mu.Unlock()
 	<-ctx.Done()
@@ -33,7 +33,7 @@ func (s *sharedKeys) Set(_ context.Context, key, value string, _ time.Duration) 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.values[key] = value
-	for _, fn := range s.tell {
+	for _, fn := range s.watchers {
 		fn(s.values)
 	}
 	return nil

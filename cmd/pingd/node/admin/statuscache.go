@@ -38,31 +38,32 @@ type statusCache struct {
 // get returns the cached text and when it was made, and calls encode if the text has expired. The
 // text expires at the next full second. The full status, which people and scripts poll while they
 // wait for a change, expires sooner if refreshing it costs at most 2% of a CPU.
-func (p *statusCache) get(now time.Time, brief bool, encode func() ([]byte, error)) ([]byte, time.Time, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.text == nil || !now.Before(p.expires) || now.Before(p.madeAt) {
+func (c *statusCache) get(now time.Time, brief bool, encode func() ([]byte, error)) ([]byte, time.Time, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.text == nil || !now.Before(c.expires) || now.Before(c.madeAt) {
 		began := time.Now()
 		b, err := encode()
 		if err != nil {
 			return nil, now, err
 		}
-		p.text, p.madeAt = b, now
-		p.expires = now.Truncate(time.Second).Add(time.Second)
-		if soon := now.Add(50 * time.Since(began)); !brief && soon.Before(p.expires) {
-			p.expires = soon
+		c.text, c.madeAt = b, now
+		c.expires = now.Truncate(time.Second).Add(time.Second)
+		const refreshCostFactor = 50 // refreshing may take one part in 50 of the time
+		if soon := now.Add(refreshCostFactor * time.Since(began)); !brief && soon.Before(c.expires) {
+			c.expires = soon
 		}
 	}
-	return p.text, p.madeAt, nil
+	return c.text, c.madeAt, nil
 }
 
 // statusText returns the body of a /status response. The brief form is not indented.
 func (s *Server) statusText(now time.Time, brief bool) ([]byte, error) {
-	p, encode := &s.fullStatus, func(v any) ([]byte, error) { return json.MarshalIndent(v, "", "  ") }
+	cache, encode := &s.fullStatus, func(v any) ([]byte, error) { return json.MarshalIndent(v, "", "  ") }
 	if brief {
-		p, encode = &s.briefStatus, json.Marshal
+		cache, encode = &s.briefStatus, json.Marshal
 	}
-	body, made, err := p.get(now, brief, func() ([]byte, error) { return encode(s.statusBody(brief)) })
+	body, made, err := cache.get(now, brief, func() ([]byte, error) { return encode(s.statusBody(brief)) })
 	if err != nil {
 		return nil, err
 	}

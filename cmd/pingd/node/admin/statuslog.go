@@ -31,13 +31,11 @@ type statusLog struct {
 	status func() ([]byte, error) // returns the current status as one line of JSON
 
 	mu          sync.Mutex
-	sealed      []logBlock // oldest first
-	sealedBytes int        // total compressed size of sealed
-	// the block being written; from is 0 if there is none
-	open logBlock
-	// the compressed data of open
-	buf        bytes.Buffer
-	compressor *flate.Writer
+	sealed      []logBlock   // oldest first
+	sealedBytes int          // total compressed size of sealed
+	open        logBlock     // the block being written; from is 0 if there is none
+	buf         bytes.Buffer // the compressed data of open
+	compressor  *flate.Writer
 }
 
 // logBlock holds the lines of the seconds from..to.

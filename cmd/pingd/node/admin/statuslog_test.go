@@ -38,7 +38,7 @@ func TestStatusLogHoldsAnHour(t *testing.T) {
 	}
 	got := logLines(t, l, now-100, now-98)
 	if want := fmt.Sprintf("[%d %d %d]", now-100, now-99, now-98); len(got) != 3 || !strings.HasPrefix(got[0], fmt.Sprint(now-100)) || !strings.HasPrefix(got[2], fmt.Sprint(now-98)) {
-		t.Errorf("lines %q, want those of %s", got, want)
+		t.Errorf("lines %q, want the seconds %s", got, want)
 	}
 	if got := logLines(t, l, now+1, now+9); got[0] != "" {
 		t.Errorf("seconds in the future: %q", got)
@@ -98,7 +98,8 @@ func TestStatusLogRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := 0
 		l := &statusLog{status: func() ([]byte, error) {
-			if n++; n%3 == 0 {
+			n++
+			if n%3 == 0 {
 				return nil, errors.New("not now")
 			}
 			return fmt.Append(nil, n), nil

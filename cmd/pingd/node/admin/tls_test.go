@@ -15,7 +15,7 @@ import (
 func TestClientCertificates(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, func(c *Config) { c.ClientCerts = true })
-		shown := func(r *http.Request) {
+		verified := func(r *http.Request) {
 			r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{}}}}
 		}
 		unverified := func(r *http.Request) {
@@ -27,7 +27,9 @@ func TestClientCertificates(t *testing.T) {
 					t.Errorf("%s without a certificate: got %d, want %d", path, w.Code, want)
 				}
 			}
-			if w := request(s, http.MethodGet, path, shown); w.Code != 200 && !(path == "/metrics" && w.Code == 404) {
+			w := request(s, http.MethodGet, path, verified)
+			noMetrics := path == "/metrics" && w.Code == 404
+			if w.Code != 200 && !noMetrics {
 				t.Errorf("%s with a certificate: got %d", path, w.Code)
 			}
 		}
@@ -37,12 +39,13 @@ func TestClientCertificates(t *testing.T) {
 // Over TLS the login cookie is marked Secure, and a plaintext request gets an error.
 func TestTLS(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		signed := simhttp.NewUnstartedServer(t, nil)
-		signed.StartTLS()
-		signed.Close()
-		s := newServer(t, func(c *Config) { c.TLS, c.Secrets = signed.TLS, []string{"hush"} })
+		// This server is started only to get a certificate, and a client that trusts it.
+		certSource := simhttp.NewUnstartedServer(t, nil)
+		certSource.StartTLS()
+		certSource.Close()
+		s := newServer(t, func(c *Config) { c.TLS, c.Secrets = certSource.TLS, []string{"hush"} })
 		serve(t, s)
-		client := signed.Client()
+		client := certSource.Client()
 		client.Transport.(*http.Transport).DialContext = testkit.Dialer(t).DialContext
 		client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 		resp, err := client.PostForm("https://"+s.Addr()+"/login", url.Values{"secret": {"hush"}})

@@ -90,21 +90,21 @@ func (a *testCA) sign(uses []x509.ExtKeyUsage, change func(*x509.Certificate), n
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})
 }
 
-// write writes each text to a new file and returns the file names.
-func write(t *testing.T, texts ...[]byte) []string {
+// writeFiles writes each text to a new file and returns the file names.
+func writeFiles(t *testing.T, texts ...[]byte) []string {
 	t.Helper()
 	dir := t.TempDir()
 	var names []string
 	for i, text := range texts {
 		name := filepath.Join(dir, string(rune('a'+i)))
-		replace(t, name, text)
+		replaceFile(t, name, text)
 		names = append(names, name)
 	}
 	return names
 }
 
-// replace replaces a file, as tools that renew certificates do.
-func replace(t *testing.T, name string, text []byte) {
+// replaceFile replaces a file atomically, as tools that renew certificates do.
+func replaceFile(t *testing.T, name string, text []byte) {
 	t.Helper()
 	if err := os.WriteFile(name+".new", text, 0o600); err != nil {
 		t.Fatal(err)
@@ -117,17 +117,17 @@ func replace(t *testing.T, name string, text []byte) {
 // filesOf writes the files of a node whose certificate is signed by a.
 func (a *testCA) filesOf(uses []x509.ExtKeyUsage, names ...string) Files {
 	cert, key := a.sign(uses, nil, names...)
-	f := write(a.t, cert, key, a.pem)
+	f := writeFiles(a.t, cert, key, a.pem)
 	return Files{f[0], f[1], f[2]}
 }
 
-// open returns a Reloader for valid files.
-func open(t *testing.T, cfg Config) *Reloader {
+// openReloader returns a Reloader for valid files that dials the simulated network.
+func openReloader(t *testing.T, cfg Config) *Reloader {
 	t.Helper()
-	k, err := Open(cfg)
+	r, err := Open(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	k.dialTCP = func(ctx context.Context, _, addr string) (net.Conn, error) { return testkit.Dialer(t)(ctx, addr) }
-	return k
+	r.dialTCP = func(ctx context.Context, _, addr string) (net.Conn, error) { return testkit.Dialer(t)(ctx, addr) }
+	return r
 }

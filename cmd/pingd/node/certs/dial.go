@@ -37,7 +37,7 @@ func (r *Reloader) DialSelf(ctx context.Context, addr string) (net.Conn, error) 
 
 // clientConfig returns the TLS configuration for dialing addr.
 func (r *Reloader) clientConfig(addr, name string) *tls.Config {
-	m := r.current()
+	loaded := r.current()
 	if r.cfg.Name != "" {
 		name = r.cfg.Name
 	}
@@ -46,31 +46,31 @@ func (r *Reloader) clientConfig(addr, name string) *tls.Config {
 	}
 	return &tls.Config{
 		MinVersion:                  tls.VersionTLS12,
-		RootCAs:                     m.roots,
+		RootCAs:                     loaded.roots,
 		ServerName:                  name,
 		DynamicRecordSizingDisabled: true,
 		// Send the certificate even if the server asks for other CAs, so that the server's error
 		// says why it is refused.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			if m.cert == nil || !allowsUsage(m.cert.Leaf, x509.ExtKeyUsageClientAuth) {
+			if loaded.cert == nil || !allowsUsage(loaded.cert.Leaf, x509.ExtKeyUsageClientAuth) {
 				return new(tls.Certificate), nil
 			}
-			return m.cert, nil
+			return loaded.cert, nil
 		},
 	}
 }
 
 // verifyIgnoringName verifies a server's certificate, except for its name.
 func (r *Reloader) verifyIgnoringName(s tls.ConnectionState) error {
-	m := r.current()
-	if own := m.leaf(); own != nil && bytes.Equal(own.Raw, s.PeerCertificates[0].Raw) {
+	loaded := r.current()
+	if own := loaded.leaf(); own != nil && bytes.Equal(own.Raw, s.PeerCertificates[0].Raw) {
 		return nil
 	}
 	intermediates := x509.NewCertPool()
 	for _, c := range s.PeerCertificates[1:] {
 		intermediates.AddCert(c)
 	}
-	_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: m.roots, Intermediates: intermediates})
+	_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: loaded.roots, Intermediates: intermediates})
 	return err
 }
 

@@ -2,9 +2,9 @@
 // a process's certificate, its key and the trusted CAs, and builds both clients and servers from
 // them. The proxy's certificates for HTTPS are handled by package tlscert instead.
 //
-//	Open ---> Reloader --- Listen(auth) ---> net.Listener; the handshake runs at the first Read
-//	                 \---- Server(auth) ---> *tls.Config, for net/http
-//	                  \--- Dial -----------> a connection to a verified server
+//	Open ---> Reloader --- Listen(auth) ---------> net.Listener; the handshake runs at the first Read
+//	                 \---- ServerConfig(auth) ---> *tls.Config, for net/http
+//	                  \--- Dial -----------------> a connection to a verified server
 //
 // During a handshake, at most once a second, the Reloader checks whether the files have changed.
 // New certificates apply to new connections. If the changed files cannot be loaded, the old

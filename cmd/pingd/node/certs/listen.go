@@ -24,7 +24,7 @@ const (
 // first Read or Write. A client that does not speak TLS is sent plaintextReply before its
 // connection is closed.
 func (r *Reloader) Listen(ln net.Listener, c ClientAuth, plaintextReply string) net.Listener {
-	return &listener{Listener: ln, certs: r, cfg: r.Server(c), plaintextReply: plaintextReply}
+	return &listener{Listener: ln, certs: r, cfg: r.ServerConfig(c), plaintextReply: plaintextReply}
 }
 
 type listener struct {

@@ -66,19 +66,19 @@ func (s filesVersion) equal(other filesVersion) bool {
 // load reads the files and checks that they belong together. serves is true if the certificate is
 // used for a server as well as for a client.
 func (f Files) load(serves bool) (*loadedCerts, error) {
-	m := &loadedCerts{version: f.version()}
+	loaded := &loadedCerts{version: f.version()}
 	if f.CA != "" {
 		text, err := readFile("ca", f.CA)
 		if err != nil {
 			return nil, err
 		}
-		m.roots = x509.NewCertPool()
-		if !m.roots.AppendCertsFromPEM(text) {
+		loaded.roots = x509.NewCertPool()
+		if !loaded.roots.AppendCertsFromPEM(text) {
 			return nil, fmt.Errorf("--tls-ca=%s: contains no PEM certificate\nhint: it begins with -----BEGIN CERTIFICATE-----", f.CA)
 		}
 	}
 	if f.Cert == "" {
-		return m, nil
+		return loaded, nil
 	}
 	cert, err := readFile("cert", f.Cert)
 	if err != nil {
@@ -92,8 +92,8 @@ func (f Files) load(serves bool) (*loadedCerts, error) {
 	if err != nil {
 		return nil, pairError(f, cert, err)
 	}
-	m.cert = &pair
-	return m, m.validate(f, serves)
+	loaded.cert = &pair
+	return loaded, loaded.validate(f, serves)
 }
 
 func readFile(flag, name string) ([]byte, error) {

@@ -15,32 +15,39 @@ func TestOpenNamesTheWrongFlag(t *testing.T) {
 	_, otherKey := good.sign(forNodes, nil)
 	server, serverKey := good.sign(forServers, nil)
 	client, clientKey := good.sign(forClients, nil)
-	any, anyKey := good.sign(nil, nil)
-	f := write(t, cert, key, good.pem, otherKey, other.pem, []byte("hello"), server, serverKey, client, clientKey, any, anyKey,
-		[]byte("-----BEGIN ENCRYPTED PRIVATE KEY-----\nMAA=\n-----END ENCRYPTED PRIVATE KEY-----\n"), append([]byte("\ufeff"), good.pem...))
+	anyUse, anyUseKey := good.sign(nil, nil)
+	file := func(text []byte) string { return writeFiles(t, text)[0] }
+	var (
+		certFile, keyFile, otherKeyFile = file(cert), file(key), file(otherKey)
+		caFile, otherCAFile             = file(good.pem), file(other.pem)
+		serverFile, serverKeyFile       = file(server), file(serverKey)
+		clientFile, clientKeyFile       = file(client), file(clientKey)
+		textFile                        = file([]byte("hello"))
+		encryptedKeyFile                = file([]byte("-----BEGIN ENCRYPTED PRIVATE KEY-----\nMAA=\n-----END ENCRYPTED PRIVATE KEY-----\n"))
+	)
 	tests := []struct {
 		name  string
 		files Files
 		want  []string // parts of the error; nil if none is expected
 	}{
-		{"valid", Files{f[0], f[1], f[2]}, nil},
-		{"no authorities", Files{f[0], f[1], ""}, nil},
-		{"authorities alone", Files{"", "", f[2]}, nil},
-		{"authorities saved by Windows", Files{f[0], f[1], f[13]}, nil},
-		{"any use", Files{f[10], f[11], f[2]}, nil},
-		{"no certificate", Files{"/nowhere", f[1], f[2]}, []string{"--tls-cert=/nowhere: there is no such file"}},
-		{"no key", Files{f[0], "/nowhere", f[2]}, []string{"--tls-key=/nowhere: there is no such file"}},
-		{"no authority", Files{f[0], f[1], "/nowhere"}, []string{"--tls-ca=/nowhere: there is no such file"}},
-		{"a directory", Files{"/", f[1], f[2]}, []string{"--tls-cert=/: read /: is a directory"}},
-		{"another key", Files{f[0], f[3], f[2]}, []string{"--tls-key=" + f[3] + ": is not the key of --tls-cert=" + f[0]}},
-		{"the key as certificate", Files{f[1], f[1], f[2]}, []string{"--tls-cert=" + f[1], "contains no PEM certificate"}},
-		{"text as authority", Files{f[0], f[1], f[5]}, []string{"--tls-ca=" + f[5], "contains no PEM certificate"}},
-		{"another authority", Files{f[0], f[1], f[4]}, []string{"--tls-cert=" + f[0] + ": was not signed by a CA in --tls-ca=" + f[4]}},
-		{"for servers only", Files{f[6], f[7], f[2]}, []string{"lacks clientAuth", "hint: "}},
-		{"for servers only, of a public authority", Files{f[6], f[7], ""}, nil},
-		{"for clients only, of a public authority", Files{f[8], f[9], ""}, []string{"lacks serverAuth"}},
-		{"for clients only", Files{f[8], f[9], f[2]}, []string{"lacks serverAuth", "hint: "}},
-		{"a key with a password", Files{f[0], f[12], f[2]}, []string{"--tls-key=" + f[12]}},
+		{"valid", Files{certFile, keyFile, caFile}, nil},
+		{"no CA", Files{certFile, keyFile, ""}, nil},
+		{"only a CA", Files{"", "", caFile}, nil},
+		{"CA file with a BOM", Files{certFile, keyFile, file(append([]byte("\ufeff"), good.pem...))}, nil},
+		{"any usage", Files{file(anyUse), file(anyUseKey), caFile}, nil},
+		{"missing certificate", Files{"/nowhere", keyFile, caFile}, []string{"--tls-cert=/nowhere: there is no such file"}},
+		{"missing key", Files{certFile, "/nowhere", caFile}, []string{"--tls-key=/nowhere: there is no such file"}},
+		{"missing CA", Files{certFile, keyFile, "/nowhere"}, []string{"--tls-ca=/nowhere: there is no such file"}},
+		{"a directory", Files{"/", keyFile, caFile}, []string{"--tls-cert=/: read /: is a directory"}},
+		{"another key", Files{certFile, otherKeyFile, caFile}, []string{"--tls-key=" + otherKeyFile + ": is not the key of --tls-cert=" + certFile}},
+		{"the key as certificate", Files{keyFile, keyFile, caFile}, []string{"--tls-cert=" + keyFile, "contains no PEM certificate"}},
+		{"text as CA", Files{certFile, keyFile, textFile}, []string{"--tls-ca=" + textFile, "contains no PEM certificate"}},
+		{"another CA", Files{certFile, keyFile, otherCAFile}, []string{"--tls-cert=" + certFile + ": was not signed by a CA in --tls-ca=" + otherCAFile}},
+		{"for servers only", Files{serverFile, serverKeyFile, caFile}, []string{"lacks clientAuth", "hint: "}},
+		{"for servers only, from a public CA", Files{serverFile, serverKeyFile, ""}, nil},
+		{"for clients only, from a public CA", Files{clientFile, clientKeyFile, ""}, []string{"lacks serverAuth"}},
+		{"for clients only", Files{clientFile, clientKeyFile, caFile}, []string{"lacks serverAuth", "hint: "}},
+		{"a key with a password", Files{certFile, encryptedKeyFile, caFile}, []string{"--tls-key=" + encryptedKeyFile}},
 	}
 	for _, tt := range tests {
 		k, err := Open(Config{Files: tt.files, Serves: true})
@@ -54,8 +61,8 @@ func TestOpenNamesTheWrongFlag(t *testing.T) {
 			}
 		}
 	}
-	if _, err := Open(Config{Files: Files{f[8], f[9], f[2]}}); err != nil {
-		t.Errorf("a command needs only a client's certificate: %v", err)
+	if _, err := Open(Config{Files: Files{clientFile, clientKeyFile, caFile}}); err != nil {
+		t.Errorf("a subcommand needs only a client's certificate: %v", err)
 	}
 }
 
@@ -73,8 +80,8 @@ func TestWarnings(t *testing.T) {
 	}
 	for _, tt := range tests {
 		cert, key := a.sign(forNodes, tt.change)
-		f := write(t, cert, key, a.pem)
-		got := strings.Join(open(t, Config{Files: Files{f[0], f[1], f[2]}, Serves: true}).Warnings(), "\n")
+		f := writeFiles(t, cert, key, a.pem)
+		got := strings.Join(openReloader(t, Config{Files: Files{f[0], f[1], f[2]}, Serves: true}).Warnings(), "\n")
 		if (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 			t.Errorf("%s: got %q", tt.name, got)
 		}
@@ -85,10 +92,10 @@ func TestWarnings(t *testing.T) {
 func TestWarningsAreRepeated(t *testing.T) {
 	a := newTestCA(t, "a")
 	cert, key := a.sign(forNodes, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(13 * 24 * time.Hour) })
-	f := write(t, cert, key, a.pem)
+	f := writeFiles(t, cert, key, a.pem)
 	var log bytes.Buffer
-	k := open(t, Config{Files: Files{f[0], f[1], f[2]}, Serves: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	handshakes := func() int {
+	k := openReloader(t, Config{Files: Files{f[0], f[1], f[2]}, Serves: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	countWarnings := func() int {
 		log.Reset()
 		for range 3 {
 			k.lastCheck = time.Now().Add(-checkInterval)
@@ -96,11 +103,11 @@ func TestWarningsAreRepeated(t *testing.T) {
 		}
 		return strings.Count(log.String(), "expires on")
 	}
-	if n := handshakes(); n != 0 {
+	if n := countWarnings(); n != 0 {
 		t.Errorf("%d warnings right after the start, which logs its own: %s", n, log.String())
 	}
 	k.lastWarning = time.Now().Add(-warnInterval)
-	if n := handshakes(); n != 1 {
+	if n := countWarnings(); n != 1 {
 		t.Errorf("%d warnings after a day: %s", n, log.String())
 	}
 }

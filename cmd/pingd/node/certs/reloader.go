@@ -57,7 +57,7 @@ func Open(cfg Config) (*Reloader, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	m, err := cfg.load(cfg.Serves)
+	loaded, err := cfg.load(cfg.Serves)
 	if err != nil {
 		return nil, err
 	}
@@ -66,13 +66,13 @@ func Open(cfg Config) (*Reloader, error) {
 	r.failedHandshakes = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "pingd_tls_handshakes_failed_total", Help: "TLS handshakes of clients that failed.",
 	})
-	r.loaded.Store(m)
+	r.loaded.Store(loaded)
 	return r, nil
 }
 
 // Register registers the metrics: when the certificate expires, and the failed handshakes.
 func (r *Reloader) Register(reg prometheus.Registerer) error {
-	end := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	expiry := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "pingd_tls_certificate_end_seconds", Help: "When this process's certificate expires, in Unix time; 0 if it has none.",
 	}, func() float64 {
 		if leaf := r.current().leaf(); leaf != nil {
@@ -80,7 +80,7 @@ func (r *Reloader) Register(reg prometheus.Registerer) error {
 		}
 		return 0
 	})
-	return errors.Join(reg.Register(end), reg.Register(r.failedHandshakes))
+	return errors.Join(reg.Register(expiry), reg.Register(r.failedHandshakes))
 }
 
 // current returns the loaded certificates. If checkInterval has passed, it first reloads the files
@@ -97,8 +97,8 @@ func (r *Reloader) current() *loadedCerts {
 	return r.loaded.Load()
 }
 
-// Check reloads the files now if they have changed.
-func (r *Reloader) Check() {
+// ReloadNow reloads the files if they have changed, without waiting for checkInterval.
+func (r *Reloader) ReloadNow() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.reload()
@@ -122,20 +122,20 @@ func (r *Reloader) repeatWarnings() {
 
 // reload reads the files again if they have changed.
 func (r *Reloader) reload() {
-	s := r.cfg.version()
-	if s.equal(r.loaded.Load().version) || (r.badVersion != nil && s.equal(r.badVersion)) {
+	version := r.cfg.version()
+	if version.equal(r.loaded.Load().version) || (r.badVersion != nil && version.equal(r.badVersion)) {
 		return
 	}
-	m, err := r.cfg.load(r.cfg.Serves)
+	loaded, err := r.cfg.load(r.cfg.Serves)
 	if err != nil {
 		// Perhaps only some files have been replaced so far. A later check finds the rest.
-		r.badVersion = s
+		r.badVersion = version
 		r.log.Warn("could not reload the certificate files", "err", err)
 		return
 	}
 	r.badVersion = nil
-	r.loaded.Store(m)
-	if leaf := m.leaf(); leaf != nil {
+	r.loaded.Store(loaded)
+	if leaf := loaded.leaf(); leaf != nil {
 		r.log.Info("reloaded the certificate", "file", r.cfg.Cert, "serial", leaf.SerialNumber.Text(16), "expires", leaf.NotAfter)
 	} else {
 		r.log.Info("reloaded the CA certificates", "file", r.cfg.CA)
@@ -162,9 +162,9 @@ func minVersion(c ClientAuth) uint16 {
 	return tls.VersionTLS12
 }
 
-// Server returns a server configuration with the client certificate policy c. It always uses the
-// current certificates.
-func (r *Reloader) Server(c ClientAuth) *tls.Config {
+// ServerConfig returns a server configuration with the client certificate policy c. It always uses
+// the current certificates.
+func (r *Reloader) ServerConfig(c ClientAuth) *tls.Config {
 	return &tls.Config{
 		MinVersion:             minVersion(c),
 		SessionTicketsDisabled: true,
@@ -173,18 +173,18 @@ func (r *Reloader) Server(c ClientAuth) *tls.Config {
 }
 
 func (r *Reloader) currentServerConfig(c ClientAuth) *tls.Config {
-	m := r.current()
+	loaded := r.current()
 	cfg := &tls.Config{
 		MinVersion:                  minVersion(c),
 		SessionTicketsDisabled:      true,
 		DynamicRecordSizingDisabled: true, // clients need complete replies, so small first records do not help
 		NextProtos:                  nil,
-		ClientCAs:                   m.roots,
+		ClientCAs:                   loaded.roots,
 	}
-	if m.cert != nil {
-		cfg.Certificates = []tls.Certificate{*m.cert}
+	if loaded.cert != nil {
+		cfg.Certificates = []tls.Certificate{*loaded.cert}
 	}
-	if m.roots == nil {
+	if loaded.roots == nil {
 		return cfg
 	}
 	switch c {

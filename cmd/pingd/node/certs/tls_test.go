@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -22,13 +23,13 @@ import (
 	"pingd/integration/testkit"
 )
 
-const plainText = "-ERR this port speaks TLS\r\n"
+const plaintextReply = "-ERR this port speaks TLS\r\n"
 
-// echo runs an echo server with TLS until the test ends.
-func echo(t *testing.T, k *Reloader, c ClientAuth) (addr string) {
+// startEchoServer runs an echo server with TLS until the test ends.
+func startEchoServer(t *testing.T, k *Reloader, c ClientAuth) (addr string) {
 	t.Helper()
 	ln := testkit.Listen(t)
-	secured := k.Listen(ln, c, plainText)
+	secured := k.Listen(ln, c, plaintextReply)
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		for {
@@ -46,17 +47,17 @@ func echo(t *testing.T, k *Reloader, c ClientAuth) (addr string) {
 	return ln.Addr().String()
 }
 
-// talk dials, sends a greeting and expects it back.
-func talk(ctx context.Context, dial func(context.Context) (net.Conn, error)) error {
+// dialAndGreet dials, sends a greeting and expects it back.
+func dialAndGreet(ctx context.Context, dial func(context.Context) (net.Conn, error)) error {
 	c, err := dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	return hello(c)
+	return greet(c)
 }
 
-func hello(c net.Conn) error {
+func greet(c net.Conn) error {
 	if _, err := io.WriteString(c, "hello"); err != nil {
 		return err
 	}
@@ -73,12 +74,12 @@ func hello(c net.Conn) error {
 func TestClientAuth(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ours, theirs := newTestCA(t, "ours"), newTestCA(t, "theirs")
-		server := open(t, Config{Files: ours.filesOf(forNodes), Serves: true})
-		withCA := func(f Files) Files { f.CA = write(t, ours.pem)[0]; return f }
+		server := openReloader(t, Config{Files: ours.filesOf(forNodes), Serves: true})
+		withCA := func(f Files) Files { f.CA = writeFiles(t, ours.pem)[0]; return f }
 		expired, expiredKey := ours.sign(forNodes, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Second) })
-		f := write(t, expired, expiredKey, ours.pem)
+		f := writeFiles(t, expired, expiredKey, ours.pem)
 		clients := map[string]Files{
-			"none":    {CA: write(t, ours.pem)[0]},
+			"none":    {CA: writeFiles(t, ours.pem)[0]},
 			"client":  ours.filesOf(forClients),
 			"node":    ours.filesOf(forNodes),
 			"any use": ours.filesOf(nil),
@@ -86,18 +87,18 @@ func TestClientAuth(t *testing.T) {
 			"foreign": theirs.filesOf(forNodes), // does not trust our CA
 		}
 		foreign := withCA(theirs.filesOf(forNodes)) // has a certificate from another CA
-		accepted := map[ClientAuth]string{
-			NoCert:       "none client node anyuse expired",
-			OptionalCert: "none client node anyuse",
-			RequiredCert: "client node anyuse",
-			NodeCert:     "node anyuse",
+		accepted := map[ClientAuth][]string{
+			NoCert:       {"none", "client", "node", "any use", "expired"},
+			OptionalCert: {"none", "client", "node", "any use"},
+			RequiredCert: {"client", "node", "any use"},
+			NodeCert:     {"node", "any use"},
 		}
-		for kind, in := range accepted {
-			addr := echo(t, server, kind)
+		for kind, acceptedClients := range accepted {
+			addr := startEchoServer(t, server, kind)
 			for name, files := range clients {
-				k := open(t, Config{Files: files})
-				err := talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, "") })
-				want := strings.Contains(" "+in+" ", " "+strings.ReplaceAll(name, " ", "")+" ")
+				k := openReloader(t, Config{Files: files})
+				err := dialAndGreet(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, "") })
+				want := slices.Contains(acceptedClients, name)
 				if (err == nil) != want {
 					t.Errorf("listener for %d, %s: %v", kind, name, err)
 				}
@@ -116,11 +117,13 @@ func TestClientAuth(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			m.cert, m.version, k.lastCheck = &pair, foreign.version(), time.Now().Add(time.Hour)
+			m.cert = &pair
+			m.version = foreign.version()
+			k.lastCheck = time.Now().Add(time.Hour) // prevents a reload
 			k.loaded.Store(m)
-			err = talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, "") })
+			err = dialAndGreet(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, "") })
 			if (err == nil) != (kind == NoCert) {
-				t.Errorf("listener for %d, a certificate of another authority: %v", kind, err)
+				t.Errorf("listener for %d, a certificate from another CA: %v", kind, err)
 			}
 		}
 	})
@@ -129,8 +132,8 @@ func TestClientAuth(t *testing.T) {
 func TestNamesAreVerified(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a := newTestCA(t, "a")
-		server := open(t, Config{Files: a.filesOf(forNodes, "node1.example", "nodes.example"), Serves: true})
-		addr := echo(t, server, NoCert)
+		server := openReloader(t, Config{Files: a.filesOf(forNodes, "node1.example", "nodes.example"), Serves: true})
+		addr := startEchoServer(t, server, NoCert)
 		for _, tt := range []struct {
 			config, name string
 			ok           bool
@@ -142,8 +145,8 @@ func TestNamesAreVerified(t *testing.T) {
 			{"nodes.example", "", true},
 			{"other.example", "node1.example", false},
 		} {
-			k := open(t, Config{Files: Files{CA: write(t, a.pem)[0]}, Name: tt.config})
-			err := talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, tt.name) })
+			k := openReloader(t, Config{Files: Files{CA: writeFiles(t, a.pem)[0]}, Name: tt.config})
+			err := dialAndGreet(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.Dial(ctx, addr, tt.name) })
 			if (err == nil) != tt.ok {
 				t.Errorf("%+v: %v", tt, err)
 			}
@@ -158,11 +161,11 @@ func TestNamesAreVerified(t *testing.T) {
 func TestNodesNeedTheName(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a := newTestCA(t, "a")
-		server := open(t, Config{Files: a.filesOf(forNodes, "nodes.example"), Serves: true, Name: "nodes.example"})
-		addr := echo(t, server, NodeCert)
+		server := openReloader(t, Config{Files: a.filesOf(forNodes, "nodes.example"), Serves: true, Name: "nodes.example"})
+		addr := startEchoServer(t, server, NodeCert)
 		for name, ok := range map[string]bool{"nodes.example": true, "web.example": false} {
-			k := open(t, Config{Files: a.filesOf(forNodes, name), Serves: true, Name: "nodes.example"})
-			err := talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.DialNode(ctx, addr) })
+			k := openReloader(t, Config{Files: a.filesOf(forNodes, name), Serves: true, Name: "nodes.example"})
+			err := dialAndGreet(testkit.Context(t), func(ctx context.Context) (net.Conn, error) { return k.DialNode(ctx, addr) })
 			if (err == nil) != ok {
 				t.Errorf("%s: %v", name, err)
 			}
@@ -173,17 +176,17 @@ func TestNodesNeedTheName(t *testing.T) {
 func TestVersions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a := newTestCA(t, "a")
-		server := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
-		for kind, least := range map[ClientAuth]uint16{NoCert: tls.VersionTLS12, RequiredCert: tls.VersionTLS12, NodeCert: tls.VersionTLS13} {
-			addr := echo(t, server, kind)
+		server := openReloader(t, Config{Files: a.filesOf(forNodes), Serves: true})
+		for kind, minimum := range map[ClientAuth]uint16{NoCert: tls.VersionTLS12, RequiredCert: tls.VersionTLS12, NodeCert: tls.VersionTLS13} {
+			addr := startEchoServer(t, server, kind)
 			for _, v := range []uint16{tls.VersionTLS10, tls.VersionTLS11, tls.VersionTLS12, tls.VersionTLS13} {
-				k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
-				err := talk(testkit.Context(t), func(ctx context.Context) (net.Conn, error) {
+				k := openReloader(t, Config{Files: a.filesOf(forNodes), Serves: true})
+				err := dialAndGreet(testkit.Context(t), func(ctx context.Context) (net.Conn, error) {
 					cfg := k.clientConfig(addr, "")
 					cfg.MinVersion, cfg.MaxVersion = v, v
 					return k.dial(ctx, addr, cfg)
 				})
-				if (err == nil) != (v >= least) {
+				if (err == nil) != (v >= minimum) {
 					t.Errorf("listener for %d, %s: %v", kind, tls.VersionName(v), err)
 				}
 			}
@@ -194,15 +197,15 @@ func TestVersions(t *testing.T) {
 func TestPlainClientsAndServers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a := newTestCA(t, "a")
-		k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
-		c := testkit.Dial(t, echo(t, k, NoCert))
+		k := openReloader(t, Config{Files: a.filesOf(forNodes), Serves: true})
+		c := testkit.Dial(t, startEchoServer(t, k, NoCert))
 		if _, err := io.WriteString(c, "*1\r\n$4\r\nPING\r\n"); err != nil {
 			t.Fatal(err)
 		}
-		if got, _ := io.ReadAll(c); string(got) != plainText {
+		if got, _ := io.ReadAll(c); string(got) != plaintextReply {
 			t.Errorf("without TLS: %q", got)
 		}
-		for _, answer := range []string{"-ERR unknown command\r\n", ""} { // a server without TLS sends an error, or closes the connection
+		for _, reply := range []string{"-ERR unknown command\r\n", ""} { // a server without TLS sends an error, or closes the connection
 			ln := testkit.Listen(t)
 			done := make(chan struct{})
 			go func() {
@@ -212,11 +215,12 @@ func TestPlainClientsAndServers(t *testing.T) {
 					return
 				}
 				_, _ = c.Read(make([]byte, 4096))
-				_, _ = io.WriteString(c, answer)
+				_, _ = io.WriteString(c, reply)
 				_ = c.Close()
 			}()
-			if _, err := k.Dial(testkit.Context(t), ln.Addr().String(), ""); err == nil || !strings.Contains(err.Error(), "speak TLS: start it with") && !strings.Contains(err.Error(), "does not speak TLS") {
-				t.Errorf("to a server that answers %q: %v", answer, err)
+			_, err := k.Dial(testkit.Context(t), ln.Addr().String(), "")
+			if err == nil || (!strings.Contains(err.Error(), "speak TLS: start it with") && !strings.Contains(err.Error(), "does not speak TLS")) {
+				t.Errorf("to a server that replies %q: %v", reply, err)
 			}
 			<-done
 			_ = ln.Close()
@@ -224,20 +228,20 @@ func TestPlainClientsAndServers(t *testing.T) {
 	})
 }
 
-// pipes is a listener for in-memory connections.
-type pipes chan net.Conn
+// pipeListener is a listener for in-memory connections.
+type pipeListener chan net.Conn
 
-func (p pipes) Accept() (net.Conn, error) { return <-p, nil }
-func (pipes) Close() error                { return nil }
-func (pipes) Addr() net.Addr              { return &net.UnixAddr{} }
+func (p pipeListener) Accept() (net.Conn, error) { return <-p, nil }
+func (pipeListener) Close() error                { return nil }
+func (pipeListener) Addr() net.Addr              { return &net.UnixAddr{} }
 
 func TestHandshakeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTestCA(t, "a")
 		var log bytes.Buffer
-		k := open(t, Config{Files: a.filesOf(forNodes), Serves: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		p := make(pipes, 1)
-		ln := k.Listen(p, NoCert, plainText)
+		k := openReloader(t, Config{Files: a.filesOf(forNodes), Serves: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		p := make(pipeListener, 1)
+		ln := k.Listen(p, NoCert, plaintextReply)
 		for _, first := range []string{"", "\x16\x03\x01\x02\x00"} { // nothing, or the beginning of a handshake
 			here, there := net.Pipe()
 			p <- there
@@ -269,11 +273,11 @@ func TestHandshakeTimeout(t *testing.T) {
 // Closing the connection of a client that does not read takes at most closeTimeout.
 func TestCloseDoesNotWait(t *testing.T) {
 	a := newTestCA(t, "a")
-	k := open(t, Config{Files: a.filesOf(forNodes), Serves: true})
+	k := openReloader(t, Config{Files: a.filesOf(forNodes), Serves: true})
 	synctest.Test(t, func(t *testing.T) {
-		k := open(t, k.cfg)
-		p := make(pipes, 1)
-		ln := k.Listen(p, NoCert, plainText)
+		k := openReloader(t, k.cfg)
+		p := make(pipeListener, 1)
+		ln := k.Listen(p, NoCert, plaintextReply)
 		here, there := net.Pipe() // a write waits for its reader
 		p <- there
 		in, err := ln.Accept()
@@ -317,9 +321,9 @@ func FuzzIncoming(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, input []byte) {
 		here, there := net.Pipe()
-		p := make(pipes, 1)
+		p := make(pipeListener, 1)
 		p <- there
-		in, err := k.Listen(p, RequiredCert, plainText).Accept()
+		in, err := k.Listen(p, RequiredCert, plaintextReply).Accept()
 		if err != nil {
 			t.Fatal(err)
 		}

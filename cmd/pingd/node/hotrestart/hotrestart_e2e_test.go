@@ -29,7 +29,8 @@ func serveOnce(t *testing.T, ln net.Listener, text string) {
 	_ = conn.Close()
 }
 
-func offer(t *testing.T, path string, ln net.Listener) (o *Offer, taken chan bool) {
+// startOffer offers ln under the name "web" at path. taken receives the result of Offer.Run.
+func startOffer(t *testing.T, path string, ln net.Listener) (o *Offer, taken chan bool) {
 	t.Helper()
 	o, err := NewOffer(map[string]net.Listener{"web": ln}, nil)
 	if err != nil {
@@ -52,7 +53,7 @@ func TestTakeover(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	ln := testkit.Listen(t)
 	addr := ln.Addr().String()
-	o, taken := offer(t, path, ln)
+	o, taken := startOffer(t, path, ln)
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", info, err)
 	}
@@ -66,14 +67,14 @@ func TestTakeover(t *testing.T) {
 	}
 	defer client.Close()
 	if got := i.Listener("web", "127.0.0.1:1"); got != nil {
-		t.Error("a listener of another port")
+		t.Error("got a listener for another port")
 	}
 	if got := i.Listener("other", addr); got != nil {
-		t.Error("a listener of another name")
+		t.Error("got a listener for another name")
 	}
 	mine := i.Listener("web", addr)
 	if mine == nil {
-		t.Fatal("not handed over")
+		t.Fatal("the listener was not inherited")
 	}
 	defer mine.Close()
 	if err := i.Done(); err != nil {
@@ -89,7 +90,7 @@ func TestTakeover(t *testing.T) {
 		t.Errorf("%q, %v", text, err)
 	}
 	// The new process offers the listeners at the same path.
-	_, again := offer(t, path, mine)
+	_, again := startOffer(t, path, mine)
 	i, err = Take(t.Context(), path)
 	if err != nil || i.Done() != nil || !<-again {
 		t.Error("a third process could not take over", err)
@@ -100,7 +101,7 @@ func TestTakeover(t *testing.T) {
 func TestFailedTakeover(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	ln := testkit.Listen(t)
-	_, taken := offer(t, path, ln)
+	_, taken := startOffer(t, path, ln)
 	for range 3 {
 		i, err := Take(t.Context(), path)
 		if err != nil || i == nil {
@@ -209,7 +210,7 @@ func TestManyListeners(t *testing.T) {
 	for name, ln := range all {
 		mine := i.Listener(name, ln.Addr().String())
 		if mine == nil {
-			t.Errorf("%s was not handed over", name)
+			t.Errorf("%s was not inherited", name)
 			continue
 		}
 		_ = mine.Close()

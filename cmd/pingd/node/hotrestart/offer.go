@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Timeouts for the other process.
+// Timeouts for waiting for the other process.
 const (
 	messageTimeout = 5 * time.Second // for the old process to respond
 	startTimeout   = time.Minute     // for the new process to start serving
@@ -90,7 +90,8 @@ func (o *Offer) Run(ctx context.Context) (taken bool) {
 			if errors.Is(err, net.ErrClosed) {
 				return false
 			}
-			select { // for example too many open files
+			// Pause after an error such as too many open files.
+			select {
 			case <-time.After(time.Second):
 			case <-ctx.Done():
 			}

@@ -50,7 +50,7 @@ func TestOldProcessDropsPacketsOfTheNewOne(t *testing.T) {
 	defer next.Close()
 
 	id, _ := next.GenerateConnectionID()
-	packet := append(append([]byte{0x43}, id.Bytes()...), make([]byte, 100)...)
+	packet := append(append([]byte{0x43}, id.Bytes()...), make([]byte, 100)...) // 0x43 begins a QUIC short header
 	_ = old.SetReadDeadline(time.Now().Add(testkit.Patience))
 	reachesOld := func() bool {
 		messages := []ipv4.Message{{Buffers: [][]byte{make([]byte, 1500)}}}

@@ -56,10 +56,10 @@ func ListenPackets(ctx context.Context, addr string) (*Packets, error) {
 	return newPackets(conn.(*net.UDPConn), tag{}), nil
 }
 
-// newPackets wraps conn with a random tag that differs from last, the tag of the previous process.
-func newPackets(conn *net.UDPConn, last tag) *Packets {
-	p := &Packets{UDPConn: conn, batch: ipv4.NewPacketConn(conn), tag: last}
-	for p.tag == last {
+// newPackets wraps conn with a random tag that differs from the tag of the previous process.
+func newPackets(conn *net.UDPConn, previous tag) *Packets {
+	p := &Packets{UDPConn: conn, batch: ipv4.NewPacketConn(conn), tag: previous}
+	for p.tag == previous {
 		_, _ = rand.Read(p.tag[:]) // never fails
 	}
 	return p

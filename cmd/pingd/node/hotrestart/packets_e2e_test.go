@@ -76,7 +76,7 @@ func TestPackets(t *testing.T) {
 	}
 	addr := first.LocalAddr().String()
 	dial := func() *quic.Conn {
-		conn, err := quic.DialAddr(t.Context(), addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"x"}}, patientQUIC) //nolint:gosec // of this test
+		conn, err := quic.DialAddr(t.Context(), addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"x"}}, patientQUIC) //nolint:gosec // the certificate is self-signed
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,9 +101,9 @@ func TestPackets(t *testing.T) {
 	defer serveQUIC(t, first, "first")()
 	conns["first"] = dial()
 	check()
-	now, ln := first, testkit.Listen(t)
+	current, ln := first, testkit.Listen(t)
 	for _, next := range []string{"second", "third"} {
-		o, err := NewOffer(map[string]net.Listener{"web": ln}, map[string]*Packets{"web": now})
+		o, err := NewOffer(map[string]net.Listener{"web": ln}, map[string]*Packets{"web": current})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -119,13 +119,15 @@ func TestPackets(t *testing.T) {
 		}
 		i.Close()
 		check()
-		if i, err = Take(t.Context(), path); err != nil {
+		i, err = Take(t.Context(), path)
+		if err != nil {
 			t.Fatal(err)
 		}
-		if now = i.Packets(addr); now == nil {
-			t.Fatal("not handed over")
+		current = i.Packets(addr)
+		if current == nil {
+			t.Fatal("the UDP socket was not inherited")
 		}
-		defer serveQUIC(t, now, next)()
+		defer serveQUIC(t, current, next)()
 		if err := i.Done(); err != nil || !<-taken {
 			t.Fatal("not taken over", err)
 		}
@@ -236,7 +238,7 @@ func TestPacketsEndWithTheNextProcess(t *testing.T) {
 				t.Fatal(err)
 			}
 		case <-time.After(testkit.Patience):
-			t.Fatal("reads for ever")
+			t.Fatal("ReadBatch did not return")
 		}
 		_ = p.Close()
 	}

@@ -24,7 +24,7 @@ func slowAdmin(t *testing.T, delay time.Duration, body string) (addr string) {
 // frozenAdmin returns an address that accepts connections and never responds.
 func frozenAdmin(t *testing.T) (addr string) { return testkit.Listen(t).Addr().String() }
 
-func TestServersWaitsOnlyForLiveProxies(t *testing.T) {
+func TestBackendsWaitsOnlyForLiveProxies(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"fast": 0, "slow": 5 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
@@ -32,9 +32,9 @@ func TestServersWaitsOnlyForLiveProxies(t *testing.T) {
 					{"frozen", frozenAdmin(t)}, {"first", slowAdmin(t, 0, "[]")}, {"second", slowAdmin(t, delay, "[]")},
 				}}
 				began := time.Now()
-				_, silent, err := p.Servers(testkit.Context(t))
-				if err != nil || len(silent) != 1 || !errors.Is(silent["frozen"], errUnresponsive) {
-					t.Errorf("silent proxies %v, error %v", silent, err)
+				_, failed, err := p.Backends(testkit.Context(t))
+				if err != nil || len(failed) != 1 || !errors.Is(failed["frozen"], errUnresponsive) {
+					t.Errorf("failed proxies %v, error %v", failed, err)
 				}
 				if took, want := time.Since(began), max(delay, livenessInterval+livenessTimeout); took != want {
 					t.Errorf("took %v, want %v", took, want)

@@ -29,9 +29,9 @@ const maxResponseSize = 16 << 20
 
 // Errors that the methods of Client wrap.
 var (
-	ErrNoProxy     = errors.New("no proxy responds")
-	ErrNoServer    = errors.New("no proxy has such a backend")
-	ErrWhichServer = errors.New("several services have a backend with that name")
+	ErrNoProxy          = errors.New("no proxy responds")
+	ErrNoBackend        = errors.New("no proxy has such a backend")
+	ErrAmbiguousBackend = errors.New("several services have a backend with that name")
 )
 
 // Addr is the admin listener of one proxy.
@@ -58,16 +58,16 @@ type Client struct {
 	Store peers.Store
 }
 
-// ServerRow holds the status of one backend at each proxy.
-type ServerRow struct {
+// BackendRow holds the status of one backend at each proxy.
+type BackendRow struct {
 	Service string                         `json:"service"`
 	Name    string                         `json:"name"`
 	Seen    map[string]proxy.BackendStatus `json:"seen"` // by proxy name
 }
 
-// Servers returns the backends of all services, sorted, and the errors of the proxies that did not
+// Backends returns the backends of all services, sorted, and the errors of the proxies that did not
 // respond, by name. It fails only if no proxy responds.
-func (p *Client) Servers(ctx context.Context) (rows []ServerRow, failed map[string]error, err error) {
+func (p *Client) Backends(ctx context.Context) (rows []BackendRow, failed map[string]error, err error) {
 	responses := make([][]proxy.BackendStatus, len(p.Proxies))
 	failed, err = p.queryAll(ctx, func(ctx context.Context, i int, to Addr) error {
 		return p.Do(ctx, to, http.MethodGet, "/proxy/servers", nil, &responses[i])
@@ -83,12 +83,12 @@ func (p *Client) Servers(ctx context.Context) (rows []ServerRow, failed map[stri
 			if !known {
 				n = len(rows)
 				rowIndex[key] = n
-				rows = append(rows, ServerRow{b.Service, b.Name, map[string]proxy.BackendStatus{}})
+				rows = append(rows, BackendRow{b.Service, b.Name, map[string]proxy.BackendStatus{}})
 			}
 			rows[n].Seen[p.Proxies[i].Name] = b
 		}
 	}
-	slices.SortFunc(rows, func(a, b ServerRow) int {
+	slices.SortFunc(rows, func(a, b BackendRow) int {
 		return cmp.Or(strings.Compare(a.Service, b.Service), strings.Compare(a.Name, b.Name))
 	})
 	return rows, failed, nil
@@ -113,11 +113,12 @@ func (p *Client) Explain(ctx context.Context, id string) (found []proxy.Request,
 
 // Act applies a at all proxies, and returns the name of the backend's service.
 func (p *Client) Act(ctx context.Context, a proxy.Action) (service string, err error) {
-	rows, _, err := p.Servers(ctx)
+	rows, _, err := p.Backends(ctx)
 	if err != nil {
 		return "", err
 	}
-	if a.Service, err = serviceOf(rows, a.Service, a.Server); err != nil {
+	a.Service, err = serviceOf(rows, a.Service, a.Server)
+	if err != nil {
 		return "", err
 	}
 	if p.Store == nil {
@@ -128,18 +129,18 @@ func (p *Client) Act(ctx context.Context, a proxy.Action) (service string, err e
 
 // serviceOf returns the service that has the named backend. service may be empty if only one
 // service has a backend with that name.
-func serviceOf(rows []ServerRow, service, server string) (found string, err error) {
+func serviceOf(rows []BackendRow, service, backend string) (found string, err error) {
 	for _, r := range rows {
-		if r.Name != server || (service != "" && r.Service != service) {
+		if r.Name != backend || (service != "" && r.Service != service) {
 			continue
 		}
 		if found != "" {
-			return "", fmt.Errorf("backend %q: %w: %s, %s", server, ErrWhichServer, found, r.Service)
+			return "", fmt.Errorf("backend %q: %w: %s, %s", backend, ErrAmbiguousBackend, found, r.Service)
 		}
 		found = r.Service
 	}
 	if found == "" {
-		return "", fmt.Errorf("backend %q: %w", server, ErrNoServer)
+		return "", fmt.Errorf("backend %q: %w", backend, ErrNoBackend)
 	}
 	return found, nil
 }
@@ -253,9 +254,9 @@ func (p *Client) Do(ctx context.Context, to Addr, method, path string, in, out a
 	return nil
 }
 
-// Closed returns the hosts and paths that are closed for maintenance, as reported by the first
+// Closures returns the hosts and paths that are closed for maintenance, as reported by the first
 // proxy that responds, and that proxy's address.
-func (p *Client) Closed(ctx context.Context) (source Addr, list []proxy.Closure, err error) {
+func (p *Client) Closures(ctx context.Context) (source Addr, list []proxy.Closure, err error) {
 	responses := make([][]proxy.Closure, len(p.Proxies))
 	failed, err := p.queryAll(ctx, func(ctx context.Context, i int, to Addr) error {
 		return p.Do(ctx, to, http.MethodGet, "/proxy/maintenance", nil, &responses[i])

@@ -45,11 +45,11 @@ func TestProxyAdmin(t *testing.T) {
 		one := fakeProxy(t, "p1", []proxy.BackendStatus{{Service: "b", Name: "x", State: "UP"}, {Service: "a", Name: "y", State: "UP"}}, &actions)
 		two := fakeProxy(t, "p2", []proxy.BackendStatus{{Service: "b", Name: "x", State: "DOWN", Check: "L4CON"}, {Service: "a", Name: "x"}, {Service: "c", Name: "z"}}, &actions)
 		dead := Addr{"p3", ""}
-		f := &Client{Proxies: []Addr{one, two, dead}, Secrets: []string{"new", "s3cret"}, Dial: testkit.Dialer(t).DialContext}
+		client := &Client{Proxies: []Addr{one, two, dead}, Secrets: []string{"new", "s3cret"}, Dial: testkit.Dialer(t).DialContext}
 
-		rows, silent, err := f.Servers(t.Context())
-		if err != nil || len(silent) != 1 || silent["p3"] == nil {
-			t.Fatal(silent, err)
+		rows, failed, err := client.Backends(t.Context())
+		if err != nil || len(failed) != 1 || failed["p3"] == nil {
+			t.Fatal(failed, err)
 		}
 		var got []string
 		for _, r := range rows {
@@ -59,18 +59,18 @@ func TestProxyAdmin(t *testing.T) {
 			t.Errorf("%v: %+v", got, rows)
 		}
 
-		found, _, err := f.Explain(t.Context(), "a b&c")
+		found, _, err := client.Explain(t.Context(), "a b&c")
 		if err != nil || len(found) != 2 || found[0].ID != "a b&c" || found[0].Proxy != "p2" || found[1].Proxy != "p1" {
 			t.Errorf("%+v, %v", found, err)
 		}
 
-		if _, err := f.Act(t.Context(), proxy.Action{Server: "q", Do: "drain"}); !errors.Is(err, ErrNoServer) {
+		if _, err := client.Act(t.Context(), proxy.Action{Server: "q", Do: "drain"}); !errors.Is(err, ErrNoBackend) {
 			t.Error(err)
 		}
-		if _, err := f.Act(t.Context(), proxy.Action{Server: "x", Do: "drain"}); !errors.Is(err, ErrWhichServer) {
+		if _, err := client.Act(t.Context(), proxy.Action{Server: "x", Do: "drain"}); !errors.Is(err, ErrAmbiguousBackend) {
 			t.Error(err)
 		}
-		service, err := f.Act(t.Context(), proxy.Action{Server: "x", Service: "b", Do: "weight", Weight: 3})
+		service, err := client.Act(t.Context(), proxy.Action{Server: "x", Service: "b", Do: "weight", Weight: 3})
 		if err != nil || service != "b" || len(actions) != 1 || actions[0] != (proxy.Action{Server: "x", Service: "b", Do: "weight", Weight: 3}) {
 			t.Errorf("%q, %v, actions %+v", service, err, actions)
 		}
@@ -80,13 +80,13 @@ func TestProxyAdmin(t *testing.T) {
 func TestNoProxyResponds(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		m := fakeProxy(t, "p1", nil, nil)
-		for name, f := range map[string]*Client{
+		for name, client := range map[string]*Client{
 			"wrong secret": {Proxies: []Addr{m}, Secrets: []string{"guess"}},
 			"no admin":     {Proxies: []Addr{{Name: "p1"}}},
 			"no proxy":     {},
 		} {
-			f.Dial = testkit.Dialer(t).DialContext
-			if _, _, err := f.Servers(t.Context()); !errors.Is(err, ErrNoProxy) {
+			client.Dial = testkit.Dialer(t).DialContext
+			if _, _, err := client.Backends(t.Context()); !errors.Is(err, ErrNoProxy) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}

@@ -18,11 +18,10 @@ import (
 
 // Program is a command to run in one or more instances.
 type Program struct {
-	Name string
-	Args []string // $PORT and ${PORT} are replaced by the instance's port
-	// the number of instances
-	Copies int
-	Serves bool // it serves requests on $PORT and is registered as a backend
+	Name   string
+	Args   []string // $PORT and ${PORT} are replaced by the instance's port
+	Copies int      // the number of instances
+	Serves bool     // it serves requests on $PORT and is registered as a backend
 }
 
 // Config configures an Application.

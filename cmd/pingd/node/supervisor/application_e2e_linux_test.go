@@ -35,9 +35,9 @@ func TestMain(m *testing.M) {
 	case "fail":
 		fmt.Fprintln(os.Stderr, "no module named app")
 		os.Exit(3)
-	case "stubborn":
+	case "ignore-sigterm":
 		signal.Ignore(syscall.SIGTERM)
-	case "deaf":
+	case "never-listen":
 		select {}
 	case "fixed":
 		listen = os.Args[3]
@@ -63,17 +63,17 @@ func TestMain(m *testing.M) {
 
 // fakeProxies plays the proxies in front of the instances.
 type fakeProxies struct {
-	mu      sync.Mutex
-	servers map[string]string
+	mu       sync.Mutex
+	backends map[string]string
 }
 
 func (p *fakeProxies) register(ctx context.Context, name, addr string) error {
 	p.mu.Lock()
-	p.servers[name] = addr
+	p.backends[name] = addr
 	p.mu.Unlock()
 	<-ctx.Done()
 	p.mu.Lock()
-	delete(p.servers, name)
+	delete(p.backends, name)
 	p.mu.Unlock()
 	return nil
 }
@@ -82,8 +82,8 @@ func (p *fakeProxies) register(ctx context.Context, name, addr string) error {
 // the application must wait for the response before it stops that backend.
 func (p *fakeProxies) request(n int) error {
 	p.mu.Lock()
-	servers := slices.Sorted(maps.Values(p.servers))
-	conn, err := net.Dial("tcp", servers[n%len(servers)])
+	addrs := slices.Sorted(maps.Values(p.backends))
+	conn, err := net.Dial("tcp", addrs[n%len(addrs)])
 	p.mu.Unlock()
 	if err != nil {
 		return err
@@ -101,20 +101,20 @@ func (p *fakeProxies) request(n int) error {
 	return err
 }
 
-func (p *fakeProxies) all() []string {
+func (p *fakeProxies) addrs() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Sorted(maps.Values(p.servers))
+	return slices.Sorted(maps.Values(p.backends))
 }
 
 // startApp runs instances of the test program (see TestMain) until the test ends or stop is called.
-func startApp(t *testing.T, copies int, stopTime time.Duration, args ...string) (a *Application, p *fakeProxies, out *logs, stop func()) {
+func startApp(t *testing.T, copies int, stopTimeout time.Duration, args ...string) (a *Application, p *fakeProxies, out *logs, stop func()) {
 	t.Helper()
-	p, out = &fakeProxies{servers: map[string]string{}}, &logs{}
+	p, out = &fakeProxies{backends: map[string]string{}}, &logs{}
 	var err error
 	a, err = New(Config{
 		Programs: []Program{{Name: "app", Args: append([]string{os.Args[0], "program"}, args...), Copies: copies, Serves: true}},
-		Name:     "h1", Host: "127.0.0.1", Port: testkit.Ports(t, 10), Register: p.register, StartTimeout: 2 * testkit.Patience, StopTimeout: stopTime,
+		Name:     "h1", Host: "127.0.0.1", Port: testkit.Ports(t, 10), Register: p.register, StartTimeout: 2 * testkit.Patience, StopTimeout: stopTimeout,
 		PropagationDelay: 50 * time.Millisecond, Stdout: out, Stderr: out, Log: slog.New(slog.NewTextHandler(out, nil)),
 	})
 	if err != nil {
@@ -144,16 +144,16 @@ func pids(a *Application) (list []int) {
 func TestInstancesAreReplacedUnderLoad(t *testing.T) {
 	t.Parallel()
 	a, p, out, stop := startApp(t, 2, testkit.Patience, "serve")
-	testkit.Eventually(t, "two servers", func() bool { return len(p.all()) == 2 })
+	testkit.Eventually(t, "two backends", func() bool { return len(p.addrs()) == 2 })
 	if err := a.Ready(); err != nil {
 		t.Error(err)
 	}
 	before := pids(a)
-	loaded, end := context.WithCancel(t.Context())
+	loadCtx, stopLoad := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
 	for n := range 4 {
 		clients.Go(func() {
-			for i := n; loaded.Err() == nil; i++ {
+			for i := n; loadCtx.Err() == nil; i++ {
 				if err := p.request(i); err != nil {
 					t.Errorf("a request was lost: %v", err)
 					return
@@ -164,7 +164,7 @@ func TestInstancesAreReplacedUnderLoad(t *testing.T) {
 	if err := a.Reload(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	end()
+	stopLoad()
 	clients.Wait()
 	after := pids(a)
 	for _, pid := range before {
@@ -175,7 +175,7 @@ func TestInstancesAreReplacedUnderLoad(t *testing.T) {
 	if err := syscall.Kill(after[0], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "a new copy in place of one that was killed", func() bool { return len(p.all()) == 2 && pids(a)[0] != after[0] })
+	testkit.Eventually(t, "the killed instance to be replaced", func() bool { return len(p.addrs()) == 2 && pids(a)[0] != after[0] })
 	after = pids(a)
 	stop()
 	for _, pid := range after {
@@ -183,51 +183,52 @@ func TestInstancesAreReplacedUnderLoad(t *testing.T) {
 			t.Errorf("process %d still runs", pid)
 		}
 	}
-	if len(p.all()) > 0 || !strings.Contains(out.String(), " | listening\n") {
-		t.Errorf("registered: %v\n%s", p.all(), out)
+	if len(p.addrs()) > 0 || !strings.Contains(out.String(), " | listening\n") {
+		t.Errorf("registered: %v\n%s", p.addrs(), out)
 	}
 }
 
-func TestProgramsThatDoNotBehave(t *testing.T) {
+func TestMisbehavingPrograms(t *testing.T) {
 	t.Parallel()
-	t.Run("ends at once", func(t *testing.T) {
+	t.Run("exits at once", func(t *testing.T) {
 		t.Parallel()
 		_, p, out, _ := startApp(t, 1, testkit.Patience, "fail")
 		testkit.Eventually(t, "the reason", func() bool { return strings.Contains(out.String(), `result="exit status 3: no module named app"`) })
-		if len(p.all()) > 0 {
+		if len(p.addrs()) > 0 {
 			t.Error("it was registered")
 		}
 	})
 	t.Run("ignores SIGTERM", func(t *testing.T) {
 		t.Parallel()
-		a, p, out, stop := startApp(t, 1, 200*time.Millisecond, "stubborn")
-		testkit.Eventually(t, "the server", func() bool { return len(p.all()) == 1 })
+		a, p, out, stop := startApp(t, 1, 200*time.Millisecond, "ignore-sigterm")
+		testkit.Eventually(t, "the backend", func() bool { return len(p.addrs()) == 1 })
 		pid := pids(a)[0]
 		stop()
 		if syscall.Kill(pid, 0) == nil || !strings.Contains(out.String(), "killing it") {
 			t.Errorf("it still runs\n%s", out)
 		}
 	})
-	t.Run("successor does not answer", func(t *testing.T) {
+	t.Run("successor does not respond", func(t *testing.T) {
 		t.Parallel()
 		a, p, out, _ := startApp(t, 1, testkit.Patience, "serve")
-		testkit.Eventually(t, "the server", func() bool { return len(p.all()) == 1 })
+		testkit.Eventually(t, "the backend", func() bool { return len(p.addrs()) == 1 })
 		pid := pids(a)[0]
 		a.cfg.StartTimeout = 200 * time.Millisecond
-		a.keepers[0].program.Args = []string{os.Args[0], "program", "deaf"}
+		a.keepers[0].program.Args = []string{os.Args[0], "program", "never-listen"}
 		if err := a.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "the old instance keeps running") {
 			t.Errorf("Reload returned %v", err)
 		}
-		if pids(a)[0] != pid || len(p.all()) != 1 {
-			t.Errorf("the old copy does not go on\n%s", out)
+		if pids(a)[0] != pid || len(p.addrs()) != 1 {
+			t.Errorf("the old instance did not keep running\n%s", out)
 		}
 	})
 	t.Run("listens before it is loaded", func(t *testing.T) {
 		t.Parallel()
-		// a file, because its output could arrive after its first response
+		// The program signals with a file, because its output could arrive after its first
+		// response.
 		loaded := filepath.Join(t.TempDir(), "loaded")
 		_, p, out, _ := startApp(t, 1, testkit.Patience, "early", loaded)
-		testkit.Eventually(t, "the server", func() bool { return len(p.all()) == 1 })
+		testkit.Eventually(t, "the backend", func() bool { return len(p.addrs()) == 1 })
 		if _, err := os.Stat(loaded); err != nil {
 			t.Errorf("it got requests too early: %v\n%s", err, out)
 		}
@@ -236,10 +237,10 @@ func TestProgramsThatDoNotBehave(t *testing.T) {
 		t.Parallel()
 		own := testkit.Addr(t)
 		a, p, _, _ := startApp(t, 1, testkit.Patience, "fixed", own)
-		testkit.Eventually(t, "the server", func() bool { return slices.Equal(p.all(), []string{own}) })
+		testkit.Eventually(t, "the backend", func() bool { return slices.Equal(p.addrs(), []string{own}) })
 		if err := a.Reload(t.Context()); err != nil {
 			t.Error(err)
 		}
-		testkit.Eventually(t, "its successor", func() bool { return slices.Equal(p.all(), []string{own}) })
+		testkit.Eventually(t, "its successor", func() bool { return slices.Equal(p.addrs(), []string{own}) })
 	})
 }

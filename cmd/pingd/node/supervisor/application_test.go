@@ -43,7 +43,7 @@ func TestSilentProgram(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 		defer cancel()
 		if err := i.ping(ctx, addr); !errors.Is(err, errNoResponse) {
-			t.Errorf("in the first half of the start time: %v", err)
+			t.Errorf("in the first half of StartTimeout: %v", err)
 		}
 		time.Sleep(time.Millisecond)
 		if err := i.ping(testkit.Context(t), addr); err != nil {
@@ -80,7 +80,7 @@ func TestProgramIsMissing(t *testing.T) {
 }
 
 func TestExpandPort(t *testing.T) {
-	for _, tc := range []struct{ args, outer, want string }{
+	for _, tc := range []struct{ args, inheritedPort, want string }{
 		{"gunicorn app -b 127.0.0.1:$PORT", "", "gunicorn app -b 127.0.0.1:8001"},
 		{"node s.js --port=${PORT} $PORTAL", "", "node s.js --port=8001 $PORTAL"},
 		{"gunicorn app -b 127.0.0.1:", "", "gunicorn app -b 127.0.0.1:8001"}, // the shell replaced it by nothing
@@ -88,7 +88,7 @@ func TestExpandPort(t *testing.T) {
 		{"gunicorn app:3000 -b :$PORT", "3000", "gunicorn app:3000 -b :8001"},
 		{"runserver 8000", "", "runserver 8000"},
 	} {
-		if got := strings.Join(expandPort(strings.Fields(tc.args), 8001, tc.outer), " "); got != tc.want {
+		if got := strings.Join(expandPort(strings.Fields(tc.args), 8001, tc.inheritedPort), " "); got != tc.want {
 			t.Errorf("%s: %s, want %s", tc.args, got, tc.want)
 		}
 	}

@@ -20,14 +20,11 @@ import (
 
 // The states of an instance, as reported in InstanceStatus.
 const (
-	// the process runs but has not responded yet
-	stateStarting = "starting"
-	stateServing  = "serving" // it responds and is registered
-	stateRunning  = "running" // it runs and needs no port, like a worker
-	// it is being drained or has been sent SIGTERM
-	stateStopping = "stopping"
-	// the process has exited
-	stateEnded = "ended"
+	stateStarting = "starting" // the process runs but has not responded yet
+	stateServing  = "serving"  // it responds and is registered
+	stateRunning  = "running"  // it runs and needs no port, like a worker
+	stateStopping = "stopping" // it is being drained or has been sent SIGTERM
+	stateEnded    = "ended"    // the process has exited
 )
 
 const (
@@ -38,22 +35,20 @@ const (
 
 // instance is one process of a program.
 type instance struct {
-	app     *Application
-	program *Program
-	name    string
-	started time.Time
-	cmd     *exec.Cmd
-	exited  chan struct{} // closed when the process has exited
-	ready   chan struct{} // closed on entering stateServing or stateRunning
-	// standard output and standard error
-	out [2]*lineWriter
+	app            *Application
+	program        *Program
+	name           string
+	started        time.Time
+	cmd            *exec.Cmd
+	exited         chan struct{} // closed when the process has exited
+	ready          chan struct{} // closed on entering stateServing or stateRunning
+	stdout, stderr *lineWriter
 
-	mu      sync.Mutex
-	state   string
-	port    int  // 0 if the program serves no requests
-	ownPort bool // the program chose the port itself
-	// the result of cmd.Wait
-	err        error
+	mu         sync.Mutex
+	state      string
+	port       int   // 0 if the program serves no requests
+	ownPort    bool  // the program chose the port itself
+	err        error // the result of cmd.Wait
 	unregister context.CancelFunc
 	registered sync.WaitGroup
 }
@@ -73,8 +68,9 @@ func (a *Application) start(ctx context.Context, p *Program, number int) (*insta
 	i.cmd = exec.Command(args[0], args[1:]...)
 	i.cmd.Env = a.environment(i.port)
 	i.cmd.SysProcAttr = processAttributes()
-	i.out = [2]*lineWriter{{to: a.cfg.Stdout, prefix: i.name, record: a.cfg.RecordLine}, {to: a.cfg.Stderr, prefix: i.name, record: a.cfg.RecordLine}}
-	i.cmd.Stdout, i.cmd.Stderr = i.out[0], i.out[1]
+	i.stdout = &lineWriter{to: a.cfg.Stdout, prefix: i.name, record: a.cfg.RecordLine}
+	i.stderr = &lineWriter{to: a.cfg.Stderr, prefix: i.name, record: a.cfg.RecordLine}
+	i.cmd.Stdout, i.cmd.Stderr = i.stdout, i.stderr
 	i.cmd.WaitDelay = time.Second // its children may keep the output pipes open
 	started := make(chan error)
 	go i.runProcess(started)
@@ -90,14 +86,14 @@ func (a *Application) start(ctx context.Context, p *Program, number int) (*insta
 // It stays on one thread; see lockThread.
 func (i *instance) runProcess(started chan<- error) {
 	lockThread()
-	if err := timerslack.Usual(i.cmd.Start); err != nil {
+	if err := timerslack.WithDefault(i.cmd.Start); err != nil {
 		started <- err
 		return
 	}
 	started <- nil
 	err := i.cmd.Wait()
-	i.out[0].flush()
-	i.out[1].flush()
+	i.stdout.flush()
+	i.stderr.flush()
 	i.mu.Lock()
 	i.state, i.err = stateEnded, err
 	i.mu.Unlock()
@@ -293,8 +289,8 @@ func (i *instance) exitReason() string {
 	switch {
 	case i.err == nil || errors.Is(i.err, exec.ErrWaitDelay):
 		return "exit status 0; it must stay in the foreground, such as without --daemon"
-	case errors.As(i.err, &exit) && i.out[1].lastLine() != "":
-		return i.err.Error() + ": " + i.out[1].lastLine()
+	case errors.As(i.err, &exit) && i.stderr.lastLine() != "":
+		return i.err.Error() + ": " + i.stderr.lastLine()
 	}
 	return i.err.Error()
 }

@@ -62,10 +62,10 @@ var portVariable = regexp.MustCompile(`\$PORT\b|\$\{PORT\}`)
 
 // expandPort replaces $PORT and ${PORT} in a program's arguments.
 //
-// If there are none, the user's shell may already have expanded them to outer, the value of PORT in
-// pingd's own environment, which is usually empty. In that case, arguments that end in a colon
-// followed by outer get the port, such as "127.0.0.1:" or "--bind=:3000".
-func expandPort(args []string, port int, outer string) []string {
+// If there are none, the user's shell may already have expanded them to inheritedPort, the value of
+// PORT in pingd's own environment, which is usually empty. In that case, arguments that end in a
+// colon followed by inheritedPort get the port, such as "127.0.0.1:" or "--bind=:3000".
+func expandPort(args []string, port int, inheritedPort string) []string {
 	out := make([]string, len(args))
 	text, replaced := strconv.Itoa(port), false
 	for i, arg := range args {
@@ -76,7 +76,7 @@ func expandPort(args []string, port int, outer string) []string {
 		return out
 	}
 	for i, arg := range args[1:] {
-		if prefix, ok := strings.CutSuffix(arg, ":"+outer); ok && !strings.Contains(prefix, " ") {
+		if prefix, ok := strings.CutSuffix(arg, ":"+inheritedPort); ok && !strings.Contains(prefix, " ") {
 			out[i+1] = prefix + ":" + text
 		}
 	}

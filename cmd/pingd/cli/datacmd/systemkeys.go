@@ -13,9 +13,13 @@ import (
 	"pingd/proxy/vip"
 )
 
-// The own keys of the running cluster are not data. They do not make the cluster count as
-// non-empty, and a restore never removes or overwrites them. The lease of a virtual address, for
-// example, is all that keeps a second machine from taking the address.
+// System keys are the keys in which pingd keeps its own state. In a running cluster they are not
+// data: they do not make the cluster count as non-empty, and a restore never removes or overwrites
+// them. The lease of a virtual address, for example, is all that keeps a second machine from taking
+// the address.
+//
+// Some system keys in a backup are "process state": they describe the processes that ran when the
+// backup was taken, and a restore leaves them out.
 
 var (
 	// Keys with registrationPrefixes are process state if they have an expiry. A key without an
@@ -60,17 +64,17 @@ const fewKeys = 10_000
 
 // census describes the keys of a running cluster.
 type census struct {
-	own      map[string]bool // pingd's own keys
-	userKeys int64           // the number of all other keys; approximate above fewKeys
+	systemKeys map[string]bool // the set of system keys
+	userKeys   int64           // the number of all other keys; approximate above fewKeys
 }
 
-// takeCensus separates the keys of a cluster into pingd's own keys and the user's data.
+// takeCensus separates the keys of a cluster into system keys and the user's data.
 func takeCensus(ctx context.Context, store keyStore) (census, error) {
 	sizes, err := store.Sizes(ctx)
 	if err != nil {
 		return census{}, err
 	}
-	// SCAN returns pingd's own keys only for a pattern that begins with a slash.
+	// SCAN returns system keys only for a pattern that begins with a slash.
 	state, err := scanKeys(ctx, store, keyspace.StatePrefix)
 	if err != nil {
 		return census{}, err
@@ -82,13 +86,15 @@ func takeCensus(ctx context.Context, store keyStore) (census, error) {
 	// The options of a registration identify it even if no process has declared its prefix.
 	hasOptions := func(key string) bool { return state[client.OptionsPrefix+key] }
 
-	listed := registries
-	complete := sizes[0] <= int64(fewKeys+len(state))
-	if complete {
-		listed = []string{keyspace.RegistryPrefix, ""}
+	// Registrations are system keys outside keyspace.StatePrefix. List the prefixes that may hold
+	// them or, in a small cluster, all keys.
+	prefixes := registries
+	listsAllKeys := sizes[0] <= int64(fewKeys+len(state))
+	if listsAllKeys {
+		prefixes = []string{keyspace.RegistryPrefix, ""}
 	}
 	others := map[string]bool{}
-	for _, prefix := range listed {
+	for _, prefix := range prefixes {
 		keys, err := scanKeys(ctx, store, prefix)
 		if err != nil {
 			return census{}, err
@@ -99,7 +105,7 @@ func takeCensus(ctx context.Context, store keyStore) (census, error) {
 			}
 		}
 	}
-	c := census{own: state}
+	c := census{systemKeys: state}
 	for key := range others {
 		if hasAnyPrefix(key, registries) || hasOptions(key) {
 			ttl, err := store.Do(ctx, "PTTL", key)
@@ -107,14 +113,14 @@ func takeCensus(ctx context.Context, store keyStore) (census, error) {
 				return census{}, err
 			}
 			if ttl != noExpiry {
-				c.own[key] = true
+				c.systemKeys[key] = true
 				continue
 			}
 		}
 		c.userKeys++
 	}
-	if !complete {
-		c.userKeys = max(c.userKeys, sizes[0]-int64(len(c.own)))
+	if !listsAllKeys {
+		c.userKeys = max(c.userKeys, sizes[0]-int64(len(c.systemKeys)))
 	}
 	for _, size := range sizes[1:] {
 		c.userKeys += size
