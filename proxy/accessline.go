@@ -108,7 +108,10 @@ func appendJSONLine(b []byte, r *exchange.Record, times *timeFormatter) []byte {
 	b = appendEscaped(b, r.Service)
 	b = append(b, '"')
 	protocol := `,"protocol":"HTTP/1"`
-	if r.HTTP2 {
+	switch {
+	case r.HTTP3:
+		protocol = `,"protocol":"HTTP/3"`
+	case r.HTTP2:
 		protocol = `,"protocol":"HTTP/2"`
 	}
 	b = append(b, protocol...)

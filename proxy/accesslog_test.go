@@ -47,6 +47,14 @@ func TestAccessLogText(t *testing.T) {
 	}
 }
 
+func TestAccessLogNamesHTTP3(t *testing.T) {
+	r := accessRecord()
+	r.HTTP3 = true // such a record has HTTP2 set too
+	if line := string(appendAccessJSON(nil, r)); !strings.Contains(line, `"protocol":"HTTP/3"`) {
+		t.Errorf("got %s", line)
+	}
+}
+
 func TestAccessLogJSON(t *testing.T) {
 	var got map[string]any
 	if err := json.Unmarshal(appendAccessJSON(nil, accessRecord()), &got); err != nil {
