@@ -104,7 +104,7 @@ type DatasetDigest struct {
 // Add adds a key. Keys must arrive in the order of their databases. Add skips system keys and keys
 // that have expired at now (unix ms).
 func (d *DatasetDigest) Add(k keyspace.Stored, now int64) {
-	if keyspace.IsOwn(k.Name) || (k.ExpireAt != 0 && k.ExpireAt <= now) {
+	if keyspace.IsSystemKey(k.Name) || (k.ExpireAt != 0 && k.ExpireAt <= now) {
 		return
 	}
 	if !d.hasKeys || k.DB != d.db {

@@ -74,7 +74,7 @@ func New(opts Options) *Engine {
 	e.readCalls.New = func() any { return new(Call) }
 	e.entry.progress = &e.progress
 	e.usage.clear(e.store)
-	e.memory.keep = append(slices.Clone(keyspace.OwnPrefixes), opts.Keep...)
+	e.memory.keep = append(slices.Clone(keyspace.SystemPrefixes), opts.Keep...)
 	return e
 }
 

@@ -112,7 +112,7 @@ func (c *Call) conflictsWithSource(cmd *spec.Command, args [][]byte) bool {
 	keys, allSystemKeys := 0, true
 	countKey := func(key []byte, _ spec.KeyFlags) {
 		keys++
-		allSystemKeys = allSystemKeys && c.DB == 0 && keyspace.IsOwn(key)
+		allSystemKeys = allSystemKeys && c.DB == 0 && keyspace.IsSystemKey(key)
 	}
 	if c.Level < accessLevel {
 		cmd.EachKeyFlags(args, countKey)

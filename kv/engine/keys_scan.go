@@ -36,7 +36,7 @@ func (c *Call) omitsKey(ent *keyspace.Entry, pattern []byte) bool {
 	if c.conceals(ent.Name()) {
 		return true
 	}
-	return c.hidesSystemKeys() && !bytes.HasPrefix(pattern, []byte("/")) && keyspace.IsOwn(ent.Name())
+	return c.hidesSystemKeys() && !bytes.HasPrefix(pattern, []byte("/")) && keyspace.IsSystemKey(ent.Name())
 }
 
 func replyKeys(c *Call, keys []*keyspace.Entry) {

@@ -110,7 +110,7 @@ func (e *Engine) LeaseExtensions(now int64) (cmds []Command) {
 			cmds = append(cmds, Command{Proto: 2, Args: words})
 		}
 	}
-	if slices.ContainsFunc(e.registryPrefixes(), func(prefix string) bool { return !keyspace.IsOwn([]byte(prefix)) }) {
+	if slices.ContainsFunc(e.registryPrefixes(), func(prefix string) bool { return !keyspace.IsSystemKey([]byte(prefix)) }) {
 		// these registrations are not in the index of system keys
 		e.store.EachExpiringBefore(now+maxLeaseExtension, extend)
 	} else {

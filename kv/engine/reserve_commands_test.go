@@ -43,7 +43,7 @@ func TestAssignedPairsOfSystemKeys(t *testing.T) {
 		pairs := assignedPairs(&Command{DB: tt.db, Spec: spec.Find(words), Args: words})
 		got := len(pairs) > 0
 		for i := 0; i < len(pairs); i += 2 {
-			got = got && keyspace.IsOwn(pairs[i])
+			got = got && keyspace.IsSystemKey(pairs[i])
 		}
 		if got != tt.want {
 			t.Errorf("database %d, %q: got %v, want %v", tt.db, tt.words, got, tt.want)

@@ -52,7 +52,7 @@ func TestSystemKeysAreHiddenFromUsers(t *testing.T) {
 	if read("EXISTS", "/app/servers/app1") != ":0\r\n" || e.store.SystemKeys(0) != 0 {
 		t.Error("an entry of level 2 kept a key that earlier versions remove")
 	}
-	if !keyspace.IsOwn([]byte("/pingd/x")) || keyspace.IsOwn([]byte("/pingdx")) || keyspace.IsOwn(nil) {
+	if !keyspace.IsSystemKey([]byte("/pingd/x")) || keyspace.IsSystemKey([]byte("/pingdx")) || keyspace.IsSystemKey(nil) {
 		t.Error("a key is wrongly classified as a system key or a user key")
 	}
 }

@@ -170,7 +170,7 @@ func (s *Server) handleEvents(events []engine.Event) {
 	s.events.Add(events)
 	s.blocking.KeysChanged(events)
 	for i := range events {
-		if !keyspace.IsOwn(events[i].Key) {
+		if !keyspace.IsSystemKey(events[i].Key) {
 			s.saves.changes.Add(1)
 		}
 	}

@@ -22,7 +22,7 @@ func customRegistries(o *config.Options) []string {
 	}
 	slices.Sort(prefixes)
 	return slices.DeleteFunc(slices.Compact(prefixes), func(prefix string) bool {
-		return prefix == "" || keyspace.IsOwn([]byte(prefix))
+		return prefix == "" || keyspace.IsSystemKey([]byte(prefix))
 	})
 }
 

@@ -63,7 +63,7 @@ func newExpiryQueue() expiryQueue {
 
 // queueFor returns the queue in which the expiry of an entry belongs.
 func (d *database) queueFor(ent *Entry) expiryQueue {
-	if d.suspended != nil && !IsOwn(ent.Name()) {
+	if d.suspended != nil && !IsSystemKey(ent.Name()) {
 		return d.suspended
 	}
 	return d.expiries
@@ -101,7 +101,7 @@ func (d *database) saveForSnapshots(ent *Entry, snap *Snapshot) {
 
 // insert adds an entry whose key does not exist yet.
 func (d *database) insert(ent *Entry) {
-	if IsOwn(ent.Name()) {
+	if IsSystemKey(ent.Name()) {
 		if d.systemKeys == nil {
 			d.systemKeys = map[*Entry]struct{}{}
 		}

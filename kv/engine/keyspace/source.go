@@ -27,7 +27,9 @@ func (s *Store) SetSource(state string) {
 
 // ExpirySuspended reports whether the entry must be kept even if it has expired, because a Source
 // decides when to remove it.
-func (s *Store) ExpirySuspended(ent *Entry) bool { return s.Source.State != "" && !IsOwn(ent.Name()) }
+func (s *Store) ExpirySuspended(ent *Entry) bool {
+	return s.Source.State != "" && !IsSystemKey(ent.Name())
+}
 
 // setExpirySuspended suspends or resumes the expiry of user keys in all databases.
 func (s *state) setExpirySuspended(on bool) {

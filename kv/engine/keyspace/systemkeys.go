@@ -17,13 +17,13 @@ const (
 
 // SystemPrefixes are the prefixes of system keys, which pingd itself uses. System keys live in the
 // same databases as user keys, but commands that list, count or flush keys leave them out.
-var OwnPrefixes = []string{RegistryPrefix, StatePrefix}
+var SystemPrefixes = []string{RegistryPrefix, StatePrefix}
 
 // IsSystemKey reports whether a key has one of SystemPrefixes. The result of a flush depends on it,
 // so adding a prefix requires a new log format version.
-func IsOwn(name []byte) bool {
+func IsSystemKey(name []byte) bool {
 	return len(name) > 0 && name[0] == '/' &&
-		slices.ContainsFunc(OwnPrefixes, func(p string) bool { return len(name) >= len(p) && string(name[:len(p)]) == p })
+		slices.ContainsFunc(SystemPrefixes, func(p string) bool { return len(name) >= len(p) && string(name[:len(p)]) == p })
 }
 
 // SystemKeys returns the number of system keys in a database.

@@ -41,7 +41,7 @@ const (
 
 // isProcessState reports whether a key of a backup describes a process that ran when the backup was taken.
 func isProcessState(db uint8, name []byte, expireAt int64) bool {
-	if db != 0 || !keyspace.IsOwn(name) {
+	if db != 0 || !keyspace.IsSystemKey(name) {
 		return false
 	}
 	key := string(name)
