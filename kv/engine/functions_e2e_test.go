@@ -159,16 +159,16 @@ func TestFunctionsMoveToRedisAndBack(t *testing.T) {
 	ours("FUNCTION", "LOAD", one)
 	dump := bulk(ours("FUNCTION", "DUMP"))
 	server.do(t, "FUNCTION", "LOAD", two)
-	for _, policy := range []string{"", "", "REPLACE", "FLUSH"} {
+	for i, policy := range []string{"", "", "REPLACE", "FLUSH"} {
 		words := []string{"FUNCTION", "RESTORE", dump}
 		if policy != "" {
 			words = append(words, policy)
 		}
 		got, want := server.do(t, words...), "+OK\r\n"
-		if policy == "" && dump == "" {
+		if i == 1 { // the second restore without a policy
 			want = "-ERR Library one already exists\r\n"
 		}
-		if got != want && !(policy == "" && strings.Contains(got, "Library one already exists")) {
+		if got != want {
 			t.Errorf("%s: %q", policy, got)
 		}
 	}

@@ -118,7 +118,7 @@ func (g generator) command(templates []string) []string {
 			w = g.pick("0", "1", "2", "15", "16", "-1", "x")
 		case w == "p":
 			w = g.pick("*", "a", "[a-c]", "[^a]", "?", "??", "[c-a]*", "\\a", "[", "[a", "")
-		case w == "o":
+		case w == "o" && !strings.Contains(line, " g "):
 			w = g.pick("EX", "PX", "EXAT", "PXAT", "KEEPTTL", "NX", "XX", "GET", "PERSIST", "foo", "ex", "pxat")
 		case w == "x":
 			w = g.pick("NX", "XX", "GT", "LT", "foo", "gt")
@@ -129,7 +129,7 @@ func (g generator) command(templates []string) []string {
 			}
 		case w == "g":
 			w = g.pick("g1", "g2", "g3")
-		case w == "o" && strings.Contains(line, " g "):
+		case w == "o": // a bit offset
 			w = g.pick("0", "1", "7", "8", "9", "13", "40", "100", "-1", "x", "4294967295", "4294967296")
 			if w == "4294967295" && !strings.Contains(line, "GETBIT") { // takes 512 MB
 				w = "200"
