@@ -32,8 +32,8 @@ func clusterSeries() []string {
 }
 
 const (
-	maxBackfill     = 64 << 20
-	backfillTimeout = 20 * time.Second
+	maxBackfillBytes = 64 << 20
+	backfillTimeout  = 20 * time.Second
 	// backfillPause is the pause between two requests, so that copying a month causes little load.
 	backfillPause = time.Second
 )
@@ -104,7 +104,7 @@ func fetchSeries(ctx context.Context, client *http.Client, peer api.Peer, q hist
 		return nil, fmt.Errorf("request history from %s: %s", peer.Base, resp.Status)
 	}
 	response := &api.Series{}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxBackfill)).Decode(response); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxBackfillBytes)).Decode(response); err != nil {
 		return nil, fmt.Errorf("read history from %s: %w", peer.Base, err)
 	}
 	if response.Step != q.Step || response.From%q.Step != 0 {

@@ -44,8 +44,8 @@ type Config struct {
 	// Default: /host/proc and /host/sys where those exist (the usual mounts of a
 	// monitoring container), else /proc and /sys.
 	HostProc, HostSys string
-	// HostRoot is where the host's / is mounted, for the space on its disks.
-	// Default: /host/root where that exists, else / if HostProc is /proc.
+	// HostRoot is where the host's / is mounted. It is needed to measure disk space. Default:
+	// /host/root where that exists, else / if HostProc is /proc.
 	HostRoot string
 	// Engine is the socket of a container engine, which knows the names of
 	// containers. Default: /var/run/docker.sock; "off" disables it.
@@ -88,7 +88,7 @@ type Config struct {
 	// Authorize, if set, decides whether a request is served. Rejected requests get status 401.
 	// Usually the admin listener has already checked the request.
 	Authorize func(*http.Request) bool
-	// Logger gets warnings and changes of state. Nil discards them.
+	// Logger receives warnings and changes of state. If it is nil, they are discarded.
 	Logger *slog.Logger
 	// Metrics, when set, is where the monitor registers as a collector.
 	Metrics prometheus.Registerer

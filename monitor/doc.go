@@ -1,10 +1,10 @@
 // Package monitor watches a host and the cluster that the host belongs to. Its web page shows
 // whether the cluster is healthy, which node is the leader, and what happened recently.
 //
-//	host: each second ───────┐                 ┌─► api: page, JSON, CSV, SSE, text
+//	host: every second ──────┐                 ┌─► api: page, JSON, CSV, SSE, text
 //	                         ├─► history ──────┤
-//	cluster: half a second ──┘    │    │ disk   └─► export: Prometheus
-//	later                         ▼    ▼
+//	cluster: every second ───┘    │    │ disk   └─► export: Prometheus
+//	                              ▼    ▼
 //	                            alert ─► notify: webhook, Slack, mail
 //
 // A Monitor samples its host at the start of each second and polls the cluster half a second later.

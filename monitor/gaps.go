@@ -17,12 +17,12 @@ const (
 	gapInterval = 10 * time.Second
 	// settleSeconds is how old a second without a value must be before it counts as a gap.
 	settleSeconds = 5
-	// minGap is the shortest gap worth filling, in seconds; shorter ones are late polls.
-	minGap     = 3
-	gapTimeout = 30 * time.Second
-	// maxGap is the number of seconds that are requested at once. Every process sends several
+	// minGapSeconds is the shortest gap worth filling. Shorter gaps are caused by late polls.
+	minGapSeconds = 3
+	gapTimeout    = 30 * time.Second
+	// maxGapSeconds is the number of seconds that are requested at once. Every process sends several
 	// kilobytes for each second.
-	maxGap = 300
+	maxGapSeconds = 300
 	// probeSeries is used to find gaps. It has a value for every second in which the cluster
 	// responded.
 	probeSeries = "nodes.alive"
@@ -91,10 +91,10 @@ func (f *gapFiller) findGap(now int64) (from, to int64, ok bool) {
 			continue
 		}
 		end := i
-		for i > 0 && missing(i-1) && (start+int64(i))%maxGap != 0 {
+		for i > 0 && missing(i-1) && (start+int64(i))%maxGapSeconds != 0 {
 			i--
 		}
-		if last := start + int64(end); end-i+1 >= minGap && !f.requested[last] {
+		if last := start + int64(end); end-i+1 >= minGapSeconds && !f.requested[last] {
 			return start + int64(i), last, true
 		}
 	}

@@ -30,7 +30,7 @@ func TestFillGap(t *testing.T) {
 			cfg.Rules = []alert.Rule{}
 			cfg.Cluster = func(context.Context) (cluster.State, error) {
 				now := time.Now()
-				s := c.At(now)
+				s := c.AdvanceTo(now)
 				s.Time = now.Truncate(time.Second)
 				mu.Lock()
 				defer mu.Unlock()
@@ -60,7 +60,7 @@ func TestFillGap(t *testing.T) {
 		set(true)
 		from := time.Now().Unix() + 2
 		advance(10 * time.Second)
-		c.Lead("h3")
+		c.SetLeader("h3")
 		advance(20 * time.Second)
 		to := time.Now().Unix() - 2
 		if v := r.history.Stat(probeSeries, from, to); v.N != 0 {
@@ -93,7 +93,7 @@ func TestFillFirstHour(t *testing.T) {
 		old := demo.New(born)
 		var remembered []cluster.State
 		for s := born; s.Before(time.Now()); s = s.Add(time.Second) {
-			remembered = append(remembered, old.At(s))
+			remembered = append(remembered, old.AdvanceTo(s))
 		}
 		requests := 0
 		r := startMonitor(t, proc, sys, func(cfg *Config) {
@@ -150,7 +150,7 @@ func TestBackfill(t *testing.T) {
 			if i%20 != 0 && i < hours*3600-60 {
 				continue // one value in twenty seconds is enough
 			}
-			state := c.At(at)
+			state := c.AdvanceTo(at)
 			old.state.UpdateCluster(state, at)
 			old.previousSample.Time = at.Add(-time.Second)
 			old.sample.Time = at
@@ -164,7 +164,7 @@ func TestBackfill(t *testing.T) {
 		m := newMonitor(t, Config{Name: "h1", HostProc: proc, HostSys: sys, Engine: "off", Dir: t.TempDir(), Rules: []alert.Rule{}, Dial: testkit.Dialer(t).DialContext, Peer: func(node string) (api.Peer, bool) {
 			return api.Peer{Base: srv.URL}, node == "h2"
 		}})
-		m.updateCluster(c.At(now), nil, now)
+		m.updateCluster(c.AdvanceTo(now), nil, now)
 		m.tick(now)
 		gaps := m.history.Missing(probeSeries, now.Unix())
 		if len(gaps) < 24 {

@@ -19,7 +19,7 @@ const (
 func (m *Monitor) sendHeartbeats(ctx context.Context) {
 	timer := time.NewTimer(heartbeatRetry) // wait for the first verdict
 	defer timer.Stop()
-	failed := false
+	failing := false
 	for {
 		select {
 		case <-ctx.Done():
@@ -38,11 +38,11 @@ func (m *Monitor) sendHeartbeats(ctx context.Context) {
 		}
 		if err != nil {
 			timer.Reset(heartbeatRetry)
-			if !failed {
+			if !failing {
 				m.cfg.Logger.Warn("could not send the heartbeat", "component", "monitor", "err", err)
 			}
 		}
-		failed = err != nil
+		failing = err != nil
 	}
 }
 
@@ -50,8 +50,8 @@ func (m *Monitor) sendHeartbeats(ctx context.Context) {
 // saying so. In a cluster, that is the monitor that sends the cluster's notifications.
 func (m *Monitor) shouldSendHeartbeat(now time.Time) bool {
 	m.mu.RLock()
-	sends := m.notifiesForCluster || m.cfg.Cluster == nil
+	responsible := m.notifiesForCluster || m.cfg.Cluster == nil
 	m.mu.RUnlock()
 	word := m.state.Verdict(now).Word
-	return sends && (word == cluster.OK || word == cluster.Degraded)
+	return responsible && (word == cluster.OK || word == cluster.Degraded)
 }

@@ -18,7 +18,7 @@ func TestShouldSendHeartbeat(t *testing.T) {
 			t.Error("a host alone is not well")
 		}
 		other, _ := newSampledMonitor(t, Config{Name: "h1", Cluster: c.State}, 2)
-		state := c.At(now)
+		state := c.AdvanceTo(now)
 		other.updateCluster(state, nil, now)
 		if !other.shouldSendHeartbeat(now) {
 			t.Errorf("%+v", other.state.Verdict(now))

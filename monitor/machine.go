@@ -12,8 +12,9 @@ const (
 	// machineInterval is the time between two reads of file systems, sensors and
 	// interfaces.
 	machineInterval = 30 * time.Second
-	// trendSpan is the time over which the growth of a file system is measured.
-	trendSpan, minTrendSpan = 30 * time.Minute, 5 * time.Minute
+	// The growth of a file system is measured over trendSpan, if at least minTrendSpan is known.
+	trendSpan    = 30 * time.Minute
+	minTrendSpan = 5 * time.Minute
 	// nameInterval is the minimum time between two requests to the container engine for the names
 	// of new containers.
 	nameInterval = 5 * time.Second
@@ -42,6 +43,7 @@ func (m *Monitor) watchMachine(ctx context.Context) {
 	}
 }
 
+// readMachine reads the inventory, the sensors, the network interfaces and the disk space.
 func (m *Monitor) readMachine(ctx context.Context) {
 	machine := state.Machine{
 		Inventory: m.roots.Inventory(ctx), Temperatures: m.roots.Temperatures(), Interfaces: m.roots.Interfaces(),

@@ -22,16 +22,16 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 		Bytes: stats.Bytes, Syncs: stats.Syncs, Failures: stats.Failures, Alerts: m.state.OwnAlerts(time.Now()),
 	}
 	index := map[string]int{} // channels with the same name share a label, so their counts are added
-	for _, w := range m.notify.Status() {
-		i, ok := index[w.Channel]
+	for _, status := range m.notify.Status() {
+		i, ok := index[status.Channel]
 		if !ok {
 			i = len(own.Channels)
-			index[w.Channel] = i
-			own.Channels = append(own.Channels, export.Channel{Name: w.Channel})
+			index[status.Channel] = i
+			own.Channels = append(own.Channels, export.Channel{Name: status.Channel})
 		}
-		own.Channels[i].Sent += w.Sent
-		own.Channels[i].Failed += w.Failed
-		own.Channels[i].Waiting += w.Waiting
+		own.Channels[i].Sent += status.Sent
+		own.Channels[i].Failed += status.Failed
+		own.Channels[i].Waiting += status.Waiting
 	}
 	export.CollectOwn(ch, own)
 	m.mu.RLock()

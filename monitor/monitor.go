@@ -40,21 +40,19 @@ type Monitor struct {
 	rec            series.Recorder
 	alerts         *alert.Engine
 	previousSample *host.Sample
-	// the buffer for the next sample
-	spareSample  *host.Sample
-	lastRecorded time.Time // time of the newest cluster state in the history
-	ticks        int
-	nextScan     int // tick of the next scan of the whole process table
-	self         selfUsage
-	traffic      trafficBaseline
-	lastVerdict  cluster.Word // the verdict on the newest cluster state
-	reporter     reporter
+	spareSample    *host.Sample // the buffer for the next sample
+	lastRecorded   time.Time    // time of the newest cluster state in the history
+	ticks          int
+	nextScan       int // tick of the next scan of the whole process table
+	self           selfUsage
+	traffic        trafficBaseline
+	lastVerdict    cluster.Word // the verdict on the newest cluster state
+	reporter       reporter
 
 	outage outageDetector // belongs to the pollCluster goroutine
 
-	samples atomic.Uint64
-	// how long the last tick took
-	sampleNanos      atomic.Int64
+	samples          atomic.Uint64 // how many samples have been taken
+	sampleNanos      atomic.Int64  // how long the last tick took
 	unnamedContainer chan struct{} // signals a container without a name
 
 	mu                 sync.RWMutex

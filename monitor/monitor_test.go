@@ -53,7 +53,7 @@ func newSampledMonitor(t testing.TB, cfg Config, seconds int) (*Monitor, *demo.C
 	c := demo.New(start)
 	for i := range seconds + 1 {
 		now := start.Add(time.Duration(i) * time.Second)
-		m.updateCluster(c.At(now), nil, now)
+		m.updateCluster(c.AdvanceTo(now), nil, now)
 		m.tick(now)
 		if cfg.HostProc == "" {
 			addCPUTime(t, m.cfg.HostProc)
@@ -107,7 +107,7 @@ func TestClockSetBack(t *testing.T) {
 		_, newest := m.history.Bounds()
 		for i := range int64(3) {
 			now := time.Unix(newest-60+i, 0)
-			m.updateCluster(c.At(now), nil, now)
+			m.updateCluster(c.AdvanceTo(now), nil, now)
 			m.tick(now)
 			if _, got := m.history.Bounds(); got != now.Unix() {
 				t.Fatalf("the newest second is %d s ahead", got-now.Unix())

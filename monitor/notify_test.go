@@ -108,7 +108,7 @@ func TestNotifications(t *testing.T) {
 		if got := r.way.take(); got != "" {
 			t.Errorf("notifications without a problem: %q", got)
 		}
-		r.c.Break("h3", true)
+		r.c.SetDead("h3", true)
 		advance(5 * time.Second)
 		if got := r.way.take(); got != "h1 WARNING: h3 is down, visits go on" {
 			t.Errorf("sent %q", got)
@@ -119,7 +119,7 @@ func TestNotifications(t *testing.T) {
 		if body := get(t, r.Monitor, "/api/v1/events"); !strings.Contains(body, `"kind":"alert","severity":"warn","subject":"dead"`) {
 			t.Errorf("events %s", body)
 		}
-		r.c.Break("h3", false)
+		r.c.SetDead("h3", false)
 		advance(5 * time.Second)
 		if got := r.way.take(); got != "h1 CLEARED: h3 is back after 7 s" {
 			t.Errorf("sent %q", got)
@@ -137,12 +137,12 @@ func TestOneMonitorNotifies(t *testing.T) {
 		if got := r.way.take(); got != "h2 WARNING: load.1: 5" {
 			t.Errorf("sent %q, want the alert of its own host", got)
 		}
-		r.c.Break("h3", true)
+		r.c.SetDead("h3", true)
 		advance(5 * time.Second)
 		if got := r.way.take(); got != "" {
 			t.Errorf("sent %q, want nothing: h1 sends it", got)
 		}
-		r.c.Break("h1", true)
+		r.c.SetDead("h1", true)
 		advance(5 * time.Second)
 		if got := r.way.take(); got != "h2 WARNING: h1 and h3 are down, visits go on" {
 			t.Errorf("sent %q: h1 may have died before it sent it", got)
@@ -169,7 +169,7 @@ func TestSilence(t *testing.T) {
 		if code := post(http.MethodPost, "/api/v1/silences", `{"rule":"dead","until":"`+until+`","why":"known"}`); code != 204 {
 			t.Fatalf("silence: %d", code)
 		}
-		r.c.Break("h3", true)
+		r.c.SetDead("h3", true)
 		advance(5 * time.Second)
 		if got := r.way.take(); got != "" {
 			t.Errorf("sent %q although silenced", got)
@@ -194,7 +194,7 @@ func TestSilence(t *testing.T) {
 	// Alerts, silences and events survive a restart, and notifications are not repeated.
 	testkit.Simulate(t, func(t *testing.T) {
 		r := startMonitor(t, proc, sys, func(c *Config) { c.Dir = dir })
-		r.c.Break("h3", true)
+		r.c.SetDead("h3", true)
 		advance(5 * time.Second)
 		if got := r.way.take(); got != "" {
 			t.Errorf("sent again after a restart: %q", got)
@@ -296,7 +296,7 @@ func TestAlertsOfOtherHosts(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		m, c := newSampledMonitor(t, Config{Name: "h1", Rules: []alert.Rule{}}, 2)
 		now := time.Now()
-		state := c.At(now)
+		state := c.AdvanceTo(now)
 		state.Alerts = []cluster.Alert{
 			{Alert: alert.Alert{Rule: "disk", Subject: "/", Severity: alert.Crit}, Node: "h2", Text: "full"},
 			{Alert: alert.Alert{Rule: "no_leader", Severity: alert.Crit, Cluster: true}, Node: "h2"},

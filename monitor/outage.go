@@ -21,8 +21,7 @@ const (
 // outageDetector finds out, once after the monitor starts, whether the whole cluster was down. No
 // monitor can report such an outage while it lasts, because all monitors are down too.
 type outageDetector struct {
-	// the newest second in the history when the monitor started
-	historyEnd time.Time
+	historyEnd time.Time // the newest second in the history when the monitor started
 	firstPoll  time.Time // when the cluster first responded
 	done       bool
 }
@@ -53,7 +52,7 @@ func (o *outageDetector) detect(c *cluster.State, now time.Time) (from, to time.
 
 // reportOutage records that the whole cluster was down, and sends a notification.
 func (m *Monitor) reportOutage(from, to, now time.Time) {
-	text := fmt.Sprintf("the whole cluster was down for about %s, until %s", api.Ago(to.Sub(from)), to.Local().Format("15:04:05 MST"))
+	text := fmt.Sprintf("the whole cluster was down for about %s, until %s", api.FormatDuration(to.Sub(from)), to.Local().Format("15:04:05 MST"))
 	m.recordEvents(m.state.Events.Add([]cluster.Event{{Time: to.UTC(), Kind: "cluster", Severity: cluster.Bad, Subject: "cluster", Text: text}}))
 	m.state.Past.Add(cluster.PastProblem{Title: "the whole cluster was down", Severity: alert.Crit, Since: from.Unix(), Until: to.Unix()})
 	m.savePast(now)
@@ -62,9 +61,9 @@ func (m *Monitor) reportOutage(from, to, now time.Time) {
 	m.history.Fill("served.share", from.Unix(), zeros)
 	m.history.RewriteSeconds(from.Unix(), to.Unix())
 	m.mu.RLock()
-	sends := m.notifiesForCluster
+	responsible := m.notifiesForCluster
 	m.mu.RUnlock()
-	if sends {
+	if responsible {
 		m.notify.Notify([]notify.Notice{{
 			ID: fmt.Sprintf("outage/%d", to.Unix()), Title: text,
 			Change: alert.Change{Before: alert.Crit, Alert: alert.Alert{Rule: "cluster_down", Series: "nodes.alive", Since: from.Unix(), Changed: now.Unix(), Cluster: true}},

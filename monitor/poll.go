@@ -16,7 +16,8 @@ const (
 	// pollRowsPerSecond slows the polling of large clusters down, so that a hundred nodes can watch
 	// each other cheaply. Each node, and each backend of each proxy, counts as one row.
 	pollRowsPerSecond = 500
-	// maxPollInterval is shorter than the time for which a dead process stays announced.
+	// maxPollInterval is shorter than the time for which a dead process stays announced in the
+	// store, so that a poll sees the process fail before it disappears.
 	maxPollInterval = 5 * time.Second
 )
 

@@ -15,7 +15,7 @@ import (
 
 // largeCluster returns the demo cluster with n nodes, each with a proxy that has all n backends.
 func largeCluster(c *demo.Cluster, n int) cluster.State {
-	s := c.At(time.Now())
+	s := c.AdvanceTo(time.Now())
 	node, p := s.Nodes[0], s.Proxies[0]
 	s.Nodes, s.Proxies = nil, nil
 	b := p.Backends[0]
@@ -53,7 +53,7 @@ func TestLargeClusterIsPolledLessOften(t *testing.T) {
 		mu.Lock()
 		looks = 0
 		from := time.Now().Unix()
-		c.Lead("h3")
+		c.SetLeader("h3")
 		mu.Unlock()
 		advance(60 * time.Second)
 		mu.Lock()

@@ -21,7 +21,7 @@ const takeoverWindow = time.Minute
 // Only one monitor sends notifications about the cluster. The other monitors track the same
 // problems silently, so that they can take over.
 func (m *Monitor) reportProblems(now time.Time) {
-	if m.notify.Channels() == 0 {
+	if m.notify.ChannelCount() == 0 {
 		return
 	}
 	own := slices.DeleteFunc(m.state.OwnAlerts(now), func(a cluster.Alert) bool { return a.Quiet })
@@ -30,10 +30,10 @@ func (m *Monitor) reportProblems(now time.Time) {
 		return
 	}
 	m.mu.RLock()
-	sends := m.notifiesForCluster
+	responsible := m.notifiesForCluster
 	m.mu.RUnlock()
 	c := m.state.Cluster()
-	m.notify.Notify(m.reporter.update(&c, cluster.Problems(&c, own, m.state.Verdict(now)), sends, now))
+	m.notify.Notify(m.reporter.update(&c, cluster.Problems(&c, own, m.state.Verdict(now)), responsible, now))
 }
 
 // reporter tracks the problems that have been reported, so that each problem causes one
@@ -119,21 +119,21 @@ func (r *reporter) update(c *cluster.State, problems []cluster.Problem, responsi
 
 // update stores the current state of a reported problem. It returns a notice if the problem has
 // become worse or has new alerts.
-func (t *reportedProblem) update(p *cluster.Problem, newAlerts []cluster.Alert, now time.Time) (n notify.Notice, changed bool) {
-	unsilenced := t.Silenced && !p.Silenced // it was never reported, or people may have forgotten it
-	t.Silenced = p.Silenced
-	worse := t.hasWorsened(p, now) || unsilenced
+func (p *reportedProblem) update(current *cluster.Problem, newAlerts []cluster.Alert, now time.Time) (n notify.Notice, changed bool) {
+	unsilenced := p.Silenced && !current.Silenced // it was never reported, or people may have forgotten it
+	p.Silenced = current.Silenced
+	worse := p.hasWorsened(current, now) || unsilenced
 	if !worse && len(newAlerts) == 0 {
 		return n, false
 	}
-	before, since, lost := t.Severity, t.Since, t.Lost
-	t.add(newAlerts)
-	t.Problem = *p
+	before, since, lost := p.Severity, p.Since, p.Lost
+	p.add(newAlerts)
+	p.Problem = *current
 	if !worse {
-		t.Lost = lost // the nodes that were lost since then have yet to be reported
+		p.Lost = lost // the nodes that were lost since then have yet to be reported
 	}
-	t.Severity, t.Since = max(before, p.Severity), min(since, p.Since)
-	n = t.raisedNotice(before, append(newAlerts[:len(newAlerts):len(newAlerts)], p.Alerts[0]))
+	p.Severity, p.Since = max(before, current.Severity), min(since, current.Since)
+	n = p.raisedNotice(before, append(newAlerts[:len(newAlerts):len(newAlerts)], current.Alerts[0]))
 	n.Joined = !worse
 	return n, true
 }
@@ -213,7 +213,7 @@ func (p *reportedProblem) raisedNotice(before alert.Severity, newAlerts []cluste
 
 // resolvedNotice returns the notice that the problem is resolved.
 func (p *reportedProblem) resolvedNotice(c *cluster.State, now time.Time) notify.Notice {
-	lasted := api.Ago(now.Sub(time.Unix(p.Since, 0)))
+	lasted := api.FormatDuration(now.Sub(time.Unix(p.Since, 0)))
 	n := notify.Notice{ID: p.id, Title: "resolved after " + lasted + ": " + p.Title}
 	if p.Lost != nil {
 		n.Title = p.describeReturn(c) + " after " + lasted
@@ -242,5 +242,5 @@ func (p *reportedProblem) describeReturn(c *cluster.State) string {
 			return fmt.Sprintf("%s no longer belongs to the cluster,", name)
 		}
 	}
-	return cluster.AreBack(p.Lost)
+	return cluster.DescribeBack(p.Lost)
 }

@@ -25,14 +25,14 @@ func TestOneCauseOneMessage(t *testing.T) {
 		want   []string      // parts of each message
 	}{
 		{
-			"the leader dies", func(r runningMonitor) { r.c.Break("h2", true); r.c.Lead("h3") }, nil, func(r runningMonitor) { r.c.Break("h2", false) },
+			"the leader dies", func(r runningMonitor) { r.c.SetDead("h2", true); r.c.SetLeader("h3") }, nil, func(r runningMonitor) { r.c.SetDead("h2", false) },
 			11 * time.Minute,
 			[]string{"h1 WARNING: h2 is down, visits go on", "h1 CLEARED: h2 is back after 1 m"},
 		},
 		{
-			"one after the other", func(r runningMonitor) { r.c.Break("h2", true); r.c.Lead("h3") },
-			func(r runningMonitor) { r.c.Break("h1", true) },
-			func(r runningMonitor) { r.c.Break("h1", false); r.c.Break("h2", false) },
+			"one after the other", func(r runningMonitor) { r.c.SetDead("h2", true); r.c.SetLeader("h3") },
+			func(r runningMonitor) { r.c.SetDead("h1", true) },
+			func(r runningMonitor) { r.c.SetDead("h1", false); r.c.SetDead("h2", false) },
 			time.Minute,
 			[]string{"WARNING: h2 is down, visits go on", "CRITICAL: The service is unreachable: h1 and h2 are not responding", "CLEARED: h1 and h2 are back"},
 		},
@@ -41,7 +41,7 @@ func TestOneCauseOneMessage(t *testing.T) {
 			old := demo.New(time.Now().Add(-time.Hour)) // its own failures are over
 			r := startMonitor(t, proc, sys, func(c *Config) { c.Rules, c.Cluster = alert.Defaults(), old.State })
 			r.c = old
-			r.c.Lead("h2")
+			r.c.SetLeader("h2")
 			advance(30 * time.Second)
 			if got := r.way.take(); got != "" {
 				t.Errorf("%s: before it: %s", tc.name, got)

@@ -19,9 +19,9 @@ const (
 	// firstSampleDelay is the time between the first two samples. It is short, so that rates are
 	// available soon after the start.
 	firstSampleDelay = 250 * time.Millisecond
-	// slowEvery is the number of ticks between two scans of the whole process table. If a scan is
+	// scanEvery is the number of ticks between two scans of the whole process table. If a scan is
 	// slow, scans become less frequent, so that they use at most 1/scanCostFactor of a core.
-	slowEvery      = 5
+	scanEvery      = 5
 	scanCostFactor = 200
 	topProcesses   = 10
 )
@@ -49,19 +49,19 @@ func (m *Monitor) runSampler(ctx context.Context) {
 // tick takes a sample, records it, evaluates the alerts and updates the pages.
 func (m *Monitor) tick(now time.Time) {
 	m.sampler.Read(now, m.spareSample)
-	slow := m.readProcesses(now)
+	scanned := m.readProcesses(now)
 	m.mu.Lock()
 	m.previousSample, m.sample, m.spareSample = m.sample, m.spareSample, m.previousSample
 	m.mu.Unlock()
 	m.ticks++
-	if slow {
-		m.refreshSlow()
+	if scanned {
+		m.refreshDetails()
 	}
 	m.record(now)
 	m.evaluateAlerts(now)
 	m.samples.Add(1)
 	m.sampleNanos.Store(int64(time.Since(now)))
-	m.api.Publish(now, slow)
+	m.api.Publish(now, scanned)
 }
 
 // readProcesses reads either the whole process table or only the busiest processes. It reports
@@ -76,8 +76,8 @@ func (m *Monitor) readProcesses(now time.Time) bool {
 	if err := m.processes.Scan(seconds); err != nil {
 		m.cfg.Logger.Debug("could not read the process table", "component", "monitor", "err", err)
 	}
-	every := max(slowEvery, int(time.Since(started)*scanCostFactor/time.Second))
-	m.nextScan = m.ticks - m.ticks%slowEvery + every
+	every := max(scanEvery, int(time.Since(started)*scanCostFactor/time.Second))
+	m.nextScan = m.ticks - m.ticks%scanEvery + every
 	return true
 }
 
@@ -133,8 +133,8 @@ func (m *Monitor) checkClock(now int64) {
 	}
 }
 
-// refreshSlow updates the processes, containers and warnings that the page shows.
-func (m *Monitor) refreshSlow() {
+// refreshDetails updates the processes, containers and warnings that the page shows.
+func (m *Monitor) refreshDetails() {
 	s := state.Slow{
 		Processes: m.processes.Top(topProcesses), Count: m.processes.Count(),
 		Containers: m.listContainers(), Warnings: m.collectWarnings(),
@@ -161,21 +161,22 @@ func (m *Monitor) listContainers() []state.Container {
 			default:
 			}
 		}
-		b := state.Container{
+		container := state.Container{
 			ID: host.ShortID(c.ID), Path: c.Path, Name: known.Name, Image: known.Image, Service: known.Service,
 			Engine: c.Engine, CPULimit: c.CPULimit, MemLimit: c.MemoryLimit, OOMKills: c.OOMKills,
 		}
 		for j := range nodes {
 			if n := &nodes[j]; n.Container == c.ID && c.ID != "" {
-				b.Node, b.Roles = n.Name, n.Roles
+				container.Node, container.Roles = n.Name, n.Roles
 			}
 		}
-		b.Name = cmp.Or(b.Name, b.Node, b.ID)
-		out = append(out, b)
+		container.Name = cmp.Or(container.Name, container.Node, container.ID)
+		out = append(out, container)
 	}
 	return out
 }
 
+// collectWarnings lists what the monitor cannot measure, store or deliver.
 func (m *Monitor) collectWarnings() []string {
 	w := append(m.sampler.Warnings(), m.processes.Warnings()...)
 	if m.cfg.HostProc == "/proc" && inContainer() {
@@ -203,7 +204,7 @@ func (m *Monitor) evaluateAlerts(now time.Time) {
 	changes := m.alerts.Evaluate(now.Unix(), m.history.Ring)
 	defer m.reportProblems(now)
 	if len(changes) == 0 {
-		if m.ticks%slowEvery == 0 || m.ticks == 1 {
+		if m.ticks%scanEvery == 0 || m.ticks == 1 {
 			m.state.SetAlerts(m.alerts.Active()) // refresh the values, or publish the restored alerts
 			m.updatePastProblems(now)
 		}
@@ -212,12 +213,12 @@ func (m *Monitor) evaluateAlerts(now time.Time) {
 	m.state.SetAlerts(m.alerts.Active())
 	m.updatePastProblems(now)
 	m.history.SaveState(now.Unix(), stateAlerts, m.alerts.Save(now.Unix()))
-	m.recordEvents(m.state.Events.Add(eventsOf(changes, now)))
+	m.recordEvents(m.state.Events.Add(alertEvents(changes, now)))
 }
 
 // updatePastProblems updates the log of resolved problems and saves it if necessary.
 func (m *Monitor) updatePastProblems(now time.Time) {
-	if m.state.Past.Open() == 0 && !m.state.Raised() {
+	if m.state.Past.OpenCount() == 0 && !m.state.HasAlerts() {
 		return
 	}
 	if m.state.Past.Update(m.state.Problems(now), now.Unix()) {
@@ -229,7 +230,8 @@ func (m *Monitor) savePast(now time.Time) {
 	m.history.SaveState(now.Unix(), statePast, m.state.Past.Save())
 }
 
-func eventsOf(changes []alert.Change, now time.Time) []cluster.Event {
+// alertEvents returns an event for each changed alert.
+func alertEvents(changes []alert.Change, now time.Time) []cluster.Event {
 	var events []cluster.Event
 	for i := range changes {
 		c := &changes[i]
@@ -262,22 +264,22 @@ const (
 // percentOfUsual returns the request rate of the last two minutes as a percentage of the usual
 // rate, or false if the usual rate is not known yet. The usual rate is frozen while traffic is
 // below a tenth of it, so that an outage does not become the new normal.
-func (v *trafficBaseline) percentOfUsual(ring *history.Ring, now int64) (float64, bool) {
+func (b *trafficBaseline) percentOfUsual(ring *history.Ring, now int64) (float64, bool) {
 	recent := ring.Stat("requests.rate", now-recentSpan, now)
 	if recent.N == 0 {
 		return 0, false
 	}
 	rate := recent.Sum / float64(recent.N)
-	due := now-v.measuredAt >= usualEvery || now < v.measuredAt
-	if due && rate >= v.usual/10 {
-		v.measuredAt = now
+	due := now-b.measuredAt >= usualEvery || now < b.measuredAt
+	if due && rate >= b.usual/10 {
+		b.measuredAt = now
 		before := ring.Stat("requests.rate", now-usualSpan, now-recentSpan)
-		v.usual = 0
+		b.usual = 0
 		if before.N > usualSpan/4 {
-			v.usual = before.Sum / float64(before.N)
+			b.usual = before.Sum / float64(before.N)
 		}
 	}
-	return series.Percent(rate, v.usual), v.usual > 0
+	return series.Percent(rate, b.usual), b.usual > 0
 }
 
 // selfUsage measures the CPU and memory that this process uses.
@@ -290,6 +292,7 @@ type selfUsage struct {
 // selfEvery is the time between two measurements.
 const selfEvery = 5 * time.Second
 
+// record records the usage in every second, but measures it only every selfEvery.
 func (s *selfUsage) record(r *series.Recorder, processes host.ProcessReader, now time.Time) {
 	span := now.Sub(s.measuredAt)
 	if span < selfEvery && !s.measuredAt.IsZero() {

@@ -8,7 +8,7 @@ import (
 	"pingd/monitor/notify"
 )
 
-// Status is the monitor's part of /status. Other monitors read its host and alerts there.
+// Status is the monitor's part of /status. Other monitors read the Host and Alerts fields from it.
 type Status struct {
 	Series        int             `json:"series"`
 	Samples       uint64          `json:"samples"` // taken since the start

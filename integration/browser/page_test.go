@@ -42,7 +42,7 @@ func startMonitor(t *testing.T, change func(*monitor.Config, *demo.Cluster)) tes
 	c := demo.New(start)
 	var history []cluster.State
 	for at := start; at.Before(time.Now()); at = at.Add(time.Second) {
-		history = append(history, c.At(at))
+		history = append(history, c.AdvanceTo(at))
 	}
 	cfg := monitor.Config{
 		Name: "h1", Version: "test", Cluster: c.State, Rules: []alert.Rule{}, Engine: "off",
@@ -178,7 +178,7 @@ func TestPage(t *testing.T) {
 	b.Wait(`document.documentElement.dataset.theme === "light"`)
 	b.Shot("light.png")
 
-	s.cluster.Lead("h2")
+	s.cluster.SetLeader("h2")
 	took := b.Wait(`document.querySelector("#lead").textContent === "★ h2" && document.querySelector(".lead b").textContent === "h2"`)
 	testkit.CheckDuration(t, "from a failover to the new leader's name", took, maxNewLeaderTime)
 	b.Size(320, 2400) // as with a zoom of 400 % in a window of 1280
@@ -252,7 +252,7 @@ func TestPageAlerts(t *testing.T) {
 	b.Open(s.url + "?theme=dark")
 	b.Wait(pageIsDrawn)
 	b.Eval(`kept = ["#latest button", "#log button", "#col-store .node", "#t-backends td button", "#t-hosts button"].map(q => document.querySelector(q))`)
-	s.cluster.Break("h3", true)
+	s.cluster.SetDead("h3", true)
 	b.Wait(`document.querySelector("#word").textContent === "h3 is down, visits go on" && document.querySelectorAll("#alert-list .events li").length === 3`)
 	for _, tc := range [][2]string{
 		{`document.querySelector("#why").textContent.startsWith("writes stop if one more store fails; start pingd there")`, "true"},
@@ -422,12 +422,12 @@ func TestOutages(t *testing.T) {
 		begin, end     func()
 		headline, sign string
 	}{
-		{"the leader is killed", func() { s.cluster.Break("h1", true); s.cluster.Lead("h2") }, func() { s.cluster.Break("h1", false) }, "h1 is down, visits go on", "!"},
+		{"the leader is killed", func() { s.cluster.SetDead("h1", true); s.cluster.SetLeader("h2") }, func() { s.cluster.SetDead("h1", false) }, "h1 is down, visits go on", "!"},
 		{"half of the requests fail", func() { f.set(50, nil) }, func() { f.set(0, nil) }, "Some requests are failing", "!"},
 		{"a backend is killed", func() { f.set(0, withOneBackendDown) }, func() { f.set(0, nil) }, "h3 is down, visits go on", "!"},
 		{"the stores have no leader", func() { f.set(0, withoutLeader) }, func() { f.set(0, nil) }, "Writes are unavailable", "✕"},
 		{"no backend is up", func() { f.set(0, withAllBackendsDown) }, func() { f.set(0, nil) }, "Requests are failing", "✕"},
-		{"both proxies die", func() { s.cluster.Break("h1", true); s.cluster.Break("h2", true); s.cluster.Lead("h3") }, func() { s.cluster.Break("h1", false); s.cluster.Break("h2", false) }, "The service is unreachable", "✕"},
+		{"both proxies die", func() { s.cluster.SetDead("h1", true); s.cluster.SetDead("h2", true); s.cluster.SetLeader("h3") }, func() { s.cluster.SetDead("h1", false); s.cluster.SetDead("h2", false) }, "The service is unreachable", "✕"},
 		{"all requests fail", func() { f.set(100, nil) }, func() { f.set(0, nil) }, "Requests are failing", "✕"},
 		{"the monitor hangs", func() { f.freeze(true); b.Eval(advanceClock) }, func() { f.freeze(false) }, "No data since", "…"},
 	} {

@@ -6,22 +6,22 @@ import (
 	"net/http"
 )
 
-// LoggedIn returns a transport that sends a secret with every request. If the listener rejects
+// WithSecrets returns a transport that sends a secret with every request. If the listener rejects
 // the secret, which happens while secrets are being rotated, the transport tries the next secret.
-func LoggedIn(next http.RoundTripper, secrets []string) http.RoundTripper {
+func WithSecrets(next http.RoundTripper, secrets []string) http.RoundTripper {
 	if len(secrets) == 0 {
 		return next
 	}
-	return loggedIn{next, secrets}
+	return secretTransport{next, secrets}
 }
 
-type loggedIn struct {
+type secretTransport struct {
 	http.RoundTripper
 	secrets []string
 }
 
 // RoundTrip implements http.RoundTripper.
-func (l loggedIn) RoundTrip(r *http.Request) (*http.Response, error) {
+func (l secretTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	for i, secret := range l.secrets {
 		try := r.Clone(r.Context())
 		Authorize(try.Header, secret)
@@ -42,7 +42,7 @@ func (l loggedIn) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // CloseIdleConnections closes the idle connections of the underlying transport.
-func (l loggedIn) CloseIdleConnections() {
+func (l secretTransport) CloseIdleConnections() {
 	if c, ok := l.RoundTripper.(interface{ CloseIdleConnections() }); ok {
 		c.CloseIdleConnections()
 	}

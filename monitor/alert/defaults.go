@@ -8,14 +8,15 @@ import (
 // builtinRule is a default rule with its texts. The rules for hosts use netdata's names and
 // thresholds, which many users know.
 type builtinRule struct {
-	line string
+	// in the syntax of Parse
+	definition string
 	// cause groups the rules that one fault can trigger together. Within a group, rules that come
 	// earlier in the list are more informative.
 	cause string
-	// about is the text of the alert, in which {s} stands for the subject and {v} for the value. If
+	// text is the text of the alert, in which {s} stands for the subject and {v} for the value. If
 	// the text has no placeholder, the subject and the value are appended. An empty {} prevents
 	// that.
-	about string
+	text string
 	// nextStep is the recommended action, as a template for Step.
 	nextStep string
 }
@@ -80,9 +81,9 @@ var defaults = []builtinRule{
 func Defaults() []Rule {
 	rules := make([]Rule, 0, len(defaults))
 	for _, d := range defaults {
-		r, err := Parse(d.line)
+		r, err := Parse(d.definition)
 		if err != nil {
-			panic(fmt.Sprintf("rule %q: %v", d.line, err)) // any test of this package would catch it
+			panic(fmt.Sprintf("rule %q: %v", d.definition, err)) // any test of this package would catch it
 		}
 		rules = append(rules, r)
 	}
@@ -92,7 +93,7 @@ func Defaults() []Rule {
 // findBuiltin returns the built-in rule with the given name, or nil if there is none.
 func findBuiltin(rule string) *builtinRule {
 	for i := range defaults {
-		if d := &defaults[i]; strings.HasPrefix(d.line, rule+":") {
+		if d := &defaults[i]; strings.HasPrefix(d.definition, rule+":") {
 			return d
 		}
 	}
@@ -103,7 +104,7 @@ func findBuiltin(rule string) *builtinRule {
 // the series.
 func textOf(rule, series string) string {
 	if d := findBuiltin(rule); d != nil {
-		return d.about
+		return d.text
 	}
 	return series
 }
@@ -120,15 +121,15 @@ func (a *Alert) Cause() string {
 // Rank orders the alerts that have the same cause. The most informative alert has the lowest rank.
 func (a *Alert) Rank() int {
 	for i := range defaults {
-		if strings.HasPrefix(defaults[i].line, a.Rule+":") {
+		if strings.HasPrefix(defaults[i].definition, a.Rule+":") {
 			return i
 		}
 	}
 	return len(defaults)
 }
 
-// Quote quotes name, if necessary, so that a shell reads it as one word.
-func Quote(name string) string {
+// shellQuote quotes name, if necessary, so that a shell reads it as one word.
+func shellQuote(name string) string {
 	plain := func(r rune) bool {
 		letter := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z')
 		digit := r >= '0' && r <= '9'
@@ -140,20 +141,20 @@ func Quote(name string) string {
 	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 }
 
-// Do returns the recommended next step and the shell commands within it. Both are empty for a
+// NextStep returns the recommended next step and the shell commands within it. Both are empty for a
 // user-defined rule.
-func (a *Alert) Do() (text string, commands []string) {
+func (a *Alert) NextStep() (text string, commands []string) {
 	if d := findBuiltin(a.Rule); d != nil {
-		return Step(d.nextStep, a.Subject)
+		return ExpandStep(d.nextStep, a.Subject)
 	}
 	return "", nil
 }
 
-// Step expands the template of a next step. It replaces {s} with the quoted subject, and also
+// ExpandStep expands the template of a next step. It replaces {s} with the quoted subject, and also
 // returns the shell commands, which the template encloses in backquotes.
-func Step(template, subject string) (text string, commands []string) {
+func ExpandStep(template, subject string) (text string, commands []string) {
 	for i, part := range strings.Split(template, "`") {
-		part = strings.ReplaceAll(part, "{s}", Quote(subject))
+		part = strings.ReplaceAll(part, "{s}", shellQuote(subject))
 		text += part
 		if i%2 == 1 {
 			commands = append(commands, part)
@@ -162,12 +163,12 @@ func Step(template, subject string) (text string, commands []string) {
 	return text, commands
 }
 
-// With returns the rules in base combined with the rules in own. A rule in own replaces the rule
-// with the same name, or removes that rule if it is set to "off".
-func With(base, own []Rule) []Rule {
+// Override returns the rules in base combined with the rules in overrides. An override replaces the
+// rule with the same name, or removes that rule if it is set to "off".
+func Override(base, overrides []Rule) []Rule {
 	var out []Rule
 	indexByName := map[string]int{}
-	for _, list := range [...][]Rule{base, own} {
+	for _, list := range [...][]Rule{base, overrides} {
 		for _, r := range list {
 			if i, ok := indexByName[r.Name]; ok {
 				out[i] = r

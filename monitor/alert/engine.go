@@ -49,13 +49,13 @@ type Alert struct {
 	Quiet    bool     `json:"quiet,omitempty"` // shown, but no notification is sent
 }
 
-// ID identifies the alert among those of one monitor.
+// ID identifies the alert among the alerts of one monitor.
 func (a *Alert) ID() string { return a.Rule + "/" + a.Subject }
 
 // Text describes the alert in one line. It may contain names that users chose: never show
 // it as markup.
 func (a *Alert) Text() string {
-	value := Value(a.Value, a.Unit)
+	value := FormatValue(a.Value, a.Unit)
 	text := a.About + ": " + value
 	switch {
 	case strings.Contains(a.About, "{"):
@@ -66,9 +66,9 @@ func (a *Alert) Text() string {
 	return text
 }
 
-// Value formats a number with its unit.
-func Value(v float64, unit string) string {
-	n := func(v float64) string {
+// FormatValue formats a number with its unit.
+func FormatValue(v float64, unit string) string {
+	formatDigits := func(v float64) string {
 		digits := max(0, 2-int(math.Floor(math.Log10(max(math.Abs(v), 1)))))
 		s := fmt.Sprintf("%.*f", digits, v)
 		if strings.Contains(s, ".") {
@@ -80,15 +80,15 @@ func Value(v float64, unit string) string {
 	case strings.HasPrefix(unit, "bytes"):
 		for _, u := range [...]string{"B", "KiB", "MiB", "GiB"} {
 			if math.Abs(v) < 1000 {
-				return n(v) + " " + u + strings.TrimPrefix(unit, "bytes")
+				return formatDigits(v) + " " + u + strings.TrimPrefix(unit, "bytes")
 			}
 			v /= 1024
 		}
-		return n(v) + " TiB" + strings.TrimPrefix(unit, "bytes")
+		return formatDigits(v) + " TiB" + strings.TrimPrefix(unit, "bytes")
 	case unit == "":
-		return n(v)
+		return formatDigits(v)
 	}
-	return n(v) + " " + unit
+	return formatDigits(v) + " " + unit
 }
 
 // Engine evaluates rules. Create it with New. It is not safe for concurrent use.
@@ -111,11 +111,12 @@ type alertState struct {
 	Pending Severity `json:"pending,omitempty"` // the severity that the alert is waiting to change to
 	From    int64    `json:"from,omitempty"`    // the unix second at which that wait began; 0 if there is none
 	Cleared int64    `json:"cleared,omitempty"` // the unix second at which the alert was last cleared
-	Flaps   int      `json:"flaps,omitempty"`
-	Seen    int64    `json:"heard"` // the newest second that had a value
+	// how many times in a row the alert has returned within flapWindow
+	Flaps int   `json:"flaps,omitempty"`
+	Seen  int64 `json:"heard"` // the newest second that had a value
 
 	warnIf, critIf string        // the series of the rule's conditions
-	parts          *series.Parts // nil unless the series is a ratio of two counts
+	ratio          *series.Parts // nil unless the series is a ratio of two counts
 }
 
 // Source provides the series. *history.Ring implements it.
@@ -148,9 +149,9 @@ func (e *Engine) Rules() []Rule {
 // Evaluate evaluates all rules at unix second now and returns the changes, in the order of
 // the rules. Call it once a second. It allocates nothing while the set of series and all
 // severities stay the same.
-func (e *Engine) Evaluate(now int64, from Source) []Change {
-	if gen := from.Generation(); !e.matched || gen != e.generation {
-		e.matchSeries(from)
+func (e *Engine) Evaluate(now int64, source Source) []Change {
+	if gen := source.Generation(); !e.matched || gen != e.generation {
+		e.matchSeries(source)
 		e.generation, e.matched = gen, true
 	}
 	var changes []Change
@@ -160,7 +161,7 @@ func (e *Engine) Evaluate(now int64, from Source) []Change {
 			continue
 		}
 		for _, s := range w.states {
-			value, ok := s.currentValue(&w.Rule, now, from)
+			value, ok := s.currentValue(&w.Rule, now, source)
 			if ok {
 				s.Value, s.Seen = value, now
 			}
@@ -171,7 +172,7 @@ func (e *Engine) Evaluate(now int64, from Source) []Change {
 			case lost:
 				target = Clear
 			case ok:
-				target = s.targetSeverity(&w.Rule, now, from)
+				target = s.targetSeverity(&w.Rule, now, source)
 			}
 			if s.advance(&w.Rule, now, target, lost) {
 				changes = append(changes, Change{s.Alert, before, lost})
@@ -192,14 +193,14 @@ func (e *Engine) Rewind(now int64) {
 }
 
 // matchSeries assigns the existing series to the rules. Known states are kept.
-func (e *Engine) matchSeries(from Source) {
+func (e *Engine) matchSeries(source Source) {
 	total := 0
 	used := map[string]bool{}
 	for i := range e.rules {
 		w := &e.rules[i]
 		old := w.states
 		w.states = nil
-		for _, name := range from.Names(w.Series) {
+		for _, name := range source.Names(w.Series) {
 			total++
 			if total > maxAlerts {
 				break
@@ -228,6 +229,7 @@ func (e *Engine) matchSeries(from Source) {
 	}
 }
 
+// stateFor returns the state of the named series under rule r, and creates it if necessary.
 func (e *Engine) stateFor(r *Rule, name string) *alertState {
 	before, after, star := strings.Cut(r.Series, "*")
 	subject := ""
@@ -235,7 +237,7 @@ func (e *Engine) stateFor(r *Rule, name string) *alertState {
 		subject = name[len(before) : len(name)-len(after)]
 	}
 	a := Alert{
-		Rule: r.Name, Subject: subject, Series: name, Unit: unitOf(name), About: textOf(r.Name, name), Cluster: r.OfCluster(), Quiet: r.Quiet,
+		Rule: r.Name, Subject: subject, Series: name, Unit: unitOf(name), About: textOf(r.Name, name), Cluster: r.IsAboutCluster(), Quiet: r.Quiet,
 	}
 	s := e.states[a.ID()]
 	if s == nil {
@@ -243,22 +245,22 @@ func (e *Engine) stateFor(r *Rule, name string) *alertState {
 		e.states[a.ID()] = s
 	}
 	s.warnIf, s.critIf = strings.Replace(r.WarnIf.Series, "*", subject, 1), strings.Replace(r.CritIf.Series, "*", subject, 1)
-	s.parts = series.PartsOf(name)
+	s.ratio = series.PartsOf(name)
 	return s
 }
 
 // currentValue returns the value that the rule compares with its thresholds, or false if there are
 // too few samples. The average of a ratio is computed from the underlying counts, so that a second
 // with few requests has little weight.
-func (s *alertState) currentValue(r *Rule, now int64, from Source) (float64, bool) {
-	v, ok := r.Measure.evaluate(s.Series, now, from)
-	if s.parts == nil || r.Func != Avg || !ok {
+func (s *alertState) currentValue(r *Rule, now int64, source Source) (float64, bool) {
+	v, ok := r.Measure.evaluate(s.Series, now, source)
+	if s.ratio == nil || r.Func != Avg || !ok {
 		return v, ok
 	}
 	first := now - int64(r.Window/time.Second) + 1
-	part, whole := from.Stat(s.parts.Part, first, now), 0.0
-	for _, name := range s.parts.Whole {
-		whole += from.Stat(name, first, now).Sum
+	part, whole := source.Stat(s.ratio.Part, first, now), 0.0
+	for _, name := range s.ratio.Whole {
+		whole += source.Stat(name, first, now).Sum
 	}
 	if part.N == 0 {
 		return v, ok
@@ -267,13 +269,13 @@ func (s *alertState) currentValue(r *Rule, now int64, from Source) (float64, boo
 }
 
 // evaluate reduces a series to one value. It returns false if there are too few samples.
-func (m *Measure) evaluate(name string, now int64, from Source) (float64, bool) {
+func (m *Measure) evaluate(name string, now int64, source Source) (float64, bool) {
 	if m.Window == 0 {
-		s := from.Stat(name, now-2, now) // the cluster's values arrive up to two seconds late
+		s := source.Stat(name, now-2, now) // the cluster's values arrive up to two seconds late
 		return float64(s.Last), s.N > 0
 	}
 	window := int64(m.Window / time.Second)
-	s := from.Stat(name, now-window+1, now)
+	s := source.Stat(name, now-window+1, now)
 	tooSparse := m.Func != Sum && int64(s.N) < window/2
 	if s.N == 0 || tooSparse {
 		return 0, false
@@ -289,12 +291,12 @@ func (m *Measure) evaluate(name string, now int64, from Source) (float64, bool) 
 	return s.Sum / float64(s.N), true
 }
 
-// holds reports whether the condition holds for a series that matches it.
-func (c *Condition) holds(name string, now int64, from Source) bool {
+// holds reports whether the condition holds for the named series.
+func (c *Condition) holds(name string, now int64, source Source) bool {
 	if c.Series == "" {
 		return true
 	}
-	v, ok := c.Measure.evaluate(name, now, from)
+	v, ok := c.Measure.evaluate(name, now, source)
 	return ok && isBeyond(v, c.Value, c.Below)
 }
 
@@ -308,23 +310,23 @@ func isBeyond(value, limit float64, below bool) bool {
 
 // targetSeverity returns the severity that the current value calls for. A severity that has been
 // reached is kept until the value is within its clear threshold.
-func (s *alertState) targetSeverity(r *Rule, now int64, from Source) Severity {
+func (s *alertState) targetSeverity(r *Rule, now int64, source Source) Severity {
 	switch {
-	case s.exceeds(r, r.Crit, Crit) && r.CritIf.holds(s.critIf, now, from):
+	case s.exceeds(r, r.Crit, Crit) && r.CritIf.holds(s.critIf, now, source):
 		return Crit
-	case s.exceeds(r, r.Warn, Warn) && r.WarnIf.holds(s.warnIf, now, from):
+	case s.exceeds(r, r.Warn, Warn) && r.WarnIf.holds(s.warnIf, now, source):
 		return Warn
 	}
 	return Clear
 }
 
 // exceeds reports whether the value is beyond the threshold of the given severity.
-func (s *alertState) exceeds(r *Rule, l Level, of Severity) bool {
-	limit := l.Raise
-	if s.Severity >= of {
-		limit = l.Clear // hysteresis: a raised alert stays raised more easily
+func (s *alertState) exceeds(r *Rule, level Level, severity Severity) bool {
+	limit := level.Raise
+	if s.Severity >= severity {
+		limit = level.Clear // hysteresis: a raised alert stays raised more easily
 	}
-	return l.Set && isBeyond(s.Value, limit, r.Below)
+	return level.Set && isBeyond(s.Value, limit, r.Below)
 }
 
 // advance moves the alert toward the target severity, and reports whether its severity has changed.

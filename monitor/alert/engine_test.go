@@ -367,7 +367,7 @@ func TestClockSetBack(t *testing.T) {
 }
 
 func TestStep(t *testing.T) {
-	text, commands := Step("look: `df -h {s}`; then `pingd top`", "a`b")
+	text, commands := ExpandStep("look: `df -h {s}`; then `pingd top`", "a`b")
 	if text != "look: df -h 'a`b'; then pingd top" || !slices.Equal(commands, []string{"df -h 'a`b'", "pingd top"}) {
 		t.Errorf("%q, %q", text, commands)
 	}

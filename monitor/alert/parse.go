@@ -13,18 +13,18 @@ import (
 
 // ParseError describes a mistake in a rule and suggests a correction.
 type ParseError struct {
-	Rule string // the description of the mistake
-	Hint string // a rule, or a part of one, to type instead
+	Reason string // the description of the mistake
+	Hint   string // a rule, or a part of one, to type instead
 }
 
 // Error implements error.
-func (e *ParseError) Error() string { return e.Rule + "\nhint: " + e.Hint }
+func (e *ParseError) Error() string { return e.Reason + "\nhint: " + e.Hint }
 
 const (
-	example   = "10min_cpu_usage: cpu.busy avg 10m warn > 85 clear 75 crit > 95 clear 85 for 1m down 15m"
-	maxWindow = time.Hour // the span of the history in memory
-	maxTime   = 24 * time.Hour
-	maxLine   = 1000
+	exampleRule = "10min_cpu_usage: cpu.busy avg 10m warn > 85 clear 75 crit > 95 clear 85 for 1m down 15m"
+	maxWindow   = time.Hour // the span of the history in memory
+	maxDelay    = 24 * time.Hour
+	maxLine     = 1000
 )
 
 // Parse reads a rule in the form that the package comment describes. The error is a
@@ -37,7 +37,7 @@ func Parse(line string) (Rule, error) {
 	if err != nil {
 		var p *ParseError
 		if !errors.As(err, &p) {
-			err = &ParseError{err.Error(), example}
+			err = &ParseError{err.Error(), exampleRule}
 		}
 		return Rule{}, err
 	}
@@ -53,52 +53,52 @@ func parse(line string) (Rule, error) {
 	if !ok || !isName(name) {
 		return Rule{}, errors.New("a rule begins with its name and a colon; names consist of letters, digits, dashes and underscores")
 	}
-	w := tokenizer{strings.Fields(rest)}
+	t := tokenizer{strings.Fields(rest)}
 	r := Rule{Name: name, Measure: Measure{Func: Last}}
-	if w.is("off") && len(w.remaining) == 1 {
+	if t.is("off") && len(t.remaining) == 1 {
 		r.Off = true
 		return r, nil
 	}
 	var err error
-	if r.Measure, err = w.parseMeasure(); err != nil {
+	if r.Measure, err = t.parseMeasure(); err != nil {
 		return r, err
 	}
-	return r, r.parseClauses(&w)
+	return r, r.parseClauses(&t)
 }
 
 // parseMeasure reads "cpu.busy avg 10m".
-func (w *tokenizer) parseMeasure() (m Measure, err error) {
-	m = Measure{Series: w.next(), Func: Last}
-	if f := Function(w.peek()); f == Avg || f == Min || f == Max || f == Sum {
-		w.next()
+func (t *tokenizer) parseMeasure() (m Measure, err error) {
+	m = Measure{Series: t.next(), Func: Last}
+	if f := Function(t.peek()); f == Avg || f == Min || f == Max || f == Sum {
+		t.next()
 		m.Func = f
-		m.Window, err = w.parseDuration("the window of "+string(f), time.Second, maxWindow)
+		m.Window, err = t.parseDuration("the window of "+string(f), time.Second, maxWindow)
 	}
 	return m, err
 }
 
 // parseClauses reads what follows the series.
-func (r *Rule) parseClauses(w *tokenizer) (err error) {
+func (r *Rule) parseClauses(t *tokenizer) (err error) {
 	op := ""
-	for len(w.remaining) > 0 {
-		switch word := w.next(); word {
+	for len(t.remaining) > 0 {
+		switch word := t.next(); word {
 		case "warn", "crit":
-			level, only := &r.Warn, &r.WarnIf
+			level, condition := &r.Warn, &r.WarnIf
 			if word == "crit" {
-				level, only = &r.Crit, &r.CritIf
+				level, condition = &r.Crit, &r.CritIf
 			}
-			if err = w.parseLevel(word, level, &op); err != nil {
+			if err = t.parseLevel(word, level, &op); err != nil {
 				return err
 			}
-			if err = w.parseCondition(only); err != nil {
+			if err = t.parseCondition(condition); err != nil {
 				return err
 			}
 		case "for":
-			if r.For, err = w.parseDuration("for", 0, maxTime); err != nil {
+			if r.For, err = t.parseDuration("for", 0, maxDelay); err != nil {
 				return err
 			}
 		case "down":
-			if r.Down, err = w.parseDuration("down", 0, maxTime); err != nil {
+			if r.Down, err = t.parseDuration("down", 0, maxDelay); err != nil {
 				return err
 			}
 		case "quiet":
@@ -114,53 +114,55 @@ func (r *Rule) parseClauses(w *tokenizer) (err error) {
 // tokenizer splits a rule into words and parses them from left to right.
 type tokenizer struct{ remaining []string }
 
-func (w *tokenizer) peek() string {
-	if len(w.remaining) == 0 {
+func (t *tokenizer) peek() string {
+	if len(t.remaining) == 0 {
 		return ""
 	}
-	return w.remaining[0]
+	return t.remaining[0]
 }
 
-func (w *tokenizer) next() string {
-	s := w.peek()
-	if len(w.remaining) > 0 {
-		w.remaining = w.remaining[1:]
+func (t *tokenizer) next() string {
+	s := t.peek()
+	if len(t.remaining) > 0 {
+		t.remaining = t.remaining[1:]
 	}
 	return s
 }
 
-func (w *tokenizer) is(s string) bool { return w.peek() == s }
+func (t *tokenizer) is(s string) bool { return t.peek() == s }
 
-func (w *tokenizer) parseDuration(of string, least, most time.Duration) (time.Duration, error) {
-	text := w.next()
+// parseDuration reads a duration within the given limits. In an error, the value is called what.
+func (t *tokenizer) parseDuration(what string, lowest, highest time.Duration) (time.Duration, error) {
+	text := t.next()
 	d, err := time.ParseDuration(text)
-	if err != nil || d < least || d > most || d%time.Second != 0 {
-		return 0, fmt.Errorf("%s is %q, must be whole seconds from %s to %s, such as 30s or 10m", of, text, formatDuration(least), formatDuration(most))
+	if err != nil || d < lowest || d > highest || d%time.Second != 0 {
+		return 0, fmt.Errorf("%s is %q, must be whole seconds from %s to %s, such as 30s or 10m", what, text, formatDuration(lowest), formatDuration(highest))
 	}
 	return d, nil
 }
 
-// parseLevel reads "> 85 clear 75".
-func (w *tokenizer) parseLevel(of string, l *Level, op *string) error {
+// parseLevel reads "> 85 clear 75" into l. All levels of a rule must use the same operator, which
+// is kept in op.
+func (t *tokenizer) parseLevel(what string, l *Level, op *string) error {
 	if l.Set {
-		return fmt.Errorf("%s is set twice", of)
+		return fmt.Errorf("%s is set twice", what)
 	}
-	sign := w.next()
+	sign := t.next()
 	if sign != ">" && sign != "<" {
-		return fmt.Errorf("%s is followed by %q, must be followed by > or <", of, sign)
+		return fmt.Errorf("%s is followed by %q, must be followed by > or <", what, sign)
 	}
 	if *op != "" && *op != sign {
 		return errors.New("warn and crit must both use >, or both <")
 	}
 	*op = sign
-	raise, err := w.parseNumber(of)
+	raise, err := t.parseNumber(what)
 	if err != nil {
 		return err
 	}
 	*l = Level{Raise: raise, Clear: raise, Set: true}
-	if w.is("clear") {
-		w.next()
-		if l.Clear, err = w.parseNumber("the clear level of " + of); err != nil {
+	if t.is("clear") {
+		t.next()
+		if l.Clear, err = t.parseNumber("the clear level of " + what); err != nil {
 			return err
 		}
 	}
@@ -168,28 +170,28 @@ func (w *tokenizer) parseLevel(of string, l *Level, op *string) error {
 }
 
 // parseCondition reads "if requests.errors sum 1m > 9", if it is there.
-func (w *tokenizer) parseCondition(c *Condition) (err error) {
-	if !w.is("if") {
+func (t *tokenizer) parseCondition(c *Condition) (err error) {
+	if !t.is("if") {
 		return nil
 	}
-	w.next()
-	if c.Measure, err = w.parseMeasure(); err != nil {
+	t.next()
+	if c.Measure, err = t.parseMeasure(); err != nil {
 		return err
 	}
-	op := w.next()
+	op := t.next()
 	if op != ">" && op != "<" {
 		return fmt.Errorf("if %s is followed by %q, must be followed by > or <", c.Measure, op)
 	}
 	c.Below = op == "<"
-	c.Value, err = w.parseNumber("the value after if")
+	c.Value, err = t.parseNumber("the value after if")
 	return err
 }
 
-func (w *tokenizer) parseNumber(of string) (float64, error) {
-	text := w.next()
+func (t *tokenizer) parseNumber(what string) (float64, error) {
+	text := t.next()
 	v, err := strconv.ParseFloat(text, 64)
 	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) {
-		return 0, fmt.Errorf("%s is %q, must be a number", of, text)
+		return 0, fmt.Errorf("%s is %q, must be a number", what, text)
 	}
 	return v, nil
 }

@@ -87,7 +87,7 @@ func TestDefaults(t *testing.T) {
 			t.Errorf("%s is defined twice", r.Name)
 		}
 		seen[r.Name] = true
-		if d := findBuiltin(r.Name); d != &defaults[i] || d.about == "" || d.nextStep == "" || d.cause == "" {
+		if d := findBuiltin(r.Name); d != &defaults[i] || d.text == "" || d.nextStep == "" || d.cause == "" {
 			t.Errorf("preset of %s: %+v", r.Name, d)
 		}
 	}
@@ -114,7 +114,7 @@ func TestWith(t *testing.T) {
 		}
 		return rules
 	}
-	got := With(must("a: cpu.busy warn > 1", "b: cpu.busy warn > 2", "c: cpu.busy warn > 3"), must("b: off", "a: cpu.busy warn > 9", "d: load.1 warn > 4"))
+	got := Override(must("a: cpu.busy warn > 1", "b: cpu.busy warn > 2", "c: cpu.busy warn > 3"), must("b: off", "a: cpu.busy warn > 9", "d: load.1 warn > 4"))
 	text := ""
 	for _, r := range got {
 		text += r.String() + "; "
@@ -139,7 +139,7 @@ func TestValue(t *testing.T) {
 		{0, "h", "0 h"},
 		{7.999, "", "8"},
 	} {
-		if got := Value(tc.v, tc.unit); got != tc.want {
+		if got := FormatValue(tc.v, tc.unit); got != tc.want {
 			t.Errorf("Value(%v, %q) = %q, want %q", tc.v, tc.unit, got, tc.want)
 		}
 	}
@@ -147,7 +147,7 @@ func TestValue(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	for _, d := range defaults {
-		f.Add(d.line)
+		f.Add(d.definition)
 	}
 	f.Fuzz(func(t *testing.T, line string) {
 		r, err := Parse(line)

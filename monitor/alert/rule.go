@@ -93,19 +93,21 @@ func (r Rule) String() string {
 	var b strings.Builder
 	b.WriteString(r.Name + ": " + r.Measure.String())
 	op := formatOperator(r.Below)
-	for _, l := range [...]struct {
-		word  string
-		level Level
-		only  Condition
+	for _, clause := range [...]struct {
+		keyword   string
+		level     Level
+		condition Condition
 	}{{"warn", r.Warn, r.WarnIf}, {"crit", r.Crit, r.CritIf}} {
-		if l.level.Set {
-			fmt.Fprintf(&b, " %s %s %s", l.word, op, formatNumber(l.level.Raise))
-			if l.level.Clear != l.level.Raise {
-				b.WriteString(" clear " + formatNumber(l.level.Clear))
-			}
-			if c := l.only; c.Series != "" {
-				fmt.Fprintf(&b, " if %s %s %s", c.Measure, formatOperator(c.Below), formatNumber(c.Value))
-			}
+		level := clause.level
+		if !level.Set {
+			continue
+		}
+		fmt.Fprintf(&b, " %s %s %s", clause.keyword, op, formatNumber(level.Raise))
+		if level.Clear != level.Raise {
+			b.WriteString(" clear " + formatNumber(level.Clear))
+		}
+		if c := clause.condition; c.Series != "" {
+			fmt.Fprintf(&b, " if %s %s %s", c.Measure, formatOperator(c.Below), formatNumber(c.Value))
 		}
 	}
 	if r.For > 0 {
@@ -149,9 +151,9 @@ func formatDuration(d time.Duration) string {
 	return s
 }
 
-// OfCluster reports whether the rule is about the cluster, which every monitor watches,
+// IsAboutCluster reports whether the rule is about the cluster, which every monitor watches,
 // and not about the monitor's own host.
-func (r *Rule) OfCluster() bool {
+func (r *Rule) IsAboutCluster() bool {
 	f := series.FamilyOf(r.Series)
 	return f != nil && f.Cluster
 }

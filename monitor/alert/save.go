@@ -48,7 +48,7 @@ func (e *Engine) Restore(b []byte, now int64) error {
 		s.Seen = now
 		s.Unit = unitOf(s.Series)
 		s.About = textOf(s.Rule, s.Series)
-		s.Cluster = e.rules[i].OfCluster()
+		s.Cluster = e.rules[i].IsAboutCluster()
 		s.Quiet = e.rules[i].Quiet
 		e.states[s.ID()] = s
 	}

@@ -42,7 +42,7 @@ func (s *Server) handleActions(mux *http.ServeMux) {
 			if !decodeBody(w, r, &a) {
 				return
 			}
-			text, err := cluster.NoteText(a.Text)
+			text, err := cluster.NormalizeNote(a.Text)
 			if err != nil {
 				replyError(w, http.StatusBadRequest, err.Error(), `{"text": "deployed 1.4"}`)
 				return

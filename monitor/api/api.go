@@ -44,7 +44,7 @@ type Config struct {
 	Inspect Inspect
 	// Operator performs the actions that State.Actions allows.
 	Operator Operator
-	// Logger gets the actions of users. Nil discards them.
+	// Logger records the actions of users. If it is nil, they are discarded.
 	Logger *slog.Logger
 }
 
@@ -65,10 +65,9 @@ type Operator interface {
 
 // Server serves the page and the API. Create it with New. It is safe for concurrent use.
 type Server struct {
-	cfg   Config
-	state *state.State
-	// the viewers of the full stream
-	hub       hub
+	cfg       Config
+	state     *state.State
+	hub       hub // the viewers of the full stream
 	publisher publisher
 	deltas    deltaPublisher
 	uptimes   uptimeCache
@@ -87,10 +86,14 @@ func New(cfg Config) *Server {
 	if cfg.Dial == nil {
 		cfg.Dial = new(net.Dialer).DialContext
 	}
-	s := &Server{cfg: cfg, state: cfg.State, encoding: make(semaphore, maxEncoding), sending: make(semaphore, maxSending), transport: &http.Transport{
-		ResponseHeaderTimeout: 5 * time.Second, MaxIdleConnsPerHost: 4, IdleConnTimeout: 30 * time.Second,
-		DialContext: limitDial(cfg.Dial), DialTLSContext: limitDial(cfg.DialTLS),
-	}}
+	s := &Server{
+		cfg: cfg, state: cfg.State,
+		encoding: make(semaphore, maxEncoding), sending: make(semaphore, maxSending),
+		transport: &http.Transport{
+			ResponseHeaderTimeout: 5 * time.Second, MaxIdleConnsPerHost: 4, IdleConnTimeout: 30 * time.Second,
+			DialContext: withDialTimeout(cfg.Dial), DialTLSContext: withDialTimeout(cfg.DialTLS),
+		},
+	}
 	s.deltas.seed = maphash.MakeSeed()
 	s.handler = s.routes()
 	return s
@@ -229,7 +232,13 @@ type Alerts struct {
 
 func (s *Server) currentAlerts() Alerts {
 	now := time.Now()
-	return Alerts{Problems: notNil(s.state.Problems(now)), Active: s.state.Alerts(now), Past: notNil(s.state.Past.Newest(maxPast)), Silences: s.state.Silences(now), Rules: s.cfg.Rules}
+	return Alerts{
+		Problems: notNil(s.state.Problems(now)),
+		Active:   s.state.Alerts(now),
+		Past:     notNil(s.state.Past.Newest(maxPast)),
+		Silences: s.state.Silences(now),
+		Rules:    s.cfg.Rules,
+	}
 }
 
 // maxPast is the maximum number of resolved problems in a response.

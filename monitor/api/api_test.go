@@ -37,7 +37,7 @@ func newTestState(t testing.TB) (*state.State, *demo.Cluster) {
 	b := state.New("h1", "test", h, func() any { return map[string]int{"series": h.Len()} })
 	b.HasCluster = true
 	c := demo.New(now.Add(-300 * time.Second))
-	newest, events := c.Past(h.Ring, now.Add(time.Second))
+	newest, events := c.RecordPast(h.Ring, now.Add(time.Second))
 	b.UpdateCluster(newest, now)
 	b.Events.Add(events)
 	b.SetSlow(state.Slow{Warnings: []string{"no \x1b[2Jescape"}, Count: 7})
@@ -203,8 +203,8 @@ func TestText(t *testing.T) {
 		c.Change(func(s *cluster.State) {
 			s.Counters = append(s.Counters, cluster.Counter{Name: "evil\x1b[2J\nname\u202e", Alive: true})
 		})
-		c.Break("h3", true)
-		b.UpdateCluster(c.At(now), now)
+		c.SetDead("h3", true)
+		b.UpdateCluster(c.AdvanceTo(now), now)
 		b.SetAlerts([]alert.Alert{{Rule: "full", Subject: "/", Severity: alert.Crit, Since: now.Unix() - 90, Value: 99, Unit: "%", About: "space used on"}})
 		s := newTestServer(t, Config{State: b})
 		w := request(s, http.MethodGet, "/", "", "User-Agent", "curl/8.5.0", "Accept", "*/*")
@@ -223,7 +223,7 @@ func TestText(t *testing.T) {
 			t.Error("a browser got text")
 		}
 		for d, want := range map[time.Duration]string{-1: "0 s", 59 * time.Second: "59 s", 61 * time.Minute: "1 h 1 m", 50 * time.Hour: "2 d"} {
-			if got := Ago(d); got != want {
+			if got := FormatDuration(d); got != want {
 				t.Errorf("Ago(%v) = %q, want %q", d, got, want)
 			}
 		}

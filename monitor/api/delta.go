@@ -62,9 +62,10 @@ type alertsUpdate struct {
 // deltaState is the state in a message of the delta stream.
 type deltaState struct {
 	Verdict *cluster.Verdict `json:"verdict,omitempty"`
-	Raised  json.RawMessage  `json:"raised,omitempty"`
-	Parts   clusterDelta     `json:"parts"`
-	Events  []cluster.Event  `json:"events,omitempty"`
+	// an alertsUpdate
+	Raised json.RawMessage `json:"raised,omitempty"`
+	Parts  clusterDelta    `json:"parts"`
+	Events []cluster.Event `json:"events,omitempty"`
 }
 
 // deltaPublisher publishes the delta stream. The mutex guards all fields after it.
@@ -161,8 +162,8 @@ var (
 
 // encodeBackend encodes a backend as a JSON array. BACKEND_COLUMNS in data.js names the columns.
 // The last columns are the newest values of the backend's series, which cover all proxies.
-func (w *deltaBuilder) encodeBackend(b *cluster.Backend) []byte {
-	row := append(w.row[:0], '[')
+func (d *deltaBuilder) encodeBackend(b *cluster.Backend) []byte {
+	row := append(d.row[:0], '[')
 	for _, text := range [...]string{b.Name, b.Addr, b.State, b.Check} {
 		row = append(append(row, mustJSON(text)...), ',')
 	}
@@ -177,16 +178,16 @@ func (w *deltaBuilder) encodeBackend(b *cluster.Backend) []byte {
 		row = append(strconv.AppendInt(row, n, 10), ',')
 	}
 	row = appendValue(row, float32(b.CheckMS))
-	w.names = w.names[:0]
+	d.names = d.names[:0]
 	for _, s := range [...]string{".requests", ".error_share", ".p50", ".p99"} {
-		w.names = append(w.names, "backend."+b.Name+s)
+		d.names = append(d.names, "backend."+b.Name+s)
 	}
-	w.values = w.ring.Latest(w.names, w.values[:0])
-	for _, v := range w.values {
+	d.values = d.ring.Latest(d.names, d.values[:0])
+	for _, v := range d.values {
 		row = appendValue(append(row, ','), v)
 	}
-	w.row = append(row, ']')
-	return slices.Clone(w.row)
+	d.row = append(row, ']')
+	return slices.Clone(d.row)
 }
 
 // deltaBuilder goes through the components of the cluster and collects those that must be sent.
@@ -204,68 +205,69 @@ type deltaBuilder struct {
 	values []float32
 }
 
-func (w *deltaBuilder) addCluster(old, next *cluster.State) {
-	w.Set = map[string][]json.RawMessage{}
-	w.Top = *next
-	w.Top.Nodes, w.Top.Proxies, w.Top.Counters = nil, nil, nil
-	w.Top.Stores, w.Top.Hosts, w.Top.Alerts = nil, nil, nil
-	addComponents(w, "stores", old.Stores, next.Stores, &storeKind)
-	addComponents(w, "proxies", old.Proxies, next.Proxies, &proxyKind)
-	addComponents(w, "nodes", old.Nodes, next.Nodes, &nodeKind)
-	addComponents(w, "hosts", old.Hosts, next.Hosts, &hostKind)
-	addComponents(w, "counters", old.Counters, next.Counters, &counterKind)
+// addCluster adds the differences between two states, and the components whose turn it is.
+func (d *deltaBuilder) addCluster(old, next *cluster.State) {
+	d.Set = map[string][]json.RawMessage{}
+	d.Top = *next
+	d.Top.Nodes, d.Top.Proxies, d.Top.Counters = nil, nil, nil
+	d.Top.Stores, d.Top.Hosts, d.Top.Alerts = nil, nil, nil
+	addComponents(d, "stores", old.Stores, next.Stores, &storeKind)
+	addComponents(d, "proxies", old.Proxies, next.Proxies, &proxyKind)
+	addComponents(d, "nodes", old.Nodes, next.Nodes, &nodeKind)
+	addComponents(d, "hosts", old.Hosts, next.Hosts, &hostKind)
+	addComponents(d, "counters", old.Counters, next.Counters, &counterKind)
 	for i := range next.Proxies {
 		p := &next.Proxies[i]
 		var before []cluster.Backend
 		if o := series.Find(old.Proxies, i, p.Name, proxyKind.name); o != nil {
 			before = o.Backends
 		}
-		addComponents(w, "servers/"+p.Name, before, p.Backends, &backendKind)
+		addComponents(d, "servers/"+p.Name, before, p.Backends, &backendKind)
 	}
 }
 
 // addComponents adds the components of one list whose health has changed or whose turn it is, and
 // records the components that are gone.
-func addComponents[T any](w *deltaBuilder, list string, old, next []T, k *componentKind[T]) {
+func addComponents[T any](d *deltaBuilder, list string, old, next []T, kind *componentKind[T]) {
 	unhealthy := 0
 	for i := range next {
 		n := &next[i]
 		changed := false // its health or configuration has changed
 		switch {
-		case k.sameHealth == nil:
-		case w.greeting && i >= greetingHealthy:
-			changed = !k.healthy(n) && unhealthy < greetingUnhealthy
+		case kind.sameHealth == nil:
+		case d.greeting && i >= greetingHealthy:
+			changed = !kind.healthy(n) && unhealthy < greetingUnhealthy
 			if changed {
 				unhealthy++
 			}
-		case w.greeting:
+		case d.greeting:
 			changed = true
 		default:
-			o := series.Find(old, i, k.name(n), k.name)
-			changed = o == nil || (o != n && !k.sameHealth(o, n))
+			o := series.Find(old, i, kind.name(n), kind.name)
+			changed = o == nil || (o != n && !kind.sameHealth(o, n))
 		}
-		due := k.sameHealth == nil
+		due := kind.sameHealth == nil
 		if !due {
-			due = w.position >= w.from && w.position < w.to
-			w.position++
+			due = d.position >= d.from && d.position < d.to
+			d.position++
 		}
 		if !due && !changed {
 			continue
 		}
-		text := k.encode(w, n)
-		if w.sent != nil {
-			key, sum := list+"\x00"+k.name(n), maphash.Bytes(w.seed, text)
-			if w.sent[key] == sum && !changed {
+		text := kind.encode(d, n)
+		if d.sent != nil {
+			key, sum := list+"\x00"+kind.name(n), maphash.Bytes(d.seed, text)
+			if d.sent[key] == sum && !changed {
 				continue
 			}
-			w.sent[key] = sum
+			d.sent[key] = sum
 		}
-		w.Set[list] = append(w.Set[list], text)
+		d.Set[list] = append(d.Set[list], text)
 	}
 	for i := range old {
-		if name := k.name(&old[i]); series.Find(next, i, name, k.name) == nil {
-			w.Gone = append(w.Gone, [2]string{list, name})
-			delete(w.sent, list+"\x00"+name)
+		if name := kind.name(&old[i]); series.Find(next, i, name, kind.name) == nil {
+			d.Gone = append(d.Gone, [2]string{list, name})
+			delete(d.sent, list+"\x00"+name)
 		}
 	}
 }
@@ -292,16 +294,16 @@ func (p *deltaPublisher) nextDelta(st *state.State, now time.Time, events []clus
 	if r := encodeAlerts(st, now); string(r) != p.lastAlerts {
 		p.lastAlerts, out.Raised = string(r), r
 	}
-	w := deltaBuilder{from: p.nextTurn, to: p.nextTurn + componentsPerTick, sent: p.sent, seed: p.seed, ring: st.History.Ring}
-	w.addCluster(&p.base, &c)
+	d := deltaBuilder{from: p.nextTurn, to: p.nextTurn + componentsPerTick, sent: p.sent, seed: p.seed, ring: st.History.Ring}
+	d.addCluster(&p.base, &c)
 	// A message with events comes between two ticks and does not advance the rotation.
 	if len(events) == 0 {
-		p.nextTurn = w.to
+		p.nextTurn = d.to
 	}
-	if p.nextTurn >= w.position {
+	if p.nextTurn >= d.position {
 		p.nextTurn = 0
 	}
-	p.base, out.Parts = c, w.clusterDelta
+	p.base, out.Parts = c, d.clusterDelta
 	return out
 }
 
@@ -314,7 +316,7 @@ type deltaTick struct {
 	Details *state.Details `json:"details,omitempty"`
 }
 
-func (p *deltaPublisher) publish(st *state.State, now time.Time, slow bool) {
+func (p *deltaPublisher) publish(st *state.State, now time.Time, withDetails bool) {
 	if p.hub.count() == 0 {
 		return
 	}
@@ -328,7 +330,7 @@ func (p *deltaPublisher) publish(st *state.State, now time.Time, slow bool) {
 	}
 	p.latest = ring.Latest(p.names, p.latest[:0])
 	t.V, t.State = p.latest, p.nextDelta(st, now, nil)
-	if slow {
+	if withDetails {
 		d := shownDetails(st)
 		t.Details = &d
 	}
@@ -394,10 +396,10 @@ func (s *Server) deltaGreetings(r *http.Request, v *viewer) func() []byte {
 		if from >= count {
 			return nil
 		}
-		w := deltaBuilder{from: from, to: from + componentsPerTick, ring: h.Ring}
-		w.addCluster(&c, &c)
-		from = w.to
-		return appendEvent(nil, "news", "", mustJSON(deltaState{Parts: w.clusterDelta}))
+		d := deltaBuilder{from: from, to: from + componentsPerTick, ring: h.Ring}
+		d.addCluster(&c, &c)
+		from = d.to
+		return appendEvent(nil, "news", "", mustJSON(deltaState{Parts: d.clusterDelta}))
 	}
 	backlog := func() []byte {
 		m := deltaBacklog{Rules: s.cfg.Rules, Events: events[:max(len(events)-greetingEvents, 0)], Fill: s.recentHistory(r, queryList(r, "fill"))}
@@ -410,15 +412,15 @@ func (s *Server) deltaGreetings(r *http.Request, v *viewer) func() []byte {
 		c = s.deltas.addViewer(st, v)
 		now := time.Now()
 		verdict := st.Verdict(now)
-		w := deltaBuilder{greeting: true, ring: h.Ring}
-		w.addCluster(&cluster.State{}, &c)
-		count = w.position
+		d := deltaBuilder{greeting: true, ring: h.Ring}
+		d.addCluster(&cluster.State{}, &c)
+		count = d.position
 		events = st.Events.Newest(maxEvents)
 		_, newest := h.Bounds()
 		names := h.Names()
 		return appendEvent([]byte("retry: 1000\n"), "hello", "", mustJSON(deltaGreeting{
 			Names: shownNames(names), Count: len(names), Newest: newest, Span: h.Span(), Reach: h.Reach(), Details: shownDetails(st), Uptime: s.uptimes.get(h, now),
-			State: deltaState{Verdict: &verdict, Raised: encodeAlerts(st, now), Parts: w.clusterDelta, Events: events[max(len(events)-greetingEvents, 0):]},
+			State: deltaState{Verdict: &verdict, Raised: encodeAlerts(st, now), Parts: d.clusterDelta, Events: events[max(len(events)-greetingEvents, 0):]},
 			Fill:  s.recentHistory(r, greetingSeries),
 		}))
 	}

@@ -57,7 +57,7 @@ func (b *busyCluster) advanceSecond() {
 			}
 		}
 	})
-	b.UpdateCluster(b.c.At(b.now), b.now)
+	b.UpdateCluster(b.c.AdvanceTo(b.now), b.now)
 	old, next := b.ClusterStates()
 	b.rec.Begin(b.History.Ring, b.now.Unix())
 	cluster.Record(&b.rec, &old, &next)
@@ -178,9 +178,9 @@ func TestDeltasAddUp(t *testing.T) {
 			case 5:
 				b.c.Change(func(st *cluster.State) { st.Proxies[0].Backends = slices.Delete(st.Proxies[0].Backends, 9, 12) })
 			case 6:
-				b.c.Break("h3", true)
+				b.c.SetDead("h3", true)
 			case 8:
-				b.c.Break("h3", false)
+				b.c.SetDead("h3", false)
 			}
 			b.advanceSecond()
 			s.Publish(b.now, i%3 == 0)

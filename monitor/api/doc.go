@@ -2,7 +2,7 @@
 // docs/monitoring.md describes it for users.
 //
 //	/                    the page; plain text for curl and Accept: text/plain
-//	/api/v1/stream       Server-Sent Events: "hello" with the past, then a tick a second
+//	/api/v1/stream       Server-Sent Events: "hello" with the recent history, then a tick every second
 //	/api/v1/now          newest value of each series        ?name=cpu.*,mem.used
 //	/api/v1/series       values of a range of time          ?name=&from=-300&to=0&step=|points=&minmax=1&format=csv
 //	/api/v1/names        names of the series                ?name=disk.*&from=
@@ -17,6 +17,7 @@
 //	/api/v1/slow         []SlowCommand of all stores
 //	/api/v1/keys         KeySizes: the largest keys by type
 //	/api/v1/log          LogLines: the last lines of a process  ?of=NAME
+//	/api/v1/troubles     []cluster.Event: warnings and errors from the logs of all nodes
 //	/api/v1/uptime       []Uptime
 //	/api/v1/status       status of the monitor itself
 //

@@ -9,13 +9,15 @@ import (
 	"time"
 )
 
-// dialTimeout bounds connecting to another monitor. For a machine without power the kernel would try for two minutes.
+// dialTimeout limits the time to connect to another monitor. Without it, the kernel would try for
+// two minutes to reach a machine that has lost power.
 const dialTimeout = 2 * time.Second
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// limitDial returns dial with a limit of dialTimeout; nil if dial is nil.
-func limitDial(dial dialFunc) dialFunc {
+// withDialTimeout returns a function that calls dial with dialTimeout. It returns nil if dial is
+// nil.
+func withDialTimeout(dial dialFunc) dialFunc {
 	if dial == nil {
 		return nil
 	}
@@ -38,7 +40,7 @@ func (s *Server) forwardToNode(own http.Handler) http.Handler {
 				switch name {
 				case "Content-Type", "Content-Encoding", "Content-Length", "Content-Disposition", "Cache-Control", "Vary", "X-Accel-Buffering", "Retry-After":
 				default:
-					resp.Header.Del(name) // guard has set our own
+					resp.Header.Del(name) // the guard method has set this server's own headers
 				}
 			}
 			return nil

@@ -4,8 +4,8 @@ import "sync"
 
 const (
 	maxViewers = 200
-	// viewerQueue is how many messages a page may be behind before it is disconnected. It
-	// then reconnects and gets the past in one message.
+	// viewerQueue is how many messages a page may fall behind before it is disconnected. The page
+	// then reconnects and receives the recent history in one message.
 	viewerQueue = 16
 )
 

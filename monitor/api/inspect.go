@@ -20,7 +20,8 @@ type Inspect struct {
 	Keys func(ctx context.Context) (KeySizes, error)
 	// Log returns the last output of a node, or of a program that a node has started.
 	Log func(ctx context.Context, name string) (LogLines, error)
-	// Troubles returns the last warnings and errors in the logs of all nodes, oldest first. They have no ID.
+	// Troubles returns the last warnings and errors in the logs of all nodes, oldest first. These
+	// events have no ID.
 	Troubles func(ctx context.Context) ([]cluster.Event, error)
 	// Refusal tells the user what to do when Trusts rejects a request. If it is empty, a default
 	// text is used that suits a monitor outside a container.
@@ -87,15 +88,15 @@ type LogLines struct {
 }
 
 func (s *Server) handleInspect(get func(path string, fn http.HandlerFunc)) {
-	from := &s.cfg.Inspect
-	get("requests", inspectHandler(s, from.Requests, "this monitor knows no proxies", false))
-	get("slow", inspectHandler(s, from.Slow, "this monitor knows no stores", true))
-	get("keys", inspectHandler(s, from.Keys, "this monitor knows no stores", true))
-	get("troubles", inspectHandler(s, from.Troubles, "this monitor knows no other processes", true))
+	inspect := &s.cfg.Inspect
+	get("requests", inspectHandler(s, inspect.Requests, "this monitor knows no proxies", false))
+	get("slow", inspectHandler(s, inspect.Slow, "this monitor knows no stores", true))
+	get("keys", inspectHandler(s, inspect.Keys, "this monitor knows no stores", true))
+	get("troubles", inspectHandler(s, inspect.Troubles, "this monitor knows no other processes", true))
 	get("log", func(w http.ResponseWriter, r *http.Request) {
 		var log func(ctx context.Context) (LogLines, error)
-		if from.Log != nil {
-			log = func(ctx context.Context) (LogLines, error) { return from.Log(ctx, r.URL.Query().Get("of")) }
+		if inspect.Log != nil {
+			log = func(ctx context.Context) (LogLines, error) { return inspect.Log(ctx, r.URL.Query().Get("of")) }
 		}
 		inspectHandler(s, log, "this monitor knows no other processes", true)(w, r)
 	})

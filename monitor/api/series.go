@@ -14,6 +14,7 @@ import (
 )
 
 const (
+	// seconds
 	defaultRange = 5 * 60
 	maxPoints    = 4000
 	maxNames     = 1000
@@ -31,19 +32,19 @@ type semaphore chan struct{}
 
 // acquire waits until the request may proceed; release must be called afterwards. It
 // returns false if the client is gone.
-func (t semaphore) acquire(r *http.Request) (release func(), ok bool) {
+func (s semaphore) acquire(r *http.Request) (release func(), ok bool) {
 	select {
-	case t <- struct{}{}:
-		return func() { <-t }, true
+	case s <- struct{}{}:
+		return func() { <-s }, true
 	case <-r.Context().Done():
 		return nil, false
 	}
 }
 
-// parseSpan parses the query parameters that select a time range. The parameters from and to are
+// parseRange parses the query parameters that select a time range. The parameters from and to are
 // unix seconds, or relative to the newest sample if they are zero or negative. The parameter step
 // is in seconds, and points is the maximum number of points.
-func parseSpan(r *http.Request, h *history.History) (history.Query, error) {
+func parseRange(r *http.Request, h *history.History) (history.Query, error) {
 	q := r.URL.Query()
 	out := history.Query{From: -defaultRange}
 	points := int64(0)
@@ -98,7 +99,7 @@ type Series struct {
 
 func (s *Server) serveNames(w http.ResponseWriter, r *http.Request) {
 	h := s.state.History
-	q, err := parseSpan(r, h)
+	q, err := parseRange(r, h)
 	if err != nil {
 		replyError(w, http.StatusBadRequest, err.Error(), "from=-3600")
 		return
@@ -112,7 +113,7 @@ func (s *Server) serveNames(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) serveSeries(w http.ResponseWriter, r *http.Request) {
 	h := s.state.History
-	q, err := parseSpan(r, h)
+	q, err := parseRange(r, h)
 	if err != nil {
 		replyError(w, http.StatusBadRequest, err.Error(), "from=-300&to=0&points=300")
 		return
@@ -124,12 +125,12 @@ func (s *Server) serveSeries(w http.ResponseWriter, r *http.Request) {
 	}
 	minmax, csv := r.URL.Query().Get("minmax") == "1", r.URL.Query().Get("format") == "csv"
 	q = limitPoints(h, q, len(names), minmax && !csv)
-	sent, ok := s.sending.acquire(r)
+	releaseSending, ok := s.sending.acquire(r)
 	if !ok {
 		return
 	}
-	defer sent()
-	release, ok := s.encoding.acquire(r)
+	defer releaseSending()
+	releaseEncoding, ok := s.encoding.acquire(r)
 	if !ok {
 		return
 	}
@@ -138,12 +139,12 @@ func (s *Server) serveSeries(w http.ResponseWriter, r *http.Request) {
 		s.cfg.Logger.Warn("could not read the history", "component", "monitor", "err", err)
 	}
 	if csv {
-		release() // the lines are encoded one by one
+		releaseEncoding() // the lines are encoded one by one
 		writeSeriesCSV(w, names, all, q)
 		return
 	}
 	body := mustJSON(seriesOf(names, all, q, minmax && q.Step > 1))
-	release() // a slow client must not block others
+	releaseEncoding() // a slow client must not block others
 	sendJSON(w, r, body)
 }
 
@@ -160,6 +161,7 @@ func limitPoints(h *history.History, q history.Query, series int, minmax bool) h
 	return q
 }
 
+// seriesOf builds a response from the points of the named series. It omits series without data.
 func seriesOf(names []string, all [][]chunk.Point, q history.Query, minmax bool) Series {
 	out := Series{From: q.From, Step: q.Step, Avg: make(map[string]values, len(names))}
 	if minmax {

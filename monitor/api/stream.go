@@ -18,9 +18,9 @@ const (
 	// A client must accept each chunk of writeChunkSize bytes within writeTimeout.
 	writeTimeout   = 10 * time.Second
 	writeChunkSize = 64 << 10
-	// fillPoints is the number of points per series that a new page gets. A pattern that matches
-	// more than maxFillSeries series is skipped, and the page then requests only the series that it
-	// draws.
+	// fillPoints is the number of points per series with which a new page fills its charts. A
+	// pattern that matches more than maxFillSeries series is skipped, and the page then requests
+	// only the series that it draws.
 	fillPoints    = 300
 	maxFillSeries = 50
 	// maxEvents is the number of events that a new page gets.
@@ -61,30 +61,30 @@ type publisher struct {
 	lastVersion string // the time and error of the cluster state that was sent last
 }
 
-// Publish sends the second at now to all open pages, encoding it only once. If slow is true, the
-// details have been read again and are sent too. Only one goroutine may call Publish.
-func (s *Server) Publish(now time.Time, slow bool) {
-	s.deltas.publish(s.state, now, slow)
-	st := &s.publisher
+// Publish sends the second at now to all open pages, encoding it only once. If withDetails is true,
+// the details are sent too. Only one goroutine may call Publish.
+func (s *Server) Publish(now time.Time, withDetails bool) {
+	s.deltas.publish(s.state, now, withDetails)
+	p := &s.publisher
 	if s.hub.count() == 0 {
-		st.gen = 0 // the next page gets the names in its greeting
+		p.gen = 0 // the next page gets the names in its greeting
 		return
 	}
-	b := st.buf[:0]
+	b := p.buf[:0]
 	ring := s.state.History.Ring
-	if gen := ring.Generation(); gen != st.gen {
-		st.gen, st.names = gen, ring.Names()
-		b = appendEvent(b, "names", "", mustJSON(map[string]any{"gen": gen, "names": st.names}))
+	if gen := ring.Generation(); gen != p.gen {
+		p.gen, p.names = gen, ring.Names()
+		b = appendEvent(b, "names", "", mustJSON(map[string]any{"gen": gen, "names": p.names}))
 	}
-	st.latest = ring.Latest(st.names, st.latest[:0])
+	p.latest = ring.Latest(p.names, p.latest[:0])
 	b = append(b, "id: "...)
 	b = strconv.AppendInt(b, now.Unix(), 10)
 	b = append(b, "\ndata: {\"t\":"...)
 	b = strconv.AppendInt(b, now.Unix(), 10)
 	b = append(b, ",\"gen\":"...)
-	b = strconv.AppendUint(b, st.gen, 10)
+	b = strconv.AppendUint(b, p.gen, 10)
 	b = append(b, ",\"v\":["...)
-	for i, v := range st.latest {
+	for i, v := range p.latest {
 		if i > 0 {
 			b = append(b, ',')
 		}
@@ -94,19 +94,19 @@ func (s *Server) Publish(now time.Time, slow bool) {
 	c := s.state.Cluster()
 	version := c.Time.String() + c.Error
 	var state []byte
-	if st.skip == 0 && version != st.lastVersion {
+	if p.skip == 0 && version != p.lastVersion {
 		state = mustJSON(s.fullSnapshot(now, nil))
-		st.skip, st.lastVersion = min(len(state)/largeStateBytes, maxSkip-1), version
+		p.skip, p.lastVersion = min(len(state)/largeStateBytes, maxSkip-1), version
 	} else {
 		state = mustJSON(s.briefSnapshot(now))
-		st.skip = max(st.skip-1, 0)
+		p.skip = max(p.skip-1, 0)
 	}
 	b = append(append(b, ",\"state\":"...), state...)
-	if slow {
+	if withDetails {
 		b = append(append(b, ",\"details\":"...), mustJSON(s.state.Details())...)
 	}
 	b = append(b, "}\n\n"...)
-	st.buf = b
+	p.buf = b
 	s.hub.send(append([]byte(nil), b...))
 }
 

@@ -88,8 +88,8 @@ func TestStream(t *testing.T) {
 		}
 
 		// Events are sent at once.
-		c.Lead("h3")
-		s.PublishEvents(b.UpdateCluster(c.At(now.Add(time.Second)), now))
+		c.SetLeader("h3")
+		s.PublishEvents(b.UpdateCluster(c.AdvanceTo(now.Add(time.Second)), now))
 		name, _, data = in.next(t)
 		if name != "news" || !strings.Contains(data, "leader h1 → h3, term 9") || !strings.Contains(data, `"leader":"h3"`) {
 			t.Errorf("news %q %.300s", name, data)
@@ -179,14 +179,14 @@ func TestLargeCluster(t *testing.T) {
 				st.Nodes = append(st.Nodes, n)
 			}
 		})
-		b.UpdateCluster(c.At(time.Now()), time.Now())
+		b.UpdateCluster(c.AdvanceTo(time.Now()), time.Now())
 		s := newTestServer(t, Config{State: b})
 		v := s.hub.join()
 		defer s.hub.leave(v)
 		sizes := ""
 		for i := range 14 {
 			now := time.Now().Add(time.Duration(i) * time.Second)
-			b.UpdateCluster(c.At(now), now)
+			b.UpdateCluster(c.AdvanceTo(now), now)
 			s.Publish(now, false)
 			msg := string((<-v.queue).plain)
 			if !strings.Contains(msg, `"verdict":{"word":"OK"`) {
@@ -224,9 +224,9 @@ func TestCompressedStream(t *testing.T) {
 			t.Errorf("got %q", name)
 		}
 		for _, leader := range []string{"h3", "h2"} {
-			c.Lead(leader)
+			c.SetLeader(leader)
 			now := time.Now()
-			s.PublishEvents(b.UpdateCluster(c.At(now), now))
+			s.PublishEvents(b.UpdateCluster(c.AdvanceTo(now), now))
 			if name, _, data := in.next(t); name != "news" || !strings.Contains(data, `"leader":"`+leader+`"`) {
 				t.Errorf("%q %.200s", name, data)
 			}

@@ -66,7 +66,7 @@ func (s *Server) WriteText(w io.Writer, now time.Time) {
 func Headline(v *cluster.Verdict, now time.Time) string {
 	text := termtext.Sanitize(v.Title())
 	if v.Word != cluster.OK && !v.Since.IsZero() {
-		text += ", for " + Ago(now.Sub(v.Since))
+		text += ", for " + FormatDuration(now.Sub(v.Since))
 	}
 	return text
 }
@@ -91,15 +91,15 @@ func writeProblems(out io.Writer, all []cluster.Problem, now time.Time) {
 	fmt.Fprintf(out, "\nALERT\tSINCE\tNODE\t\n")
 	for i := range all {
 		p := &all[i]
-		fmt.Fprintf(out, "%s\t%s\t%s\t%s\n", Label(p), Ago(now.Sub(time.Unix(p.Since, 0))), termtext.Sanitize(p.Node), termtext.Sanitize(p.Title))
+		fmt.Fprintf(out, "%s\t%s\t%s\t%s\n", SeverityLabel(p), FormatDuration(now.Sub(time.Unix(p.Since, 0))), termtext.Sanitize(p.Node), termtext.Sanitize(p.Title))
 		if p.Do != "" && !p.Quiet && !p.Silenced {
 			fmt.Fprintf(out, "\t\t\tdo: %s\n", termtext.Sanitize(p.Do))
 		}
 	}
 }
 
-// Label returns the severity of a problem as a word.
-func Label(p *cluster.Problem) string {
+// SeverityLabel returns the severity of a problem as a word.
+func SeverityLabel(p *cluster.Problem) string {
 	switch {
 	case p.Silenced:
 		return "silenced"
@@ -159,7 +159,7 @@ func deadSince(seen, now time.Time) string {
 	if seen.IsZero() {
 		return "DEAD"
 	}
-	return "DEAD " + Ago(now.Sub(seen))
+	return "DEAD " + FormatDuration(now.Sub(seen))
 }
 
 // gapsAsDashes replaces the formatted values that were not measured.
@@ -175,8 +175,8 @@ func (s *Server) writeHosts(out io.Writer) {
 		}
 		m := h.WithGaps()
 		numbers := fmt.Sprintf("%.0f %%\t%.0f %%\t%.0f %%\t%.2f\t%s of %s\t%.0f/%.0f/%.0f %%\t%.0f %%\t%s/%s /s",
-			100*m.CPU, 100*m.Iowait, 100*m.Steal, m.Load1, Size(float64(m.Memory)), Size(float64(m.MemoryMax)),
-			100*m.PSICPU, 100*m.PSIMemory, 100*m.PSIIO, 100*m.DiskUtil, Size(m.Rx), Size(m.Tx))
+			100*m.CPU, 100*m.Iowait, 100*m.Steal, m.Load1, FormatBytes(float64(m.Memory)), FormatBytes(float64(m.MemoryMax)),
+			100*m.PSICPU, 100*m.PSIMemory, 100*m.PSIIO, 100*m.DiskUtil, FormatBytes(m.Rx), FormatBytes(m.Tx))
 		fmt.Fprintf(out, "%s\t%s\n", termtext.Sanitize(h.Name), gapsAsDashes.Replace(numbers))
 	}
 	own := s.state.Host()
@@ -196,12 +196,12 @@ func (s *Server) writeHosts(out io.Writer) {
 func writeSpaces(out io.Writer, spaces []host.Space) {
 	for i := range spaces {
 		s := &spaces[i]
-		fmt.Fprintf(out, "  %s\t%.0f %% of %s used\n", termtext.Sanitize(s.Mount), 100*s.Used(), Size(float64(s.Size)))
+		fmt.Fprintf(out, "  %s\t%.0f %% of %s used\n", termtext.Sanitize(s.Mount), 100*s.Used(), FormatBytes(float64(s.Size)))
 	}
 }
 
-// Size formats bytes with a binary unit and three digits.
-func Size(v float64) string {
+// FormatBytes formats bytes with a binary unit and three digits.
+func FormatBytes(v float64) string {
 	for _, unit := range [...]string{"B", "KiB", "MiB", "GiB", "TiB"} {
 		if v < 999.5 {
 			return fmt.Sprintf("%.3g %s", v, unit)
@@ -214,8 +214,8 @@ func Size(v float64) string {
 	return fmt.Sprintf("%.3g PiB", v)
 }
 
-// Ago formats a duration in its largest unit, or the two largest.
-func Ago(d time.Duration) string {
+// FormatDuration formats a duration in its largest unit, or the two largest.
+func FormatDuration(d time.Duration) string {
 	d = max(d, 0)
 	switch {
 	case d < time.Minute:

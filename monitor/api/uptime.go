@@ -21,7 +21,7 @@ type Uptime struct {
 // uptimeDays lists the periods that are computed, if the history reaches back that far.
 var uptimeDays = [...]int{1, 7, 30, 90}
 
-// uptimeOf returns the uptime of each span up to unix second now.
+// uptimeOf returns the uptime of each period in uptimeDays, ending at unix second now.
 func uptimeOf(h *history.History, now int64) []Uptime {
 	const points = 10_000
 	out := []Uptime{}
@@ -38,7 +38,8 @@ func uptimeOf(h *history.History, now int64) []Uptime {
 		known, served := 0.0, 0.0
 		for _, p := range rows[0] {
 			if !p.Empty() {
-				known, served = known+1, served+float64(p.Avg)
+				known++
+				served += float64(p.Avg)
 			}
 		}
 		if len(out) > 0 && known*float64(q.Step) < float64(span)/2 {

@@ -18,7 +18,8 @@ type Address struct {
 	// Holder is empty meanwhile.
 	MovingTo string `json:"moving_to,omitempty"`
 	// MoveError and ReleaseError are the latest failures of --vip-notify that are still being
-	// retried, for the states held and released.
+	// retried. MoveError comes from the machine that takes the address, and ReleaseError from the
+	// machine that has released it.
 	MoveError    string `json:"move_error,omitempty"`
 	ReleaseError string `json:"release_error,omitempty"`
 }

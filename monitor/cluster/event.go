@@ -107,25 +107,25 @@ func describeLeaderGap(s State) string {
 // compareLiveness adds events for components that have appeared, stopped, failed or recovered.
 func compareLiveness[T any](d *eventFinder, kind string, old, next []T, view func(*T) component) {
 	wasAlive := make(map[string]bool, len(old))
-	known := make(map[string]bool, len(old))
 	for i := range old {
 		p := view(&old[i])
-		wasAlive[p.name], known[p.name] = *p.alive, true
+		wasAlive[p.name] = *p.alive
 	}
 	for i := range next {
 		p := view(&next[i])
 		if d.reported[p.name] {
 			continue
 		}
-		switch {
-		case !known[p.name] && *p.alive:
+		aliveBefore, known := wasAlive[p.name]
+		switch alive := *p.alive; {
+		case alive && !known:
 			d.add(kind, Info, p.name, "%s %s appeared", kind, p.name)
-		case known[p.name] && wasAlive[p.name] && !*p.alive && p.wasStopped():
-			d.add(kind, Info, p.name, "%s %s was stopped", kind, p.name)
-		case known[p.name] && wasAlive[p.name] && !*p.alive:
-			d.add(kind, Bad, p.name, "%s %s is down", kind, p.name)
-		case known[p.name] && !wasAlive[p.name] && *p.alive:
+		case alive && !aliveBefore:
 			d.add(kind, Good, p.name, "%s %s is back", kind, p.name)
+		case !alive && aliveBefore && p.wasStopped():
+			d.add(kind, Info, p.name, "%s %s was stopped", kind, p.name)
+		case !alive && aliveBefore:
+			d.add(kind, Bad, p.name, "%s %s is down", kind, p.name)
 		default:
 			continue
 		}
@@ -235,6 +235,8 @@ func sameBackends(old, next Proxy) bool {
 	return true
 }
 
+// compareBackends adds events for the changes in one proxy's backends. It skips the changes that
+// are in covered, and adds the other changes to covered.
 func (d *eventFinder) compareBackends(proxy string, old, next []Backend, covered map[backendChange]bool) {
 	was := make(map[string]*Backend, len(old))
 	for i := range old {
@@ -319,5 +321,5 @@ func describeFailedCheck(check string) string {
 	if check == "" {
 		return ""
 	}
-	return ": " + CheckText(check)
+	return ": " + DescribeCheck(check)
 }

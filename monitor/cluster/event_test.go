@@ -125,7 +125,7 @@ func TestNotes(t *testing.T) {
 		t.Errorf("known notes: %+v", got)
 	}
 	for text, want := range map[string]string{" a\n b\xff": "a b�", " \n": "", strings.Repeat("é", 301): ""} {
-		if got, err := NoteText(text); got != want || (err == nil) != (want != "") {
+		if got, err := NormalizeNote(text); got != want || (err == nil) != (want != "") {
 			t.Errorf("%.20q: %q, %v", text, got, err)
 		}
 	}

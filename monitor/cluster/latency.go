@@ -75,6 +75,7 @@ func (l Latency) Percentiles() ([3]float64, bool) {
 	return out, true
 }
 
+// quantile estimates, in seconds, the duration that has the given rank among all durations.
 func (l Latency) quantile(rank float64) float64 {
 	var below float64
 	for i, n := range l.Counts {

@@ -95,31 +95,31 @@ func fillLag(s *State) {
 // component gives generic code access to the fields that nodes, proxies, counters, stores and hosts
 // have in common.
 type component struct {
-	name    string
-	alive   *bool
-	seen    *time.Time
-	stopped time.Time // when it was stopped cleanly; zero otherwise
+	name     string
+	alive    *bool
+	lastSeen *time.Time
+	stopped  time.Time // when it was stopped cleanly; zero otherwise
 }
 
 func (p component) wasStopped() bool { return !p.stopped.IsZero() }
 
 func nodeView(n *Node) component {
-	return component{name: n.Name, alive: &n.Alive, seen: &n.LastSeen, stopped: n.Left}
+	return component{name: n.Name, alive: &n.Alive, lastSeen: &n.LastSeen, stopped: n.Left}
 }
 
 func proxyView(p *Proxy) component {
-	return component{name: p.Name, alive: &p.Alive, seen: &p.LastSeen}
+	return component{name: p.Name, alive: &p.Alive, lastSeen: &p.LastSeen}
 }
 
 func counterView(c *Counter) component {
-	return component{name: c.Name, alive: &c.Alive, seen: &c.LastSeen}
+	return component{name: c.Name, alive: &c.Alive, lastSeen: &c.LastSeen}
 }
 
 func storeView(s *Store) component {
-	return component{name: s.Name, alive: &s.Alive, seen: &s.LastSeen}
+	return component{name: s.Name, alive: &s.Alive, lastSeen: &s.LastSeen}
 }
 
-func hostView(h *Host) component { return component{name: h.Name, alive: &h.Alive, seen: &h.Time} }
+func hostView(h *Host) component { return component{name: h.Name, alive: &h.Alive, lastSeen: &h.Time} }
 
 // mergeComponents returns next plus the elements of old that are missing from it, marked as dead.
 // It drops a missing element that was last seen more than keep ago.
@@ -129,16 +129,16 @@ func mergeComponents[T any](old, next []T, now time.Time, keep time.Duration, vi
 	for i := range out {
 		p := view(&out[i])
 		have[p.name] = i
-		if p.seen.IsZero() && *p.alive {
-			*p.seen = now
+		if p.lastSeen.IsZero() && *p.alive {
+			*p.lastSeen = now
 		}
 	}
 	for i := range old {
 		was := old[i]
 		p := view(&was)
 		if j, ok := have[p.name]; ok {
-			if q := view(&out[j]); q.seen.IsZero() {
-				*q.seen = *p.seen
+			if q := view(&out[j]); q.lastSeen.IsZero() {
+				*q.lastSeen = *p.lastSeen
 			}
 			continue
 		}
@@ -146,7 +146,7 @@ func mergeComponents[T any](old, next []T, now time.Time, keep time.Duration, vi
 		if p.wasStopped() {
 			limit = keepDeadRole
 		}
-		if p.seen.IsZero() || now.Sub(*p.seen) > limit {
+		if p.lastSeen.IsZero() || now.Sub(*p.lastSeen) > limit {
 			continue
 		}
 		*p.alive = false

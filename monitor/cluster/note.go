@@ -15,14 +15,14 @@ type Note struct {
 
 const maxNote = 300
 
-// ErrNote is returned for a text that is empty or too long.
-var ErrNote = errors.New("a note needs 1 to 300 characters")
+// ErrNoteLength is returned for a text that is empty or too long.
+var ErrNoteLength = errors.New("a note needs 1 to 300 characters")
 
-// NoteText returns text as a single line, or ErrNote if it is not a valid note.
-func NoteText(text string) (string, error) {
+// NormalizeNote returns text as a single line, or ErrNoteLength if it is not a valid note.
+func NormalizeNote(text string) (string, error) {
 	text = strings.Join(strings.Fields(strings.ToValidUTF8(text, "�")), " ")
 	if text == "" || utf8.RuneCountInString(text) > maxNote {
-		return "", ErrNote
+		return "", ErrNoteLength
 	}
 	return text, nil
 }

@@ -57,13 +57,13 @@ func (l *PastLog) Update(problems []Problem, now int64) (changed bool) {
 		if p.Quiet {
 			continue
 		}
-		at := slices.IndexFunc(l.open, func(o openProblem) bool { return o.ID == p.ID })
-		if at < 0 {
-			at = len(l.open)
+		index := slices.IndexFunc(l.open, func(o openProblem) bool { return o.ID == p.ID })
+		if index < 0 {
+			index = len(l.open)
 			changed = true
 			l.open = append(l.open, openProblem{ID: p.ID, PastProblem: PastProblem{Node: p.Node, Since: p.Since}})
 		}
-		o := &l.open[at]
+		o := &l.open[index]
 		if p.Severity >= o.Severity {
 			changed = changed || p.Severity > o.Severity
 			o.Title, o.Severity = p.Title, p.Severity
@@ -94,8 +94,8 @@ func (l *PastLog) Update(problems []Problem, now int64) (changed bool) {
 	return changed
 }
 
-// Open returns the number of problems that are not resolved yet.
-func (l *PastLog) Open() int {
+// OpenCount returns the number of problems that are not resolved yet.
+func (l *PastLog) OpenCount() int {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return len(l.open)
@@ -157,5 +157,5 @@ func (l *PastLog) Restore(b []byte) error {
 	return nil
 }
 
-// Lasted returns how long the problem lasted.
-func (p *PastProblem) Lasted() time.Duration { return time.Duration(p.Until-p.Since) * time.Second }
+// Duration returns how long the problem lasted.
+func (p *PastProblem) Duration() time.Duration { return time.Duration(p.Until-p.Since) * time.Second }

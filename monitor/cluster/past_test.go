@@ -47,18 +47,18 @@ func TestPastProblems(t *testing.T) {
 	}
 	l.Update([]Problem{disk}, 200)
 	var again PastLog
-	if err := again.Restore(l.Save()); err != nil || again.Open() != 1 || len(again.Newest(9)) != 2 {
-		t.Errorf("restored: %d open, %+v, %v", again.Open(), again.Newest(9), err)
+	if err := again.Restore(l.Save()); err != nil || again.OpenCount() != 1 || len(again.Newest(9)) != 2 {
+		t.Errorf("restored: %d open, %+v, %v", again.OpenCount(), again.Newest(9), err)
 	}
 	again.Update(nil, 300)
 	again.Update(nil, 150)
-	if again.Update(nil, 160); again.Open() != 0 || again.Newest(1)[0].Until != 150 {
+	if again.Update(nil, 160); again.OpenCount() != 0 || again.Newest(1)[0].Until != 150 {
 		t.Errorf("after the clock was set back: %+v", again.Newest(1))
 	}
 	for range 2 * maxPast {
 		again.Add(PastProblem{Since: 7, Until: 5})
 	}
-	if all := again.Newest(5 * maxPast); len(all) != maxPast || all[0].Lasted() != 0 {
+	if all := again.Newest(5 * maxPast); len(all) != maxPast || all[0].Duration() != 0 {
 		t.Errorf("%d problems, the last %+v", len(all), all[0])
 	}
 	if err := again.Restore([]byte("{")); err == nil {

@@ -34,7 +34,7 @@ type Problem struct {
 	Headline, Rest string `json:"-"`
 }
 
-// Key identifies an alert among those of all monitors.
+// Key identifies an alert among the alerts of all monitors.
 func (a *Alert) Key() string { return a.Node + "/" + a.ID() }
 
 // consequenceWindow is how long after the loss of a node new cluster alerts are attributed to that
@@ -80,9 +80,9 @@ func Problems(s *State, alerts []Alert, v Verdict) []Problem {
 			p.Severity = max(p.Severity, a.Severity)
 		}
 	}
-	goesOn, rest := s.describeService(v)
+	service, rest := s.describeService(v)
 	for i := range out {
-		out[i].describe(lost, goesOn+rest)
+		out[i].describe(lost, service+rest)
 		out[i].describeRefusal(s)
 	}
 	if p := v.findProblem(out); p != nil {
@@ -154,7 +154,7 @@ func (p *Problem) describe(lost lostNodes, works string) {
 	p.Works = works
 	if p.ID == lostNodesID {
 		p.Title = lost.title()
-		p.Lost, p.LastLost = lost.names, lost.last
+		p.Lost, p.LastLost = lost.names, lost.lastSeen
 		p.Do, p.Commands = lost.nextStep()
 		if first := lost.firstLoss(); !first.IsZero() { // zero if no monitor has ever seen the nodes
 			p.Since = first.Unix() // an alert may date from an earlier loss
@@ -162,7 +162,7 @@ func (p *Problem) describe(lost lostNodes, works string) {
 		return
 	}
 	p.Title = first.Text
-	p.Do, p.Commands = first.Do()
+	p.Do, p.Commands = first.NextStep()
 	if !first.Cluster {
 		p.Node = first.Node
 	}
@@ -200,33 +200,33 @@ func (s *State) describeService(v Verdict) (text, rest string) {
 	if s.Leader != "" {
 		rest = ", " + s.Leader + " is the leader"
 	}
-	if safety := strings.TrimSuffix(s.faultTolerance(), "; "); safety != "" {
-		rest += "; " + safety
+	if tolerance := strings.TrimSuffix(s.faultTolerance(), "; "); tolerance != "" {
+		rest += "; " + tolerance
 	}
 	return text, rest
 }
 
 // lostNodes describes the processes that do not respond.
 type lostNodes struct {
-	names   []string
-	roles   []string    // set only if a single node is lost
-	hosts   []string    // their addresses
-	stopped bool        // all of them were stopped cleanly
-	last    time.Time   // the latest of times
-	times   []time.Time // when each node last responded
+	names     []string
+	roles     []string    // set only if a single node is lost
+	hosts     []string    // their addresses
+	stopped   bool        // all of them were stopped cleanly
+	lastSeen  time.Time   // the latest of seenTimes
+	seenTimes []time.Time // when each node last responded
 }
 
 func (s *State) findLostNodes() lostNodes {
 	names, last := s.deadNodes()
-	l := lostNodes{names: names, last: last, stopped: len(names) > 0}
+	l := lostNodes{names: names, lastSeen: last, stopped: len(names) > 0}
 	for _, name := range names {
 		n := findByName(s.Nodes, name, func(n *Node) string { return n.Name })
 		if n == nil {
 			l.stopped = false
-			l.times = append(l.times, last)
+			l.seenTimes = append(l.seenTimes, last)
 			continue
 		}
-		l.times = append(l.times, n.LastSeen)
+		l.seenTimes = append(l.seenTimes, n.LastSeen)
 		l.stopped = l.stopped && !n.Left.IsZero()
 		if len(names) == 1 {
 			l.roles = n.Roles
@@ -241,7 +241,7 @@ func (s *State) findLostNodes() lostNodes {
 // firstLoss returns when the first of the nodes was lost, or the zero time if that is unknown.
 func (l *lostNodes) firstLoss() time.Time {
 	var first time.Time
-	for _, t := range l.times {
+	for _, t := range l.seenTimes {
 		if !t.IsZero() && (first.IsZero() || t.Before(first)) {
 			first = t
 		}
@@ -266,20 +266,20 @@ func (l *lostNodes) isCauseOf(a *Alert) bool {
 		return false
 	}
 	since := time.Unix(a.Since, 0)
-	return slices.ContainsFunc(l.times, func(t time.Time) bool {
+	return slices.ContainsFunc(l.seenTimes, func(t time.Time) bool {
 		return since.After(t.Add(-time.Second)) && since.Before(t.Add(consequenceWindow))
 	})
 }
 
 func (l *lostNodes) title() string {
-	verb, verbs := " is not responding", " are not responding"
+	singular, plural := " is not responding", " are not responding"
 	if l.stopped {
-		verb, verbs = " is stopped", " are stopped"
+		singular, plural = " is stopped", " are stopped"
 	}
 	if len(l.names) > 1 {
-		return joinNames(l.names) + verbs
+		return joinNames(l.names) + plural
 	}
-	text := l.names[0] + verb
+	text := l.names[0] + singular
 	if len(l.roles) > 0 {
 		text += " (" + strings.Join(l.roles, ", ") + ")"
 	}
@@ -288,7 +288,7 @@ func (l *lostNodes) title() string {
 
 func (l *lostNodes) nextStep() (text string, commands []string) {
 	if len(l.names) > 1 {
-		return alert.Step("`systemctl start pingd` on each of them; `pingd members` lists them", "")
+		return alert.ExpandStep("`systemctl start pingd` on each of them; `pingd members` lists them", "")
 	}
-	return alert.Step("`systemctl start pingd` on {s}; if it is permanently lost: `pingd replace {s} NEW`", l.names[0])
+	return alert.ExpandStep("`systemctl start pingd` on {s}; if it is permanently lost: `pingd replace {s} NEW`", l.names[0])
 }

@@ -65,12 +65,12 @@ func recordVisits(r *series.Recorder, old, now *State) {
 		if o == nil || !n.Alive {
 			continue
 		}
-		dt := secondsBetween(old, now, o.LastSeen, n.LastSeen)
-		v := series.Rate(o.Visits, n.Visits, dt)
+		seconds := secondsBetween(old, now, o.LastSeen, n.LastSeen)
+		v := series.Rate(o.Visits, n.Visits, seconds)
 		r.Put(v, "counter", n.Name, "visits")
 		visits += v
-		batches += series.Rate(o.Batches, n.Batches, dt)
-		errors += series.Rate(o.Errors, n.Errors, dt)
+		batches += series.Rate(o.Batches, n.Batches, seconds)
+		errors += series.Rate(o.Errors, n.Errors, seconds)
 	}
 	r.Put(visits, "visits.rate")
 	r.Put(batches, "visits.batches")
@@ -84,20 +84,20 @@ func recordStores(r *series.Recorder, old, now *State) {
 	var commands, keys, clients, lag float64
 	var commit, oldCommit uint64
 	var fsync Latency
-	alive := 0
+	liveVoters := 0
 	for i := range now.Stores {
 		n := &now.Stores[i]
 		if !n.Alive {
 			continue
 		}
 		if n.acknowledges() {
-			alive++
+			liveVoters++
 		}
 		o := series.Find(old.Stores, i, n.Name, func(s *Store) string { return s.Name })
 		if o == nil {
 			continue
 		}
-		dt := secondsBetween(old, now, o.LastSeen, n.LastSeen)
+		seconds := secondsBetween(old, now, o.LastSeen, n.LastSeen)
 		r.Put(float64(n.Lag), "store", n.Name, "lag")
 		r.Put(series.Bool(n.Diverged), "store", n.Name, "diverged")
 		r.Put(series.Bool(n.Rebuilt), "store", n.Name, "rebuilt")
@@ -108,7 +108,7 @@ func recordStores(r *series.Recorder, old, now *State) {
 		if n.Name == now.Leader {
 			fsync = sync
 		}
-		c := series.Rate(o.Commands, n.Commands, dt)
+		c := series.Rate(o.Commands, n.Commands, seconds)
 		r.Put(c, "store", n.Name, "commands")
 		commands += c
 		clients += float64(n.Clients)
@@ -129,11 +129,11 @@ func recordStores(r *series.Recorder, old, now *State) {
 	leaderChanged := now.Leader != "" && old.LastLeader != "" && now.Leader != old.LastLeader
 	r.Put(series.Bool(leaderChanged), "raft.leader_changes")
 	r.Put(series.Bool(leaderChanged && !now.leaderWasTransferred()), "raft.failovers")
-	r.Put(float64(alive), "raft.alive")
+	r.Put(float64(liveVoters), "raft.alive")
 	// A cluster of one or two stores never tolerates a failure. Recording its margin of 0 would
 	// raise a permanent alert.
 	if now.Quorum > 0 && len(now.Stores) > 2 {
-		r.Put(float64(alive-now.Quorum), "raft.margin")
+		r.Put(float64(liveVoters-now.Quorum), "raft.margin")
 	}
 }
 

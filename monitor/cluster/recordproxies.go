@@ -8,12 +8,15 @@ import (
 
 // traffic sums one second of requests, either for all proxies or for one backend.
 type traffic struct {
-	requests, errors, retries, redispatches, in, out, queue, connections float64
-	codes                                                                [5]float64
-	latency                                                              Latency
-	up                                                                   bool
+	requests, errors, retries, redispatches float64    // per second
+	in, out                                 float64    // bytes per second
+	codes                                   [5]float64 // responses per second, indexed like Codes
+	queue, connections                      float64
+	latency                                 Latency
+	up                                      bool // at least one proxy does not report the backend as down
 }
 
+// recordProxies records the series of each proxy, of each backend, and of all traffic together.
 func recordProxies(r *series.Recorder, old, now *State) {
 	if running, silent, _ := now.countProxies(); running+len(silent) > 0 {
 		r.Put(float64(running), "proxies.alive")
@@ -23,13 +26,13 @@ func recordProxies(r *series.Recorder, old, now *State) {
 	}
 	var all traffic
 	backends := map[string]*traffic{}
-	alive := false
+	anyAlive := false
 	for i := range now.Proxies {
 		n := &now.Proxies[i]
 		if !n.Alive {
 			continue
 		}
-		alive = true
+		anyAlive = true
 		o := series.Find(old.Proxies, i, n.Name, func(p *Proxy) string { return p.Name })
 		if o == nil {
 			o = &Proxy{}
@@ -49,33 +52,35 @@ func recordProxies(r *series.Recorder, old, now *State) {
 		addBackends(backends, o.Backends, n.Backends, dt)
 	}
 	recordTraffic(r, &all)
-	if alive { // without a live proxy, the state of the backends is unknown
+	if anyAlive { // without a live proxy, the state of the backends is unknown
 		recordBackends(r, backends)
 	}
 }
 
-func (t *traffic) add(requests float64, o, n *Proxy, dt float64) {
+// add adds the traffic of one proxy between two of its states, which lie the given seconds apart.
+func (t *traffic) add(requests float64, old, now *Proxy, seconds float64) {
 	t.requests += requests
-	t.errors += series.Rate(o.Errors, n.Errors, dt)
-	t.retries += series.Rate(o.Retries, n.Retries, dt)
-	t.redispatches += series.Rate(o.Redispatch, n.Redispatch, dt)
-	t.in += series.Rate(o.BytesIn, n.BytesIn, dt)
-	t.out += series.Rate(o.BytesOut, n.BytesOut, dt)
-	t.queue += float64(n.Queue)
-	t.connections += float64(n.Connections)
+	t.errors += series.Rate(old.Errors, now.Errors, seconds)
+	t.retries += series.Rate(old.Retries, now.Retries, seconds)
+	t.redispatches += series.Rate(old.Redispatch, now.Redispatch, seconds)
+	t.in += series.Rate(old.BytesIn, now.BytesIn, seconds)
+	t.out += series.Rate(old.BytesOut, now.BytesOut, seconds)
+	t.queue += float64(now.Queue)
+	t.connections += float64(now.Connections)
 	for i := range t.codes {
-		t.codes[i] += series.Rate(o.Codes[i], n.Codes[i], dt)
+		t.codes[i] += series.Rate(old.Codes[i], now.Codes[i], seconds)
 	}
-	t.latency = n.Latency.Since(o.Latency).Plus(t.latency)
+	t.latency = now.Latency.Since(old.Latency).Plus(t.latency)
 }
 
-func addBackends(to map[string]*traffic, old, now []Backend, dt float64) {
+// addBackends adds the traffic of one proxy's backends to the totals in byName.
+func addBackends(byName map[string]*traffic, old, now []Backend, seconds float64) {
 	for i := range now {
 		n := &now[i]
-		t := to[n.Name]
+		t := byName[n.Name]
 		if t == nil {
 			t = &traffic{}
-			to[n.Name] = t
+			byName[n.Name] = t
 		}
 		t.up = t.up || n.State != "DOWN"
 		t.connections += float64(n.Current)
@@ -84,9 +89,9 @@ func addBackends(to map[string]*traffic, old, now []Backend, dt float64) {
 		if o == nil {
 			continue
 		}
-		t.requests += series.Rate(o.Requests, n.Requests, dt)
-		t.retries += series.Rate(o.Retries, n.Retries, dt)
-		t.errors += series.Rate(o.ConnErrors+o.RespErrors+o.Codes[4], n.ConnErrors+n.RespErrors+n.Codes[4], dt)
+		t.requests += series.Rate(o.Requests, n.Requests, seconds)
+		t.retries += series.Rate(o.Retries, n.Retries, seconds)
+		t.errors += series.Rate(o.ConnErrors+o.RespErrors+o.Codes[4], n.ConnErrors+n.RespErrors+n.Codes[4], seconds)
 		if len(n.Latency.Counts) == 0 || !slices.Equal(o.Latency.Counts, n.Latency.Counts) {
 			t.latency = n.Latency.Since(o.Latency).Plus(t.latency)
 		}
@@ -128,6 +133,8 @@ func recordBackends(r *series.Recorder, all map[string]*traffic) {
 	r.Put(float64(len(all)-up), "backends.down")
 }
 
+// recordLatency records the percentiles of l. The names of the series begin with prefix, which has
+// one or two parts.
 func recordLatency(r *series.Recorder, l Latency, prefix ...string) {
 	q, ok := l.Percentiles()
 	if !ok {

@@ -74,9 +74,9 @@ func (p *Problem) describeRefusal(s *State) {
 	leader := &s.Stores[at]
 	if leader.lacksMemory() {
 		p.Title = "store " + leader.Name + " refuses writes: its memory is full"
-		p.Do, p.Commands = alert.Step("delete keys, or raise --store-maxmemory on every store; `pingd redis-cli INFO memory` shows usage and limit", "")
+		p.Do, p.Commands = alert.ExpandStep("delete keys, or raise --store-maxmemory on every store; `pingd redis-cli INFO memory` shows usage and limit", "")
 		return
 	}
 	p.Title = "store " + leader.Name + " refuses writes for lack of disk space"
-	p.Do, p.Commands = alert.Step("free space below --data on the nodes that `pingd status` names: `df -h`", "")
+	p.Do, p.Commands = alert.ExpandStep("free space below --data on the nodes that `pingd status` names: `df -h`", "")
 }

@@ -29,21 +29,21 @@ const (
 )
 
 // verdict rates the responses. It returns the zero Verdict if there are too few errors to report.
-func (a *Responses) verdict() Verdict {
-	requests, errors := a.totals()
+func (rs *Responses) verdict() Verdict {
+	requests, errors := rs.totals()
 	if errors < minErrors {
 		return Verdict{}
 	}
 	share := errors / requests
-	if a.hasRecovered(share) {
+	if rs.hasRecovered(share) {
 		return Verdict{}
 	}
 	// When an outage has just begun, the average of the whole minute understates it.
-	if n, failed := a.latestSample(); failed/n > 0.9 {
+	if n, failed := rs.latestSample(); failed/n > 0.9 {
 		requests, errors = n, failed
 		share = failed / n
 	}
-	v := Verdict{Word: Degraded, Headline: SomeErrors, Since: a.From.Add(time.Duration(a.firstErrorSecond()) * time.Second)}
+	v := Verdict{Word: Degraded, Headline: SomeErrors, Since: rs.From.Add(time.Duration(rs.firstErrorSecond()) * time.Second)}
 	switch {
 	case share < 0.01:
 		return Verdict{}
@@ -54,18 +54,18 @@ func (a *Responses) verdict() Verdict {
 	}
 	v.Why = fmt.Sprintf("%.0f of the last %.0f responses were errors (%s)", errors, requests, formatPercent(share))
 	switch {
-	case a.Worst != "" && a.Share > 0.95:
-		v.Why += ", all from " + a.Worst
-	case a.Worst != "" && a.Share > 0.5:
-		v.Why += ", most from " + a.Worst
+	case rs.Worst != "" && rs.Share > 0.95:
+		v.Why += ", all from " + rs.Worst
+	case rs.Worst != "" && rs.Share > 0.5:
+		v.Why += ", most from " + rs.Worst
 	}
 	return v
 }
 
 // second returns the counts of second i, or zeros if they are unknown. It never returns more
 // errors than requests.
-func (a *Responses) second(i int) (requests, errors float64) {
-	r, e := float64(a.Requests[i]), float64(a.Errors[i])
+func (rs *Responses) second(i int) (requests, errors float64) {
+	r, e := float64(rs.Requests[i]), float64(rs.Errors[i])
 	if math.IsNaN(r) || math.IsNaN(e) {
 		return 0, 0
 	}
@@ -73,9 +73,9 @@ func (a *Responses) second(i int) (requests, errors float64) {
 }
 
 // totals adds up all seconds.
-func (a *Responses) totals() (requests, errors float64) {
-	for i := range min(len(a.Requests), len(a.Errors)) {
-		r, e := a.second(i)
+func (rs *Responses) totals() (requests, errors float64) {
+	for i := range min(len(rs.Requests), len(rs.Errors)) {
+		r, e := rs.second(i)
 		requests += r
 		errors += e
 	}
@@ -83,13 +83,13 @@ func (a *Responses) totals() (requests, errors float64) {
 }
 
 // hasRecovered reports whether the errors, which made up the given share of the minute, have
-// stopped. That is the case if a run of the newest requests should have contained recoveryMargin
-// errors at that share, plus another recoveryMargin for each error that it does contain. A single
-// late failure therefore does not start a new outage.
-func (a *Responses) hasRecovered(share float64) bool {
+// stopped. It looks for a run of the newest requests that has far fewer errors than that share
+// predicts: the prediction must be at least recoveryMargin times (actual errors + 1). A single late
+// failure therefore does not start a new outage.
+func (rs *Responses) hasRecovered(share float64) bool {
 	requests, errors := 0.0, 0.0
-	for i := min(len(a.Requests), len(a.Errors)) - 1; i >= 0; i-- {
-		r, e := a.second(i)
+	for i := min(len(rs.Requests), len(rs.Errors)) - 1; i >= 0; i-- {
+		r, e := rs.second(i)
 		requests += r
 		errors += e
 		if requests*share >= recoveryMargin*(1+errors) {
@@ -100,15 +100,15 @@ func (a *Responses) hasRecovered(share float64) bool {
 }
 
 // firstErrorSecond returns the index of the first second that has errors.
-func (a *Responses) firstErrorSecond() int {
-	return max(slices.IndexFunc(a.Errors, func(e float32) bool { return e > 0 }), 0)
+func (rs *Responses) firstErrorSecond() int {
+	return max(slices.IndexFunc(rs.Errors, func(e float32) bool { return e > 0 }), 0)
 }
 
 // latestSample adds up the newest seconds until they contain sampleSize requests. It returns at
 // least one request, so that callers can divide by the result.
-func (a *Responses) latestSample() (requests, errors float64) {
-	for i := min(len(a.Requests), len(a.Errors)) - 1; i >= 0 && requests < sampleSize; i-- {
-		r, e := a.second(i)
+func (rs *Responses) latestSample() (requests, errors float64) {
+	for i := min(len(rs.Requests), len(rs.Errors)) - 1; i >= 0 && requests < sampleSize; i-- {
+		r, e := rs.second(i)
 		requests += r
 		errors += e
 	}

@@ -67,11 +67,11 @@ func (v *Verdict) Title() string {
 
 // VerdictOf rates the state of a cluster and the responses of the last minute. The verdict is Down
 // only if clients are affected.
-func VerdictOf(c State, a Responses) Verdict {
+func VerdictOf(c State, responses Responses) Verdict {
 	if c.Time.IsZero() {
 		return Verdict{Word: Unknown, Headline: "No data yet", Why: "the stores have not responded yet"}
 	}
-	errors := a.verdict()
+	byResponses := responses.verdict()
 	if v := c.outageVerdict(); v.Word != "" {
 		return v
 	}
@@ -82,19 +82,19 @@ func VerdictOf(c State, a Responses) Verdict {
 		if refusal := c.refusalVerdict(); refusal.Word != "" {
 			v.Why += "; " + refusal.Why
 		}
-		if errors.Word == Down {
-			v.Headline = errors.Headline
+		if byResponses.Word == Down {
+			v.Headline = byResponses.Headline
 		}
 		return v
 	}
 	if v := c.refusalVerdict(); v.Word != "" {
-		if errors.Word == Down {
-			v.Headline = errors.Headline
+		if byResponses.Word == Down {
+			v.Headline = byResponses.Headline
 		}
 		return v
 	}
-	if errors.Word != "" {
-		return errors
+	if byResponses.Word != "" {
+		return byResponses
 	}
 	if v := c.divergenceVerdict(); v.Word != "" {
 		return v
@@ -190,7 +190,7 @@ func (s *State) describeFailure(names []string) (check string, since time.Time) 
 	if !same || check == "" {
 		return "", since
 	}
-	return " (" + CheckText(check) + ")", since
+	return " (" + DescribeCheck(check) + ")", since
 }
 
 // refusalVerdict returns the verdict for a store that refuses writes, or the zero Verdict if no
@@ -216,34 +216,34 @@ func (s *State) degradedVerdict() Verdict {
 	dead, last := s.deadNodes()
 	up, down := s.countBackends()
 	running, _, _ := s.countProxies()
-	goesOn := "writes continue"
+	service := "writes continue"
 	if running > 0 {
-		goesOn = "visits go on"
+		service = "visits go on"
 	}
 	cutOff := slices.IndexFunc(s.Stores, func(st Store) bool { return st.CutOff })
 	switch {
 	case len(dead) > 0:
-		return Verdict{Degraded, AreDown(dead) + ", " + goesOn, s.faultTolerance() + "start pingd there", last}
+		return Verdict{Degraded, describeDown(dead) + ", " + service, s.faultTolerance() + "start pingd there", last}
 	case cutOff >= 0:
-		headline := s.Stores[cutOff].Name + " is cut off from the leader, " + goesOn
+		headline := s.Stores[cutOff].Name + " is cut off from the leader, " + service
 		return Verdict{Word: Degraded, Headline: headline, Why: s.faultTolerance() + "check its network and its --advertise"}
 	case len(down) > 0:
 		check, since := s.describeFailure(down)
-		return Verdict{Degraded, AreDown(down) + ", " + goesOn, fmt.Sprintf("%d of %d backends are up%s", up, up+len(down), check), since}
+		return Verdict{Degraded, describeDown(down) + ", " + service, fmt.Sprintf("%d of %d backends are up%s", up, up+len(down), check), since}
 	}
 	return Verdict{}
 }
 
-// AreDown returns a phrase such as "h1 is down" or "h1 and h2 are down".
-func AreDown(names []string) string {
+// describeDown returns a phrase such as "h1 is down" or "h1 and h2 are down".
+func describeDown(names []string) string {
 	if len(names) == 1 {
 		return names[0] + " is down"
 	}
 	return joinNames(names) + " are down"
 }
 
-// AreBack returns a phrase such as "h1 is back" or "h1 and h2 are back".
-func AreBack(names []string) string {
+// DescribeBack returns a phrase such as "h1 is back" or "h1 and h2 are back".
+func DescribeBack(names []string) string {
 	if len(names) == 1 {
 		return names[0] + " is back"
 	}
@@ -292,8 +292,9 @@ func (s *State) countVoters() (alive, all int) {
 	return alive, all
 }
 
-// RespondingVoters returns the number of stores that vote and that both the leader and the monitor reach.
-// The two notice a loss at different moments, and the first to notice decides.
+// RespondingVoters returns the number of voters that both the leader and the monitor can reach. The
+// leader and the monitor notice a loss at different moments, and a store stops counting as soon as
+// either does.
 func (s *State) RespondingVoters() (count int) {
 	for i := range s.Stores {
 		st := &s.Stores[i]
@@ -360,7 +361,7 @@ func joinNames(names []string) string {
 // countBackends returns the number of backends that are up and the names of the backends that are
 // down. A backend counts as up unless every live proxy reports it as down.
 func (s *State) countBackends() (up int, down []string) {
-	state := map[string]bool{}
+	isUp := map[string]bool{}
 	var names []string
 	for i := range s.Proxies {
 		if !s.Proxies[i].Alive {
@@ -368,14 +369,14 @@ func (s *State) countBackends() (up int, down []string) {
 		}
 		for j := range s.Proxies[i].Backends {
 			b := &s.Proxies[i].Backends[j]
-			if _, ok := state[b.Name]; !ok {
+			if _, ok := isUp[b.Name]; !ok {
 				names = append(names, b.Name)
 			}
-			state[b.Name] = state[b.Name] || b.State != "DOWN"
+			isUp[b.Name] = isUp[b.Name] || b.State != "DOWN"
 		}
 	}
 	for _, n := range names {
-		if state[n] {
+		if isUp[n] {
 			up++
 		} else {
 			down = append(down, n)
@@ -392,9 +393,9 @@ var checkTexts = map[string]string{
 	"L7OK": "responds", "L7STS": "responds",
 }
 
-// CheckText describes the result of a health check in words. For example, "L4CON connection
+// DescribeCheck describes the result of a health check in words. For example, "L4CON connection
 // refused" becomes "refuses connections", and "L7STS 500" becomes "responds 500".
-func CheckText(check string) string {
+func DescribeCheck(check string) string {
 	code, rest, _ := strings.Cut(strings.Replace(check, "/", " ", 1), " ")
 	text, known := checkTexts[code]
 	switch {

@@ -121,7 +121,7 @@ func TestCheckText(t *testing.T) {
 		"L4CON connection refused": "refuses connections", "L4CON": "refuses connections", "L4CON name not found": "cannot be reached: name not found",
 		"L7STS 500": "responds 500", "L7OK/200": "responds 200", "L4TOUT": "connect timeout", "": "", "new in a later version": "new in a later version",
 	} {
-		if got := CheckText(check); got != want {
+		if got := DescribeCheck(check); got != want {
 			t.Errorf("%q: %q, want %q", check, got, want)
 		}
 	}

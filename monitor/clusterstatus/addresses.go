@@ -46,7 +46,7 @@ func supersedes(a, b *cluster.Address) bool {
 		return a.Leased()
 	}
 	if a.Since.Equal(b.Since) {
-		return a.Holder != "" // within one lease, a move can only become complete
+		return a.Holder != "" // within one lease, the view in which the move is complete is the newer view
 	}
 	return a.Since.After(b.Since)
 }

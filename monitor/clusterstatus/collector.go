@@ -29,11 +29,11 @@ import (
 // Prefix is the prefix of the keys under which processes announce themselves.
 const Prefix = "/pingd/nodes/"
 
-// Silences is the prefix of the keys that hold the silences of all monitors. The keys expire.
-const Silences = "/pingd/silences/"
+// SilencesPrefix is the prefix of the keys that hold the silences of all monitors. The keys expire.
+const SilencesPrefix = "/pingd/silences/"
 
-// Notes is the prefix of the keys that hold users' notes for the timeline. The keys expire.
-const Notes = "/pingd/notes/"
+// NotesPrefix is the prefix of the keys that hold users' notes for the timeline. The keys expire.
+const NotesPrefix = "/pingd/notes/"
 
 const (
 	// requestTimeout limits the request to one process, so that a process that hangs does not delay
@@ -90,7 +90,7 @@ func New(store Watcher, secrets []string, dialTLS func(ctx context.Context, netw
 	transport := &http.Transport{MaxIdleConnsPerHost: 2, DialTLSContext: dialTLS}
 	c := &Collector{
 		store: store, secrets: secrets, log: log, scheme: "http", listed: make(chan struct{}), silent: newSilentProcesses(),
-		transport: transport, http: http.Client{Transport: adminclient.LoggedIn(transport, secrets)},
+		transport: transport, http: http.Client{Transport: adminclient.WithSecrets(transport, secrets)},
 	}
 	if dialTLS != nil {
 		c.scheme = "https"
@@ -251,8 +251,8 @@ func (c *Collector) previousStatus(admin string) *ProcessStatus {
 	return nil
 }
 
-// unpackBackends decodes the packed backends of a brief status. If they are unchanged since the
-// status last, it reuses that result.
+// unpackBackends decodes the packed backends of a brief status. If they have not changed since the
+// previous status, last, it reuses the backends of last.
 func (st *ProcessStatus) unpackBackends(last *ProcessStatus) error {
 	p := st.Roles.Proxy
 	if p == nil || p.Packed == nil {
@@ -322,8 +322,8 @@ func (c *Collector) Peer(node string) (api.Peer, bool) {
 }
 
 // Self returns a Watcher for a process that has no store. Its list contains only this process. The
-// announcement must be stored in a before Watch is called.
-func Self(a *atomic.Pointer[Announcement]) Watcher { return selfWatcher{a} }
+// caller must set the announcement before Watch is called.
+func Self(announcement *atomic.Pointer[Announcement]) Watcher { return selfWatcher{announcement} }
 
 type selfWatcher struct{ announcement *atomic.Pointer[Announcement] }
 

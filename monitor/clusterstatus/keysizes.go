@@ -130,7 +130,7 @@ func (k *KeySizes) add(keys []client.KeySize) bool {
 		t.Bytes += key.Bytes
 		at, _ := slices.BinarySearchFunc(t.Largest, key.Bytes, func(l api.Key, n int64) int { return cmp.Compare(n, l.Bytes) })
 		if at < largestKept {
-			t.Largest = slices.Insert(t.Largest, at, api.Key{DB: key.DB, Name: Quoted(key.Key), Bytes: key.Bytes})
+			t.Largest = slices.Insert(t.Largest, at, api.Key{DB: key.DB, Name: QuoteArgument(key.Key), Bytes: key.Bytes})
 			t.Largest = t.Largest[:min(len(t.Largest), largestKept)]
 		}
 	}
@@ -142,8 +142,8 @@ func (k *KeySizes) add(keys []client.KeySize) bool {
 
 const maxQuotedBytes = 200 // how much of a key or argument is shown
 
-// Quoted returns a key or an argument as it would be typed in redis-cli. It truncates long values.
-func Quoted(word string) string {
+// QuoteArgument returns a key or an argument as it would be typed in redis-cli. It truncates long values.
+func QuoteArgument(word string) string {
 	rest := ""
 	if end := maxQuotedBytes; len(word) > end {
 		for end > maxQuotedBytes-utf8.UTFMax && !utf8.RuneStart(word[end]) {

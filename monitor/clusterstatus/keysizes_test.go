@@ -96,7 +96,7 @@ func TestQuoted(t *testing.T) {
 		"user:7": "user:7", "": `""`, "a b": `"a b"`, "\x00\xff": `"\x00\xff"`, "größe": "größe", "\u202egnp": `"\u202egnp"`, "<b>": "<b>",
 		strings.Repeat("é", 150): strings.Repeat("é", 100) + "…", "x" + strings.Repeat("é", 150): "x" + strings.Repeat("é", 99) + "…",
 	} {
-		if got := Quoted(word); got != want {
+		if got := QuoteArgument(word); got != want {
 			t.Errorf("%q: %s, want %s", word, got, want)
 		}
 	}

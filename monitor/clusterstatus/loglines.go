@@ -100,12 +100,13 @@ func (c *Collector) LogLines(ctx context.Context, name string) (api.LogLines, er
 			path += "?of=" + url.QueryEscape(name)
 		}
 		var last adminclient.LastLines
-		if err = c.get(ctx, n.Admin, path, func(r io.Reader) error {
+		err = c.get(ctx, n.Admin, path, func(r io.Reader) error {
 			if err := json.NewDecoder(io.LimitReader(r, maxResponseSize)).Decode(&last); err != nil {
 				return fmt.Errorf("read the log of %s: %w", n.Name, err)
 			}
 			return nil
-		}); err == nil {
+		})
+		if err == nil {
 			return api.LogLines{Of: name, Lines: last.Lines, Programs: last.Programs}, nil
 		}
 	}

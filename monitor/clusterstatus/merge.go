@@ -21,7 +21,7 @@ func merge(now time.Time, nodes []Announcement, statuses []*ProcessStatus, errs 
 		if status == nil {
 			continue
 		}
-		// when the values were read, which rates depend on
+		// Rates depend on when the values were read, which can be earlier than the response.
 		seen := now.Add(-time.Duration(status.Age * float64(time.Second)))
 		if st := status.Roles.Store; st != nil {
 			stores = append(stores, storeResponse{&st.Raft, storeOf(seen, n, st)})

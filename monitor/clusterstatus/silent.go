@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// silentWait is how long a poll waits for a process whose last request timed out. A process that is back
-// usually responds within it, and so appears in the same poll.
+// silentWait is how long a poll waits for a process whose last request timed out. A process that
+// has recovered usually responds within that time, and so appears in the same poll.
 const silentWait = 50 * time.Millisecond
 
-// silentProcesses keeps a machine without power from delaying every poll by requestTimeout. After one timeout, the
-// requests to a process run in the background, until one of them gets a response. It is safe for concurrent use.
+// silentProcesses tracks the processes that do not respond at all, so that a machine that has lost
+// power does not delay every poll by requestTimeout. After one timeout, the requests to a process
+// run in the background until one of them gets a response. It is safe for concurrent use.
 type silentProcesses struct {
 	background context.Context    // for requests that outlive their poll
 	stop       context.CancelFunc // cancels background
@@ -29,8 +30,8 @@ func newSilentProcesses() *silentProcesses {
 	return s
 }
 
-// fetch calls request with a limit of requestTimeout. If the last request to admin timed out, ask waits
-// only for silentWait, and then returns the earlier error.
+// fetch calls request with requestTimeout. If the last request to admin timed out, fetch waits only
+// for silentWait, and then returns the earlier error.
 func (s *silentProcesses) fetch(ctx context.Context, admin string, request func(context.Context, string) (*ProcessStatus, error)) (*ProcessStatus, error) {
 	type result struct {
 		status *ProcessStatus
@@ -60,7 +61,8 @@ func (s *silentProcesses) fetch(ctx context.Context, admin string, request func(
 	}
 }
 
-// lastTimeout returns the error of the last request to admin if that timed out.
+// lastTimeout returns the error of the last request to admin if that request timed out, and
+// otherwise nil.
 func (s *silentProcesses) lastTimeout(admin string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

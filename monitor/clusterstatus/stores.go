@@ -44,8 +44,9 @@ func addStores(c *cluster.State, responses []storeResponse) {
 	}
 }
 
-// authoritativeView returns the status that describes the cluster best, or nil without responses. Terms
-// of different clusters cannot be compared, so it is taken from the cluster with the most responses.
+// authoritativeView returns the status that describes the cluster best, or nil if there are no
+// responses. Terms of different clusters cannot be compared, so the status is chosen from the
+// cluster with the most responses.
 func authoritativeView(responses []storeResponse) (best *replica.Status) {
 	responding := map[string]int{} // by cluster ID
 	for _, r := range responses {

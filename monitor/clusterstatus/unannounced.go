@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// askUnannouncedFor is how long a process without an announcement is still polled after its last
+// pollUnannouncedFor is how long a process without an announcement is still polled after its last
 // response.
-const askUnannouncedFor = time.Minute
+const pollUnannouncedFor = time.Minute
 
 // recentProcesses remembers the processes that have responded lately. An announcement also
 // disappears when its key is deleted or cannot be renewed, so a process counts as running for as
@@ -33,7 +33,7 @@ func (r *recentProcesses) withUnannounced(now time.Time, announced []Announcemen
 	for name, p := range r.byName {
 		_, found := slices.BinarySearchFunc(announced, name, func(a Announcement, name string) int { return strings.Compare(a.Name, name) })
 		switch {
-		case now.Sub(p.responded) > askUnannouncedFor:
+		case now.Sub(p.responded) > pollUnannouncedFor:
 			delete(r.byName, name)
 		case !found:
 			all = append(all, p.announcement)

@@ -34,10 +34,10 @@ func TestUnannouncedProcessIsForgotten(t *testing.T) {
 	if recent.record(began, a, false, nil) {
 		t.Error("a process without an announcement and without a response is listed")
 	}
-	if len(recent.withUnannounced(began.Add(askUnannouncedFor), nil)) != 1 {
+	if len(recent.withUnannounced(began.Add(pollUnannouncedFor), nil)) != 1 {
 		t.Error("one missed response ends the polling")
 	}
-	if len(recent.withUnannounced(began.Add(2*askUnannouncedFor), nil)) != 0 {
+	if len(recent.withUnannounced(began.Add(2*pollUnannouncedFor), nil)) != 0 {
 		t.Error("a silent process is polled forever")
 	}
 

@@ -14,18 +14,16 @@ import (
 
 // Cluster is a simulated cluster. Create it with New. It is safe for concurrent use.
 type Cluster struct {
-	mu    sync.Mutex
-	start time.Time
-	state cluster.State
-	// the bucket bounds of all latency histograms
-	bounds []float64
+	mu     sync.Mutex
+	start  time.Time
+	state  cluster.State
+	bounds []float64 // the bucket bounds of all latency histograms
 	rand   *rand.Rand
 
-	// Set by Break and Lead.
-	dead    map[string]bool
-	leader  string
-	last    time.Time // time of the last call of At
-	elapsed float64   // seconds since the call before
+	dead    map[string]bool // set by SetDead
+	leader  string          // set by SetLeader
+	last    time.Time       // the time that was last passed to AdvanceTo
+	elapsed float64         // by how many seconds that call advanced the cluster
 }
 
 // New returns a cluster that starts at the given time. After 100 s, a counter fails for 45 s. After
@@ -76,25 +74,25 @@ func (c *Cluster) Change(fn func(*cluster.State)) {
 	fn(&c.state)
 }
 
-// Break kills a node, or starts it again.
-func (c *Cluster) Break(node string, dead bool) {
+// SetDead kills a node, or starts it again.
+func (c *Cluster) SetDead(node string, dead bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.dead[node] = dead
 }
 
-// Lead makes a node the leader in a new term.
-func (c *Cluster) Lead(node string) {
+// SetLeader makes a node the leader in a new term.
+func (c *Cluster) SetLeader(node string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.leader = node
 }
 
 // State returns the current state, as monitor.Config.Cluster does.
-func (c *Cluster) State(context.Context) (cluster.State, error) { return c.At(time.Now()), nil }
+func (c *Cluster) State(context.Context) (cluster.State, error) { return c.AdvanceTo(time.Now()), nil }
 
-// At advances the cluster to time t and returns its state.
-func (c *Cluster) At(t time.Time) cluster.State {
+// AdvanceTo advances the cluster to time t and returns its state.
+func (c *Cluster) AdvanceTo(t time.Time) cluster.State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	age := t.Sub(c.start).Seconds()
@@ -104,19 +102,19 @@ func (c *Cluster) At(t time.Time) cluster.State {
 	}
 	c.state.Time, c.last = t, t
 	failing := age > 100 && age < 145
-	lead := "h2"
+	leader := "h2"
 	switch {
 	case c.leader != "":
-		lead = c.leader
+		leader = c.leader
 	case age > 200 && age < 202:
-		lead = ""
+		leader = ""
 	case age >= 202:
-		lead = "h1"
+		leader = "h1"
 	}
-	if lead != "" && lead != c.state.Leader {
+	if leader != "" && leader != c.state.Leader {
 		c.state.Term++
 	}
-	c.state.Leader = lead
+	c.state.Leader = leader
 	for i := range c.state.Nodes {
 		n := &c.state.Nodes[i]
 		n.Alive = !c.dead[n.Name]
@@ -133,8 +131,8 @@ func (c *Cluster) At(t time.Time) cluster.State {
 			n.LastSeen = t
 		}
 	}
-	c.simulateTraffic(t, failing, lead != "")
-	c.simulateStores(t, age, lead)
+	c.simulateTraffic(t, failing, leader != "")
+	c.simulateStores(t, age, leader)
 	c.simulateHosts(t)
 	return cloneState(c.state)
 }
@@ -212,8 +210,8 @@ func (c *Cluster) addDurations(l *cluster.Latency, n uint64, median float64) {
 	}
 }
 
-func (c *Cluster) simulateStores(t time.Time, age float64, lead string) {
-	var top uint64
+func (c *Cluster) simulateStores(t time.Time, age float64, leader string) {
+	var newestCommit uint64
 	for i := range c.state.Stores {
 		s := &c.state.Stores[i]
 		s.Alive = !c.dead[s.Name] && !(s.Name == "h2" && age > 200 && age < 214)
@@ -222,19 +220,19 @@ func (c *Cluster) simulateStores(t time.Time, age float64, lead string) {
 			continue
 		}
 		n := uint64((1300 + 100*c.rand.Float64()) * c.elapsed)
-		if lead == "" {
+		if leader == "" {
 			n = 0
 		}
 		s.LastSeen = t
 		s.State, s.Term = "follower", c.state.Term
 		s.LastContactMS = 20 + 30*c.rand.Float64()
-		if s.Name == lead {
+		if s.Name == leader {
 			s.State, s.LastContactMS = "leader", 0
 		}
 		s.Commit += n
 		s.Commands += 9 * n
 		c.addDurations(&s.Fsync, n, 0.0008)
-		top = max(top, s.Commit)
+		newestCommit = max(newestCommit, s.Commit)
 	}
 	for i := range c.state.Stores {
 		if s := &c.state.Stores[i]; s.Alive {
@@ -242,7 +240,7 @@ func (c *Cluster) simulateStores(t time.Time, age float64, lead string) {
 			if s.Name == "h3" {
 				s.Lag = uint64(c.rand.IntN(40))
 			}
-			s.Commit, s.Last, s.Applied = top, top, top-s.Lag
+			s.Commit, s.Last, s.Applied = newestCommit, newestCommit, newestCommit-s.Lag
 		}
 	}
 }
@@ -261,7 +259,7 @@ func (c *Cluster) simulateHosts(t time.Time) {
 	}
 }
 
-// cloneState returns a copy of s that later calls of At do not modify.
+// cloneState returns a copy of s that later calls of AdvanceTo do not modify.
 func cloneState(s cluster.State) cluster.State {
 	latency := func(l *cluster.Latency) { l.Counts = slices.Clone(l.Counts) }
 	s.Nodes, s.Hosts = slices.Clone(s.Nodes), slices.Clone(s.Hosts)

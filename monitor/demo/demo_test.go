@@ -20,7 +20,7 @@ func second(n int) time.Time { return begin.Add(time.Duration(n) * time.Second) 
 // play returns the state at each second.
 func play(c *Cluster, seconds int) (all []cluster.State) {
 	for i := range seconds {
-		all = append(all, c.At(second(i)))
+		all = append(all, c.AdvanceTo(second(i)))
 	}
 	return all
 }
@@ -95,7 +95,7 @@ func TestDeterminism(t *testing.T) {
 // A returned state does not change later.
 func TestStatesAreCopies(t *testing.T) {
 	c := New(begin)
-	first, twin := c.At(second(1)), New(begin).At(second(1))
+	first, twin := c.AdvanceTo(second(1)), New(begin).AdvanceTo(second(1))
 	play(c, 210)
 	if !reflect.DeepEqual(first, twin) {
 		t.Error("a state changed after it was returned")
@@ -104,19 +104,19 @@ func TestStatesAreCopies(t *testing.T) {
 
 func TestBreakAndLead(t *testing.T) {
 	c := New(begin)
-	term := c.At(second(1)).Term
-	c.Break("h1", true)
-	c.Lead("h3")
-	s := c.At(second(2))
+	term := c.AdvanceTo(second(1)).Term
+	c.SetDead("h1", true)
+	c.SetLeader("h3")
+	s := c.AdvanceTo(second(2))
 	if s.Leader != "h3" || s.Term != term+1 || s.Nodes[0].Alive || s.Nodes[0].Error == "" || s.Stores[0].Alive || s.Counters[0].Alive || s.Proxies[0].Alive {
 		t.Errorf("%+v", s)
 	}
 	if b := s.Proxies[1].Backends[0]; b.State != "DOWN" || b.ChecksFail == 0 || !b.LastChange.Equal(second(2)) {
 		t.Errorf("its server at the other proxy: %+v", b)
 	}
-	c.Break("h1", false)
+	c.SetDead("h1", false)
 	c.Change(func(s *cluster.State) { s.Name = "other" })
-	s = c.At(second(3))
+	s = c.AdvanceTo(second(3))
 	if !s.Nodes[0].Alive || s.Nodes[0].Error != "" || s.Proxies[1].Backends[0].State != "UP" || s.Name != "other" {
 		t.Errorf("alive again: %+v", s)
 	}
@@ -125,9 +125,9 @@ func TestBreakAndLead(t *testing.T) {
 // A clock that stops, goes back or jumps forward causes no absurd counter values.
 func TestClockJumps(t *testing.T) {
 	c := New(begin)
-	last := c.At(second(10))
+	last := c.AdvanceTo(second(10))
 	for _, at := range []int{10, 5, 5, 100_000, 100_001} {
-		s := c.At(second(at))
+		s := c.AdvanceTo(second(at))
 		if grown := s.Proxies[0].Requests - last.Proxies[0].Requests; grown > 60*8000 {
 			t.Errorf("at %d s: %d requests in a step", at, grown)
 		}
@@ -137,7 +137,7 @@ func TestClockJumps(t *testing.T) {
 
 func TestPast(t *testing.T) {
 	ring := history.NewRing(400)
-	state, events := New(begin).Past(ring, second(260))
+	state, events := New(begin).RecordPast(ring, second(260))
 	if state.Leader != "h1" || len(events) < 4 {
 		t.Errorf("%d events, at the end %q leads", len(events), state.Leader)
 	}
@@ -149,7 +149,7 @@ func TestPast(t *testing.T) {
 			t.Errorf("%s is %g, %v", name, v, ok)
 		}
 	}
-	if none, events := New(begin).Past(history.NewRing(10), begin); !none.Time.IsZero() || events != nil {
+	if none, events := New(begin).RecordPast(history.NewRing(10), begin); !none.Time.IsZero() || events != nil {
 		t.Errorf("no time passed: %+v, %v", none, events)
 	}
 }

@@ -9,14 +9,14 @@ import (
 	"pingd/monitor/series"
 )
 
-// Past records the seconds from the cluster's start to now into a ring, with a simulated
+// RecordPast records the seconds from the cluster's start to now into a ring, with a simulated
 // host. It returns the last state and all events.
-func (c *Cluster) Past(ring *history.Ring, now time.Time) (cluster.State, []cluster.Event) {
+func (c *Cluster) RecordPast(ring *history.Ring, now time.Time) (cluster.State, []cluster.Event) {
 	var before cluster.State
 	var events []cluster.Event
 	var rec series.Recorder
 	for t := c.start; t.Before(now); t = t.Add(time.Second) {
-		next := cluster.Merge(before, c.At(t), t)
+		next := cluster.Merge(before, c.AdvanceTo(t), t)
 		rec.Begin(ring, t.Unix())
 		cluster.Record(&rec, &before, &next)
 		c.recordHost(&rec, float64(t.Unix()))

@@ -9,22 +9,22 @@ import (
 var containerLabels = []string{"id", "image", "name"}
 
 func containerCounter(name, help string, of func(*host.Container) float64) column[host.Container] {
-	return newColumn(counterOf("container_"+name, help, containerLabels...), of)
+	return newColumn(defineCounter("container_"+name, help, containerLabels...), of)
 }
 
 func containerGauge(name, help string, of func(*host.Container) float64) column[host.Container] {
-	return newColumn(gaugeOf("container_"+name, help, containerLabels...), of)
+	return newColumn(defineGauge("container_"+name, help, containerLabels...), of)
 }
 
-const nano = 1e9
+const nanosPerSecond = 1e9
 
 var containerColumns = []column[host.Container]{
-	containerCounter("cpu_usage_seconds_total", "Cumulative cpu time consumed in seconds.", func(c *host.Container) float64 { return float64(c.CPUNanos) / nano }),
-	containerCounter("cpu_user_seconds_total", "Cumulative user cpu time consumed in seconds.", func(c *host.Container) float64 { return float64(c.UserNanos) / nano }),
-	containerCounter("cpu_system_seconds_total", "Cumulative system cpu time consumed in seconds.", func(c *host.Container) float64 { return float64(c.SystemNanos) / nano }),
+	containerCounter("cpu_usage_seconds_total", "Cumulative cpu time consumed in seconds.", func(c *host.Container) float64 { return float64(c.CPUNanos) / nanosPerSecond }),
+	containerCounter("cpu_user_seconds_total", "Cumulative user cpu time consumed in seconds.", func(c *host.Container) float64 { return float64(c.UserNanos) / nanosPerSecond }),
+	containerCounter("cpu_system_seconds_total", "Cumulative system cpu time consumed in seconds.", func(c *host.Container) float64 { return float64(c.SystemNanos) / nanosPerSecond }),
 	containerCounter("cpu_cfs_periods_total", "Number of elapsed enforcement period intervals.", func(c *host.Container) float64 { return float64(c.Periods) }),
 	containerCounter("cpu_cfs_throttled_periods_total", "Number of throttled period intervals.", func(c *host.Container) float64 { return float64(c.ThrottledPeriods) }),
-	containerCounter("cpu_cfs_throttled_seconds_total", "Total time duration the container has been throttled.", func(c *host.Container) float64 { return float64(c.ThrottledNanos) / nano }),
+	containerCounter("cpu_cfs_throttled_seconds_total", "Total time duration the container has been throttled.", func(c *host.Container) float64 { return float64(c.ThrottledNanos) / nanosPerSecond }),
 	containerGauge("memory_usage_bytes", "Current memory usage in bytes, including all memory regardless of when it was accessed.", func(c *host.Container) float64 { return float64(c.Memory) }),
 	containerGauge("memory_working_set_bytes", "Current working set in bytes.", func(c *host.Container) float64 { return float64(c.WorkingSet()) }),
 	containerGauge("memory_rss", "Size of RSS in bytes.", func(c *host.Container) float64 { return float64(c.RSS) }),
@@ -47,11 +47,11 @@ var containerPressure = []struct {
 	metric
 	of func(*host.Pressure) (host.Stall, uint64)
 }{
-	{counterOf("container_pressure_cpu_waiting_seconds_total", "Total time duration tasks in the container have waited due to CPU congestion.", containerLabels...), func(p *host.Pressure) (host.Stall, uint64) { return p.CPU, p.CPU.Some }},
-	{counterOf("container_pressure_memory_waiting_seconds_total", "Total time duration tasks in the container have waited due to memory congestion.", containerLabels...), func(p *host.Pressure) (host.Stall, uint64) { return p.Memory, p.Memory.Some }},
-	{counterOf("container_pressure_memory_stalled_seconds_total", "Total time duration no tasks in the container could make progress due to memory congestion.", containerLabels...), func(p *host.Pressure) (host.Stall, uint64) { return p.Memory, p.Memory.Full }},
-	{counterOf("container_pressure_io_waiting_seconds_total", "Total time duration tasks in the container have waited due to IO congestion.", containerLabels...), func(p *host.Pressure) (host.Stall, uint64) { return p.IO, p.IO.Some }},
-	{counterOf("container_pressure_io_stalled_seconds_total", "Total time duration no tasks in the container could make progress due to IO congestion.", containerLabels...), func(p *host.Pressure) (host.Stall, uint64) { return p.IO, p.IO.Full }},
+	{defineCounter("container_pressure_cpu_waiting_seconds_total", "Total time duration tasks in the container have waited due to CPU congestion.", containerLabels...), func(p *host.Pressure) (host.Stall, uint64) { return p.CPU, p.CPU.Some }},
+	{defineCounter("container_pressure_memory_waiting_seconds_total", "Total time duration tasks in the container have waited due to memory congestion.", containerLabels...), func(p *host.Pressure) (host.Stall, uint64) { return p.Memory, p.Memory.Some }},
+	{defineCounter("container_pressure_memory_stalled_seconds_total", "Total time duration no tasks in the container could make progress due to memory congestion.", containerLabels...), func(p *host.Pressure) (host.Stall, uint64) { return p.Memory, p.Memory.Full }},
+	{defineCounter("container_pressure_io_waiting_seconds_total", "Total time duration tasks in the container have waited due to IO congestion.", containerLabels...), func(p *host.Pressure) (host.Stall, uint64) { return p.IO, p.IO.Some }},
+	{defineCounter("container_pressure_io_stalled_seconds_total", "Total time duration no tasks in the container could make progress due to IO congestion.", containerLabels...), func(p *host.Pressure) (host.Stall, uint64) { return p.IO, p.IO.Full }},
 }
 
 func collectContainers(ch chan<- prometheus.Metric, all []host.Container, names func(string) (string, string)) {
@@ -59,11 +59,11 @@ func collectContainers(ch chan<- prometheus.Metric, all []host.Container, names 
 		c := &all[i]
 		name, image := names(c.ID)
 		for _, column := range containerColumns {
-			column.emit(ch, column.of(c), c.Path, image, name)
+			column.emit(ch, column.value(c), c.Path, image, name)
 		}
 		if c.NetKnown {
 			for _, column := range containerNetColumns {
-				column.emit(ch, column.of(c), c.Path, image, name)
+				column.emit(ch, column.value(c), c.Path, image, name)
 			}
 		}
 		for _, p := range containerPressure {

@@ -10,24 +10,24 @@ import (
 // similar item.
 type column[T any] struct {
 	metric
-	of func(*T) float64
+	value func(*T) float64
 }
 
 // newColumn returns a column. The help texts are the same as in node_exporter and cAdvisor.
 func newColumn[T any](m metric, of func(*T) float64) column[T] { return column[T]{m, of} }
 
 var diskColumns = []column[host.Disk]{
-	newColumn(counterOf("node_disk_reads_completed_total", "The total number of reads completed successfully.", "device"), func(d *host.Disk) float64 { return float64(d.Reads) }),
-	newColumn(counterOf("node_disk_writes_completed_total", "The total number of writes completed successfully.", "device"), func(d *host.Disk) float64 { return float64(d.Writes) }),
-	newColumn(counterOf("node_disk_read_bytes_total", "The total number of bytes read successfully.", "device"), func(d *host.Disk) float64 { return host.SectorSize * float64(d.ReadSectors) }),
-	newColumn(counterOf("node_disk_written_bytes_total", "The total number of bytes written successfully.", "device"), func(d *host.Disk) float64 { return host.SectorSize * float64(d.WriteSectors) }),
-	newColumn(counterOf("node_disk_read_time_seconds_total", "The total number of seconds spent by all reads.", "device"), func(d *host.Disk) float64 { return float64(d.ReadMS) / 1000 }),
-	newColumn(counterOf("node_disk_write_time_seconds_total", "This is the total number of seconds spent by all writes.", "device"), func(d *host.Disk) float64 { return float64(d.WriteMS) / 1000 }),
-	newColumn(counterOf("node_disk_io_time_seconds_total", "Total seconds spent doing I/Os.", "device"), func(d *host.Disk) float64 { return float64(d.BusyMS) / 1000 }),
-	newColumn(counterOf("node_disk_io_time_weighted_seconds_total", "The weighted # of seconds spent doing I/Os.", "device"), func(d *host.Disk) float64 { return float64(d.WeightedMS) / 1000 }),
-	newColumn(counterOf("node_disk_reads_merged_total", "The total number of reads merged.", "device"), func(d *host.Disk) float64 { return float64(d.ReadMerged) }),
-	newColumn(counterOf("node_disk_writes_merged_total", "The number of writes merged.", "device"), func(d *host.Disk) float64 { return float64(d.WriteMerged) }),
-	newColumn(gaugeOf("node_disk_io_now", "The number of I/Os currently in progress.", "device"), func(d *host.Disk) float64 { return float64(d.InFlight) }),
+	newColumn(defineCounter("node_disk_reads_completed_total", "The total number of reads completed successfully.", "device"), func(d *host.Disk) float64 { return float64(d.Reads) }),
+	newColumn(defineCounter("node_disk_writes_completed_total", "The total number of writes completed successfully.", "device"), func(d *host.Disk) float64 { return float64(d.Writes) }),
+	newColumn(defineCounter("node_disk_read_bytes_total", "The total number of bytes read successfully.", "device"), func(d *host.Disk) float64 { return host.SectorSize * float64(d.ReadSectors) }),
+	newColumn(defineCounter("node_disk_written_bytes_total", "The total number of bytes written successfully.", "device"), func(d *host.Disk) float64 { return host.SectorSize * float64(d.WriteSectors) }),
+	newColumn(defineCounter("node_disk_read_time_seconds_total", "The total number of seconds spent by all reads.", "device"), func(d *host.Disk) float64 { return float64(d.ReadMS) / 1000 }),
+	newColumn(defineCounter("node_disk_write_time_seconds_total", "This is the total number of seconds spent by all writes.", "device"), func(d *host.Disk) float64 { return float64(d.WriteMS) / 1000 }),
+	newColumn(defineCounter("node_disk_io_time_seconds_total", "Total seconds spent doing I/Os.", "device"), func(d *host.Disk) float64 { return float64(d.BusyMS) / 1000 }),
+	newColumn(defineCounter("node_disk_io_time_weighted_seconds_total", "The weighted # of seconds spent doing I/Os.", "device"), func(d *host.Disk) float64 { return float64(d.WeightedMS) / 1000 }),
+	newColumn(defineCounter("node_disk_reads_merged_total", "The total number of reads merged.", "device"), func(d *host.Disk) float64 { return float64(d.ReadMerged) }),
+	newColumn(defineCounter("node_disk_writes_merged_total", "The number of writes merged.", "device"), func(d *host.Disk) float64 { return float64(d.WriteMerged) }),
+	newColumn(defineGauge("node_disk_io_now", "The number of I/Os currently in progress.", "device"), func(d *host.Disk) float64 { return float64(d.InFlight) }),
 }
 
 func collectDisks(ch chan<- prometheus.Metric, disks []host.Disk) {
@@ -36,13 +36,13 @@ func collectDisks(ch chan<- prometheus.Metric, disks []host.Disk) {
 			continue // node_exporter skips partitions too, so that sums count each byte once
 		}
 		for _, c := range diskColumns {
-			c.emit(ch, c.of(&disks[i]), disks[i].Name)
+			c.emit(ch, c.value(&disks[i]), disks[i].Name)
 		}
 	}
 }
 
 func spaceGauge(name, help string) metric {
-	return gaugeOf("node_filesystem_"+name, help, "device", "fstype", "mountpoint")
+	return defineGauge("node_filesystem_"+name, help, "device", "fstype", "mountpoint")
 }
 
 var spaceColumns = []column[host.Space]{
@@ -58,13 +58,13 @@ func collectSpaces(ch chan<- prometheus.Metric, spaces []host.Space) {
 	for i := range spaces {
 		s := &spaces[i]
 		for _, c := range spaceColumns {
-			c.emit(ch, c.of(s), s.Device, s.FS, s.Mount)
+			c.emit(ch, c.value(s), s.Device, s.FS, s.Mount)
 		}
 	}
 }
 
 func netCounter(name, help string) metric {
-	return counterOf("node_network_"+name+"_total", help, "device")
+	return defineCounter("node_network_"+name+"_total", help, "device")
 }
 
 var netColumns = []column[host.Net]{
@@ -82,7 +82,7 @@ var netDropColumns = []column[host.Net]{
 }
 
 func tcpColumn(name string, of func(*host.TCP) uint64) column[host.TCP] {
-	return newColumn(untypedOf("node_netstat_"+name, "Statistic "+name+"."), func(t *host.TCP) float64 { return float64(of(t)) })
+	return newColumn(defineUntyped("node_netstat_"+name, "Statistic "+name+"."), func(t *host.TCP) float64 { return float64(of(t)) })
 }
 
 var tcpColumns = []column[host.TCP]{
@@ -104,7 +104,7 @@ var tcpColumns = []column[host.TCP]{
 }
 
 func socketColumn(name, what string, of func(*host.Sockets) uint64) column[host.Sockets] {
-	return newColumn(gaugeOf("node_sockstat_"+name, "Number of "+what+"."), func(s *host.Sockets) float64 { return float64(of(s)) })
+	return newColumn(defineGauge("node_sockstat_"+name, "Number of "+what+"."), func(s *host.Sockets) float64 { return float64(of(s)) })
 }
 
 var socketColumns = []column[host.Sockets]{
@@ -120,11 +120,11 @@ var socketColumns = []column[host.Sockets]{
 func collectNets(ch chan<- prometheus.Metric, s *host.Sample) {
 	for i := range s.Nets {
 		for _, c := range netColumns {
-			c.emit(ch, c.of(&s.Nets[i]), s.Nets[i].Name)
+			c.emit(ch, c.value(&s.Nets[i]), s.Nets[i].Name)
 		}
 		if s.Has(host.LinuxParts) {
 			for _, c := range netDropColumns {
-				c.emit(ch, c.of(&s.Nets[i]), s.Nets[i].Name)
+				c.emit(ch, c.value(&s.Nets[i]), s.Nets[i].Name)
 			}
 		}
 	}
@@ -132,20 +132,20 @@ func collectNets(ch chan<- prometheus.Metric, s *host.Sample) {
 
 func collectTCP(ch chan<- prometheus.Metric, s *host.Sample) {
 	for _, c := range tcpColumns {
-		c.emit(ch, c.of(&s.TCP))
+		c.emit(ch, c.value(&s.TCP))
 	}
 	for _, c := range socketColumns {
-		c.emit(ch, c.of(&s.Sockets))
+		c.emit(ch, c.value(&s.Sockets))
 	}
 }
 
 var (
-	netUp    = gaugeOf("node_network_up", "Value is 1 if operstate is 'up', 0 otherwise.", "device")
-	netSpeed = gaugeOf("node_network_speed_bytes", "Network device property: speed_bytes.", "device")
-	netMTU   = gaugeOf("node_network_mtu_bytes", "Network device property: mtu_bytes.", "device")
+	netUp    = defineGauge("node_network_up", "Value is 1 if operstate is 'up', 0 otherwise.", "device")
+	netSpeed = defineGauge("node_network_speed_bytes", "Network device property: speed_bytes.", "device")
+	netMTU   = defineGauge("node_network_mtu_bytes", "Network device property: mtu_bytes.", "device")
 
-	temperature    = gaugeOf("node_hwmon_temp_celsius", "Hardware monitor for temperature (input).", "chip", "sensor")
-	temperatureMax = gaugeOf("node_hwmon_temp_crit_celsius", "Hardware monitor for temperature (crit).", "chip", "sensor")
+	temperature    = defineGauge("node_hwmon_temp_celsius", "Hardware monitor for temperature (input).", "chip", "sensor")
+	temperatureMax = defineGauge("node_hwmon_temp_crit_celsius", "Hardware monitor for temperature (crit).", "chip", "sensor")
 )
 
 func collectInterfaces(ch chan<- prometheus.Metric, all []host.Interface) {

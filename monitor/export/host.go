@@ -26,16 +26,16 @@ func define(kind prometheus.ValueType, name, help string, labels ...string) metr
 	return m
 }
 
-func counterOf(name, help string, labels ...string) metric {
+func defineCounter(name, help string, labels ...string) metric {
 	return define(prometheus.CounterValue, name, help, labels...)
 }
 
-func gaugeOf(name, help string, labels ...string) metric {
+func defineGauge(name, help string, labels ...string) metric {
 	return define(prometheus.GaugeValue, name, help, labels...)
 }
 
-// untypedOf is for node_netstat_*, which node_exporter exports without a type.
-func untypedOf(name, help string) metric { return define(prometheus.UntypedValue, name, help) }
+// defineUntyped is for node_netstat_*, which node_exporter exports without a type.
+func defineUntyped(name, help string) metric { return define(prometheus.UntypedValue, name, help) }
 
 // emit sends one value.
 func (m metric) emit(ch chan<- prometheus.Metric, v float64, labels ...string) {
@@ -53,78 +53,77 @@ func Describe(ch chan<- *prometheus.Desc) {
 }
 
 var (
-	cpuSeconds = counterOf("node_cpu_seconds_total", "Seconds the CPUs spent in each mode.", "cpu", "mode")
-	load1      = gaugeOf("node_load1", "1m load average.")
-	load5      = gaugeOf("node_load5", "5m load average.")
-	load15     = gaugeOf("node_load15", "15m load average.")
-	running    = gaugeOf("node_procs_running", "Number of processes in runnable state.")
-	blocked    = gaugeOf("node_procs_blocked", "Number of processes blocked waiting for I/O to complete.")
-	switches   = counterOf("node_context_switches_total", "Total number of context switches.")
-	interrupts = counterOf("node_intr_total", "Total number of interrupts serviced.")
-	forks      = counterOf("node_forks_total", "Total number of forks.")
-	bootTime   = gaugeOf("node_boot_time_seconds", "Node boot time, in unixtime.")
+	cpuSeconds = defineCounter("node_cpu_seconds_total", "Seconds the CPUs spent in each mode.", "cpu", "mode")
+	load1      = defineGauge("node_load1", "1m load average.")
+	load5      = defineGauge("node_load5", "5m load average.")
+	load15     = defineGauge("node_load15", "15m load average.")
+	running    = defineGauge("node_procs_running", "Number of processes in runnable state.")
+	blocked    = defineGauge("node_procs_blocked", "Number of processes blocked waiting for I/O to complete.")
+	switches   = defineCounter("node_context_switches_total", "Total number of context switches.")
+	interrupts = defineCounter("node_intr_total", "Total number of interrupts serviced.")
+	forks      = defineCounter("node_forks_total", "Total number of forks.")
+	bootTime   = defineGauge("node_boot_time_seconds", "Node boot time, in unixtime.")
 
-	psiCPU     = counterOf("node_pressure_cpu_waiting_seconds_total", "Total time in seconds that processes have waited for CPU time.")
-	psiIO      = counterOf("node_pressure_io_waiting_seconds_total", "Total time in seconds that processes have waited due to IO congestion.")
-	psiIOFull  = counterOf("node_pressure_io_stalled_seconds_total", "Total time in seconds no process could make progress due to IO congestion.")
-	psiMem     = counterOf("node_pressure_memory_waiting_seconds_total", "Total time in seconds that processes have waited for memory.")
-	psiMemFull = counterOf("node_pressure_memory_stalled_seconds_total", "Total time in seconds no process could make progress due to memory congestion.")
-	psiIRQFull = counterOf("node_pressure_irq_stalled_seconds_total", "Total time in seconds no process could make progress due to IRQ congestion.")
+	psiCPU     = defineCounter("node_pressure_cpu_waiting_seconds_total", "Total time in seconds that processes have waited for CPU time.")
+	psiIO      = defineCounter("node_pressure_io_waiting_seconds_total", "Total time in seconds that processes have waited due to IO congestion.")
+	psiIOFull  = defineCounter("node_pressure_io_stalled_seconds_total", "Total time in seconds no process could make progress due to IO congestion.")
+	psiMem     = defineCounter("node_pressure_memory_waiting_seconds_total", "Total time in seconds that processes have waited for memory.")
+	psiMemFull = defineCounter("node_pressure_memory_stalled_seconds_total", "Total time in seconds no process could make progress due to memory congestion.")
+	psiIRQFull = defineCounter("node_pressure_irq_stalled_seconds_total", "Total time in seconds no process could make progress due to IRQ congestion.")
 
-	uname = gaugeOf("node_uname_info", "Labeled system information as provided by the uname system call.", "domainname", "machine", "nodename", "release", "sysname", "version")
+	uname = defineGauge("node_uname_info", "Labeled system information as provided by the uname system call.", "domainname", "machine", "nodename", "release", "sysname", "version")
 
-	cpuGuest = counterOf("node_cpu_guest_seconds_total", "Seconds the CPUs spent in guests (VMs) for each mode.", "cpu", "mode")
+	cpuGuest = defineCounter("node_cpu_guest_seconds_total", "Seconds the CPUs spent in guests (VMs) for each mode.", "cpu", "mode")
 
-	timexOffset = gaugeOf("node_timex_offset_seconds", "Time offset in between local system and reference clock.")
-	timexSync   = gaugeOf("node_timex_sync_status", "Is clock synchronized to a reliable server (1 = yes, 0 = no).")
-	timexMax    = gaugeOf("node_timex_maxerror_seconds", "Maximum error in seconds.")
-	timexEst    = gaugeOf("node_timex_estimated_error_seconds", "Estimated error in seconds.")
+	timexOffset = defineGauge("node_timex_offset_seconds", "Time offset in between local system and reference clock.")
+	timexSync   = defineGauge("node_timex_sync_status", "Is clock synchronized to a reliable server (1 = yes, 0 = no).")
+	timexMax    = defineGauge("node_timex_maxerror_seconds", "Maximum error in seconds.")
+	timexEst    = defineGauge("node_timex_estimated_error_seconds", "Estimated error in seconds.")
 
-	vmSwapIn  = untypedOf("node_vmstat_pswpin", "/proc/vmstat information field pswpin.")
-	vmSwapOut = untypedOf("node_vmstat_pswpout", "/proc/vmstat information field pswpout.")
-	vmFault   = untypedOf("node_vmstat_pgfault", "/proc/vmstat information field pgfault.")
-	vmMajor   = untypedOf("node_vmstat_pgmajfault", "/proc/vmstat information field pgmajfault.")
-	vmOOM     = untypedOf("node_vmstat_oom_kill", "/proc/vmstat information field oom_kill.")
+	vmSwapIn  = defineUntyped("node_vmstat_pswpin", "/proc/vmstat information field pswpin.")
+	vmSwapOut = defineUntyped("node_vmstat_pswpout", "/proc/vmstat information field pswpout.")
+	vmFault   = defineUntyped("node_vmstat_pgfault", "/proc/vmstat information field pgfault.")
+	vmMajor   = defineUntyped("node_vmstat_pgmajfault", "/proc/vmstat information field pgmajfault.")
+	vmOOM     = defineUntyped("node_vmstat_oom_kill", "/proc/vmstat information field oom_kill.")
 
-	filesOpen    = gaugeOf("node_filefd_allocated", "File descriptor statistics: allocated.")
-	filesMax     = gaugeOf("node_filefd_maximum", "File descriptor statistics: maximum.")
-	conntrack    = gaugeOf("node_nf_conntrack_entries", "Number of currently allocated flow entries for connection tracking.")
-	conntrackMax = gaugeOf("node_nf_conntrack_entries_limit", "Maximum size of connection tracking table.")
-	entropy      = gaugeOf("node_entropy_available_bits", "Bits of available entropy.")
+	filesOpen    = defineGauge("node_filefd_allocated", "File descriptor statistics: allocated.")
+	filesMax     = defineGauge("node_filefd_maximum", "File descriptor statistics: maximum.")
+	conntrack    = defineGauge("node_nf_conntrack_entries", "Number of currently allocated flow entries for connection tracking.")
+	conntrackMax = defineGauge("node_nf_conntrack_entries_limit", "Maximum size of connection tracking table.")
+	entropy      = defineGauge("node_entropy_available_bits", "Bits of available entropy.")
 )
 
 // memoryMetric is a field of /proc/meminfo.
 type memoryMetric struct {
 	metric
-	part host.Parts
-	of   func(*host.Memory) uint64
+	part  host.Parts
+	value func(*host.Memory) uint64
 }
 
-func memoryOf(field string, part host.Parts, of func(*host.Memory) uint64) memoryMetric {
-	return memoryMetric{gaugeOf("node_memory_"+field+"_bytes", "Memory information field "+field+"_bytes."), part, of}
+func defineMemory(field string, part host.Parts, of func(*host.Memory) uint64) memoryMetric {
+	return memoryMetric{defineGauge("node_memory_"+field+"_bytes", "Memory information field "+field+"_bytes."), part, of}
 }
 
 var memoryMetrics = []memoryMetric{
-	memoryOf("MemTotal", host.MemoryPart, func(m *host.Memory) uint64 { return m.Total }),
-	memoryOf("MemFree", host.MemoryPart, func(m *host.Memory) uint64 { return m.Free }),
-	memoryOf("MemAvailable", host.MemoryPart, func(m *host.Memory) uint64 { return m.Available }),
-	memoryOf("Buffers", host.LinuxParts, func(m *host.Memory) uint64 { return m.Buffers }),
-	memoryOf("Cached", host.LinuxParts, func(m *host.Memory) uint64 { return m.Cached }),
-	memoryOf("Slab", host.LinuxParts, func(m *host.Memory) uint64 { return m.Slab }),
-	memoryOf("SReclaimable", host.LinuxParts, func(m *host.Memory) uint64 { return m.Reclaimable }),
-	memoryOf("Dirty", host.LinuxParts, func(m *host.Memory) uint64 { return m.Dirty }),
-	memoryOf("Writeback", host.LinuxParts, func(m *host.Memory) uint64 { return m.Writeback }),
-	memoryOf("AnonPages", host.LinuxParts, func(m *host.Memory) uint64 { return m.AnonPages }),
-	memoryOf("Shmem", host.LinuxParts, func(m *host.Memory) uint64 { return m.Shmem }),
-	memoryOf("SwapTotal", host.SwapPart, func(m *host.Memory) uint64 { return m.SwapTotal }),
-	memoryOf("SwapFree", host.SwapPart, func(m *host.Memory) uint64 { return m.SwapFree }),
-	memoryOf("SwapCached", host.LinuxParts, func(m *host.Memory) uint64 { return m.SwapCached }),
-	memoryOf("Committed_AS", host.LinuxParts, func(m *host.Memory) uint64 { return m.Committed }),
+	defineMemory("MemTotal", host.MemoryPart, func(m *host.Memory) uint64 { return m.Total }),
+	defineMemory("MemFree", host.MemoryPart, func(m *host.Memory) uint64 { return m.Free }),
+	defineMemory("MemAvailable", host.MemoryPart, func(m *host.Memory) uint64 { return m.Available }),
+	defineMemory("Buffers", host.LinuxParts, func(m *host.Memory) uint64 { return m.Buffers }),
+	defineMemory("Cached", host.LinuxParts, func(m *host.Memory) uint64 { return m.Cached }),
+	defineMemory("Slab", host.LinuxParts, func(m *host.Memory) uint64 { return m.Slab }),
+	defineMemory("SReclaimable", host.LinuxParts, func(m *host.Memory) uint64 { return m.Reclaimable }),
+	defineMemory("Dirty", host.LinuxParts, func(m *host.Memory) uint64 { return m.Dirty }),
+	defineMemory("Writeback", host.LinuxParts, func(m *host.Memory) uint64 { return m.Writeback }),
+	defineMemory("AnonPages", host.LinuxParts, func(m *host.Memory) uint64 { return m.AnonPages }),
+	defineMemory("Shmem", host.LinuxParts, func(m *host.Memory) uint64 { return m.Shmem }),
+	defineMemory("SwapTotal", host.SwapPart, func(m *host.Memory) uint64 { return m.SwapTotal }),
+	defineMemory("SwapFree", host.SwapPart, func(m *host.Memory) uint64 { return m.SwapFree }),
+	defineMemory("SwapCached", host.LinuxParts, func(m *host.Memory) uint64 { return m.SwapCached }),
+	defineMemory("Committed_AS", host.LinuxParts, func(m *host.Memory) uint64 { return m.Committed }),
 }
 
-// Collect sends the metrics of the sample s and of slow. The function name returns the name and
-// image of the container with the given ID. Before the first sample, when s is zero, Collect sends
-// nothing.
+// Collect sends the metrics of the sample s and of slow. It calls name to get the name and image of
+// a container from its ID. Before the first sample, when s is zero, Collect sends nothing.
 func Collect(ch chan<- prometheus.Metric, s *host.Sample, slow Slow, name func(id string) (name, image string)) {
 	if s.Time.IsZero() {
 		return
@@ -137,7 +136,7 @@ func Collect(ch chan<- prometheus.Metric, s *host.Sample, slow Slow, name func(i
 	}
 	for _, f := range memoryMetrics {
 		if s.Has(f.part) {
-			f.emit(ch, float64(f.of(&s.Memory)))
+			f.emit(ch, float64(f.value(&s.Memory)))
 		}
 	}
 	if s.Has(host.LinuxParts) {

@@ -9,19 +9,19 @@ import (
 )
 
 var (
-	monitorSeries   = gaugeOf("pingd_monitor_series", "Number of time series that the monitor keeps in memory.")
-	monitorSamples  = counterOf("pingd_monitor_samples_total", "Samples taken since the start.")
-	monitorViewers  = gaugeOf("pingd_monitor_viewers", "Number of open monitor pages.")
-	monitorDuration = gaugeOf("pingd_monitor_sample_duration_seconds", "Duration of the last sample.")
-	monitorBytes    = gaugeOf("pingd_monitor_history_bytes", "Size of the history on disk.")
-	monitorSyncs    = counterOf("pingd_monitor_history_syncs_total", "Syncs of the history to disk.")
-	monitorFailures = counterOf("pingd_monitor_history_failures_total", "Failed writes of the history.")
-	monitorWarnings = gaugeOf("pingd_monitor_warnings", "Warnings about metrics of the host that the monitor cannot read.")
+	monitorSeries   = defineGauge("pingd_monitor_series", "Number of time series that the monitor keeps in memory.")
+	monitorSamples  = defineCounter("pingd_monitor_samples_total", "Samples taken since the start.")
+	monitorViewers  = defineGauge("pingd_monitor_viewers", "Number of open monitor pages.")
+	monitorDuration = defineGauge("pingd_monitor_sample_duration_seconds", "Duration of the last sample.")
+	monitorBytes    = defineGauge("pingd_monitor_history_bytes", "Size of the history on disk.")
+	monitorSyncs    = defineCounter("pingd_monitor_history_syncs_total", "Syncs of the history to disk.")
+	monitorFailures = defineCounter("pingd_monitor_history_failures_total", "Failed writes of the history.")
+	monitorWarnings = defineGauge("pingd_monitor_warnings", "Warnings about metrics of the host that the monitor cannot read.")
 
-	alerts         = gaugeOf("pingd_alert", "Raised alerts; always 1.", "rule", "subject", "severity", "silenced")
-	noticesSent    = counterOf("pingd_monitor_notifications_total", "Notifications sent.", "way")
-	noticesFailed  = counterOf("pingd_monitor_notifications_failed_total", "Failed attempts to send a notification.", "way")
-	noticesWaiting = gaugeOf("pingd_monitor_notifications_waiting", "Number of notifications waiting to be sent.", "way")
+	alerts         = defineGauge("pingd_alert", "Raised alerts; always 1.", "rule", "subject", "severity", "silenced")
+	noticesSent    = defineCounter("pingd_monitor_notifications_total", "Notifications sent.", "way")
+	noticesFailed  = defineCounter("pingd_monitor_notifications_failed_total", "Failed attempts to send a notification.", "way")
+	noticesWaiting = defineGauge("pingd_monitor_notifications_waiting", "Number of notifications waiting to be sent.", "way")
 )
 
 // Own holds the statistics of the monitor itself.
@@ -43,26 +43,26 @@ type Channel struct {
 }
 
 // CollectOwn sends the metrics of the monitor itself.
-func CollectOwn(ch chan<- prometheus.Metric, o Own) {
-	monitorSeries.emit(ch, float64(o.Series))
-	monitorSamples.emit(ch, float64(o.Samples))
-	monitorViewers.emit(ch, float64(o.Viewers))
-	monitorDuration.emit(ch, o.Took.Seconds())
-	monitorBytes.emit(ch, float64(o.Bytes))
-	monitorSyncs.emit(ch, float64(o.Syncs))
-	monitorFailures.emit(ch, float64(o.Failures))
-	monitorWarnings.emit(ch, float64(o.Warnings))
-	for i := range o.Alerts {
-		a := &o.Alerts[i]
+func CollectOwn(ch chan<- prometheus.Metric, own Own) {
+	monitorSeries.emit(ch, float64(own.Series))
+	monitorSamples.emit(ch, float64(own.Samples))
+	monitorViewers.emit(ch, float64(own.Viewers))
+	monitorDuration.emit(ch, own.Took.Seconds())
+	monitorBytes.emit(ch, float64(own.Bytes))
+	monitorSyncs.emit(ch, float64(own.Syncs))
+	monitorFailures.emit(ch, float64(own.Failures))
+	monitorWarnings.emit(ch, float64(own.Warnings))
+	for i := range own.Alerts {
+		a := &own.Alerts[i]
 		silenced := "false"
 		if a.Silenced {
 			silenced = "true"
 		}
 		alerts.emit(ch, 1, a.Rule, a.Subject, a.Severity.String(), silenced)
 	}
-	for _, w := range o.Channels {
-		noticesSent.emit(ch, float64(w.Sent), w.Name)
-		noticesFailed.emit(ch, float64(w.Failed), w.Name)
-		noticesWaiting.emit(ch, float64(w.Waiting), w.Name)
+	for _, c := range own.Channels {
+		noticesSent.emit(ch, float64(c.Sent), c.Name)
+		noticesFailed.emit(ch, float64(c.Failed), c.Name)
+		noticesWaiting.emit(ch, float64(c.Waiting), c.Name)
 	}
 }

@@ -78,8 +78,8 @@ func (a *archive) files() ([]archiveFile, error) {
 // withFile calls fn in a transaction on the file that holds second t. If the file is damaged,
 // withFile renames it, so that the history can continue. For a write it then creates a new file,
 // and fn may run twice. For a read, a missing or damaged file is skipped.
-func (a *archive) withFile(l resolution, t int64, write bool, fn func(*bbolt.Tx) error) error {
-	path := filepath.Join(a.dir, l.fileName(t))
+func (a *archive) withFile(res resolution, t int64, write bool, fn func(*bbolt.Tx) error) error {
+	path := filepath.Join(a.dir, res.fileName(t))
 	if !write {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -137,15 +137,15 @@ func bucketKey(n int64) []byte { return binary.BigEndian.AppendUint64(nil, uint6
 
 // merge writes points over the stored points of a resolution. The points of each series begin at
 // unix second start, which must be a multiple of the step, and must lie within one chunk. A gap
-// leaves the stored point unchanged. The events are stored in the same transaction; they belong
-// only in the files of the resolution minutes.
-func (a *archive) merge(l resolution, start int64, series iter.Seq2[string, []chunk.Point], events ...event) error {
+// leaves the stored point unchanged. The events are stored in the same transaction. Callers pass
+// events only for the one-minute resolution.
+func (a *archive) merge(res resolution, start int64, series iter.Seq2[string, []chunk.Point], events ...event) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	at := floor(start, l.chunkSpan)
-	offset := int((start - at) / l.step)
-	return a.withFile(l, start, true, func(tx *bbolt.Tx) error {
-		b, err := tx.CreateBucketIfNotExists(bucketKey(at))
+	chunkStart := floor(start, res.chunkSpan)
+	offset := int((start - chunkStart) / res.step)
+	return a.withFile(res, start, true, func(tx *bbolt.Tx) error {
+		b, err := tx.CreateBucketIfNotExists(bucketKey(chunkStart))
 		if err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (a *archive) merge(l resolution, start int64, series iter.Seq2[string, []ch
 		var old []chunk.Point
 		var packed []byte
 		for name, points := range series {
-			old = a.readChunk(b, l, name, old[:0])
+			old = a.readChunk(b, res, name, old[:0])
 			touched := false
 			for i, p := range points {
 				if j := offset + i; !p.Empty() && j < len(old) {
@@ -172,31 +172,31 @@ func (a *archive) merge(l resolution, start int64, series iter.Seq2[string, []ch
 	})
 }
 
-// readChunk appends the stored points of a series to to. It appends gaps if the chunk is missing or
-// damaged.
-func (a *archive) readChunk(b *bbolt.Bucket, l resolution, name string, to []chunk.Point) []chunk.Point {
+// readChunk appends the stored points of a series to dst. It appends gaps if the chunk is missing
+// or damaged.
+func (a *archive) readChunk(b *bbolt.Bucket, res resolution, name string, dst []chunk.Point) []chunk.Point {
 	if packed := b.Get([]byte(name)); packed != nil {
-		got, err := a.dec.Append(to, packed)
-		if err == nil && len(got) == l.pointsPerChunk() {
+		got, err := a.dec.Append(dst, packed)
+		if err == nil && len(got) == res.pointsPerChunk() {
 			return got
 		}
 	}
-	for range l.pointsPerChunk() {
-		to = append(to, chunk.Gap)
+	for range res.pointsPerChunk() {
+		dst = append(dst, chunk.Gap)
 	}
-	return to
+	return dst
 }
 
 // read calls fn for each stored point of the named series between the seconds from and to. The
 // argument series is an index into names, and t is the second at which the point begins.
-func (a *archive) read(l resolution, names []string, from, to int64, fn func(series int, t int64, p chunk.Point)) error {
+func (a *archive) read(res resolution, names []string, from, to int64, fn func(series int, t int64, p chunk.Point)) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var points []chunk.Point
-	for t := floor(from, l.fileSpan); t <= to; t += l.fileSpan {
-		err := a.withFile(l, t, false, func(tx *bbolt.Tx) error {
-			for at := max(t, floor(from, l.chunkSpan)); at < t+l.fileSpan && at <= to; at += l.chunkSpan {
-				b := tx.Bucket(bucketKey(at))
+	for t := floor(from, res.fileSpan); t <= to; t += res.fileSpan {
+		err := a.withFile(res, t, false, func(tx *bbolt.Tx) error {
+			for chunkStart := max(t, floor(from, res.chunkSpan)); chunkStart < t+res.fileSpan && chunkStart <= to; chunkStart += res.chunkSpan {
+				b := tx.Bucket(bucketKey(chunkStart))
 				if b == nil {
 					continue
 				}
@@ -210,7 +210,7 @@ func (a *archive) read(l resolution, names []string, from, to int64, fn func(ser
 						continue // a damaged chunk counts as a gap
 					}
 					for j, p := range points {
-						if s := at + int64(j)*l.step; s >= from && s <= to && !p.Empty() {
+						if s := chunkStart + int64(j)*res.step; s >= from && s <= to && !p.Empty() {
 							fn(i, s, p)
 						}
 					}
@@ -226,14 +226,14 @@ func (a *archive) read(l resolution, names []string, from, to int64, fn func(ser
 }
 
 // names returns the sorted names of the series that are stored between the seconds from and to.
-func (a *archive) names(l resolution, from, to int64) ([]string, error) {
+func (a *archive) names(res resolution, from, to int64) ([]string, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	seen := map[string]bool{}
-	for t := floor(from, l.fileSpan); t <= to; t += l.fileSpan {
-		err := a.withFile(l, t, false, func(tx *bbolt.Tx) error {
-			for at := max(t, floor(from, l.chunkSpan)); at < t+l.fileSpan && at <= to; at += l.chunkSpan {
-				if b := tx.Bucket(bucketKey(at)); b != nil {
+	for t := floor(from, res.fileSpan); t <= to; t += res.fileSpan {
+		err := a.withFile(res, t, false, func(tx *bbolt.Tx) error {
+			for chunkStart := max(t, floor(from, res.chunkSpan)); chunkStart < t+res.fileSpan && chunkStart <= to; chunkStart += res.chunkSpan {
+				if b := tx.Bucket(bucketKey(chunkStart)); b != nil {
 					if err := b.ForEach(func(k, _ []byte) error { seen[string(k)] = true; return nil }); err != nil {
 						return err
 					}

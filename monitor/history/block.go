@@ -36,13 +36,13 @@ type blockEncoder struct {
 	flater *flate.Writer
 }
 
-// encode appends b to to. The encoding consists of the start, the number of seconds and the number
+// encode appends b to dst. The encoding consists of the start, the number of seconds and the number
 // of series, followed by a compressed section with the names and the values. Each name omits the
 // prefix that it shares with the previous name.
-func (e *blockEncoder) encode(to []byte, b *block) []byte {
-	to = binary.AppendVarint(to, b.start)
-	to = binary.AppendUvarint(to, uint64(b.seconds))
-	to = binary.AppendUvarint(to, uint64(len(b.names)))
+func (e *blockEncoder) encode(dst []byte, b *block) []byte {
+	dst = binary.AppendVarint(dst, b.start)
+	dst = binary.AppendUvarint(dst, uint64(b.seconds))
+	dst = binary.AppendUvarint(dst, uint64(len(b.names)))
 	raw, previous := e.raw[:0], ""
 	for _, name := range b.names {
 		shared := 0
@@ -58,7 +58,7 @@ func (e *blockEncoder) encode(to []byte, b *block) []byte {
 		raw = chunk.AppendValues(raw, v)
 	}
 	e.raw = raw
-	out := bytes.NewBuffer(to)
+	out := bytes.NewBuffer(dst)
 	if e.flater == nil {
 		e.flater, _ = flate.NewWriter(out, 5) // fails only for an invalid level
 	} else {
@@ -115,6 +115,7 @@ func decodeBlock(payload []byte) (*block, error) {
 	return b, nil
 }
 
+// readNames decodes count names from raw into b, and returns the bytes that follow them.
 func (b *block) readNames(raw []byte, count int) (rest []byte, err error) {
 	previous := ""
 	for range count {

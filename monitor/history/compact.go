@@ -34,20 +34,20 @@ func (h *History) compact(now int64) error {
 }
 
 // compactHour archives an hour at both resolutions.
-func (h *History) compactHour(hour int64, from *Ring) error {
-	for _, l := range []resolution{tenSeconds, minutes} {
+func (h *History) compactHour(hour int64, ring *Ring) error {
+	for _, res := range []resolution{tenSeconds, minutes} {
 		var events []event
-		if l == minutes {
+		if res == minutes {
 			events = h.unarchivedEvents
 		}
 		h.syncBudget -= syncsPerCommit
 		h.stats.syncs.Add(syncsPerCommit)
-		if err := h.archive.merge(l, hour, hourSeries(from, hour, l.step), events...); err != nil {
+		if err := h.archive.merge(res, hour, hourSeries(ring, hour, res.step), events...); err != nil {
 			return err
 		}
 	}
 	h.unarchivedEvents = nil
-	h.stats.seals.Add(1)
+	h.stats.archivedHours.Add(1)
 	return nil
 }
 
@@ -71,8 +71,9 @@ func (h *History) removeOld(now int64) error {
 	if err != nil {
 		return err
 	}
+	previousHour := now - now%secondsPerHour - secondsPerHour
 	for _, hour := range hours {
-		if hour < now-now%secondsPerHour-secondsPerHour && !slices.Contains(h.unarchivedHours, hour) {
+		if hour < previousHour && !slices.Contains(h.unarchivedHours, hour) {
 			if err := h.wal.remove(hour); err != nil {
 				return err
 			}

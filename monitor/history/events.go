@@ -22,8 +22,8 @@ func putEvents(tx *bbolt.Tx, all []event) error {
 	if err != nil {
 		return err
 	}
-	for _, n := range all {
-		if err := b.Put(bucketKey(int64(n.id)), n.text); err != nil {
+	for _, e := range all {
+		if err := b.Put(bucketKey(int64(e.id)), e.text); err != nil {
 			return err
 		}
 	}

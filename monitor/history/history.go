@@ -65,16 +65,15 @@ type History struct {
 		signal chan struct{}
 	}
 
-	// the disk is nearly full
-	paused  atomic.Bool
+	paused  atomic.Bool // writing is paused because the disk is nearly full
 	stats   counters
-	problem atomic.Pointer[string]
+	problem atomic.Pointer[string] // the last disk error; nil once writing succeeds again
 }
 
 // counters are the values of Stats.
 type counters struct {
-	syncs, frames, seals, failures atomic.Uint64
-	bytes                          atomic.Int64
+	syncs, frames, archivedHours, failures atomic.Uint64
+	bytes                                  atomic.Int64
 }
 
 // Stats describes the history on disk.
@@ -136,7 +135,7 @@ func Open(cfg Config, now time.Time) (*History, error) {
 func (h *History) Stats() Stats {
 	s := Stats{
 		Bytes: h.stats.bytes.Load(), Syncs: h.stats.syncs.Load(), Frames: h.stats.frames.Load(),
-		Seals: h.stats.seals.Load(), Failures: h.stats.failures.Load(),
+		Seals: h.stats.archivedHours.Load(), Failures: h.stats.failures.Load(),
 	}
 	if p := h.problem.Load(); p != nil {
 		s.Problem = *p
@@ -178,7 +177,7 @@ func nextWrite(now time.Time) time.Time {
 	return now.Add(-writeDelay).Truncate(time.Minute).Add(time.Minute + writeDelay)
 }
 
-// Close releases the directory. It does not write what Run has not written.
+// Close releases the directory. Data that Run has not written yet is not saved.
 func (h *History) Close() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

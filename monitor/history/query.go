@@ -93,13 +93,13 @@ func (h *History) Points(names []string, q Query) ([][]chunk.Point, error) {
 func ceil(t, unit int64) int64 { return (t + unit - 1) / unit * unit }
 
 // addArchived adds the archived points between the seconds from and to into sums.
-func (h *History) addArchived(names []string, sums [][]pointSum, q Query, l resolution, from, to int64) error {
+func (h *History) addArchived(names []string, sums [][]pointSum, q Query, res resolution, from, to int64) error {
 	if to < from {
 		return nil
 	}
-	return h.archive.read(l, names, from, to, func(i int, t int64, p chunk.Point) {
+	return h.archive.read(res, names, from, to, func(i int, t int64, p chunk.Point) {
 		if j := (t - q.From) / q.Step; t >= q.From && j < int64(len(sums[i])) {
-			sums[i][j].add(p, float64(l.step))
+			sums[i][j].add(p, float64(res.step))
 		}
 	})
 }
@@ -112,11 +112,11 @@ func (h *History) NamesIn(from int64, patterns ...string) []string {
 	if h.archive == nil || from >= oldest {
 		return names
 	}
-	l := minutes
+	res := minutes
 	if from >= newest-tenSeconds.fileSpan {
-		l = tenSeconds
+		res = tenSeconds
 	}
-	old, err := h.archive.names(l, from, oldest)
+	old, err := h.archive.names(res, from, oldest)
 	if err != nil {
 		h.reportFailure(err)
 	}

@@ -23,32 +23,32 @@ var (
 var resolutions = [...]resolution{tenSeconds, minutes}
 
 // pointsPerChunk returns the number of points in a chunk.
-func (l resolution) pointsPerChunk() int { return int(l.chunkSpan / l.step) }
+func (res resolution) pointsPerChunk() int { return int(res.chunkSpan / res.step) }
 
 // floor rounds unix second t down to a multiple of size.
 func floor(t, size int64) int64 {
-	if r := t % size; r < 0 {
-		return t - r - size
-	} else {
-		return t - r
+	remainder := t % size
+	if remainder < 0 {
+		remainder += size
 	}
+	return t - remainder
 }
 
 // fileName returns the name of the file for second t.
-func (l resolution) fileName(t int64) string {
-	return fmt.Sprintf("%s-%d.db", l.name, floor(t, l.fileSpan)/l.fileSpan)
+func (res resolution) fileName(t int64) string {
+	return fmt.Sprintf("%s-%d.db", res.name, floor(t, res.fileSpan)/res.fileSpan)
 }
 
 // parseFileName returns the resolution and the start time of an archive file.
-func parseFileName(name string) (l resolution, start int64, ok bool) {
-	for _, l := range resolutions {
-		rest, hasPrefix := strings.CutPrefix(name, l.name+"-")
+func parseFileName(name string) (res resolution, start int64, ok bool) {
+	for _, res := range resolutions {
+		rest, hasPrefix := strings.CutPrefix(name, res.name+"-")
 		number, isDB := strings.CutSuffix(rest, ".db")
 		if !hasPrefix || !isDB {
 			continue
 		}
 		if n, err := strconv.ParseInt(number, 10, 64); err == nil && n > -1<<40 && n < 1<<40 {
-			return l, n * l.fileSpan, true
+			return res, n * res.fileSpan, true
 		}
 	}
 	return resolution{}, 0, false

@@ -26,8 +26,8 @@ func (h *History) restore(now int64) error {
 					fillRing(h.Ring, b)
 				}
 			case kindEvent:
-				if n, used := binary.Uvarint(payload); used > 0 {
-					h.unarchivedEvents = append(h.unarchivedEvents, event{id: n, text: slices.Clone(payload[used:])})
+				if id, used := binary.Uvarint(payload); used > 0 {
+					h.unarchivedEvents = append(h.unarchivedEvents, event{id: id, text: slices.Clone(payload[used:])})
 				}
 			case kindState:
 				if len(payload) > 0 {
@@ -86,16 +86,16 @@ func (h *History) Events() [][]byte {
 	defer h.mu.Unlock()
 	texts := map[uint64][]byte{}
 	var ids []uint64
-	for _, n := range append(archived, h.unarchivedEvents...) {
-		if texts[n.id] == nil {
-			ids = append(ids, n.id)
+	for _, e := range append(archived, h.unarchivedEvents...) {
+		if texts[e.id] == nil {
+			ids = append(ids, e.id)
 		}
-		texts[n.id] = n.text
+		texts[e.id] = e.text
 	}
 	slices.Sort(ids)
 	var out [][]byte
-	for _, n := range ids[max(0, len(ids)-maxEvents):] {
-		out = append(out, texts[n])
+	for _, id := range ids[max(0, len(ids)-maxEvents):] {
+		out = append(out, texts[id])
 	}
 	return out
 }

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	blockLen = 300 // seconds in a block: 5 minutes, 1.2 KB
+	segmentLen = 300 // seconds in a segment: 5 minutes, 1.2 KB
 	// maxSeries limits the memory if a machine keeps creating new names.
 	maxSeries = 20000
 	maxName   = 256 // bytes; series with longer names are dropped
@@ -19,7 +19,7 @@ const (
 // Ring stores the last span seconds of every series in circular buffers. Create it with NewRing. It
 // is safe for concurrent use.
 type Ring struct {
-	span int64 // seconds, a multiple of blockLen
+	span int64 // seconds, a multiple of segmentLen
 
 	mu         sync.RWMutex
 	series     map[string]*ringSeries
@@ -29,19 +29,19 @@ type Ring struct {
 }
 
 // ringSeries holds the values of one series. Second t is at position t % span, and the positions
-// are divided into blocks that are allocated on first use.
+// are divided into segments that are allocated on first use.
 type ringSeries struct {
 	name         string
-	blocks       []*[blockLen]float32
+	segments     []*[segmentLen]float32
 	newestSecond int64
 	newestValue  float32
 }
 
-// NewRing returns a ring for span seconds, rounded up to whole blocks of five minutes.
-// Each value takes about 4 bytes.
+// NewRing returns a ring for span seconds, rounded up to whole segments of five minutes. Each value
+// takes about 4 bytes.
 func NewRing(span int) *Ring {
-	blocks := (span + blockLen - 1) / blockLen
-	return &Ring{span: int64(max(blocks, 1) * blockLen), series: map[string]*ringSeries{}}
+	segments := (span + segmentLen - 1) / segmentLen
+	return &Ring{span: int64(max(segments, 1) * segmentLen), series: map[string]*ringSeries{}}
 }
 
 // Span returns how many seconds the ring stores.
@@ -71,7 +71,7 @@ func (r *Ring) Begin(t int64) Writer {
 		for _, s := range r.series {
 			s.clear(from, t, r.span)
 		}
-		if t/blockLen != r.last/blockLen {
+		if t/segmentLen != r.last/segmentLen {
 			r.dropExpired(t)
 		}
 		r.last = t
@@ -113,8 +113,8 @@ func (r *Ring) reset(t int64) {
 func (s *ringSeries) clear(from, to, span int64) {
 	for t := from; t <= to; t++ {
 		i := t % span
-		if b := s.blocks[i/blockLen]; b != nil {
-			b[i%blockLen] = gap
+		if b := s.segments[i/segmentLen]; b != nil {
+			b[i%segmentLen] = gap
 		}
 	}
 }
@@ -134,8 +134,8 @@ func (r *Ring) dropExpired(t int64) {
 	}
 }
 
-// Put stores v for the series key. It allocates only for the first value of a series in a
-// block. NaN, infinities and values beyond float32 are gaps.
+// Put stores v for the series key. It allocates only for the first value of a series in a segment.
+// NaN, infinities and values beyond float32 are gaps.
 func (w Writer) Put(key []byte, v float64) {
 	kept := float32(v)
 	if isGap(kept) || math.IsInf(float64(kept), 0) {
@@ -144,7 +144,8 @@ func (w Writer) Put(key []byte, v float64) {
 	r := w.r
 	s := r.series[string(key)]
 	if s == nil {
-		if s = r.addSeries(string(key)); s == nil {
+		s = r.addSeries(string(key))
+		if s == nil {
 			return
 		}
 	}
@@ -159,24 +160,24 @@ func (r *Ring) addSeries(name string) *ringSeries {
 	if len(r.series) >= maxSeries || len(name) > maxName {
 		return nil
 	}
-	s := &ringSeries{name: name, blocks: make([]*[blockLen]float32, r.span/blockLen)}
+	s := &ringSeries{name: name, segments: make([]*[segmentLen]float32, r.span/segmentLen)}
 	r.series[name] = s
 	r.generation++
 	return s
 }
 
-// slot returns a pointer to the value of second t, allocating its block if necessary.
+// slot returns a pointer to the value of second t, allocating its segment if necessary.
 func (s *ringSeries) slot(t, span int64) *float32 {
 	i := t % span
-	b := s.blocks[i/blockLen]
+	b := s.segments[i/segmentLen]
 	if b == nil {
-		b = new([blockLen]float32)
+		b = new([segmentLen]float32)
 		for j := range b {
 			b[j] = gap
 		}
-		s.blocks[i/blockLen] = b
+		s.segments[i/segmentLen] = b
 	}
-	return &b[i%blockLen]
+	return &b[i%segmentLen]
 }
 
 // Fill stores one value for each second from start onward. It writes only into gaps.
@@ -190,7 +191,8 @@ func (r *Ring) Fill(name string, start int64, values []float32) {
 			continue
 		}
 		if s == nil {
-			if s = r.addSeries(name); s == nil {
+			s = r.addSeries(name)
+			if s == nil {
 				return
 			}
 		}
@@ -315,8 +317,8 @@ func (r *Ring) valueAt(s *ringSeries, t int64) float32 {
 		return gap
 	}
 	i := t % r.span
-	if b := s.blocks[i/blockLen]; b != nil {
-		return b[i%blockLen]
+	if b := s.segments[i/segmentLen]; b != nil {
+		return b[i%segmentLen]
 	}
 	return gap
 }

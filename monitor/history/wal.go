@@ -18,7 +18,7 @@ import (
 // secondsPerHour is the length of a log file.
 const secondsPerHour = 3600
 
-// kindBlock marks frames with a block; see writer.go for the others.
+// kindBlock marks frames with a block; see writer.go for the other kinds.
 const kindBlock byte = 1
 
 const (
@@ -56,8 +56,8 @@ func (l *wal) hours() ([]int64, error) {
 	}
 	var hours []int64
 	for _, e := range entries {
-		name, ok := strings.CutPrefix(e.Name(), "head-")
-		if name, isLog := strings.CutSuffix(name, ".log"); ok && isLog {
+		name, hasPrefix := strings.CutPrefix(e.Name(), "head-")
+		if name, isLog := strings.CutSuffix(name, ".log"); hasPrefix && isLog {
 			if h, err := strconv.ParseInt(name, 10, 64); err == nil {
 				hours = append(hours, h)
 			}

@@ -25,6 +25,8 @@ func (h *History) WriteMinute(now int64) {
 	h.drainQueue()
 	h.syncBudget = min(h.syncBudget+1, 1)
 	currentMinute := now - now%secondsPerMinute
+	// After a start, or after the clock has jumped, continue with the previous or the current
+	// minute.
 	if h.nextMinute == 0 || h.nextMinute > currentMinute || h.nextMinute < currentMinute-secondsPerHour {
 		h.nextMinute = max(h.nextMinute, currentMinute-secondsPerMinute)
 		h.nextMinute = min(h.nextMinute, currentMinute)
@@ -66,7 +68,7 @@ func (h *History) writeBlock(start int64, seconds int) error {
 	if len(b.names) == 0 {
 		return nil
 	}
-	h.carryState(start)
+	h.copyStateToNewFile(start)
 	if err := h.wal.appendBlock(&b); err != nil {
 		return err
 	}
@@ -85,7 +87,7 @@ func (h *History) syncWAL() error {
 	return h.wal.sync()
 }
 
-// RewriteSeconds writes the seconds from..to again after Fill.
+// RewriteSeconds writes the seconds from..to to disk again. Call it after Fill has changed them.
 func (h *History) RewriteSeconds(from, to int64) {
 	if h.archive == nil || h.paused.Load() {
 		return
@@ -103,7 +105,7 @@ func (h *History) RewriteSeconds(from, to int64) {
 	}
 }
 
-// frame is a frame that waits for the disk.
+// frame is a log frame that is queued for writing.
 type frame struct {
 	at      int64
 	kind    byte
@@ -173,7 +175,7 @@ func (h *History) drainQueue() {
 		if f.kind == kindEvent {
 			h.unarchivedEvents = append(h.unarchivedEvents, f.event)
 		}
-		h.carryState(f.at)
+		h.copyStateToNewFile(f.at)
 		h.writeFrame(f)
 	}
 }
@@ -189,9 +191,9 @@ func (h *History) writeFrame(f frame) {
 	h.stats.frames.Add(1)
 }
 
-// carryState copies the saved state into a new log file, as older files are deleted once
+// copyStateToNewFile copies the saved state into a new log file, as older files are deleted once
 // they are archived.
-func (h *History) carryState(now int64) {
+func (h *History) copyStateToNewFile(now int64) {
 	if h.wal.hasFileFor(now) {
 		return
 	}

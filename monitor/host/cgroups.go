@@ -12,11 +12,11 @@ import (
 const (
 	maxCgroupDepth = 7 // how deep the search for containers goes
 	maxContainers  = 1000
-	// The tree is scanned after cgroupRescan reads even if no change was reported, because inotify
+	// The tree is scanned after rescanEvery reads even if no change was reported, because inotify
 	// may have refused a watch.
-	cgroupRescan = 30
-	// cgroupRescanUnwatched replaces cgroupRescan if inotify is not available.
-	cgroupRescanUnwatched = 3
+	rescanEvery = 30
+	// rescanEveryUnwatched replaces rescanEvery if inotify is not available.
+	rescanEveryUnwatched = 3
 	// maxNetTries is how many reads try to open a container's network counters.
 	maxNetTries = 10
 )
@@ -57,8 +57,8 @@ type cgroupSource struct {
 	parse func([]byte, *Container)
 }
 
-// newCgroups reads the trees mounted at proc and sys.
-func newCgroups(proc, sys string) *cgroupReader {
+// newCgroupReader returns a reader for the trees mounted at proc and sys.
+func newCgroupReader(proc, sys string) *cgroupReader {
 	root := filepath.Join(sys, "fs", "cgroup")
 	return &cgroupReader{proc: proc, root: root, mode: cgroupModeOf(root)}
 }
@@ -105,7 +105,8 @@ func (g *cgroupReader) hierarchy() string {
 	return g.root
 }
 
-// rescan walks the tree, opens the files of new containers and closes those of removed containers.
+// rescan walks the tree, opens the files of new containers and closes the files of removed
+// containers.
 func (g *cgroupReader) rescan() {
 	var found []*cgroup
 	root := g.hierarchy()
@@ -129,6 +130,8 @@ func (g *cgroupReader) rescan() {
 	g.open = found
 }
 
+// walk appends the containers below root/rel to found. The argument parent is the last element of
+// rel.
 func (g *cgroupReader) walk(root, rel, parent string, depth int, found *[]*cgroup) {
 	if depth > maxCgroupDepth || len(*found) >= maxContainers {
 		return
@@ -204,6 +207,7 @@ func firstProcess(group string, deep bool) string {
 // openNet opens the network counters of the container's first process. The open file keeps the
 // network namespace alive, so rescan closes it soon after the container exits.
 func (g *cgroupReader) openNet(c *cgroup) {
+	// Search the child groups only once, after half of the attempts.
 	pid := firstProcess(filepath.Join(g.hierarchy(), c.dir), c.netTries == maxNetTries/2)
 	if pid == "" {
 		return
@@ -216,14 +220,14 @@ func (g *cgroupReader) openNet(c *cgroup) {
 	c.net, c.hasNet = f, err == nil
 }
 
-// read stores an entry for each running container in to, using buf to read files. It returns both
+// read stores an entry for each running container in dst, using buf to read files. It returns both
 // slices, because they may have grown. It does not allocate unless a container starts or exits.
-func (g *cgroupReader) read(buf []byte, to []Container) ([]byte, []Container) {
+func (g *cgroupReader) read(buf []byte, dst []Container) ([]byte, []Container) {
 	g.rescanIfNeeded(buf)
-	to = to[:0]
+	dst = dst[:0]
 	for _, c := range g.open {
-		to = scan.Grow(to)
-		out := &to[len(to)-1]
+		dst = scan.Grow(dst)
+		out := &dst[len(dst)-1]
 		*out = Container{ID: c.ID, Path: c.Path, Engine: c.Engine}
 		alive := false
 		for _, s := range c.sources {
@@ -235,7 +239,7 @@ func (g *cgroupReader) read(buf []byte, to []Container) ([]byte, []Container) {
 			}
 		}
 		if !alive { // the group was removed; the next scan closes its files
-			to = to[:len(to)-1]
+			dst = dst[:len(dst)-1]
 			continue
 		}
 		if !c.hasNet && c.netTries < maxNetTries {
@@ -250,7 +254,7 @@ func (g *cgroupReader) read(buf []byte, to []Container) ([]byte, []Container) {
 			}
 		}
 	}
-	return buf, to
+	return buf, dst
 }
 
 // rescanIfNeeded scans the tree if it has changed, and periodically in any case.
@@ -258,9 +262,9 @@ func (g *cgroupReader) rescanIfNeeded(buf []byte) {
 	if g.mode == CgroupNone {
 		return
 	}
-	limit := cgroupRescan
+	limit := rescanEvery
 	if g.watch.open() != nil {
-		limit = cgroupRescanUnwatched
+		limit = rescanEveryUnwatched
 	}
 	if changed := g.watch.changed(buf); changed || g.reads%limit == 0 {
 		g.rescan()

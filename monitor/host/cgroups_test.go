@@ -32,7 +32,7 @@ func TestCgroupLayouts(t *testing.T) {
 		{"hybrid", machineHybrid, CgroupHybrid, []Container{pressed(unlimited, Stall{Some: 55, Known: true})}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			s := newCgroups(tc.tree.write(t))
+			s := newCgroupReader(tc.tree.write(t))
 			defer s.close()
 			_, got := s.read(make([]byte, 4096), nil)
 			if s.layout() != tc.mode {
@@ -53,7 +53,7 @@ func TestCgroupLayouts(t *testing.T) {
 
 func TestContainersComeAndGo(t *testing.T) {
 	proc, sys := machineV2.write(t)
-	g := newCgroups(proc, sys)
+	g := newCgroupReader(proc, sys)
 	defer g.close()
 	buf := make([]byte, 4096)
 	var all []Container
@@ -106,7 +106,7 @@ func TestHostNetwork(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	g := newCgroups(proc, sys)
+	g := newCgroupReader(proc, sys)
 	defer g.close()
 	if _, all := g.read(make([]byte, 4096), nil); all[0].NetKnown || all[0].RxBytes != 0 {
 		t.Errorf("container %+v", all[0])
@@ -115,21 +115,21 @@ func TestHostNetwork(t *testing.T) {
 
 func TestCgroupReadAllocations(t *testing.T) {
 	for name, tree := range map[string]tree{"v2": machineV2, "v1": machineV1, "hybrid": machineHybrid} {
-		g := newCgroups(tree.write(t))
+		g := newCgroupReader(tree.write(t))
 		defer g.close()
 		buf, all := g.read(make([]byte, 4096), nil)
 		for range maxNetTries { // until the search for network counters has ended
 			buf, all = g.read(buf, all)
 		}
-		// Fewer rounds than cgroupRescan, as a scan allocates.
-		if n := testing.AllocsPerRun(cgroupRescan-5-maxNetTries, func() { buf, all = g.read(buf, all) }); n != 0 {
+		// Fewer rounds than rescanEvery, as a scan allocates.
+		if n := testing.AllocsPerRun(rescanEvery-5-maxNetTries, func() { buf, all = g.read(buf, all) }); n != 0 {
 			t.Errorf("%s: reading allocates %v times, want 0", name, n)
 		}
 	}
 }
 
 func TestNoCgroupTree(t *testing.T) {
-	g := newCgroups(machine.write(t))
+	g := newCgroupReader(machine.write(t))
 	defer g.close()
 	if _, all := g.read(make([]byte, 4096), nil); len(all) != 0 || g.layout() != CgroupNone {
 		t.Errorf("%v in mode %q", all, g.layout())

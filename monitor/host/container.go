@@ -119,11 +119,13 @@ func findContainerID(text string, mounts bool) string {
 	for line := range strings.Lines(text) {
 		path := line
 		if mounts {
+			const rootField, mountPointField = 3, 4
+			engineFiles := []string{"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"}
 			fields := strings.Fields(line)
-			if len(fields) < 5 || !slices.Contains([]string{"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"}, fields[4]) {
+			if len(fields) <= mountPointField || !slices.Contains(engineFiles, fields[mountPointField]) {
 				continue
 			}
-			path = fields[3]
+			path = fields[rootField]
 		}
 		parent := ""
 		for part := range strings.SplitSeq(strings.TrimSpace(path), "/") {
@@ -136,6 +138,7 @@ func findContainerID(text string, mounts bool) string {
 	return ""
 }
 
+// recordContainers records the series of each container from two samples that are dt seconds apart.
 func recordContainers(r *series.Recorder, old, now *Sample, dt float64) {
 	for i := range now.Containers {
 		n := &now.Containers[i]
@@ -158,7 +161,7 @@ func recordContainers(r *series.Recorder, old, now *Sample, dt float64) {
 		r.Put(series.Rate(o.ReadBytes, n.ReadBytes, dt), "container", id, "read")
 		r.Put(series.Rate(o.WriteBytes, n.WriteBytes, dt), "container", id, "write")
 		r.Put(float64(n.Processes), "container", id, "processes")
-		r.Put(series.Rate(o.OOMKills, n.OOMKills, 1), "container", id, "oom_kills")
+		r.Put(series.Increase(o.OOMKills, n.OOMKills), "container", id, "oom_kills")
 		if n.NetKnown {
 			r.Put(series.Rate(o.RxBytes, n.RxBytes, dt), "container", id, "rx")
 			r.Put(series.Rate(o.TxBytes, n.TxBytes, dt), "container", id, "tx")

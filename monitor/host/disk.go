@@ -22,10 +22,10 @@ type Disk struct {
 	layer                     layer
 }
 
-// ParseDisks reads /proc/diskstats into to, whose elements it reuses. It skips devices
-// without operations and the memory-backed loop and ram devices.
-func ParseDisks(b []byte, to []Disk) []Disk {
-	to = to[:0]
+// ParseDisks reads /proc/diskstats into dst, whose elements it reuses. It skips devices without
+// operations and the memory-backed loop and ram devices.
+func ParseDisks(b []byte, dst []Disk) []Disk {
+	dst = dst[:0]
 	for len(b) > 0 {
 		var line []byte
 		line, b = scan.Line(b)
@@ -46,12 +46,12 @@ func ParseDisks(b []byte, to []Disk) []Disk {
 		if d.Reads == 0 && d.Writes == 0 {
 			continue
 		}
-		to = scan.Grow(to)
-		last := &to[len(to)-1]
+		dst = scan.Grow(dst)
+		last := &dst[len(dst)-1]
 		d.Name = scan.ReuseString(last.Name, name)
 		*last = d
 	}
-	return to
+	return dst
 }
 
 func isVirtualDisk(name []byte) bool {
@@ -60,19 +60,19 @@ func isVirtualDisk(name []byte) bool {
 
 // IsPartition reports whether the disk is a partition of another disk.
 func (d *Disk) IsPartition(all []Disk) bool {
-	if d.layer == unknown {
+	if d.layer == layerUnknown {
 		return !d.looksPhysical(all)
 	}
-	return d.layer == partition
+	return d.layer == layerPartition
 }
 
 // IsPhysical reports whether the disk is a device of its own, rather than a partition or a logical
 // volume. Totals include only such disks, so that each byte is counted once.
 func (d *Disk) IsPhysical(all []Disk) bool {
-	if d.layer == unknown {
+	if d.layer == layerUnknown {
 		return d.looksPhysical(all)
 	}
-	return d.layer == physical
+	return d.layer == layerPhysical
 }
 
 // looksPhysical guesses from the name that a disk is not a partition. It is used if /sys is not
@@ -97,6 +97,8 @@ func (d *Disk) looksPhysical(all []Disk) bool {
 	return true
 }
 
+// recordDisks records the series of each disk, and the totals of the physical disks, from two
+// samples that are dt seconds apart.
 func recordDisks(r *series.Recorder, old, now *Sample, dt float64) {
 	var read, write, util, await float64
 	for i := range now.Disks {
@@ -105,20 +107,20 @@ func recordDisks(r *series.Recorder, old, now *Sample, dt float64) {
 		if o == nil {
 			continue
 		}
-		rd := SectorSize * series.Rate(o.ReadSectors, n.ReadSectors, dt)
-		wr := SectorSize * series.Rate(o.WriteSectors, n.WriteSectors, dt)
+		diskRead := SectorSize * series.Rate(o.ReadSectors, n.ReadSectors, dt)
+		diskWrite := SectorSize * series.Rate(o.WriteSectors, n.WriteSectors, dt)
 		busy := min(series.Rate(o.BusyMS, n.BusyMS, dt)/10, 100)
-		ops := series.Rate(o.Reads, n.Reads, 1) + series.Rate(o.Writes, n.Writes, 1)
-		wait := series.Ratio(series.Rate(o.ReadMS, n.ReadMS, 1)+series.Rate(o.WriteMS, n.WriteMS, 1), ops)
-		r.Put(rd, "disk", n.Name, "read")
-		r.Put(wr, "disk", n.Name, "write")
+		ops := series.Increase(o.Reads, n.Reads) + series.Increase(o.Writes, n.Writes)
+		wait := series.Ratio(series.Increase(o.ReadMS, n.ReadMS)+series.Increase(o.WriteMS, n.WriteMS), ops)
+		r.Put(diskRead, "disk", n.Name, "read")
+		r.Put(diskWrite, "disk", n.Name, "write")
 		r.Put(series.Rate(o.Reads, n.Reads, dt), "disk", n.Name, "read_ops")
 		r.Put(series.Rate(o.Writes, n.Writes, dt), "disk", n.Name, "write_ops")
 		r.Put(busy, "disk", n.Name, "util")
 		r.Put(wait, "disk", n.Name, "await")
 		r.Put(float64(n.InFlight), "disk", n.Name, "queue")
 		if n.IsPhysical(now.Disks) {
-			read, write = read+rd, write+wr
+			read, write = read+diskRead, write+diskWrite
 			util, await = max(util, busy), max(await, wait)
 		}
 	}

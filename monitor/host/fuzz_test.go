@@ -21,7 +21,7 @@ func FuzzHostFiles(f *testing.F) {
 		ParseFiles(b)
 		s.Pressure.CPU = ParseStall(b)
 		for _, m := range parseMounts(string(b)) {
-			if m.point == "" || !onDisk[m.fs] {
+			if m.point == "" || !localFileSystems[m.fs] {
 				t.Fatalf("mount %+v", m)
 			}
 		}

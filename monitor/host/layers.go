@@ -11,10 +11,10 @@ import (
 type layer uint8
 
 const (
-	unknown   layer = iota // /sys is not available
-	physical               // a real device
-	stacked                // built on other devices, or purely virtual
-	partition              // a partition of a disk
+	layerUnknown   layer = iota // /sys is not available
+	layerPhysical               // a real device
+	layerStacked                // built on other devices, or purely virtual
+	layerPartition              // a partition of a disk
 )
 
 // layerCache looks up the layers of devices in /sys and caches them. Call reset before the first
@@ -29,32 +29,32 @@ type layerCache struct {
 func (l *layerCache) reset() { l.known = map[string]layer{} }
 
 func (l *layerCache) lookup(name string) layer {
-	at, ok := l.known[name]
+	found, ok := l.known[name]
 	if !ok {
-		at = unknown
+		found = layerUnknown
 		if path := filepath.Join(l.dir, filepath.Base(name)); exists(path) {
-			at = l.find(path)
+			found = l.find(path)
 		}
-		l.known[name] = at
+		l.known[name] = found
 	}
-	return at
+	return found
 }
 
 // diskLayer examines <sys>/class/block/NAME. The directory slaves lists the underlying devices.
 func diskLayer(path string) layer {
 	if exists(filepath.Join(path, "partition")) {
-		return partition
+		return layerPartition
 	}
 	if below, err := os.ReadDir(filepath.Join(path, "slaves")); err == nil && len(below) > 0 {
-		return stacked
+		return layerStacked
 	}
-	return physical
+	return layerPhysical
 }
 
 // netLayer examines <sys>/class/net/NAME. Only a physical interface has a device entry.
 func netLayer(path string) layer {
 	if exists(filepath.Join(path, "device")) {
-		return physical
+		return layerPhysical
 	}
-	return stacked
+	return layerStacked
 }

@@ -125,8 +125,8 @@ type iostatReader struct {
 	reportedAt time.Time
 }
 
-// read stores the CPU counters in to. It starts iostat if necessary and never waits for it.
-func (r *iostatReader) read(_ context.Context, to *Stat) error {
+// read stores the CPU counters in dst. It starts iostat if necessary and never waits for it.
+func (r *iostatReader) read(_ context.Context, dst *Stat) error {
 	r.mu.Lock()
 	report, age := r.report, time.Since(r.reportedAt)
 	r.mu.Unlock()
@@ -134,7 +134,7 @@ func (r *iostatReader) read(_ context.Context, to *Stat) error {
 		r.total.User += report.User
 		r.total.System += report.System
 		r.total.Idle += report.Idle
-		to.Total = r.total
+		dst.Total = r.total
 		return nil
 	}
 	if time.Since(r.startedAt) >= iostatRestartDelay {

@@ -146,5 +146,5 @@ func recordKernelMemory(r *series.Recorder, old, now *Sample, dt float64) {
 	r.Put(float64(pageSize)*series.Rate(old.VM.SwapIn, now.VM.SwapIn, dt), "swap.in")
 	r.Put(float64(pageSize)*series.Rate(old.VM.SwapOut, now.VM.SwapOut, dt), "swap.out")
 	r.Put(series.Rate(old.VM.MajorFaults, now.VM.MajorFaults, dt), "mem.major_faults")
-	r.Put(series.Rate(old.VM.OOMKills, now.VM.OOMKills, 1), "mem.oom_kills")
+	r.Put(series.Increase(old.VM.OOMKills, now.VM.OOMKills), "mem.oom_kills")
 }

@@ -40,9 +40,9 @@ type mount struct {
 	readOnly          bool
 }
 
-// onDisk lists the file system types that live on local disks. Other types are skipped: file
+// localFileSystems lists the file system types that live on local disks. Other types are skipped: file
 // systems in memory cannot fill a disk, and network file systems may hang.
-var onDisk = map[string]bool{
+var localFileSystems = map[string]bool{
 	"ext2": true, "ext3": true, "ext4": true, "xfs": true, "btrfs": true, "zfs": true, "f2fs": true, "jfs": true,
 	"reiserfs": true, "bcachefs": true, "vfat": true, "exfat": true, "ntfs": true, "ntfs3": true, "hfsplus": true, "apfs": true,
 	"hfs": true, "msdos": true, "ufs": true,
@@ -76,7 +76,7 @@ func parseMounts(text string) []mount {
 		m := mount{point: unescapeMountField(point), fs: fsFields[0], device: unescapeMountField(fsFields[1])}
 		// Skip bind mounts of a subtree, such as a file that is mounted into a container.
 		subtree := root != "/" && m.fs != "btrfs"
-		if !onDisk[m.fs] || subtree || isInternal(m.point) {
+		if !localFileSystems[m.fs] || subtree || isInternal(m.point) {
 			continue
 		}
 		if len(fsFields) > 2 {

@@ -31,9 +31,9 @@ func (n *Net) IsLocal() bool {
 // interfaces come and go under random names, and the container has the same counters.
 func (n *Net) IsVeth() bool { return len(n.Name) > 4 && n.Name[:4] == "veth" }
 
-// ParseNets reads /proc/net/dev into to, whose elements it reuses.
-func ParseNets(b []byte, to []Net) []Net {
-	to = to[:0]
+// ParseNets reads /proc/net/dev into dst, whose elements it reuses.
+func ParseNets(b []byte, dst []Net) []Net {
+	dst = dst[:0]
 	for len(b) > 0 {
 		var line []byte
 		line, b = scan.Line(b)
@@ -49,18 +49,20 @@ func ParseNets(b []byte, to []Net) []Net {
 		} {
 			*f, rest = scan.NextNumber(rest)
 		}
-		to = scan.Grow(to)
-		last := &to[len(to)-1]
+		dst = scan.Grow(dst)
+		last := &dst[len(dst)-1]
 		n.Name = scan.ReuseString(last.Name, name)
 		*last = n
 	}
-	return to
+	return dst
 }
 
+// recordNetwork records the series of each interface, and the totals, from two samples that are dt
+// seconds apart.
 func recordNetwork(r *series.Recorder, old, now *Sample, dt float64) {
 	var rx, tx float64
-	// false in a container
-	anyPhysical := slices.ContainsFunc(now.Nets, func(n Net) bool { return n.layer == physical })
+	// A container has no physical interface.
+	anyPhysical := slices.ContainsFunc(now.Nets, func(n Net) bool { return n.layer == layerPhysical })
 	for i := range now.Nets {
 		n := &now.Nets[i]
 		o := series.Find(old.Nets, i, n.Name, func(n *Net) string { return n.Name })
@@ -79,7 +81,7 @@ func recordNetwork(r *series.Recorder, old, now *Sample, dt float64) {
 			r.Put(drops, "net", n.Name, "drops")
 			r.Put(series.Percent(drops, drops+packets), "net", n.Name, "drop_share")
 		}
-		if n.layer == physical || (!anyPhysical && !n.IsLocal()) {
+		if n.layer == layerPhysical || (!anyPhysical && !n.IsLocal()) {
 			rx, tx = rx+in, tx+out
 		}
 	}
@@ -92,7 +94,7 @@ func recordTCP(r *series.Recorder, old, now *Sample, dt float64) {
 	r.Put(float64(n.Established), "tcp.established")
 	r.Put(series.Rate(o.ActiveOpens, n.ActiveOpens, dt), "tcp.active_opens")
 	r.Put(series.Rate(o.PassiveOpens, n.PassiveOpens, dt), "tcp.passive_opens")
-	r.Put(series.Percent(series.Rate(o.RetransSegs, n.RetransSegs, 1), series.Rate(o.OutSegs, n.OutSegs, 1)), "tcp.retrans")
+	r.Put(series.Percent(series.Increase(o.RetransSegs, n.RetransSegs), series.Increase(o.OutSegs, n.OutSegs)), "tcp.retrans")
 	r.Put(series.Rate(o.OutRsts, n.OutRsts, dt), "tcp.resets")
 	r.Put(series.Rate(o.ListenOverflows, n.ListenOverflows, dt), "tcp.listen_overflows")
 	r.Put(series.Rate(o.ListenDrops, n.ListenDrops, dt), "tcp.listen_drops")

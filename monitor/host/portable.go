@@ -68,38 +68,38 @@ type portableSampler struct {
 	warnings []string // the failures of the last Read
 }
 
-// Read stores a sample in to. The parts that cannot be read are listed in to.Missing.
-func (s *portableSampler) Read(now time.Time, to *Sample) {
+// Read stores a sample in dst. The parts that cannot be read are listed in dst.Missing.
+func (s *portableSampler) Read(now time.Time, dst *Sample) {
 	ctx, cancel := context.WithTimeout(s.ctx, portableTimeout)
 	defer cancel()
-	*to = Sample{Time: now, Missing: LinuxParts}
+	*dst = Sample{Time: now, Missing: LinuxParts}
 	s.warnings = nil
 	check := func(part Parts, name string, err error) {
 		if err == nil {
 			return
 		}
-		to.Missing |= part
+		dst.Missing |= part
 		if !errors.Is(err, errNoCPUReport) {
 			s.warnings = append(s.warnings, fmt.Sprintf("no %s metrics: %v", name, err))
 		}
 	}
-	check(CPUPart, "CPU", s.system.readCPU(ctx, &to.Stat))
-	check(LoadPart, "load", readLoad(ctx, to))
-	check(MemoryPart, "memory", readMemory(ctx, &to.Memory))
-	check(NetworkPart, "network", readNets(ctx, to))
+	check(CPUPart, "CPU", s.system.readCPU(ctx, &dst.Stat))
+	check(LoadPart, "load", readLoad(ctx, dst))
+	check(MemoryPart, "memory", readMemory(ctx, &dst.Memory))
+	check(NetworkPart, "network", readNets(ctx, dst))
 
 	swap, err := s.system.readSwap(ctx)
 	check(SwapPart, "swap", err)
 	if err == nil {
-		to.Memory.SwapTotal, to.Memory.SwapFree = swap.Total, swap.Free
-		to.Memory.SwapGrows = s.system.swapGrows
+		dst.Memory.SwapTotal, dst.Memory.SwapFree = swap.Total, swap.Free
+		dst.Memory.SwapGrows = s.system.swapGrows
 	}
 
 	if s.system.readDisks == nil {
-		to.Missing |= DiskPart
+		dst.Missing |= DiskPart
 		return
 	}
-	to.Disks, err = s.system.readDisks(ctx)
+	dst.Disks, err = s.system.readDisks(ctx)
 	check(DiskPart, "disk", err)
 }
 
@@ -215,11 +215,11 @@ func readNets(ctx context.Context, to *Sample) error {
 			Name:    c.Name,
 			RxBytes: c.BytesRecv, RxPackets: c.PacketsRecv, RxErrors: c.Errin,
 			TxBytes: c.BytesSent, TxPackets: c.PacketsSent, TxErrors: c.Errout,
-			layer: physical,
+			layer: layerPhysical,
 		}
 		hasPrefix := func(prefix string) bool { return strings.HasPrefix(n.Name, prefix) }
 		if n.IsLocal() || slices.ContainsFunc(virtualNetPrefixes, hasPrefix) {
-			n.layer = stacked
+			n.layer = layerStacked
 		}
 		to.Nets = append(to.Nets, n)
 	}
@@ -254,7 +254,7 @@ func (system portableSystem) listMounts(ctx context.Context) ([]mount, error) {
 	}
 	var mounts []mount
 	for _, p := range partitions {
-		if onDisk[p.Fstype] && !isInternal(p.Mountpoint) && !system.hidesMount(p) {
+		if localFileSystems[p.Fstype] && !isInternal(p.Mountpoint) && !system.hidesMount(p) {
 			mounts = append(mounts, mount{point: p.Mountpoint, fs: p.Fstype, device: p.Device, readOnly: slices.Contains(p.Opts, "ro")})
 		}
 	}

@@ -45,7 +45,8 @@ func ParseStall(b []byte) (s Stall) {
 	return s
 }
 
-// recordPressure records the waiting time as a percentage.
+// recordPressure records the waiting time as a percentage of the dt seconds between o and n. The
+// prefix is "psi" for the machine, or "container" and the ID for a container.
 func recordPressure(r *series.Recorder, o, n *Pressure, dt float64, prefix ...string) {
 	recordResource := func(o, n Stall, name, full string) {
 		if !o.Known || !n.Known {

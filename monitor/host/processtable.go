@@ -14,21 +14,20 @@ const (
 	// opened for each read.
 	maxOpenProcesses = 1000
 	maxProcesses     = 65536
-	// kthreadd is the parent of the kernel's own threads, which have no I/O counters and no
-	// command line.
-	kthreadd = 2
+	// kthreaddPID identifies kthreadd, the parent of the kernel's own threads. These threads have
+	// no I/O counters and no command line.
+	kthreaddPID = 2
 )
 
 // ProcessTable reads the processes of a machine from /proc. Create it with NewProcessTable. It is
 // not safe for concurrent use.
 type ProcessTable struct {
-	proc    string
-	dir     scan.File
-	dirOpen bool
-	// by PID
-	rows      map[int]*processRow
-	busy      []*processRow
-	ranked    []*processRow // a buffer for pickBusy and Top
+	proc      string
+	dir       scan.File
+	dirOpen   bool
+	rows      map[int]*processRow // by PID
+	busy      []*processRow       // the processes that Refresh reads
+	ranked    []*processRow       // a buffer for pickBusy and Top
 	buf       []byte
 	dirBuf    []byte // buffer for the entries of /proc
 	scans     uint64
@@ -36,6 +35,7 @@ type ProcessTable struct {
 	io        ioAccess
 }
 
+// processRow is the entry of one process in the table.
 type processRow struct {
 	Process
 	stat       scan.File
@@ -136,7 +136,7 @@ func (t *ProcessTable) readStat(pid int, r *processRow, now float64) bool {
 
 // readIO updates the bytes that a process read and wrote.
 func (t *ProcessTable) readIO(r *processRow, now float64) {
-	if t.io.refused() || r.Parent == kthreadd || r.PID == kthreadd {
+	if t.io.refused() || r.Parent == kthreaddPID || r.PID == kthreaddPID {
 		return
 	}
 	probing := t.io.tried < ioTries

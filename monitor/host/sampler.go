@@ -59,7 +59,7 @@ func (s *Sample) Has(parts Parts) bool { return s.Missing&parts == 0 }
 // concurrent use.
 type Sampler struct {
 	sources  []source
-	groups   *cgroupReader
+	cgroups  *cgroupReader
 	disks    layerCache
 	nets     layerCache
 	clockErr error // why the state of the clock is unknown
@@ -83,7 +83,7 @@ type source struct {
 // zero; see Warnings.
 func NewSampler(proc, sys string) *Sampler {
 	return &Sampler{
-		buf: make([]byte, initialBufferSize), groups: newCgroups(proc, sys), sources: sourcesOf(proc),
+		buf: make([]byte, initialBufferSize), cgroups: newCgroupReader(proc, sys), sources: sourcesOf(proc),
 		disks: layerCache{dir: filepath.Join(sys, "class", "block"), find: diskLayer}, nets: layerCache{dir: filepath.Join(sys, "class", "net"), find: netLayer},
 	}
 }
@@ -119,19 +119,19 @@ func sourcesOf(proc string) []source {
 	}
 }
 
-// Read stores a sample in to and reuses its slices. As long as the disks, interfaces and containers
-// stay the same, it allocates only when it searches for new files, every 30 seconds.
-func (s *Sampler) Read(now time.Time, to *Sample) {
+// Read stores a sample in dst and reuses its slices. As long as the disks, interfaces and
+// containers stay the same, it allocates only when it searches for new files, every 30 seconds.
+func (s *Sampler) Read(now time.Time, dst *Sample) {
 	if s.reads%reopenEvery == 0 {
 		s.reopen()
 		s.disks.reset()
 		s.nets.reset()
 	}
 	s.reads++
-	to.Time = now
-	to.TCP = TCP{}
-	to.Limits = Limits{}
-	to.Pressure = Pressure{}
+	dst.Time = now
+	dst.TCP = TCP{}
+	dst.Limits = Limits{}
+	dst.Pressure = Pressure{}
 	for i := range s.sources {
 		src := &s.sources[i]
 		if !src.open {
@@ -144,19 +144,19 @@ func (s *Sampler) Read(now time.Time, to *Sample) {
 			src.open = false
 			continue
 		}
-		src.parse(data, to)
+		src.parse(data, dst)
 	}
-	for i := range to.Disks {
-		to.Disks[i].layer = s.disks.lookup(to.Disks[i].Name)
+	for i := range dst.Disks {
+		dst.Disks[i].layer = s.disks.lookup(dst.Disks[i].Name)
 	}
-	for i := range to.Nets {
-		to.Nets[i].layer = s.nets.lookup(to.Nets[i].Name)
+	for i := range dst.Nets {
+		dst.Nets[i].layer = s.nets.lookup(dst.Nets[i].Name)
 	}
-	s.clockErr = readClock(&to.Clock)
-	s.buf, to.Containers = s.groups.read(s.buf, to.Containers)
+	s.clockErr = readClock(&dst.Clock)
+	s.buf, dst.Containers = s.cgroups.read(s.buf, dst.Containers)
 }
 
-// reopen opens missing files, such as those of a module that was loaded later.
+// reopen tries to open the missing files, which may appear when a kernel module is loaded.
 func (s *Sampler) reopen() {
 	for i := range s.sources {
 		src := &s.sources[i]
@@ -181,11 +181,11 @@ func (s *Sampler) Warnings() []string {
 	if s.clockErr != nil {
 		w = append(w, "the clock's synchronization status cannot be read, so there is no alert for it: allow the system call adjtimex ("+s.clockErr.Error()+")")
 	}
-	return append(w, s.groups.warnings()...)
+	return append(w, s.cgroups.warnings()...)
 }
 
 // Mode returns the layout of the machine's cgroups.
-func (s *Sampler) Mode() CgroupMode { return s.groups.layout() }
+func (s *Sampler) Mode() CgroupMode { return s.cgroups.layout() }
 
 // Close closes the files. Read opens them again.
 func (s *Sampler) Close() {
@@ -195,7 +195,7 @@ func (s *Sampler) Close() {
 			s.sources[i].open = false
 		}
 	}
-	s.groups.close()
+	s.cgroups.close()
 	s.reads = 0
 }
 

@@ -45,9 +45,9 @@ func TestSampleOfMachine(t *testing.T) {
 			{Name: "nvme0n1p1", Reads: 9, ReadSectors: 72, ReadMS: 4, Writes: 19, WriteSectors: 152, WriteMS: 5, BusyMS: 6, WeightedMS: 9},
 		},
 		Nets: []Net{
-			{Name: "lo", RxBytes: 3193, RxPackets: 29, TxBytes: 3193, TxPackets: 29, layer: stacked},
-			{Name: "eth0", RxBytes: 336450072, RxPackets: 12112, RxErrors: 1, RxDrops: 2, TxBytes: 936644, TxPackets: 8752, TxErrors: 3, TxDrops: 4, layer: stacked},
-			{Name: "veth12", RxBytes: 10, RxPackets: 1, TxBytes: 20, TxPackets: 2, layer: stacked},
+			{Name: "lo", RxBytes: 3193, RxPackets: 29, TxBytes: 3193, TxPackets: 29, layer: layerStacked},
+			{Name: "eth0", RxBytes: 336450072, RxPackets: 12112, RxErrors: 1, RxDrops: 2, TxBytes: 936644, TxPackets: 8752, TxErrors: 3, TxDrops: 4, layer: layerStacked},
+			{Name: "veth12", RxBytes: 10, RxPackets: 1, TxBytes: 20, TxPackets: 2, layer: layerStacked},
 		},
 		TCP: TCP{
 			ActiveOpens: 74, PassiveOpens: 2, AttemptFails: 7, Established: 5, InSegs: 12060, OutSegs: 8755, RetransSegs: 33, InErrs: 1, OutRsts: 6,

@@ -117,17 +117,17 @@ func ParseLoad(b []byte) (l Load) {
 
 func recordCPU(r *series.Recorder, old, now *Sample) {
 	o, n := &old.Stat.Total, &now.Stat.Total
-	total := series.Rate(o.Total(), n.Total(), 1)
-	pct := func(o, n uint64) float64 { return series.Percent(series.Rate(o, n, 1), total) }
-	user, nice := pct(o.User, n.User), pct(o.Nice, n.Nice)
-	system, irq := pct(o.System, n.System), pct(o.IRQ+o.SoftIRQ, n.IRQ+n.SoftIRQ)
-	steal := pct(o.Steal, n.Steal)
+	total := series.Increase(o.Total(), n.Total())
+	percentOfTotal := func(o, n uint64) float64 { return series.Percent(series.Increase(o, n), total) }
+	user, nice := percentOfTotal(o.User, n.User), percentOfTotal(o.Nice, n.Nice)
+	system, irq := percentOfTotal(o.System, n.System), percentOfTotal(o.IRQ+o.SoftIRQ, n.IRQ+n.SoftIRQ)
+	steal := percentOfTotal(o.Steal, n.Steal)
 	r.Put(user, "cpu.user")
 	r.Put(system, "cpu.system")
 	if now.Has(LinuxParts) {
 		r.Put(nice, "cpu.nice")
 		r.Put(irq, "cpu.irq")
-		r.Put(pct(o.Iowait, n.Iowait), "cpu.iowait")
+		r.Put(percentOfTotal(o.Iowait, n.Iowait), "cpu.iowait")
 		r.Put(steal, "cpu.steal")
 	}
 	r.Put(user+nice+system+irq+steal, "cpu.busy")
@@ -136,8 +136,8 @@ func recordCPU(r *series.Recorder, old, now *Sample) {
 		if n.Total() == 0 {
 			continue // offline
 		}
-		all := series.Rate(o.Total(), n.Total(), 1)
-		idle := series.Rate(o.Idle+o.Iowait, n.Idle+n.Iowait, 1)
+		all := series.Increase(o.Total(), n.Total())
+		idle := series.Increase(o.Idle+o.Iowait, n.Idle+n.Iowait)
 		r.Put(series.Percent(all-idle, all), "cpu.core", coreName(i))
 	}
 }

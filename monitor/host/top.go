@@ -55,7 +55,7 @@ func selectTop(rows []*processRow, n int, orders ...func(a, b *processRow) int) 
 
 // commandOf returns the command line of a process, or "" for a kernel thread.
 func (t *ProcessTable) commandOf(r *processRow) string {
-	if r.Parent == kthreadd {
+	if r.Parent == kthreaddPID {
 		return ""
 	}
 	f, err := scan.Open(t.path(r.PID, "cmdline"))
@@ -73,7 +73,7 @@ func (t *ProcessTable) commandOf(r *processRow) string {
 
 // commandLine formats a cmdline file for the page. For other programs it shows only the name and
 // the first argument, because any further argument may be a password. For pingd it shows everything
-// but the secrets, because it knows which flags those are.
+// but the secrets, because it knows which flags hold secrets.
 func commandLine(data []byte, own bool) string {
 	text := string(bytes.TrimRight(data, "\x00 "))
 	var s string

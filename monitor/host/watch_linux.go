@@ -5,18 +5,18 @@ import "golang.org/x/sys/unix"
 // treeWatch uses inotify(7) to notice new and removed cgroups. It is polled, so it needs no
 // goroutine. The zero value is a closed watch.
 type treeWatch struct {
-	fd     int // 0 means closed, because descriptor 0 is standard input
-	failed error
+	fd      int // 0 means closed, because descriptor 0 is standard input
+	openErr error
 }
 
 // open prepares the watch.
 func (w *treeWatch) open() error {
-	if w.fd != 0 || w.failed != nil {
-		return w.failed
+	if w.fd != 0 || w.openErr != nil {
+		return w.openErr
 	}
 	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 	if err != nil {
-		w.failed = err
+		w.openErr = err
 		return err
 	}
 	w.fd = fd

@@ -77,7 +77,7 @@ func (m mailer) send(ctx context.Context, text []byte) error {
 		return errors.Join(err, conn.Close())
 	}
 	defer c.Close()              // already closed after Quit
-	hostName, _ := os.Hostname() // without a host name, hello uses the address
+	hostName, _ := os.Hostname() // without a host name, helloName uses the IP address
 	name := m.helloName(hostName, conn.LocalAddr())
 	if err := c.Hello(name); err != nil {
 		return fmt.Errorf("the server closed the connection after EHLO %s (--monitor-mail-from sets the domain): %w", name, err)
@@ -165,7 +165,9 @@ func (m mailer) login(c *smtp.Client, host string) error {
 		return nil
 	}
 	plain := smtp.PlainAuth("", m.cfg.User, m.cfg.Password, host)
-	if _, offered := c.Extension("AUTH"); !slices.Contains(strings.Fields(offered), "PLAIN") && slices.Contains(strings.Fields(offered), "LOGIN") {
+	_, offered := c.Extension("AUTH")
+	mechanisms := strings.Fields(offered)
+	if !slices.Contains(mechanisms, "PLAIN") && slices.Contains(mechanisms, "LOGIN") {
 		return c.Auth(&loginAuth{plain, m.cfg.User, m.cfg.Password})
 	}
 	return c.Auth(plain)

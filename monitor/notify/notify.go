@@ -48,17 +48,17 @@ type Channel interface {
 // ErrRefused marks a permanent failure: the receiver would reject the message again.
 var ErrRefused = errors.New("refused")
 
-// RetryAfter is an error with the time that the receiver asked to wait.
-type RetryAfter struct {
+// RetryAfterError is a failure for which the receiver has said how long to wait before a retry.
+type RetryAfterError struct {
 	Wait time.Duration
 	Err  error
 }
 
 // Error implements error.
-func (e *RetryAfter) Error() string { return e.Err.Error() }
+func (e *RetryAfterError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the cause.
-func (e *RetryAfter) Unwrap() error { return e.Err }
+func (e *RetryAfterError) Unwrap() error { return e.Err }
 
 const (
 	sendTimeout  = 15 * time.Second
@@ -108,12 +108,12 @@ func New(node, page string, log *slog.Logger, channels ...Channel) *Notifier {
 	return n
 }
 
-// Channels returns the number of channels.
-func (n *Notifier) Channels() int { return len(n.queues) }
+// ChannelCount returns the number of channels.
+func (n *Notifier) ChannelCount() int { return len(n.queues) }
 
-// configurableChannel is a Channel with special needs. If all is set, it also gets the notices that
-// are marked Joined. If single is set, each message contains only one notice.
-type configurableChannel interface{ Wants() (all, single bool) }
+// selectiveChannel is a Channel that chooses what it receives. If joined is set, it also receives
+// the notices that are marked Joined. If single is set, each message contains only one notice.
+type selectiveChannel interface{ Wants() (joined, single bool) }
 
 // Notify queues notices and returns at once.
 func (n *Notifier) Notify(notices []Notice) {
@@ -122,10 +122,10 @@ func (n *Notifier) Notify(notices []Notice) {
 	}
 	now := time.Now()
 	for _, q := range n.queues {
-		all, _ := q.wants()
+		wantsJoined, _ := q.wants()
 		q.mu.Lock()
 		for i := range notices {
-			if all || !notices[i].Joined {
+			if wantsJoined || !notices[i].Joined {
 				q.waiting = append(q.waiting, queuedNotice{notices[i], now})
 			}
 		}
@@ -171,6 +171,7 @@ func (n *Notifier) Run(ctx context.Context) {
 	wg.Wait()
 }
 
+// deliverQueue sends the notices of one channel until ctx is canceled.
 func (n *Notifier) deliverQueue(ctx context.Context, q *queue) {
 	wait := groupWait
 	for {
@@ -186,8 +187,8 @@ func (n *Notifier) deliverQueue(ctx context.Context, q *queue) {
 	}
 }
 
-func (q *queue) wants() (all, single bool) {
-	if s, ok := q.channel.(configurableChannel); ok {
+func (q *queue) wants() (joined, single bool) {
+	if s, ok := q.channel.(selectiveChannel); ok {
 		return s.Wants()
 	}
 	return false, false
@@ -204,11 +205,11 @@ func (q *queue) hasNotices() bool {
 func (n *Notifier) trySend(ctx context.Context, q *queue, waited time.Duration) time.Duration {
 	q.mu.Lock()
 	m := Message{Node: n.node, Page: n.page}
-	most := maxNoticesPerMessage
+	batchSize := maxNoticesPerMessage
 	if _, single := q.wants(); single {
-		most = 1
+		batchSize = 1
 	}
-	for _, w := range q.waiting[:min(len(q.waiting), most)] {
+	for _, w := range q.waiting[:min(len(q.waiting), batchSize)] {
 		m.Notices = append(m.Notices, w.Notice)
 	}
 	oldest := q.waiting[0].since
@@ -240,7 +241,7 @@ func (n *Notifier) trySend(ctx context.Context, q *queue, waited time.Duration) 
 		return minRetryWait
 	}
 	wait := min(max(2*waited, minRetryWait), maxRetryWait)
-	var retry *RetryAfter
+	var retry *RetryAfterError
 	if errors.As(err, &retry) {
 		wait = min(max(wait, retry.Wait), maxAge)
 	}

@@ -149,7 +149,7 @@ func TestGivesUp(t *testing.T) {
 
 func TestRetryAfter(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		f := &fakeChannel{results: []error{&RetryAfter{2 * time.Minute, errors.New("slow down")}}}
+		f := &fakeChannel{results: []error{&RetryAfterError{2 * time.Minute, errors.New("slow down")}}}
 		runNotifier(t, f, 10*time.Minute, func(n *Notifier) { n.Notify([]Notice{change("a", alert.Clear, alert.Warn)}) })
 		if got := fmt.Sprint(f.at); got != "[1s 2m1s]" {
 			t.Errorf("attempts at %s", got)

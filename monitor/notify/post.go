@@ -13,14 +13,14 @@ import (
 )
 
 // Post returns a channel that posts each notice separately to a service such as ntfy, Telegram,
-// PagerDuty or Discord. The body is a template with the placeholders that Fill describes. An empty
-// body means "{text}".
+// PagerDuty or Discord. The body is a template with the placeholders that expandTemplate
+// describes. An empty body means "{text}".
 func Post(address, body string) Channel {
 	if body == "" {
 		body = "{text}"
 	}
 	p := &httpChannel{kind: "post", address: address, client: newClient(), single: true}
-	p.encode = func(m Message) any { return rawBody{Fill(body, m), isJSON(body)} }
+	p.encode = func(m Message) any { return rawBody{expandTemplate(body, m), isJSON(body)} }
 	return p
 }
 
@@ -39,11 +39,11 @@ func isJSON(template string) bool {
 	return startsWithKey || strings.HasPrefix(template, "[")
 }
 
-// These limits keep texts below those of the services: PagerDuty allows 1024 characters in a title,
-// and Discord allows 2000 in a text.
+// These limits keep texts within the limits of the services: PagerDuty allows 1024 characters in a
+// title, and Discord allows 2000 in a text.
 const maxTitle, maxText = 500, 1900
 
-// Fill replaces the placeholders in a template with values from the first notice of a message:
+// expandTemplate replaces the placeholders in a template with values from the first notice of a message:
 //
 //	{title}     the problem or its resolution
 //	{text}      the title, the start time, what still works, the next step and the page's URL
@@ -54,7 +54,7 @@ const maxTitle, maxText = 500, 1900
 //	{url}       the URL of that monitor's page
 //
 // If the template is JSON, the values are escaped for use in JSON strings.
-func Fill(template string, m Message) string {
+func expandTemplate(template string, m Message) string {
 	template = strings.TrimSpace(template)
 	n := &m.Notices[0]
 	lines := append([]string{Line(n)}, Details(n)...)
@@ -66,7 +66,7 @@ func Fill(template string, m Message) string {
 		severity, action = "info", "resolve"
 	}
 	var pairs []string
-	for _, w := range [...][2]string{
+	for _, placeholder := range [...][2]string{
 		{"{title}", truncate(n.Summary(), maxTitle)},
 		{"{text}", truncate(strings.Join(lines, "\n"), maxText)},
 		{"{severity}", severity},
@@ -75,11 +75,11 @@ func Fill(template string, m Message) string {
 		{"{node}", m.Node},
 		{"{url}", m.Page},
 	} {
-		value := w[1]
+		value := placeholder[1]
 		if isJSON(template) {
 			value = escapeJSON(value)
 		}
-		pairs = append(pairs, w[0], value)
+		pairs = append(pairs, placeholder[0], value)
 	}
 	return strings.NewReplacer(pairs...).Replace(template)
 }
@@ -93,16 +93,16 @@ func escapeJSON(s string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(b.String()), `"`), `"`)
 }
 
-func truncate(s string, most int) string {
-	if r := []rune(s); len(r) > most {
-		return string(r[:most-1]) + "…"
+func truncate(s string, maxRunes int) string {
+	if r := []rune(s); len(r) > maxRunes {
+		return string(r[:maxRunes-1]) + "…"
 	}
 	return s
 }
 
 // CheckTemplate returns an error if a JSON template does not produce valid JSON.
 func CheckTemplate(template string) error {
-	text := Fill(template, Message{Notices: []Notice{{Title: "\"a\"\n"}}})
+	text := expandTemplate(template, Message{Notices: []Notice{{Title: "\"a\"\n"}}})
 	if isJSON(template) && !json.Valid([]byte(text)) {
 		return errors.New("starts like JSON but is not valid JSON")
 	}

@@ -64,10 +64,10 @@ func TestPost(t *testing.T) {
 			t.Error("an invalid template is accepted")
 		}
 		over := change("a", alert.Crit, alert.Clear)
-		if got := Fill("{action} {severity}", Message{Notices: []Notice{over}}); got != "resolve info" {
+		if got := expandTemplate("{action} {severity}", Message{Notices: []Notice{over}}); got != "resolve info" {
 			t.Errorf("over: %q", got)
 		}
-		if got := Fill("{title}", Message{Notices: []Notice{{Title: strings.Repeat("ü", 5000)}}}); len([]rune(got)) != maxTitle {
+		if got := expandTemplate("{title}", Message{Notices: []Notice{{Title: strings.Repeat("ü", 5000)}}}); len([]rune(got)) != maxTitle {
 			t.Errorf("%d characters", len([]rune(got)))
 		}
 	})

@@ -24,17 +24,17 @@ type httpChannel struct {
 	address string
 	client  *http.Client
 	encode  func(Message) any
-	all     bool // see selective
+	joined  bool // see selectiveChannel
 	single  bool
 }
 
-// Wants implements selective.
-func (p *httpChannel) Wants() (all, single bool) { return p.all, p.single }
+// Wants implements selectiveChannel.
+func (p *httpChannel) Wants() (joined, single bool) { return p.joined, p.single }
 
 // Webhook returns a channel that posts the JSON of Prometheus's Alertmanager
 // (webhook_config, data version 4).
 func Webhook(address string) Channel {
-	return &httpChannel{kind: "webhook", address: address, client: newClient(), encode: encodeAlertmanager, all: true}
+	return &httpChannel{kind: "webhook", address: address, client: newClient(), encode: encodeAlertmanager, joined: true}
 }
 
 // Slack returns a channel for incoming webhooks of Slack, Mattermost, Rocket.Chat and
@@ -62,14 +62,14 @@ func (p *httpChannel) Name() string {
 }
 
 func (p *httpChannel) Send(ctx context.Context, m Message) error {
-	kind := "application/json"
+	contentType := "application/json"
 	var body []byte
 	var err error
 	content := p.encode(m)
 	if raw, ok := content.(rawBody); ok {
 		body = []byte(raw.text)
 		if !raw.json {
-			kind = "text/plain; charset=utf-8"
+			contentType = "text/plain; charset=utf-8"
 		}
 	} else if body, err = json.Marshal(content); err != nil {
 		return fmt.Errorf("%w: encode: %w", ErrRefused, err)
@@ -78,7 +78,7 @@ func (p *httpChannel) Send(ctx context.Context, m Message) error {
 	if err != nil {
 		return fmt.Errorf("%w: %s", ErrRefused, p.Name())
 	}
-	req.Header.Set("Content-Type", kind)
+	req.Header.Set("Content-Type", contentType)
 	req.Header.Set("User-Agent", "pingd")
 	resp, err := p.client.Do(req)
 	if err != nil {
@@ -92,7 +92,7 @@ func (p *httpChannel) Send(ctx context.Context, m Message) error {
 		return nil
 	case code == http.StatusTooManyRequests, code == http.StatusServiceUnavailable:
 		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // 0 if it is missing or a date
-		return &RetryAfter{time.Duration(max(0, seconds)) * time.Second, err}
+		return &RetryAfterError{time.Duration(max(0, seconds)) * time.Second, err}
 	case code/100 == 5, code == http.StatusRequestTimeout:
 		return err
 	}
@@ -184,8 +184,8 @@ func newAlertmanagerAlert(m Message, c *alert.Change) alertmanagerAlert {
 func commonPairs(all []alertmanagerAlert, of func(*alertmanagerAlert) map[string]string) map[string]string {
 	out := map[string]string{}
 	for name, value := range of(&all[0]) {
-		same := func(a alertmanagerAlert) bool { return of(&a)[name] == value }
-		if !slices.ContainsFunc(all, func(a alertmanagerAlert) bool { return !same(a) }) {
+		differs := func(a alertmanagerAlert) bool { return of(&a)[name] != value }
+		if !slices.ContainsFunc(all, differs) {
 			out[name] = value
 		}
 	}

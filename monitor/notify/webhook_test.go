@@ -127,7 +127,7 @@ func TestResponseStatuses(t *testing.T) {
 			if err != nil && strings.Contains(err.Error(), "SECRET") {
 				t.Errorf("%d: the error contains the URL: %v", tc.status, err)
 			}
-			var retry *RetryAfter
+			var retry *RetryAfterError
 			if wantRetry := tc.status == 429 || tc.status == 503; errors.As(err, &retry) != wantRetry || wantRetry && retry.Wait != 7*time.Second {
 				t.Errorf("%d: %v", tc.status, err)
 			}

@@ -49,12 +49,12 @@ var Families = []Family{
 		{"bytes/s", "read write *.read *.write"}, {"%", "util *.util"}, {"ms", "await *.await"}, {"", "*.read_ops *.write_ops *.queue"},
 	}},
 	{Name: "fd", Metrics: "node_filefd_", Series: []Unit{{"", "open"}, {"%", "share"}}},
-	{Name: "heat", Metrics: "node_hwmon_temp_", Series: []Unit{{"%", "*"}}}, // of the critical temperature
+	{Name: "heat", Metrics: "node_hwmon_temp_", Series: []Unit{{"%", "*"}}}, // percent of the critical temperature
 	{Name: "host", Cluster: true, Series: []Unit{
 		{"%", "*.cpu *.iowait *.steal *.memory *.psi_io *.disk_util *.space"}, {"bytes/s", "*.rx *.tx"},
 	}},
 	{Name: "latency", Cluster: true, Series: []Unit{{"ms", percentiles}}},
-	// 15_share: relative to the cores
+	// 15_share is the 15-minute load average as a percentage of the number of cores.
 	{Name: "load", Metrics: "node_load", Series: []Unit{{"", "1 5 15"}, {"%", "15_share"}}},
 	{Name: "mem", Metrics: "node_memory_", Series: []Unit{
 		{"bytes", "total used available free buffers cached slab dirty anon"}, {"%", "available_share"}, {"", "major_faults oom_kills"},
@@ -67,7 +67,8 @@ var Families = []Family{
 	{Name: "procs", Metrics: "node_procs_", Series: []Unit{{"", "running blocked count switches interrupts forks"}}},
 	{Name: "proxies", Cluster: true, Series: []Unit{{"", "alive"}}},
 	{Name: "proxy", Cluster: true, Series: []Unit{{"", "*.requests *.connections"}, {"%", "*.connection_share"}}},
-	{Name: "psi", Metrics: "node_pressure_", Series: []Unit{{"%", "cpu memory memory_full io io_full irq"}}}, // of the time
+	// percent of the time
+	{Name: "psi", Metrics: "node_pressure_", Series: []Unit{{"%", "cpu memory memory_full io io_full irq"}}},
 	{Name: "raft", Cluster: true, Series: []Unit{
 		{"", "commits commands term has_leader leader_changes failovers alive margin lag"}, {"ms", "fsync.p50 fsync.p95 fsync.p99"},
 	}},

@@ -13,8 +13,7 @@ type Recorder struct {
 	w   history.Writer
 	key []byte
 
-	// Keep is running
-	keeping bool
+	keeping bool // Keep is running
 	kept    []keptValue
 	names   []byte // the concatenated names of the values in kept
 }
@@ -85,6 +84,9 @@ func Rate(old, now uint64, seconds float64) float64 {
 	}
 	return float64(now-old) / seconds
 }
+
+// Increase returns the growth of a counter between two samples, or 0 if the counter has decreased.
+func Increase(old, now uint64) float64 { return Rate(old, now, 1) }
 
 // Percent returns part as a percentage of whole, 0 if whole is 0.
 func Percent(part, whole float64) float64 { return 100 * Ratio(part, whole) }

@@ -10,6 +10,8 @@ import (
 // Host summarizes the newest second of this machine for other monitors.
 func (st *State) Host() cluster.Host {
 	var missing []string
+	// value returns the newest value of a series. If there is none, it records the JSON field as
+	// missing.
 	value := func(field, series string) float64 {
 		v, ok := st.History.Value(series)
 		if !ok {

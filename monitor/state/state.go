@@ -125,12 +125,12 @@ func (st *State) SetClusterError(err error) {
 }
 
 // SetSlow stores s and reports whether its warnings changed.
-func (st *State) SetSlow(s Slow) (warned bool) {
+func (st *State) SetSlow(s Slow) (warningsChanged bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	warned = !slices.Equal(s.Warnings, st.slow.Warnings)
+	warningsChanged = !slices.Equal(s.Warnings, st.slow.Warnings)
 	st.slow = s
-	return warned
+	return warningsChanged
 }
 
 // SetMachine stores m.
@@ -207,15 +207,17 @@ func (st *State) OwnAlerts(now time.Time) []cluster.Alert {
 	return out
 }
 
-// Raised is a cheap check of whether this monitor or any other has raised an alert.
-func (st *State) Raised() bool {
+// HasAlerts reports whether this monitor or any other has raised an alert. It is cheaper than
+// Alerts.
+func (st *State) HasAlerts() bool {
 	st.mu.RLock()
 	defer st.mu.RUnlock()
 	return len(st.alerts)+len(st.cluster.Alerts) > 0
 }
 
 // Alerts returns this monitor's alerts and the host alerts of the other monitors, worst and newest
-// first. Every monitor raises the same cluster alerts, so those of other monitors are skipped.
+// first. Every monitor raises the same cluster alerts, so the cluster alerts of other monitors are
+// skipped.
 func (st *State) Alerts(now time.Time) []cluster.Alert {
 	out := st.OwnAlerts(now)
 	c := st.Cluster()
@@ -257,9 +259,10 @@ func (st *State) Verdict(now time.Time) cluster.Verdict {
 	if v.Word != cluster.OK {
 		return v
 	}
-	if a := firstUnsilenced(alerts, func(a *cluster.Alert) bool {
+	isCriticalLatency := func(a *cluster.Alert) bool {
 		return a.Severity == alert.Crit && strings.HasPrefix(a.Series, "latency.")
-	}); a != nil {
+	}
+	if a := firstUnsilenced(alerts, isCriticalLatency); a != nil {
 		return cluster.Verdict{Word: cluster.Degraded, Headline: cluster.Slow, Why: a.Text, Since: time.Unix(a.Since, 0)}
 	}
 	if a := firstUnsilenced(alerts, func(a *cluster.Alert) bool { return !a.Cluster }); a != nil {
@@ -291,20 +294,20 @@ func (st *State) recentResponses() cluster.Responses {
 	ring := st.History.Ring
 	_, newest := ring.Bounds()
 	from := newest - responsesSpan + 1
-	a := cluster.Responses{
+	responses := cluster.Responses{
 		From: time.Unix(from, 0), Requests: ring.AppendValues(nil, "requests.rate", from, newest), Errors: ring.AppendValues(nil, "requests.errors", from, newest),
 	}
 	total := ring.Stat("requests.errors", from, newest).Sum
 	if total < 1 {
-		return a
+		return responses
 	}
 	most := 0.0
 	for _, name := range ring.Names("backend.*.errors") {
 		if sum := ring.Stat(name, from, newest).Sum; sum > most {
 			most = sum
-			a.Worst = strings.TrimSuffix(strings.TrimPrefix(name, "backend."), ".errors")
+			responses.Worst = strings.TrimSuffix(strings.TrimPrefix(name, "backend."), ".errors")
 		}
 	}
-	a.Share = most / total
-	return a
+	responses.Share = most / total
+	return responses
 }

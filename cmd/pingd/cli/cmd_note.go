@@ -27,7 +27,7 @@ func (c *noteCmd) text() (string, error) {
 	for _, w := range c.Text {
 		all.WriteString(string(w) + " ")
 	}
-	return cluster.NoteText(all.String())
+	return cluster.NormalizeNote(all.String())
 }
 
 // Problems implements config.Checker.

@@ -139,7 +139,7 @@ func (e *env) showVerdict(ctx context.Context, cluster clusterAdmin) {
 		go func() {
 			var lines []top.Line
 			if m.Admin != "" && m.Alive {
-				c := &top.Client{Base: scheme + m.Admin, HTTP: http.Client{Transport: adminclient.LoggedIn(transport, e.AdminLogins())}}
+				c := &top.Client{Base: scheme + m.Admin, HTTP: http.Client{Transport: adminclient.WithSecrets(transport, e.AdminLogins())}}
 				if awaitLossesNoticed(ctx, c, members) {
 					lines, _ = c.Summary(ctx, time.Now()) // a node without a monitor responds with 404
 				}
@@ -221,7 +221,7 @@ func summarizeBackends(name string, rows []proxyadmin.BackendRow) string {
 		}
 		total++
 		if b.State != "UP" {
-			notUp = append(notUp, fmt.Sprintf("%s %s (%s)", r.Name, b.State, orDash(cluster.CheckText(b.Check))))
+			notUp = append(notUp, fmt.Sprintf("%s %s (%s)", r.Name, b.State, orDash(cluster.DescribeCheck(b.Check))))
 		}
 	}
 	line := fmt.Sprintf("proxy %s: %d of %d backends up", name, total-len(notUp), total)

@@ -74,7 +74,7 @@ func (c *topCmd) monitorClient(ctx context.Context, e *env) (*top.Client, error)
 	}
 	if !onCommandLine("join") || onCommandLine("admin-addr") {
 		transport, base, err := e.adminTransport()
-		m.Base, m.HTTP.Transport = base, adminclient.LoggedIn(transport, e.AdminLogins())
+		m.Base, m.HTTP.Transport = base, adminclient.WithSecrets(transport, e.AdminLogins())
 		return m, err
 	}
 	certificates, err := node.OpenCerts(e.Options, nil)
@@ -85,7 +85,7 @@ func (c *topCmd) monitorClient(ctx context.Context, e *env) (*top.Client, error)
 	if certificates != nil {
 		scheme = "https://"
 	}
-	m.HTTP.Transport = adminclient.LoggedIn(transport, e.AdminLogins())
+	m.HTTP.Transport = adminclient.WithSecrets(transport, e.AdminLogins())
 	return m, e.withStore(0, func(store *client.Client) error {
 		if err := pingStore(ctx, store); err != nil {
 			return err

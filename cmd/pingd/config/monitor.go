@@ -50,7 +50,7 @@ func (v *validator) checkMonitor() {
 		var parseErr *alert.ParseError
 		if _, err := alert.Parse(line); errors.As(err, &parseErr) {
 			at := o.Given["monitor-alert"]
-			v.report(at.format("monitor-alert", line), parseErr.Rule, parseErr.Hint)
+			v.report(at.format("monitor-alert", line), parseErr.Reason, parseErr.Hint)
 		}
 	}
 	for _, a := range [...]struct{ flag, address string }{
@@ -128,5 +128,5 @@ func (o *Options) AlertRules() []alert.Rule {
 			custom = append(custom, r)
 		}
 	}
-	return alert.With(alert.Defaults(), custom)
+	return alert.Override(alert.Defaults(), custom)
 }

@@ -25,7 +25,7 @@ type NoteStore struct {
 
 // Watch calls fn with all notes, initially and after each change, until ctx ends.
 func (s NoteStore) Watch(ctx context.Context, fn func([]cluster.Note)) error {
-	return s.Store.Watch(ctx, clusterstatus.Notes, func(values map[string]string) {
+	return s.Store.Watch(ctx, clusterstatus.NotesPrefix, func(values map[string]string) {
 		all := make([]cluster.Note, 0, len(values))
 		for key, value := range values {
 			var note cluster.Note
@@ -45,7 +45,7 @@ func (s NoteStore) Put(ctx context.Context, n cluster.Note) error {
 	if err != nil {
 		return fmt.Errorf("encode note: %w", err)
 	}
-	key := clusterstatus.Notes + strconv.FormatInt(n.Time.UnixNano(), 36)
+	key := clusterstatus.NotesPrefix + strconv.FormatInt(n.Time.UnixNano(), 36)
 	_, err = s.Store.Do(ctx, "SET", key, string(text), "PX", noteTTL.Milliseconds())
 	return err
 }

@@ -21,10 +21,10 @@ type alertSilences struct {
 	log   *slog.Logger
 }
 
-func silenceKey(id string) string { return clusterstatus.Silences + url.PathEscape(id) }
+func silenceKey(id string) string { return clusterstatus.SilencesPrefix + url.PathEscape(id) }
 
 func (s alertSilences) Watch(ctx context.Context, fn func([]alert.Silence)) error {
-	return s.store.Watch(ctx, clusterstatus.Silences, func(values map[string]string) {
+	return s.store.Watch(ctx, clusterstatus.SilencesPrefix, func(values map[string]string) {
 		all := make([]alert.Silence, 0, len(values))
 		for key, value := range values {
 			var silence alert.Silence

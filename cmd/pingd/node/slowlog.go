@@ -58,7 +58,7 @@ func parseSlowLogEntry(store, prefix string, entry any) (c api.SlowCommand, ok b
 		word := fmt.Sprint(a)
 		isInternalCommand := i == 0 && strings.HasPrefix(word, "PINGD")
 		fromPingd = fromPingd || isInternalCommand || strings.HasPrefix(word, internalKeyPrefix) || strings.HasPrefix(word, prefix)
-		words[i] = clusterstatus.Quoted(word)
+		words[i] = clusterstatus.QuoteArgument(word)
 	}
 	c = api.SlowCommand{Store: store, Time: time.Unix(at, 0).UTC(), MS: float64(took) / 1000, Command: strings.Join(words, " "), Own: fromPingd}
 	if len(fields) >= 6 {

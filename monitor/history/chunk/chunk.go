@@ -67,16 +67,16 @@ type Encoder struct {
 	scratch bytes.Buffer
 }
 
-// Append encodes points and appends the chunk to to. Infinities become the largest finite values,
+// Append encodes points and appends the chunk to dst. Infinities become the largest finite values,
 // and a point that contains a NaN becomes a gap. Append panics if there are more than MaxPoints
 // points.
-func (e *Encoder) Append(to []byte, points []Point) []byte {
+func (e *Encoder) Append(dst []byte, points []Point) []byte {
 	if len(points) > MaxPoints {
 		panic(fmt.Sprintf("chunk of %d points, at most %d", len(points), MaxPoints))
 	}
-	start := len(to)
-	to = append(to, version)
-	to = binary.AppendUvarint(to, uint64(len(points)))
+	start := len(dst)
+	dst = append(dst, version)
+	dst = binary.AppendUvarint(dst, uint64(len(points)))
 	e.pack(points)
 	e.scratch.Reset()
 	if e.flater == nil {
@@ -86,11 +86,11 @@ func (e *Encoder) Append(to []byte, points []Point) []byte {
 	}
 	_, _ = e.flater.Write(e.raw) // writes to a bytes.Buffer do not fail
 	_ = e.flater.Close()
-	to = append(to, e.scratch.Bytes()...)
-	return binary.LittleEndian.AppendUint32(to, crc32.Checksum(to[start:], crcTable))
+	dst = append(dst, e.scratch.Bytes()...)
+	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], crcTable))
 }
 
-// pack fills raw with the three columns.
+// pack fills e.raw with the three columns that the package comment describes.
 func (e *Encoder) pack(points []Point) {
 	raw, previous := e.raw[:0], int32(0)
 	gap := func(p Point) bool { return isNaN(p.Min) || isNaN(p.Avg) || isNaN(p.Max) }
@@ -128,29 +128,30 @@ type Decoder struct {
 	codes []int32
 }
 
-// Append decodes a chunk and appends its points to to. Its memory is bounded by MaxPoints,
+// Append decodes a chunk and appends its points to dst. Its memory is bounded by MaxPoints,
 // whatever the input.
-func (d *Decoder) Append(to []Point, b []byte) ([]Point, error) {
+func (d *Decoder) Append(dst []Point, b []byte) ([]Point, error) {
 	if len(b) < 2+checksumSize {
-		return to, fmt.Errorf("%w: %d bytes", ErrCorrupt, len(b))
+		return dst, fmt.Errorf("%w: %d bytes", ErrCorrupt, len(b))
 	}
 	body, sum := b[:len(b)-checksumSize], b[len(b)-checksumSize:]
 	if crc32.Checksum(body, crcTable) != binary.LittleEndian.Uint32(sum) {
-		return to, fmt.Errorf("%w: checksum differs", ErrCorrupt)
+		return dst, fmt.Errorf("%w: checksum differs", ErrCorrupt)
 	}
 	if body[0] != version {
-		return to, fmt.Errorf("%w: version %d", ErrCorrupt, body[0])
+		return dst, fmt.Errorf("%w: version %d", ErrCorrupt, body[0])
 	}
 	n, used := binary.Uvarint(body[1:])
 	if used <= 0 || n > MaxPoints {
-		return to, fmt.Errorf("%w: %d points", ErrCorrupt, n)
+		return dst, fmt.Errorf("%w: %d points", ErrCorrupt, n)
 	}
 	if err := d.inflate(body[1+used:], int64(n)); err != nil {
-		return to, err
+		return dst, err
 	}
-	return d.unpack(d.raw.Bytes(), int(n), to)
+	return d.unpack(d.raw.Bytes(), int(n), dst)
 }
 
+// inflate decompresses b into d.raw. It reads no more than the given number of points can occupy.
 func (d *Decoder) inflate(b []byte, points int64) error {
 	d.src.Reset(b)
 	if d.in == nil {
@@ -167,9 +168,9 @@ func (d *Decoder) inflate(b []byte, points int64) error {
 }
 
 // unpack reads the three columns of n points.
-func (d *Decoder) unpack(raw []byte, n int, to []Point) ([]Point, error) {
-	start, previous := len(to), int64(0)
-	bad := func(what string) ([]Point, error) { return to[:start], fmt.Errorf("%w: %s", ErrCorrupt, what) }
+func (d *Decoder) unpack(raw []byte, n int, dst []Point) ([]Point, error) {
+	start, previous := len(dst), int64(0)
+	bad := func(what string) ([]Point, error) { return dst[:start], fmt.Errorf("%w: %s", ErrCorrupt, what) }
 	next := func() (uint64, bool) {
 		u, used := binary.Uvarint(raw)
 		if used <= 0 {
@@ -185,18 +186,18 @@ func (d *Decoder) unpack(raw []byte, n int, to []Point) ([]Point, error) {
 			return bad("averages end early")
 		}
 		if u == 0 {
-			to, d.codes = append(to, Gap), append(d.codes, 0)
+			dst, d.codes = append(dst, Gap), append(d.codes, 0)
 			continue
 		}
 		previous += unzigzag(u - 1)
 		if previous > maxCode || previous < -maxCode {
 			return bad("value out of range")
 		}
-		to, d.codes = append(to, Point{Avg: decodeValue(int32(previous))}), append(d.codes, int32(previous))
+		dst, d.codes = append(dst, Point{Avg: decodeValue(int32(previous))}), append(d.codes, int32(previous))
 	}
 	for _, direction := range [...]int64{1, -1} { // the maxima, then the minima
-		for i := range to[start:] {
-			p := &to[start+i]
+		for i := range dst[start:] {
+			p := &dst[start+i]
 			if p.Empty() {
 				continue
 			}
@@ -215,7 +216,7 @@ func (d *Decoder) unpack(raw []byte, n int, to []Point) ([]Point, error) {
 	if len(raw) > 0 {
 		return bad("trailing bytes")
 	}
-	return to, nil
+	return dst, nil
 }
 
 // AppendValues encodes one column of values, NaN as a gap, without compression and
@@ -234,25 +235,24 @@ func AppendValues(raw []byte, values []float32) []byte {
 	return raw
 }
 
-// CutValues decodes a column that AppendValues encoded into to, and returns the rest of
-// raw.
-func CutValues(raw []byte, to []float32) (rest []byte, err error) {
+// CutValues fills dst from a column that AppendValues encoded, and returns the rest of raw.
+func CutValues(raw []byte, dst []float32) (rest []byte, err error) {
 	previous := int64(0)
-	for i := range to {
+	for i := range dst {
 		u, used := binary.Uvarint(raw)
 		if used <= 0 {
 			return nil, fmt.Errorf("%w: values end early", ErrCorrupt)
 		}
 		raw = raw[used:]
 		if u == 0 {
-			to[i] = nan
+			dst[i] = nan
 			continue
 		}
 		previous += unzigzag(u - 1)
 		if previous > maxCode || previous < -maxCode {
 			return nil, fmt.Errorf("%w: value out of range", ErrCorrupt)
 		}
-		to[i] = decodeValue(int32(previous))
+		dst[i] = decodeValue(int32(previous))
 	}
 	return raw, nil
 }

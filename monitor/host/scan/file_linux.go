@@ -28,7 +28,7 @@ func (f File) ReadAll(buf []byte) (grown, data []byte, err error) {
 	n := 0
 	for {
 		if n == len(buf) {
-			if n >= MaxFile {
+			if n >= MaxFileSize {
 				return buf, buf, nil
 			}
 			buf = append(buf, make([]byte, max(len(buf), shortRead))...)

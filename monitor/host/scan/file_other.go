@@ -18,7 +18,7 @@ func Open(path string) (File, error) {
 	return File{f}, err
 }
 
-// ReadAll reads the whole file, at most MaxFile bytes, into buf. It returns buf, which may
+// ReadAll reads the whole file, at most MaxFileSize bytes, into buf. It returns buf, which may
 // have grown, and the bytes read.
 func (f File) ReadAll(buf []byte) (grown, data []byte, err error) {
 	for {
@@ -28,7 +28,7 @@ func (f File) ReadAll(buf []byte) (grown, data []byte, err error) {
 			return buf, buf[:n], nil
 		case err != nil:
 			return buf, nil, err
-		case len(buf) >= MaxFile:
+		case len(buf) >= MaxFileSize:
 			return buf, buf[:n], nil
 		}
 		buf = make([]byte, 2*len(buf))

@@ -2,9 +2,9 @@ package scan
 
 import "math"
 
-// MaxFile bounds the bytes read of a file. The largest real one, /proc/stat on a machine
-// with hundreds of cores, is much smaller.
-const MaxFile = 4 << 20
+// MaxFileSize limits how many bytes of a file are read. The largest real file, /proc/stat on a
+// machine with hundreds of cores, is much smaller.
+const MaxFileSize = 4 << 20
 
 // Line returns the first line of b, without the newline, and the rest.
 func Line(b []byte) (line, rest []byte) {

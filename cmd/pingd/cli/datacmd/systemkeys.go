@@ -24,7 +24,7 @@ import (
 var (
 	// Keys with registrationPrefixes are process state if they have an expiry. A key without an
 	// expiry was set by a user.
-	registrationPrefixes = []string{keyspace.RegistryPrefix, client.OptionsPrefix, clusterstatus.Silences}
+	registrationPrefixes = []string{keyspace.RegistryPrefix, client.OptionsPrefix, clusterstatus.SilencesPrefix}
 
 	// Keys with processStatePrefixes are always process state.
 	processStatePrefixes = []string{

@@ -28,7 +28,7 @@ func overview(s *Snapshot, l layout) []Line {
 	now := l.now
 	if e := headlineEvent(s.Events); e != nil {
 		mark, style := severityMark(e.Severity)
-		out = append(out, Line{{"  latest event  ", Dim}, {mark + " ", style}, {termtext.Sanitize(e.Text), Normal}, {"  " + api.Ago(now.Sub(e.Time)) + " ago", Dim}})
+		out = append(out, Line{{"  latest event  ", Dim}, {mark + " ", style}, {termtext.Sanitize(e.Text), Normal}, {"  " + api.FormatDuration(now.Sub(e.Time)) + " ago", Dim}})
 	}
 	out = append(out, alertLines(s, now, false)...)
 	out = append(append(out, Line{}), keyFigureLines(s, l.width)...)
@@ -125,7 +125,7 @@ func alertLines(s *Snapshot, now time.Time, all bool) []Line {
 		case p.Severity == alert.Crit:
 			mark = Span{"✕ ", Bad}
 		}
-		nodeAndAge := strings.TrimRight("  "+termtext.Sanitize(p.Node), " ") + "  for " + api.Ago(now.Sub(time.Unix(p.Since, 0)))
+		nodeAndAge := strings.TrimRight("  "+termtext.Sanitize(p.Node), " ") + "  for " + api.FormatDuration(now.Sub(time.Unix(p.Since, 0)))
 		out = append(out, Line{{"  ", Normal}, mark, sanitizedSpan(p.Title), {nodeAndAge, Dim}})
 		if all && p.Works != "" && !p.Quiet {
 			out = append(out, Line{{"    " + termtext.Sanitize(p.Works), Dim}})
@@ -206,7 +206,7 @@ func nodeTable(s *Snapshot, now time.Time) *table {
 		case !n.Left.IsZero():
 			state = Span{"◌ stopped", Dim}
 		case !n.Alive:
-			state = Span{"✕ " + api.Ago(now.Sub(n.LastSeen)), Bad}
+			state = Span{"✕ " + api.FormatDuration(now.Sub(n.LastSeen)), Bad}
 		}
 		store := textSpan("–")
 		for j := range s.Cluster.Stores {
@@ -310,11 +310,11 @@ func backendTable(s *Snapshot, now time.Time) *table {
 		failures := b.ConnErrors + b.RespErrors
 		t.add(
 			sanitizedSpan(b.Name), Span{termtext.Sanitize(b.Addr), Dim}, state,
-			Span{termtext.Sanitize(cluster.CheckText(b.Check)), Dim},
+			Span{termtext.Sanitize(cluster.DescribeCheck(b.Check)), Dim},
 			valueSpan(b.Weight), textSpan(formatRate(s.value(series+"requests"))), valueSpan(b.Current), valueSpan(b.Queue),
 			Span{fmt.Sprint(failures), thresholdStyle(float64(failures), 0, math.Inf(1))}, valueSpan(b.Retries),
 			textSpan(formatMillis(s.value(series+"p50"))), textSpan(formatMillis(s.value(series+"p99"))),
-			textSpan(api.Ago(now.Sub(b.LastChange))),
+			textSpan(api.FormatDuration(now.Sub(b.LastChange))),
 		)
 	}
 	return t
@@ -377,7 +377,7 @@ func pastAlertTable(s *Snapshot, now time.Time) *table {
 	t := &table{header: []string{"PAST ALERT ", "NODE ", "LASTED", "ENDED"}, maxRows: 5}
 	for i := range s.Alerts.Past {
 		p := &s.Alerts.Past[i]
-		t.add(sanitizedSpan(p.Title), sanitizedSpan(p.Node), textSpan(api.Ago(p.Lasted())), textSpan(api.Ago(now.Sub(time.Unix(p.Until, 0)))+" ago"))
+		t.add(sanitizedSpan(p.Title), sanitizedSpan(p.Node), textSpan(api.FormatDuration(p.Duration())), textSpan(api.FormatDuration(now.Sub(time.Unix(p.Until, 0)))+" ago"))
 	}
 	return t
 }
@@ -395,7 +395,7 @@ func deadLabel(seen, now time.Time) string {
 	if seen.IsZero() {
 		return "✕ dead"
 	}
-	return "✕ dead " + api.Ago(now.Sub(seen))
+	return "✕ dead " + api.FormatDuration(now.Sub(seen))
 }
 
 func valueSpan[T any](v T) Span { return Span{fmt.Sprint(v), Normal} }
@@ -461,5 +461,5 @@ func formatBytes(v float64) string {
 	if math.IsNaN(v) {
 		return "–"
 	}
-	return api.Size(v)
+	return api.FormatBytes(v)
 }

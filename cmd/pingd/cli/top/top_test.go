@@ -67,7 +67,7 @@ func waitForText(t *testing.T, screen tcell.SimulationScreen, want string) {
 func startMonitor(t *testing.T) (*Client, *demo.Cluster) {
 	t.Helper()
 	c := demo.New(time.Now())
-	c.Lead("h1")
+	c.SetLeader("h1")
 	proc, sys := fakeHost(t)
 	m, err := monitor.New(monitor.Config{Name: "h1", HostProc: proc, HostSys: sys, HostRoot: filepath.Join(proc, "no-root"), Version: "test", Cluster: c.State, Rules: []alert.Rule{}, Engine: "off", Inspect: api.Inspect{
 		Requests: func(context.Context) ([]api.Request, error) {
@@ -158,7 +158,7 @@ func TestFollow(t *testing.T) {
 		waitForText(t, screen, "0 ms first byte")
 		screen.InjectKey(tcell.KeyRune, '1', tcell.ModNone)
 		waitForText(t, screen, "p99 ")
-		demoCluster.Break("h3", true)
+		demoCluster.SetDead("h3", true)
 		waitForText(t, screen, "! h3 is down, visits go on")
 		for range 200 {
 			screen.InjectKey(tcell.KeyPgDn, 0, tcell.ModNone)
@@ -254,7 +254,7 @@ func TestMonitorErrors(t *testing.T) {
 			_, _ = w.Write([]byte("x"))
 		}))
 		c := &Client{Base: srv.URL, HTTP: *simhttp.Client(t)}
-		c.HTTP.Transport = adminclient.LoggedIn(c.HTTP.Transport, []string{"hush"})
+		c.HTTP.Transport = adminclient.WithSecrets(c.HTTP.Transport, []string{"hush"})
 		for _, tc := range []struct {
 			status int
 			want   string

@@ -234,7 +234,7 @@ func (p *Client) Do(ctx context.Context, to Addr, method, path string, in, out a
 		return fmt.Errorf("query %s: %w", to.Admin, err)
 	}
 	req.Header.Set("Content-Type", "application/json")
-	resp, err := adminclient.LoggedIn(transport, p.Secrets).RoundTrip(req)
+	resp, err := adminclient.WithSecrets(transport, p.Secrets).RoundTrip(req)
 	if err != nil {
 		return fmt.Errorf("query %s: %w", to.Admin, err)
 	}

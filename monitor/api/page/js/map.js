@@ -33,7 +33,7 @@ function showCard(kind, name, cls, status, text) {
   return c;
 }
 
-// checkText describes the result of a health check in words, like CheckText in package cluster.
+// checkText describes the result of a health check in words, like DescribeCheck in package cluster.
 const CHECKS = {
   L4CON: "refuses connections",
   L4TOUT: "connect timeout",
