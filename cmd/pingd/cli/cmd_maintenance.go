@@ -30,7 +30,7 @@ func (c *maintenanceCmd) request() (m proxy.Maintenance, err error) {
 		m.At = cmp.Or(m.At, "/")
 	}
 	if m.At != "" {
-		m.Closure, err = m.Check()
+		m.Closure, err = m.Normalize()
 	}
 	return m, err
 }

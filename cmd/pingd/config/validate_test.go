@@ -132,7 +132,7 @@ func TestValidate(t *testing.T) {
 		{name: "route to an invalid backend", args: []string{"--route=/=host"}, want: `"host" is not host:port`},
 		{name: "route to a php-fpm socket", args: []string{"--route=a.org/=/run/php/php8.2-fpm.sock"}, want: "php-fpm speaks FastCGI", hint: "--route='a.org/=unix:/run/php/php8.2-fpm.sock proto=fastcgi files=/srv/www'"},
 		{name: "backend that is a php-fpm socket", args: []string{"--backend=unix:/run/php-fpm.sock"}, want: "php-fpm speaks FastCGI", hint: "--backend='unix:/run/php-fpm.sock proto=fastcgi fastcgi-root=/srv/www'"},
-		{name: "placeholder in a backend", args: []string{"--backend={$HOST}:80"}, want: "write the server's own name"},
+		{name: "placeholder in a backend", args: []string{"--backend={$HOST}:80"}, want: "replace it with the backend's host and port"},
 		{name: "route twice", args: []string{"--route=/a=/app/a/", "--route=/a/=/app/b/"}, want: "another route is for /a/ as well"},
 		{name: "service twice", args: []string{"--route=/a=/app/a/", "--route=/b=/app/a balance=random"}, want: "another route to /app/a/ has different options"},
 		{name: "route to the default", args: []string{"--route=/a=/app/servers/"}, want: "these are the backends of --prefix"},
