@@ -30,7 +30,7 @@ var parsers = sync.Pool{New: func() any { return new(http1.Request) }}
 // newParser returns a parser for one request. The caller puts it back into parsers.
 func newParser() *http1.Request {
 	p := parsers.Get().(*http1.Request)
-	p.Reset(http1.Limits{Head: maxHeaderBytes})
+	p.Reset(http1.Limits{HeaderBytes: maxHeaderBytes})
 	return p
 }
 

@@ -132,7 +132,7 @@ func phaseDurations(r *exchange.Record) [4]time.Duration {
 		}
 		return max(to.Sub(from), 0)
 	}
-	return [4]time.Duration{between(r.Start, r.Picked), between(r.Picked, r.Connected), between(r.Connected, r.Answered), between(r.Start, r.Done)}
+	return [4]time.Duration{between(r.Start, r.Picked), between(r.Picked, r.Connected), between(r.Connected, r.Responded), between(r.Start, r.Done)}
 }
 
 // appendMillis appends d in milliseconds with three decimals.

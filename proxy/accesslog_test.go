@@ -21,7 +21,7 @@ func accessRecord() *exchange.Record {
 	ms := rawconn.Instant(time.Millisecond)
 	return &exchange.Record{
 		Client: []byte("10.0.0.1"), Method: []byte("GET"), Host: []byte("example.com"), Target: []byte("/a\"\\\xff?b"),
-		Status: 200, End: "ok", Start: ms, Picked: 2 * ms, Connected: 4 * ms, Answered: 7 * ms, Done: 11 * ms,
+		Status: 200, End: "ok", Start: ms, Picked: 2 * ms, Connected: 4 * ms, Responded: 7 * ms, Done: 11 * ms,
 		Retries: 1, Redispatches: 1, In: 3, Out: 512, ID: []byte("id1"), Service: "sh\"op", Secure: true, HTTP2: true,
 	}
 }

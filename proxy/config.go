@@ -196,15 +196,15 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	for name, d := range map[string]time.Duration{
 		"check interval": c.Checks.Interval, "check timeout": c.Checks.Timeout, "connect timeout": c.Timeouts.Connect,
-		"header timeout": c.Timeouts.Head, "body timeout": c.Timeouts.Body, "response timeout": c.Timeouts.Response, "silence timeout": c.Timeouts.Silence,
+		"header timeout": c.Timeouts.Headers, "body timeout": c.Timeouts.Body, "response timeout": c.Timeouts.Response, "silence timeout": c.Timeouts.Silence,
 		"keep-alive timeout": c.Timeouts.KeepAlive, "tunnel timeout": c.Timeouts.Tunnel, "grace": c.Timeouts.Grace, "queue timeout": c.Queue,
 	} {
 		if d < 0 {
 			addError("proxy: %s %s is negative\nhint: leave it out for the default", name, d)
 		}
 	}
-	if c.Limits.Head > 1<<16-1 {
-		addError("proxy: header size limit %d exceeds 65535", c.Limits.Head)
+	if c.Limits.HeaderBytes > 1<<16-1 {
+		addError("proxy: header size limit %d exceeds 65535", c.Limits.HeaderBytes)
 	}
 	if c.MaxConn < 0 {
 		addError("proxy: maxconn %d is negative\nhint: --proxy-maxconn=10000", c.MaxConn)

@@ -64,7 +64,7 @@ func (s *storedRequest) toRequest() Request {
 		ID: s.text(textID), Time: r.Start.Time().UTC(),
 		Client: s.text(textClient), Method: s.text(textMethod), Host: s.text(textHost), Target: s.text(textTarget),
 		Protocol: "HTTP/1", TLS: r.Secure, Service: r.Service, Server: serverName(r.Server), Reused: r.Reused,
-		Picked: since(r.Picked), Connected: since(r.Connected), Answered: since(r.Answered), Done: since(r.Done),
+		Picked: since(r.Picked), Connected: since(r.Connected), Answered: since(r.Responded), Done: since(r.Done),
 		Status: r.Status, End: r.End, Retries: r.Retries, In: r.In, Out: r.Out,
 	}
 	switch {

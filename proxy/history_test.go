@@ -19,7 +19,7 @@ func testRecord(id string) *exchange.Record {
 	ms := rawconn.Instant(time.Millisecond)
 	return &exchange.Record{
 		ID: []byte(id), Client: []byte("10.0.0.1"), Method: []byte("GET"), Host: []byte("example.com"), Target: []byte("/a?b"), Service: "shop",
-		Status: 200, End: exchange.EndOK, Start: ms, Picked: 2 * ms, Connected: 4 * ms, Answered: 7 * ms, Done: 11 * ms, In: 3, Out: 512,
+		Status: 200, End: exchange.EndOK, Start: ms, Picked: 2 * ms, Connected: 4 * ms, Responded: 7 * ms, Done: 11 * ms, In: 3, Out: 512,
 	}
 }
 
@@ -111,7 +111,7 @@ func TestRequestTimeline(t *testing.T) {
 		t.Errorf("%s, %v", raw, err)
 	}
 	refused := testRecord("no")
-	refused.Server, refused.Picked, refused.Connected, refused.Answered, refused.Status, refused.End = nil, 0, 0, 0, 503, "no backend is available"
+	refused.Server, refused.Picked, refused.Connected, refused.Responded, refused.Status, refused.End = nil, 0, 0, 0, 503, "no backend is available"
 	h.Add(refused)
 	text.Reset()
 	q = h.Find("no")[0]

@@ -67,7 +67,7 @@ func (p *Proxy) listenQUIC(q *quicPort) error {
 			Conn: conn, VerifySourceAddress: handshakes.exceeded, ConnectionIDGenerator: ids,
 			StatelessResetKey: q.resetKeys.forAddress(netip.AddrPortFrom(local, bound.Port())),
 		}
-		ln, err := transport.Listen(p.tls.quicConfig(), p.perConn.QUIC())
+		ln, err := transport.Listen(p.tls.quicConfig(), p.perConn.QUICConfig())
 		if err != nil {
 			return nil, nil, errors.Join(err, transport.Close())
 		}

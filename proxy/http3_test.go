@@ -141,7 +141,7 @@ func TestHTTP3Stop(t *testing.T) {
 		go func() {
 			<-arrived
 			stop()
-			time.Sleep(2 * exchange.Parting) // idle clients have been disconnected by then
+			time.Sleep(2 * exchange.ShutdownIdleGrace) // idle clients have been disconnected by then
 			close(proceed)
 		}()
 		if resp, body := fetch(t, http3Client(t, p, pool), "GET", "https://"+p.Addrs()["proxy-tls"]+"/", nil); resp.StatusCode != 200 || len(body) != 1<<20 {

@@ -96,7 +96,7 @@ func bindPorts(cfg *Config) (ports []httpPort, err error) {
 	}
 	deriveResetKeys := sync.OnceValues(func() (resetKeys, error) { return newResetKeys(cfg.Secrets) })
 	for _, l := range append(all, cfg.Listeners...) {
-		info := &exchange.Listener{Name: l.Name, Port: l.Addr().String(), Announced: l.Announced}
+		info := &exchange.Listener{Name: l.Name, Port: l.Addr().String(), ProxyProtocolFrom: l.Announced}
 		if _, number, err := net.SplitHostPort(info.Port); err == nil && l.Addr().Network() == "tcp" {
 			info.Port = number
 		}

@@ -109,7 +109,7 @@ func TestBusyKeepAliveClientsMakeRoom(t *testing.T) {
 }
 
 // longTimeouts never expire during a test, so a client that loses its slot must have been evicted.
-var longTimeouts = Timeouts{Head: time.Hour, Body: time.Hour, Response: time.Hour, KeepAlive: time.Hour}
+var longTimeouts = Timeouts{Headers: time.Hour, Body: time.Hour, Response: time.Hour, KeepAlive: time.Hour}
 
 // occupySlots opens n connections. Each sends the text first, and then the text more every 300 ms.
 func occupySlots(t *testing.T, n int, addr, first, more string) {

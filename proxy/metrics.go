@@ -65,7 +65,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	for _, s := range c.p.services {
 		for _, backend := range s.Set.Servers() {
 			c.collectBackend(s.Name, backend, counter, gauge)
-			ch <- histogram(descResponseTime, &backend.Answer, s.Name, backend.Name())
+			ch <- histogram(descResponseTime, &backend.ResponseTime, s.Name, backend.Name())
 		}
 		n := s.Set.Waiting()
 		waiting += n
@@ -81,7 +81,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descQueue, int64(waiting))
 	gauge(descLimit, stats.Limit)
 	if s := c.p.tls; s != nil {
-		n := c.p.perConn.SecureStats()
+		n := c.p.perConn.TLSStats()
 		counter(descHandshakes, n.Handshakes-n.Resumed, "new")
 		counter(descHandshakes, n.Resumed, "resumed")
 		counter(descHandshakes, n.Failed, "failed")

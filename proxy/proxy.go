@@ -135,7 +135,7 @@ func New(cfg Config) (*Proxy, error) {
 func (p *Proxy) exchangeConfig(router exchange.Router) (exchangeCfg exchange.Config, err error) {
 	cfg := &p.cfg
 	exchangeCfg = exchange.Config{
-		Router: router, NoRequestID: cfg.NoRequestID, Announced: cfg.Announced, Limits: cfg.Limits, Timeouts: cfg.Timeouts, Gate: p.gate, HTTP2: p.http2Gate, Queue: cfg.Queue,
+		Router: router, NoRequestID: cfg.NoRequestID, ProxyProtocolFrom: cfg.Announced, Limits: cfg.Limits, Timeouts: cfg.Timeouts, Gate: p.gate, HTTP2: p.http2Gate, Queue: cfg.Queue,
 		Retry:  exchange.RetryPolicy{Connects: cfg.Retries, Replays: min(cfg.Retries, 1)},
 		Budget: exchange.NewRetryBudget(cfg.RetryPercent, 100), Trusted: cfg.Trusted, Logger: p.log, Record: p.record,
 	}

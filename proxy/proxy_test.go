@@ -80,7 +80,7 @@ func onTestNetwork(t *testing.T, cfg Config) Config {
 			cfg.TLS.Addr = "127.0.0.1:0"
 		}
 		timeouts := &cfg.Timeouts
-		for _, timeout := range []*time.Duration{&timeouts.Connect, &timeouts.Head, &timeouts.Body, &timeouts.Response, &cfg.Queue, &cfg.Checks.Timeout} {
+		for _, timeout := range []*time.Duration{&timeouts.Connect, &timeouts.Headers, &timeouts.Body, &timeouts.Response, &cfg.Queue, &cfg.Checks.Timeout} {
 			*timeout = cmp.Or(*timeout, testkit.Patience)
 		}
 		return cfg

@@ -39,7 +39,7 @@ func TestSlowReaderIsNotIdle(t *testing.T) {
 		inBothTiers(t, func(t *testing.T) {
 			testSlowReader(t, Timeouts{KeepAlive: time.Hour, Grace: time.Hour}, func(stop func()) {
 				stop()
-				time.Sleep(2 * exchange.Parting) // idle clients have been disconnected by then
+				time.Sleep(2 * exchange.ShutdownIdleGrace) // idle clients have been disconnected by then
 			})
 		})
 	})

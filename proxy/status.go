@@ -93,7 +93,7 @@ func (p *Proxy) Status() any {
 		}
 	}
 	if p.tls != nil {
-		n := p.perConn.SecureStats()
+		n := p.perConn.TLSStats()
 		s.TLS = &TLSStatus{Addr: p.joinAddrs(true), Handshakes: n.Handshakes, Resumed: n.Resumed, Failed: n.Failed, Certificates: p.tls.certs.List()}
 	}
 	for _, service := range p.services {
@@ -156,7 +156,7 @@ func backendStatus(service string, backend *upstream.Server) BackendStatus {
 		Retries: backend.Retries.Load(), Redispatches: backend.Redispatches.Load(),
 		BytesIn: backend.BytesIn.Load(), BytesOut: backend.BytesOut.Load(), ChecksFailed: backend.ChecksFailed.Load(),
 		LastChange: view.Changed, Downtime: view.Downtime.Seconds(),
-		Latency: backend.Answer.Counts(),
+		Latency: backend.ResponseTime.Counts(),
 	}
 	if view.Draining && view.State == health.Up {
 		row.State = "DRAIN"

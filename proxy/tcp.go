@@ -59,7 +59,7 @@ func (p *Proxy) addTCPPort(t TCP, exchangeCfg *exchange.Config) error {
 	}
 	port := &tcpPort{ln: ln, addr: ln.Addr().String(), configuredAddr: t.Addr, name: t.Service.Name}
 	port.proxy = newTCPProxy(tcpProxyConfig{
-		Set: set, Gate: p.gate, TCPGate: p.tcpGate, Announces: exchangeCfg.Announces, Timeouts: exchangeCfg.Timeouts.WithDefaults(), Retries: p.cfg.Retries, Logger: p.log.With("service", port.name),
+		Set: set, Gate: p.gate, TCPGate: p.tcpGate, Announces: exchangeCfg.ExpectsProxyHeader, Timeouts: exchangeCfg.Timeouts.WithDefaults(), Retries: p.cfg.Retries, Logger: p.log.With("service", port.name),
 	})
 	if t.Names != nil {
 		port.proxy.cfg.Set = nil

@@ -150,7 +150,7 @@ func (s *tcpProxy) forward(ctx context.Context, conn net.Conn) {
 	defer s.untrack(conn)
 	client := conn
 	if s.cfg.Announces != nil && s.cfg.Announces(tcpAddress(conn.RemoteAddr()).Addr()) {
-		p, err := proxyproto.Accept(conn, time.Now().Add(s.cfg.Timeouts.Head))
+		p, err := proxyproto.Accept(conn, time.Now().Add(s.cfg.Timeouts.Headers))
 		if err != nil {
 			s.log.Debug("refused a connection", "from", conn.RemoteAddr(), "err", err)
 			return
@@ -160,7 +160,7 @@ func (s *tcpProxy) forward(ctx context.Context, conn net.Conn) {
 	set, peeked := s.cfg.Set, []byte(nil)
 	if len(s.cfg.SNIRoutes) > 0 {
 		var name string
-		name, peeked = peekServerName(client, time.Now().Add(s.cfg.Timeouts.Head))
+		name, peeked = peekServerName(client, time.Now().Add(s.cfg.Timeouts.Headers))
 		if i := slices.IndexFunc(s.cfg.SNIRoutes, func(r sniRoute) bool { return r.matches(name) }); i >= 0 {
 			set = s.cfg.SNIRoutes[i].set
 		}
@@ -210,7 +210,7 @@ func (s *tcpProxy) connect(ctx context.Context, set *upstream.Set, src, dst neti
 		}
 		if want.Tried.Has(backend) { // there is no other backend, and this one is probably starting
 			select {
-			case <-time.After(s.cfg.Timeouts.Pause(rand.Int64N)):
+			case <-time.After(s.cfg.Timeouts.RetryPause(rand.Int64N)):
 			case <-ctx.Done():
 				return nil
 			}

@@ -84,7 +84,7 @@ func runTCPProxy(t *testing.T, change func(*tcpProxyConfig), backends ...string)
 	set.Update(list)
 	cfg := tcpProxyConfig{
 		Set: set, Gate: exchange.NewGate(100), TCPGate: exchange.NewGate(100), Retries: 2, Logger: slog.New(slog.DiscardHandler),
-		Timeouts: exchange.Timeouts{Connect: testkit.Patience, Head: testkit.Patience, Body: testkit.Patience, Grace: testkit.Patience}.WithDefaults(),
+		Timeouts: exchange.Timeouts{Connect: testkit.Patience, Headers: testkit.Patience, Body: testkit.Patience, Grace: testkit.Patience}.WithDefaults(),
 	}
 	if change != nil {
 		change(&cfg)

@@ -460,7 +460,7 @@ func TestGoAwayOverHTTP2(t *testing.T) {
 		})
 		<-begun
 		stop()
-		time.Sleep(2 * exchange.Parting) // idle clients have been disconnected by then
+		time.Sleep(2 * exchange.ShutdownIdleGrace) // idle clients have been disconnected by then
 		close(finish)
 		wg.Wait()
 	})
@@ -484,7 +484,7 @@ func testHandshakeWhileStopping(t *testing.T, protocol string) {
 	conn := testkit.Dial(t, addr)
 	testkit.Eventually(t, "the connection to be accepted", func() bool { return p.Status().(Status).Connections == 1 })
 	stop()
-	time.Sleep(exchange.Parting / 10) // the proxy has begun to stop
+	time.Sleep(exchange.ShutdownIdleGrace / 10) // the proxy has begun to stop
 	c := tlsClient(t, pool, protocol == "h2")
 	c.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) { return conn, nil }
 	if resp, body := fetch(t, c, "GET", "https://"+addr, nil); resp.StatusCode != 200 {

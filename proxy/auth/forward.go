@@ -104,7 +104,7 @@ func (a *authServer) admit(q *exchange.Query, p *exchange.Plan) bool {
 		p.Own = errAuthServer
 		return false
 	}
-	p.File = exchange.File{Status: resp.StatusCode, Fields: formatHeaders(resp.Header), Body: body, Size: int64(len(body)), All: int64(len(body))}
+	p.File = exchange.File{Status: resp.StatusCode, Headers: formatHeaders(resp.Header), Body: body, Size: int64(len(body)), TotalSize: int64(len(body))}
 	return false
 }
 

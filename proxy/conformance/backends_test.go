@@ -352,7 +352,7 @@ func testGraceEnds(t *testing.T, k engine) {
 	testkit.Eventually(t, "the request", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
 	began := time.Now()
 	e.stop()
-	checkElapsed(t, began, exchange.Parting+50*time.Millisecond)
+	checkElapsed(t, began, exchange.ShutdownIdleGrace+50*time.Millisecond)
 }
 
 // TestDeathWithinAShortResponse: if a backend writes the headers and dies, the client gets the
@@ -369,7 +369,7 @@ func testDeathWithinAShortResponse(t *testing.T, k engine) {
 	r := <-e.records
 	// The proxy holds a response back for a limited time. In real time the backend may need longer than that to
 	// close its connection, and the response must then be recorded as truncated.
-	if !testkit.Simulated(t) && r.Retries == 0 && r.Done.Sub(r.Answered) >= holdBackTime {
+	if !testkit.Simulated(t) && r.Retries == 0 && r.Done.Sub(r.Responded) >= holdBackTime {
 		if text != "" || r.End != exchange.EndTruncated {
 			t.Errorf("after a late death: body %q, recorded as %q", text, r.End)
 		}

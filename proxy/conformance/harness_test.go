@@ -267,10 +267,10 @@ func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func
 	e.set = upstream.NewSet(servers)
 	cfg := exchange.Config{
 		NoRequestID: true,
-		Router:      exchange.To(e.set), Retry: exchange.RetryPolicy{Connects: 2, Replays: 1}, Via: "pingd",
+		Router:      exchange.RouteTo(e.set), Retry: exchange.RetryPolicy{Connects: 2, Replays: 1}, Via: "pingd",
 		// A test shortens the timeout that it examines. Grace only ends the requests that a test leaves behind.
 		Timeouts: exchange.Timeouts{
-			Connect: testkit.Patience, Head: testkit.Patience, Body: testkit.Patience, Response: testkit.Patience,
+			Connect: testkit.Patience, Headers: testkit.Patience, Body: testkit.Patience, Response: testkit.Patience,
 			KeepAlive: 2 * testkit.Patience, Grace: 100 * time.Millisecond,
 		},
 		Queue: testkit.Patience,
@@ -360,7 +360,7 @@ func (e *env) closeIdleBackendConns() {
 			if s.View().Active > 0 {
 				return false
 			}
-			for c := s.Idle(false); c != nil; c = s.Idle(false) {
+			for c := s.TakeIdle(false); c != nil; c = s.TakeIdle(false) {
 				_ = c.Close()
 			}
 			return s.View().Idle == 0

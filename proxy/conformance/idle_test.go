@@ -30,7 +30,7 @@ func TestLimitOfIdleConnections(t *testing.T) {
 		last := -1
 		for i := range 3 {
 			if i == 2 {
-				time.Sleep(upstream.SureFor)
+				time.Sleep(upstream.MaxIdleWithoutRetry)
 			}
 			p.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
 			if head := p.readHeaders(); status(head) != "200" || p.readBody(5) != "hello" {

@@ -96,7 +96,7 @@ func testStaleConnection(t *testing.T, k engine) {
 			if k != goroutines {
 				return e.set.Servers()[0].View().Idle == 0
 			}
-			c := e.set.Servers()[0].Idle(false)
+			c := e.set.Servers()[0].TakeIdle(false)
 			if c != nil {
 				e.set.Servers()[0].Keep(c)
 			}
@@ -142,7 +142,7 @@ func TestSlowHandshakeWhileStopping(t *testing.T) {
 	slow := clientTLS.Clone()
 	slow.VerifyConnection = func(tls.ConnectionState) error { // before the client's last message
 		go func() { e.stop(); close(stopped) }()
-		time.Sleep(exchange.Parting + 200*time.Millisecond)
+		time.Sleep(exchange.ShutdownIdleGrace + 200*time.Millisecond)
 		return nil
 	}
 	tcp := testkit.Dial(t, e.addr)

@@ -54,7 +54,7 @@ func TestTimeouts(t *testing.T) { onBothEnginesWithCases(t, testTimeouts) }
 
 func testTimeouts(t *testing.T, k engine) {
 	runCase(t, "head", func(t *testing.T) {
-		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Head = shortTimeout }, "GET / HTTP/1.1\r\nHo")
+		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Headers = shortTimeout }, "GET / HTTP/1.1\r\nHo")
 		if head := p.readHeaders(); status(head) != "408" {
 			t.Error(head)
 		}
@@ -62,7 +62,7 @@ func testTimeouts(t *testing.T, k engine) {
 		_, _ = p.readToEnd()
 	})
 	runCase(t, "silent client", func(t *testing.T) {
-		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Head, c.KeepAlive = shortTimeout, shortTimeout }, "")
+		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Headers, c.KeepAlive = shortTimeout, shortTimeout }, "")
 		p.expectClosed()
 		checkElapsed(t, began, shortTimeout)
 	})

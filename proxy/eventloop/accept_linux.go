@@ -88,14 +88,14 @@ func (l *loop) acceptUpTo(n int, p *port) {
 }
 
 // assignToLoop gives a new client to the loop with the fewest clients. The client stays on l unless
-// that loop has clearly fewer, because passing it to another thread costs two system calls and a
-// wake-up.
+// that loop has at least an eighth fewer, because passing it to another thread costs two system
+// calls and a wake-up.
 func (l *loop) assignToLoop(fd int32, from netip.Addr, on *exchange.Listener) {
 	target, ownClients := l, l.clients.Load()
-	fewest := ownClients - ownClients/8 - 1
+	threshold := ownClients - ownClients/8 - 1
 	for _, other := range l.e.loops {
-		if n := other.clients.Load(); n < fewest {
-			target, fewest = other, n
+		if n := other.clients.Load(); n < threshold {
+			target, threshold = other, n
 		}
 	}
 	target.clients.Add(1)

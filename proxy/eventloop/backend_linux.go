@@ -22,7 +22,7 @@ type backendConn struct {
 	connecting     bool
 	redials        int       // earlier connection attempts of this request that got no reply
 	reused         bool      // the connection has carried a request before
-	maybeStrayBody bool      // the backend may still send a body that its last response must not have
+	maybeStrayBody bool      // the last response must not have a body, but a faulty backend may still send one
 	pipeline       *pipeline // nil if the connection carries one request at a time
 }
 
@@ -53,7 +53,7 @@ func (p *pool) take(verify bool) *backendConn {
 		s := p.idle[n-1]
 		p.idle = p.idle[:n-1]
 		p.countIdle(-1)
-		tooOld := verify && p.l.env.Now-s.idleSince >= rawconn.Instant(upstream.SureFor)
+		tooOld := verify && p.l.env.Now-s.idleSince >= rawconn.Instant(upstream.MaxIdleWithoutRetry)
 		needsCheck := verify || s.maybeStrayBody
 		if !tooOld && (!needsCheck || isQuiet(s.fd)) {
 			return s
@@ -369,11 +369,11 @@ func (s *backendConn) updateInterest(gotUnwantedData bool) {
 		mask |= writable
 	}
 	l := s.pool.l
-	armed := l.fds[s.fd].events
-	if !gotUnwantedData && armed&readable != 0 {
+	current := l.fds[s.fd].events
+	if !gotUnwantedData && current&readable != 0 {
 		mask |= readable
 	}
-	if mask != armed {
+	if mask != current {
 		_ = l.setInterest(s.fd, mask, true)
 	}
 }

@@ -17,17 +17,15 @@ import (
 // client is a client connection, or one request of an HTTP/2 connection. An idle plain connection
 // needs no memory other than this struct.
 type client struct {
-	l       *loop
-	m       *exchange.Machine // nil while idle
-	backend *backendConn      // the backend connection that carries the current request
-	// the backend of which the request holds a slot
-	slot *upstream.Server
-	// the set to which slot belongs
-	set         *upstream.Set
-	waiter      *upstream.Waiter // the request's place in the queue of set, or nil
-	proxyHeader *proxyHeader     // nil unless the connection begins with a PROXY protocol header
-	tls         *tlsState        // nil without TLS
-	request     *h2Request       // not nil for a request of an HTTP/2 connection, which has no fd
+	l           *loop
+	m           *exchange.Machine // nil while idle
+	backend     *backendConn      // the backend connection that carries the current request
+	slot        *upstream.Server  // the request holds a slot of this backend
+	set         *upstream.Set     // the set to which slot belongs
+	waiter      *upstream.Waiter  // the request's place in the queue of set, or nil
+	proxyHeader *proxyHeader      // nil unless the connection begins with a PROXY protocol header
+	tls         *tlsState         // nil without TLS
+	request     *h2Request        // not nil for a request of an HTTP/2 connection, which has no fd
 	listener    *exchange.Listener
 	fd          int32
 	ipLen       uint8
@@ -47,7 +45,7 @@ func (l *loop) admit(fd int32, from netip.Addr, on *exchange.Listener, s *tlsSta
 	c := l.newClient()
 	*c = client{l: l, fd: fd, tls: s, listener: on}
 	c.setAddr(from)
-	if s == nil && on.Announces(&l.e.cfg.Exchange, from) {
+	if s == nil && on.ExpectsProxyHeader(&l.e.cfg.Exchange, from) {
 		c.proxyHeader = new(proxyHeader)
 	}
 	l.add(fd, c, nil)
@@ -56,7 +54,7 @@ func (l *loop) admit(fd int32, from netip.Addr, on *exchange.Listener, s *tlsSta
 		return nil
 	}
 	t := &l.e.cfg.Exchange.Timeouts
-	wait := min(t.KeepAlive, t.Head)
+	wait := min(t.KeepAlive, t.Headers)
 	if l.draining {
 		wait = min(wait, lastRequestTimeout)
 	}
@@ -175,7 +173,7 @@ func (c *client) runActions() {
 			c.backend.sendRequest(c)
 		}
 		if actions&exchange.SendClient != 0 && !c.write() {
-			actions &= exchange.KeepBackend | exchange.DropBackend
+			actions &= exchange.KeepBackend | exchange.DropBackend // the other actions are obsolete
 		}
 		if actions&exchange.KeepBackend != 0 {
 			s := c.backend
@@ -200,7 +198,7 @@ func (c *client) runActions() {
 		if actions&exchange.Connect != 0 {
 			c.connect()
 		}
-		if actions >= exchange.HandOver && c.runFinalAction(actions) {
+		if actions >= exchange.SwitchEngine && c.runFinalAction(actions) {
 			return
 		}
 	}
@@ -215,7 +213,7 @@ func (c *client) runActions() {
 	c.l.setDeadline(c.fd, m.Deadline())
 }
 
-// runFinalAction performs HandOver or one of the actions that follow it. It returns true if the
+// runFinalAction performs SwitchEngine, Idle, HalfClose, Close or Abort. It returns true if the
 // client no longer has a machine.
 func (c *client) runFinalAction(actions exchange.Actions) bool {
 	if c.request != nil {
@@ -228,8 +226,8 @@ func (c *client) runFinalAction(actions exchange.Actions) bool {
 		}
 		halfClose(c.fd)
 		return false
-	case actions&exchange.HandOver != 0:
-		c.handOver()
+	case actions&exchange.SwitchEngine != 0:
+		c.switchEngine()
 	case actions&exchange.Idle != 0 && !c.l.draining:
 		c.becomeIdle()
 	default:
@@ -256,7 +254,7 @@ func (c *client) idleSince() rawconn.Instant {
 	t := &c.l.e.cfg.Exchange.Timeouts
 	wait := t.KeepAlive
 	if !c.served {
-		wait = min(wait, t.Head)
+		wait = min(wait, t.Headers)
 	}
 	return c.l.deadlines[c.fd].After(-wait)
 }
@@ -289,9 +287,9 @@ func (l *loop) evictSlowClients() {
 		}
 	}
 	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(a.since, b.since) })
-	for _, d := range all[:min(len(all), int(l.clients.Load())/4+1)] {
-		if d.c.m != nil || isQuiet(d.c.fd) { // spare an idle client whose request has just arrived
-			d.c.handleDeadline()
+	for _, victim := range all[:min(len(all), int(l.clients.Load())/4+1)] {
+		if victim.c.m != nil || isQuiet(victim.c.fd) { // spare an idle client whose request has just arrived
+			victim.c.handleDeadline()
 		}
 	}
 }
@@ -358,7 +356,7 @@ func (c *client) close(reset bool) {
 	}
 }
 
-// removeClient removes a client that has been closed or handed over.
+// removeClient removes a client that has been closed or has switched engines.
 func (l *loop) removeClient(c *client) {
 	l.clients.Add(-1)
 	l.recycleClient(c)
@@ -383,8 +381,8 @@ func (l *loop) recycleClient(c *client) {
 	}
 }
 
-// handOver passes the connection to package perconn, which can serve every request.
-func (c *client) handOver() {
+// switchEngine passes the connection to package perconn, which can serve every request.
+func (c *client) switchEngine() {
 	l := c.l
 	early := append([]byte(nil), c.m.Unread()...)
 	l.recycleMachine(c.m)

@@ -19,7 +19,7 @@ func TestNothingIsWrittenAfterTheEnd(t *testing.T) {
 	ln := testkit.Listen(t)
 	set := upstream.NewSet(upstream.Config{})
 	gate := exchange.NewGate(1)
-	e, err := New(Config{Loops: 1, Sets: []*upstream.Set{set}, Exchange: exchange.Config{Router: exchange.To(set), Gate: gate}}, Port{Listener: ln})
+	e, err := New(Config{Loops: 1, Sets: []*upstream.Set{set}, Exchange: exchange.Config{Router: exchange.RouteTo(set), Gate: gate}}, Port{Listener: ln})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -56,7 +56,7 @@
 // # Requests that a loop cannot serve
 //
 // Some requests need more than HTTP/1 over TCP, such as an upgrade, or a backend that uses TLS,
-// HTTP/2 or the PROXY protocol. An HTTP/1 connection with such a request is handed over to package
-// perconn and does not come back. On an HTTP/2 connection only the stream is given to a goroutine,
-// and the loop keeps the connection.
+// HTTP/2 or the PROXY protocol. An HTTP/1 connection with such a request moves to package perconn
+// and does not come back. This is called an engine switch. On an HTTP/2 connection only the stream
+// is given to a goroutine, and the loop keeps the connection.
 package eventloop

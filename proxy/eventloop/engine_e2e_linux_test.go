@@ -107,9 +107,9 @@ func newTestEngine(t *testing.T, loops int, change func(*exchange.Config), backe
 	}
 	l.set.Update(list)
 	cfg := exchange.Config{
-		Router: exchange.To(l.set), Retry: exchange.RetryPolicy{Connects: 2, Replays: 1}, Gate: exchange.NewGate(4000),
+		Router: exchange.RouteTo(l.set), Retry: exchange.RetryPolicy{Connects: 2, Replays: 1}, Gate: exchange.NewGate(4000),
 		Timeouts: exchange.Timeouts{
-			Connect: testkit.Patience, Head: testkit.Patience, Body: testkit.Patience, Response: testkit.Patience,
+			Connect: testkit.Patience, Headers: testkit.Patience, Body: testkit.Patience, Response: testkit.Patience,
 			KeepAlive: 2 * testkit.Patience, Grace: time.Second,
 		},
 	}

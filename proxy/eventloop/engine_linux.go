@@ -52,7 +52,12 @@ var errNotTCP = errors.New("not a TCP listener")
 // and closes the originals, because Go's poller would otherwise also wake up for every connection.
 // The ports stay bound. If Serve is never called, the caller must call Close.
 func New(cfg Config, listeners ...Port) (*Engine, error) {
-	e := &Engine{cfg: cfg, backendIdleTimeout: defaultBackendIdleTimeout, firstReservedFD: int32(max(descriptorLimit()-reservedDescriptors, reservedDescriptors)), acceptErrors: make(chan acceptError, 1)}
+	e := &Engine{
+		cfg:                cfg,
+		backendIdleTimeout: defaultBackendIdleTimeout,
+		firstReservedFD:    int32(max(descriptorLimit()-reservedDescriptors, reservedDescriptors)),
+		acceptErrors:       make(chan acceptError, 1),
+	}
 	e.cfg.Exchange = e.cfg.Exchange.WithDefaults()
 	for _, ln := range listeners {
 		fd, err := duplicateListener(ln)
@@ -131,8 +136,8 @@ func (e *Engine) postToAll(do func(*loop)) {
 // Serve serves clients until ctx ends, and then shuts down in these steps:
 //
 //  1. It closes the listeners. From now on responses carry Connection: close.
-//  2. It gives idle clients exchange.Parting to send one more request, and then closes their
-//     connections.
+//  2. It gives idle clients exchange.ShutdownIdleGrace to send one more request, and then closes
+//     their connections.
 //  3. It gives requests in progress Timeouts.Grace to finish, and then aborts them.
 //
 // It returns when the last loop has exited.
@@ -196,12 +201,12 @@ func (e *Engine) stopAccepting() {
 	e.closePorts()
 }
 
-// waitForIdleClients waits until all clients have left or exchange.Parting has passed. During that
-// time idle clients may send one more request.
+// waitForIdleClients waits until all clients have left or exchange.ShutdownIdleGrace has passed.
+// During that time idle clients may send one more request.
 func (e *Engine) waitForIdleClients() {
-	timeout := time.NewTimer(exchange.Parting)
+	timeout := time.NewTimer(exchange.ShutdownIdleGrace)
 	defer timeout.Stop()
-	poll := time.NewTicker(exchange.Parting / 50)
+	poll := time.NewTicker(exchange.ShutdownIdleGrace / 50)
 	defer poll.Stop()
 	for {
 		clients := int64(0)
@@ -243,18 +248,18 @@ func (e *Engine) reportAcceptError(err error, pause time.Duration) {
 
 // adopt passes a connection to Config.Adopt. It uses a goroutine, because registering the
 // descriptor with Go's poller takes several system calls.
-func (e *Engine) adopt(fd int32, early []byte, on *exchange.Listener, from *proxyHeader) {
+func (e *Engine) adopt(fd int32, early []byte, on *exchange.Listener, header *proxyHeader) {
 	e.adopting.Go(func() {
 		f := os.NewFile(uintptr(fd), "client")
 		conn, err := net.FileConn(f)
 		_ = f.Close()
 		if err != nil {
-			e.cfg.Exchange.Logger.Warn("could not hand over a client", "err", err)
+			e.cfg.Exchange.Logger.Warn("could not move a client out of its event loop", "err", err)
 			e.cfg.Exchange.Gate.Leave()
 			return
 		}
-		if from != nil {
-			conn = &proxyproto.Conn{Conn: conn, Header: from.Header}
+		if header != nil {
+			conn = &proxyproto.Conn{Conn: conn, Header: header.Header}
 		}
 		e.cfg.Adopt(conn, early, on)
 	})

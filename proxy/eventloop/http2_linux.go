@@ -9,6 +9,7 @@ import (
 
 	"pingd/proxy/exchange"
 	"pingd/proxy/http2"
+	"pingd/proxy/httpconv"
 	"pingd/proxy/rawconn"
 )
 
@@ -34,13 +35,9 @@ type h2Request struct {
 	free        func() // frees the request's slot of the Gate
 	deadline    rawconn.Instant
 	index       int  // position in conn.requests
-	lent        int  // bytes of the stream's input that the machine is processing right now
+	inputInUse  int  // bytes of the stream's input that the machine is processing right now
 	flowBlocked bool // the last write was stopped by flow control
 }
-
-// goAwayGrace is how long new requests are still accepted after GOAWAY. The client may have sent
-// them before it received the frame.
-const goAwayGrace = 500 * time.Millisecond
 
 // maxRequestsForEagerFlush is the number of requests up to which a connection is flushed after each
 // event. With more requests, the flush waits until the end of the iteration, because other requests
@@ -48,12 +45,12 @@ const goAwayGrace = 500 * time.Millisecond
 const maxRequestsForEagerFlush = 1
 
 // newH2Conn returns the state of a new HTTP/2 connection.
-func (l *loop) newH2Conn(s *tlsState, lane exchange.StreamSlots) *h2Conn {
+func (l *loop) newH2Conn(s *tlsState, slots exchange.StreamSlots) *h2Conn {
 	t := &l.e.cfg.Exchange.Timeouts
-	x := &h2Conn{slots: lane}
+	x := &h2Conn{slots: slots}
 	wake := func() { l.post(func(*loop) { x.flush() }) }
-	x.Session = http2.NewSession(s.conn, http2.ServerConfig{First: t.Head, Idle: t.KeepAlive, Stall: t.Body}, wake)
-	lane.OnEvict(func() { l.post(func(*loop) { x.startShutdown() }) })
+	x.Session = http2.NewSession(s.conn, http2.ServerConfig{FirstRequestTimeout: t.Headers, IdleTimeout: t.KeepAlive, WriteTimeout: t.Body}, wake)
+	slots.OnEvict(func() { l.post(func(*loop) { x.startShutdown() }) })
 	if l.env.Stopping {
 		x.GoAway(false)
 	}
@@ -74,7 +71,7 @@ func (x *h2Conn) startShutdown() {
 		return
 	}
 	x.GoAway(false)
-	x.finalGoAwayAt = x.c.l.env.Now.After(goAwayGrace)
+	x.finalGoAwayAt = x.c.l.env.Now.After(httpconv.ShutdownDelay)
 	x.c.tightenDeadline(x.finalGoAwayAt)
 	x.flush()
 }
@@ -165,12 +162,12 @@ func (c *client) resumeRequest() {
 // feedMachine passes the stream's input, which is HTTP/1.1 text, to the machine for as long as the
 // machine wants more.
 func (c *client) feedMachine() {
-	p := c.request
-	if p.lent > 0 { // a recursive call, through runActions below
+	req := c.request
+	if req.inputInUse > 0 { // a recursive call, through runActions below
 		return
 	}
 	for c.m.WantClient() {
-		text := p.stream.Input()
+		text := req.stream.Input()
 		if len(text) == 0 {
 			return
 		}
@@ -179,23 +176,23 @@ func (c *client) feedMachine() {
 			limit = headerReadSize
 		}
 		text = text[:min(len(text), limit)]
-		p.lent = len(text)
+		req.inputInUse = len(text)
 		c.m.ClientData(text)
 		c.runActions()
-		if c.request != p {
+		if c.request != req {
 			return // the request has ended
 		}
-		p.consumeLent()
+		req.consumeUsedInput()
 	}
 }
 
-// consumeLent removes the input that the machine has processed from the stream.
-func (p *h2Request) consumeLent() {
-	if p.lent > 0 {
-		if p.stream.Consume(p.lent) {
-			p.conn.queueFlush()
+// consumeUsedInput removes the input that the machine has processed from the stream.
+func (req *h2Request) consumeUsedInput() {
+	if req.inputInUse > 0 {
+		if req.stream.Consume(req.inputInUse) {
+			req.conn.queueFlush()
 		}
-		p.lent = 0
+		req.inputInUse = 0
 	}
 }
 
@@ -212,45 +209,45 @@ func (c *client) awaitStreamEvent() {
 
 // writeStream is client.write for an HTTP/2 request.
 func (c *client) writeStream(a, b []byte) bool {
-	p := c.request
-	n, err := p.stream.Send(a)
+	req := c.request
+	n, err := req.stream.Send(a)
 	if n == len(a) && err == nil && len(b) > 0 {
 		var more int
-		more, err = p.stream.Send(b)
+		more, err = req.stream.Send(b)
 		n += more
 	}
-	p.conn.queueFlush()
+	req.conn.queueFlush()
 	if err != nil {
 		c.m.ClientFailed()
 		return false
 	}
 	// ClientSent restarts the write timeout, so do not call it while the stream stays blocked. The
 	// client must open this stream's window in time, whatever happens on other streams.
-	if n > 0 || !p.flowBlocked {
+	if n > 0 || !req.flowBlocked {
 		c.m.ClientSent(n)
 	}
-	p.flowBlocked = n < len(a)+len(b)
+	req.flowBlocked = n < len(a)+len(b)
 	return true
 }
 
 // endStream is client.runFinalAction for an HTTP/2 request. It ends the request or gives it to a
 // goroutine.
-func (c *client) endStream(o exchange.Actions) bool {
-	p := c.request
-	x := p.conn
+func (c *client) endStream(actions exchange.Actions) bool {
+	req := c.request
+	x := req.conn
 	switch {
-	case o&exchange.HalfClose != 0: // a stream need not linger: closing it cannot destroy the response
+	case actions&exchange.HalfClose != 0: // a stream need not linger: closing it cannot destroy the response
 		c.m.ClientEnded()
 		return false
-	case o&exchange.HandOver != 0:
+	case actions&exchange.SwitchEngine != 0:
 		early := slices.Clone(c.m.Unread())
-		p.consumeLent()
+		req.consumeUsedInput()
 		c.removeRequest()
-		x.slots.Serve(x.Detach(p.stream, early), p.free)
+		x.slots.Serve(x.Detach(req.stream, early), req.free)
 	default:
 		c.removeRequest()
-		x.Close(p.stream)
-		p.free()
+		x.Close(req.stream)
+		req.free()
 	}
 	x.queueFlush()
 	return true
@@ -258,13 +255,13 @@ func (c *client) endStream(o exchange.Actions) bool {
 
 // removeRequest removes an HTTP/2 request from its connection.
 func (c *client) removeRequest() {
-	l, p := c.l, c.request
-	live := p.conn.requests
-	last := len(live) - 1
-	live[p.index] = live[last]
-	live[p.index].request.index = p.index
-	live[last] = nil
-	p.conn.requests = live[:last]
+	l, req := c.l, c.request
+	requests := req.conn.requests
+	last := len(requests) - 1
+	requests[req.index] = requests[last]
+	requests[req.index].request.index = req.index
+	requests[last] = nil
+	req.conn.requests = requests[:last]
 	l.recycleMachine(c.m)
 	c.m, c.request = nil, nil
 	l.recycleClient(c)
@@ -272,7 +269,7 @@ func (c *client) removeRequest() {
 
 // handleRequestDeadline handles the deadline of an HTTP/2 request.
 func (c *client) handleRequestDeadline() {
-	if p := c.request; p.flowBlocked && p.stream.DelayedByOthers() {
+	if req := c.request; req.flowBlocked && req.stream.DelayedByOthers() {
 		c.m.ClientSent(0) // other streams caused the delay, not the client, so restart the timeout
 		c.runActions()
 		return
@@ -285,7 +282,7 @@ func (c *client) handleRequestDeadline() {
 func (x *h2Conn) handleDeadline() {
 	c, now := x.c, x.c.l.env.Now
 	for _, r := range slices.Clone(x.requests) {
-		if p := r.request; p != nil && p.deadline != 0 && p.deadline <= now {
+		if req := r.request; req != nil && req.deadline != 0 && req.deadline <= now {
 			r.handleRequestDeadline()
 		}
 	}
@@ -437,7 +434,7 @@ func (x *h2Conn) write(p []byte) bool {
 	}
 	if rest := out[n:]; len(rest) > 0 {
 		x.progressAt = l.env.Now
-		if len(rest) > 4<<10 {
+		if len(rest) > maxUnpooledUnsent {
 			x.unsentBuf = unsentBufs.Get().(*[unsentBufSize]byte)
 			s.unsent = x.unsentBuf[:0]
 		}
@@ -446,8 +443,12 @@ func (x *h2Conn) write(p []byte) bool {
 	return true
 }
 
-// unsentBufSize is large enough for the encrypted output of one flush.
-const unsentBufSize = 160 << 10
+// maxUnpooledUnsent is the most unsent output that is allocated rather than put into a pooled buffer.
+const (
+	maxUnpooledUnsent = 4 << 10
+	// unsentBufSize is large enough for the encrypted output of one flush.
+	unsentBufSize = 160 << 10
+)
 
 // unsentBufs pools the buffers for output that a socket has not accepted.
 var unsentBufs = sync.Pool{New: func() any { return new([unsentBufSize]byte) }}

@@ -43,8 +43,8 @@ func TestWindowIsReturned(t *testing.T) {
 		took int
 		told bool
 	}{{1000, false}, {99 << 10, true}} {
-		p.lent = c.took
-		if p.consumeLent(); x.flushQueued != c.told || (len(x.Output()) > 0) != c.told {
+		p.inputInUse = c.took
+		if p.consumeUsedInput(); x.flushQueued != c.told || (len(x.Output()) > 0) != c.told {
 			t.Errorf("after %d bytes: to be written: %v", c.took, x.flushQueued)
 		}
 	}

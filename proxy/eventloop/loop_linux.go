@@ -83,9 +83,12 @@ type mailbox struct {
 
 func newLoop(e *Engine) (*loop, error) {
 	l := &loop{
+		e:            e,
+		env:          exchange.Env{Config: &e.cfg.Exchange, Keys: exchange.NewKeyGenerator(), IDs: exchange.NewIDs(), Jitter: rand.Int64N},
+		buf:          make([]byte, bodyReadSize),
 		acceptDelays: socket.AcceptBackoff(),
-		e:            e, buf: make([]byte, bodyReadSize), pickers: map[*upstream.Set]*upstream.Picker{}, pools: map[*upstream.Server]*pool{},
-		env: exchange.Env{Config: &e.cfg.Exchange, Keys: exchange.NewKeyGenerator(), IDs: exchange.NewIDs(), Jitter: rand.Int64N},
+		pickers:      map[*upstream.Set]*upstream.Picker{},
+		pools:        map[*upstream.Server]*pool{},
 	}
 	l.recorder = funcRecorder(e.cfg.Exchange.Record)
 	if e.cfg.Recorder != nil {

@@ -24,9 +24,9 @@ func (c *client) setAddr(from netip.Addr) {
 // readProxyHeader adds p to the PROXY protocol header and returns the bytes after the header. ok is
 // false until the header is complete. If the header is invalid, it closes the connection.
 func (c *client) readProxyHeader(p []byte) (rest []byte, ok bool) {
-	a := c.proxyHeader
-	a.buf = append(a.buf, p...)
-	h, n, err := proxyproto.Parse(a.buf)
+	state := c.proxyHeader
+	state.buf = append(state.buf, p...)
+	h, n, err := proxyproto.Parse(state.buf)
 	switch {
 	case err != nil:
 		c.close(false)
@@ -34,10 +34,10 @@ func (c *client) readProxyHeader(p []byte) (rest []byte, ok bool) {
 	case n == 0:
 		return nil, false
 	}
-	a.Header, a.done = h, true
+	state.Header, state.done = h, true
 	if h.Source.IsValid() {
 		c.setAddr(h.Source.Addr().WithZone(""))
 	}
-	rest, a.buf = a.buf[n:], nil
+	rest, state.buf = state.buf[n:], nil
 	return rest, true
 }

@@ -274,7 +274,7 @@ func (e *Engine) adoptTLS(fd int32, early []byte, on *exchange.Listener, s *tlsS
 		conn, err := net.FileConn(f)
 		_ = f.Close()
 		if err != nil {
-			e.cfg.Exchange.Logger.Warn("could not hand over a client", "err", err)
+			e.cfg.Exchange.Logger.Warn("could not move a client out of its event loop", "err", err)
 			e.cfg.Exchange.Gate.Leave()
 			return
 		}

@@ -28,15 +28,15 @@ func (m *Machine) NoBackend() {
 	m.respondError(ErrNoBackend)
 }
 
-// handOverWithBody passes the request to the other engine. The parts of the body that were sent in
+// switchEngineWithBody passes the request to the other engine. The parts of the body that were sent in
 // failed attempts are put back into the input first.
-func (m *Machine) handOverWithBody() {
+func (m *Machine) switchEngineWithBody() {
 	sent := m.headerSize + m.bodyInBuffer
 	if len(m.body.saved) > 0 {
 		rest := append([]byte(nil), m.in[sent:]...)
 		m.in = append(append(m.in[:sent], m.body.saved...), rest...)
 	}
-	m.stop(HandOver)
+	m.stop(SwitchEngine)
 }
 
 // Picked reports that the request now holds a slot of the backend s.
@@ -54,15 +54,17 @@ func (m *Machine) Picked(s *upstream.Server) {
 		r.Server.Redispatches.Add(1)
 	}
 	b := s.Backend()
-	if b.Special() && !m.env.AllFeatures { // The backend was added after routing, and this engine cannot connect to it.
+	// This can happen if the backend was added after the request had been routed.
+	if b.NeedsGeneralEngine() && !m.env.AllFeatures {
 		m.actions |= DropBackend
-		if m.attempts.reachedBackend() && len(m.idempotencyKey) > 0 && len(m.req.IdempotencyKey(m.in)) == 0 {
+		keyWasGenerated := len(m.idempotencyKey) > 0 && len(m.req.IdempotencyKey(m.in)) == 0
+		if m.attempts.reachedBackend() && keyWasGenerated {
 			// The proxy generated the Idempotency-Key, and the other engine would generate a
 			// different one. A backend could then count the request twice.
 			m.respondError(responseForFailure(m.attempts.failure))
 			return
 		}
-		m.handOverWithBody()
+		m.switchEngineWithBody()
 		return
 	}
 	r.Server, r.Picked, r.Why = s, m.env.Now, m.Want.Why
@@ -96,11 +98,11 @@ func (m *Machine) Connected(reused bool) {
 	m.updateDeadline()
 }
 
-// sendRequest queues the request for the backend b: the headers, and as much of the body as has
-// been read from the client.
-func (m *Machine) sendRequest(b *upstream.Backend) {
+// sendRequest queues the request for the backend: the headers, and as much of the body as has been
+// read from the client.
+func (m *Machine) sendRequest(backend *upstream.Backend) {
 	e := m.env
-	e.fwd = http1.Forward{ClientIP: m.ip, Proto: "http", Trusted: m.trusted, Secure: b.TLS.On, Via: e.Config.Via, FastCGI: b.FastCGI}
+	e.fwd = http1.Forward{ClientIP: m.ip, Proto: "http", Trusted: m.trusted, Secure: backend.TLS.On, Via: e.Config.Via, FastCGI: backend.FastCGI}
 	m.Plan.fillForward(&e.fwd)
 	switch {
 	case m.HTTP3:
@@ -109,9 +111,9 @@ func (m *Machine) sendRequest(b *upstream.Backend) {
 		e.fwd.Version = "2.0"
 	}
 	if m.req.Minor() == 0 {
-		e.fwd.DefaultHost = []byte(b.Host())
+		e.fwd.DefaultHost = []byte(backend.Host())
 	}
-	if b.Keyed {
+	if backend.Keyed {
 		if len(m.idempotencyKey) == 0 {
 			if own := m.req.IdempotencyKey(m.in); len(own) > 0 {
 				m.idempotencyKey = append(m.idempotencyKey, own...)
@@ -201,8 +203,8 @@ func (m *Machine) backendConnLost(f Failure) {
 	}
 }
 
-// failAttempt ends an attempt of which the client has received no final response. It then either
-// starts another attempt or responds with an error.
+// failAttempt ends an attempt before the client has received any part of a final response. It then
+// either starts another attempt or responds with an error.
 func (m *Machine) failAttempt(f Failure) {
 	s := m.Record.Server
 	retry := m.spendRetry(s, f) || m.waitsForRestart(f)
@@ -214,7 +216,7 @@ func (m *Machine) failAttempt(f Failure) {
 			return
 		}
 		s.Truncated.Add(1)
-		m.Record.Answered = 0
+		m.Record.Responded = 0
 	case FailedDied, FailedReset:
 		s.Deaths.Add(1)
 	case FailedTimeout:
@@ -233,7 +235,7 @@ func (m *Machine) failAttempt(f Failure) {
 	// If a reused connection fails, the backend may merely have closed it as idle, and there is no
 	// reason to pause before trying the same backend again.
 	if f == FailedConnect || f == FailedCut || !m.Record.Reused {
-		m.attempts.pauseUntil = m.env.Now.After(m.env.Config.Timeouts.Pause(m.env.Jitter))
+		m.attempts.pauseUntil = m.env.Now.After(m.env.Config.Timeouts.RetryPause(m.env.Jitter))
 	}
 	m.requestPick()
 }
@@ -248,9 +250,9 @@ func (m *Machine) waitsForRestart(f Failure) bool {
 // spendRetry decides whether the request is retried after the failure f on the backend s, and
 // counts the retry if so.
 func (m *Machine) spendRetry(s *upstream.Server, f Failure) bool {
-	t, b, c := &m.attempts, s.Backend(), m.env.Config
-	t.failure, t.bodyAvailable = f, !m.body.dropped
-	if !c.Retry.allowsRetry(t, m.req.Method, b.Keyed, b.ConnectOnly) {
+	history, b, c := &m.attempts, s.Backend(), m.env.Config
+	history.failure, history.bodyAvailable = f, !m.body.dropped
+	if !c.Retry.allowsRetry(history, m.req.Method, b.Keyed, b.ConnectOnly) {
 		return false
 	}
 	// The budget protects overloaded backends, so it does not apply to a backend that has gone
@@ -263,12 +265,12 @@ func (m *Machine) spendRetry(s *upstream.Server, f Failure) bool {
 	m.Record.Retries++
 	switch f {
 	case FailedConnect:
-		t.connects++
+		history.connects++
 		return true
 	case FailedReset:
-		t.resets++
+		history.resets++
 	default:
-		t.replays++
+		history.replays++
 	}
 	// If this backend may have processed the request under an Idempotency-Key, the retry must not
 	// go to a backend that ignores the key.
@@ -287,7 +289,7 @@ func (m *Machine) Expired() {
 		switch {
 		case m.attempts.retried():
 			m.respondError(responseForFailure(m.attempts.failure))
-		case m.Set.Out(), m.Set.Empty():
+		case m.Set.InOutage(), m.Set.Empty():
 			m.respondError(ErrNoBackend)
 		default:
 			m.respondError(ErrQueue)
@@ -333,7 +335,7 @@ func (m *Machine) updateDeadline() {
 	case m.toClient.size() > 0, m.toBackend.size() > 0:
 		m.deadline = m.progressAt.After(t.Body)
 	case m.response == responseHeldBack:
-		m.deadline = m.Record.Answered.After(maxHoldBackTime)
+		m.deadline = m.Record.Responded.After(maxHoldBackTime)
 	case m.streaming:
 		m.deadline = m.progressAt.After(Forever)
 	case !m.body.done && !m.uploadAborted:
@@ -381,28 +383,28 @@ func (m *Machine) sendOwnResponse(e *http1.Error, closing bool) {
 	env.Config.Gate.CountOwnResponse(e.Status)
 	m.afterResponse = lingerIf(closing)
 	m.Record.Status = e.Status
-	a := OwnResponse{
+	own := OwnResponse{
 		Status: e.Status, Reason: e.Reason, Date: env.dates.At(env.Now),
-		Close: closing, Minor: m.req.Minor(), Head: m.req.Method == http1.HEAD,
+		Close: closing, Minor: m.req.Minor(), OmitBody: m.req.Method == http1.HEAD,
 	}
-	m.Plan.Annotate(&a, e)
-	if a.Text == "" {
-		a.Page = m.pageFor(e)
+	m.Plan.Annotate(&own, e)
+	if own.Text == "" {
+		own.Page = m.pageFor(e)
 	}
 	m.toBackend.clear()
 	m.toClient.prepare(env.toClient)
 	before := len(m.toClient.buf)
-	m.toClient.buf = a.AppendHeaders(m.toClient.buf)
+	m.toClient.buf = own.AppendHeaders(m.toClient.buf)
 	m.editResponse(before)
 	// The route's rules may have set Cache-Control for its content. That must not apply to an error.
 	if r := m.Rules; r != nil && len(r.Response) > 0 && e.Status >= 400 && e != r.Own {
 		m.toClient.buf = http1.Apply(m.toClient.buf, before, noStore, nil)
 	}
 	m.trimSentPrefix(before)
-	if a.Page != nil && !a.Head {
-		m.queueBody(a.Page.Body)
+	if own.Page != nil && !own.OmitBody {
+		m.queueBody(own.Page.Body)
 	} else {
-		m.toClient.buf = a.AppendBody(m.toClient.buf)
+		m.toClient.buf = own.AppendBody(m.toClient.buf)
 	}
 	m.stage, m.progressAt = stageFlushing, env.Now
 	m.actions |= SendClient

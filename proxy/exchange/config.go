@@ -15,9 +15,9 @@ import (
 type Timeouts struct {
 	// Connect limits one attempt to connect to a backend (default 5s; HAProxy's "timeout connect").
 	Connect time.Duration
-	// Head limits the time from the first byte of a request to the end of its headers (default 10s;
-	// HAProxy's "timeout http-request"). A slower client gets 408.
-	Head time.Duration
+	// Headers limits the time from the first byte of a request to the end of its headers (default
+	// 10s; HAProxy's "timeout http-request"). A slower client gets 408.
+	Headers time.Duration
 	// Body limits how long a client may pause while it sends a request body, and how long a write
 	// to either side may make no progress (default 30s; HAProxy's "timeout client").
 	Body time.Duration
@@ -50,7 +50,7 @@ func (t Timeouts) WithDefaults() Timeouts {
 		}
 	}
 	set(&t.Connect, 5*time.Second)
-	set(&t.Head, 10*time.Second)
+	set(&t.Headers, 10*time.Second)
 	set(&t.Body, 30*time.Second)
 	set(&t.Response, 30*time.Second)
 	set(&t.Silence, time.Hour)
@@ -60,16 +60,16 @@ func (t Timeouts) WithDefaults() Timeouts {
 	return t
 }
 
-// Pause returns how long to wait before retrying on the backend that has just failed, which is
+// RetryPause returns how long to wait before retrying on the backend that has just failed, which is
 // probably stopping or starting. jitter must return a random number below its argument.
-func (t *Timeouts) Pause(jitter func(int64) int64) time.Duration {
+func (t *Timeouts) RetryPause(jitter func(int64) int64) time.Duration {
 	d := min(t.Connect, 250*time.Millisecond)
 	return d/2 + time.Duration(jitter(int64(d/2)+1))
 }
 
-// Parting is how long idle clients may still send a request after the proxy begins to shut down.
-// The request may already be on its way, and would otherwise hit a closed connection.
-const Parting = 500 * time.Millisecond
+// ShutdownIdleGrace is how long idle clients may still send a request after the proxy begins to
+// shut down. The request may already be on its way, and would otherwise hit a closed connection.
+const ShutdownIdleGrace = 500 * time.Millisecond
 
 // Config is the configuration of both engines. Router is required.
 type Config struct {
@@ -98,8 +98,9 @@ type Config struct {
 	// NoRequestID disables request IDs. Otherwise each request and its response carry
 	// one in X-Request-Id: the ID that a trusted proxy sent, or a new one.
 	NoRequestID bool
-	// Announced lists the networks of proxies whose connections begin with a PROXY protocol header.
-	Announced []netip.Prefix
+	// ProxyProtocolFrom lists the networks of proxies whose connections begin with a PROXY protocol
+	// header.
+	ProxyProtocolFrom []netip.Prefix
 	// Via is the name in the Via header that is sent to backends (empty: no such header).
 	Via string
 	// Pages replaces the bodies of the proxy's own responses (nil: the default texts).
@@ -131,10 +132,9 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-// Announces reports whether a connection from addr begins with a PROXY protocol
-// header.
-func (c *Config) Announces(addr netip.Addr) bool {
-	for _, p := range c.Announced {
+// ExpectsProxyHeader reports whether a connection from addr begins with a PROXY protocol header.
+func (c *Config) ExpectsProxyHeader(addr netip.Addr) bool {
+	for _, p := range c.ProxyProtocolFrom {
 		if p.Contains(addr) {
 			return true
 		}

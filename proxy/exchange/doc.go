@@ -2,6 +2,8 @@
 // where the request goes, what is sent to the backend and to the client, when the request is
 // retried, which connections are reused, and when the proxy responds itself. The proxy has two
 // engines, packages eventloop and perconn. Both use these rules and only read, write and connect.
+// Package eventloop is the fast engine, and package perconn is the general engine, which can serve
+// every request. Moving a connection from the first to the second is called an engine switch.
 //
 // # The machine
 //
@@ -25,7 +27,7 @@
 //	readingHeaders  the request is routed to backends         picking
 //	                the request is routed to an open file     sendingFile
 //	                own response, or a file in memory         flushing
-//	                this engine cannot serve the request      done (HandOver)
+//	                this engine cannot serve the request      done (SwitchEngine)
 //	picking         Queued                                    queued
 //	picking, queued Picked                                    connecting
 //	                Picked a backend that has just failed     retryPause

@@ -34,11 +34,11 @@ func TestOwnResponses(t *testing.T) {
 		{OwnResponse{Status: 400, Reason: "x", Close: true, Minor: 1}, "400 Bad Request: x\n", map[string]string{"Connection": "close"}},
 		{OwnResponse{Status: 502, Reason: "x", Minor: 0}, "502 Bad Gateway: x\n", map[string]string{"Connection": "keep-alive"}},
 		{OwnResponse{Status: 405, Reason: "x", Minor: 1}, "405 Method Not Allowed: x\n", map[string]string{"Allow": "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS, TRACE"}},
-		{OwnResponse{Status: 404, Reason: "x", Minor: 1, Head: true}, "", nil},
+		{OwnResponse{Status: 404, Reason: "x", Minor: 1, OmitBody: true}, "", nil},
 	} {
 		raw := string(c.a.Append(nil))
 		method := "GET"
-		if c.a.Head {
+		if c.a.OmitBody {
 			method = "HEAD"
 		}
 		resp, err := http.ReadResponse(bufio.NewReader(strings.NewReader(raw)), &http.Request{Method: method})
@@ -56,7 +56,7 @@ func TestOwnResponses(t *testing.T) {
 				t.Errorf("%s: %q, want %q", name, got, want)
 			}
 		}
-		if c.a.Head && resp.ContentLength != int64(len("404 Not Found: x\n")) {
+		if c.a.OmitBody && resp.ContentLength != int64(len("404 Not Found: x\n")) {
 			t.Errorf("length %d", resp.ContentLength)
 		}
 	}

@@ -25,7 +25,7 @@ type fakeEngine struct {
 	slot       bool
 	picked     int // backends handed out
 	records    []Record
-	ended      Actions // Idle, HandOver, Close or Abort
+	ended      Actions // Idle, SwitchEngine, Close or Abort
 	halfClosed bool
 	tunnel     bool
 
@@ -65,7 +65,7 @@ func newFakeEngine(t testing.TB, change func(*Config), backends ...string) *fake
 	}
 	w.set.Update(list)
 	w.servers = w.set.Servers()
-	cfg := Config{NoRequestID: true, Router: To(w.set), Retry: RetryPolicy{Connects: 2, Replays: 1}, Via: "p"}
+	cfg := Config{NoRequestID: true, Router: RouteTo(w.set), Retry: RetryPolicy{Connects: 2, Replays: 1}, Via: "p"}
 	if change != nil {
 		change(&cfg)
 	}
@@ -117,7 +117,7 @@ func (w *fakeEngine) perform(o Actions) {
 	if o&HalfClose != 0 {
 		w.halfClosed = true
 	}
-	if end := o & (Idle | HandOver | Close | Abort); end != 0 {
+	if end := o & (Idle | SwitchEngine | Close | Abort); end != 0 {
 		if w.slot || w.cur != nil {
 			w.t.Fatal("ended with a server in hand")
 		}

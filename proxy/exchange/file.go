@@ -12,12 +12,12 @@ import (
 // no such response.
 type File struct {
 	Status int
-	// Fields holds complete header lines that describe the file.
-	Fields []byte
-	// Offset and Size give the range that is sent. All is the size of the complete file.
-	Offset, Size, All int64
-	// Either Body or Source provides the content. Body holds the range in memory that never
-	// changes. Source is the open file, positioned at Offset; it requires an engine with
+	// Headers holds complete header lines that describe the file.
+	Headers []byte
+	// Offset and Size give the range that is sent. TotalSize is the size of the complete file.
+	Offset, Size, TotalSize int64
+	// Either Body or Source provides the content. Body holds the bytes of the range, and must never
+	// change. Source is the open file, positioned at Offset; it requires an engine with
 	// Env.AllFeatures, and the machine closes it.
 	Body   []byte
 	Source *os.File
@@ -58,7 +58,7 @@ func (f *File) appendHeaders(b, date, id []byte, closing bool, minor int) []byte
 	b = append(b, ' ')
 	b = append(b, http.StatusText(f.Status)...)
 	b = append(b, '\r', '\n')
-	b = append(b, f.Fields...)
+	b = append(b, f.Headers...)
 	switch f.Status {
 	case http.StatusPartialContent:
 		b = append(b, "Content-Range: bytes "...)
@@ -66,11 +66,11 @@ func (f *File) appendHeaders(b, date, id []byte, closing bool, minor int) []byte
 		b = append(b, '-')
 		b = strconv.AppendInt(b, f.Offset+f.Size-1, 10)
 		b = append(b, '/')
-		b = strconv.AppendInt(b, f.All, 10)
+		b = strconv.AppendInt(b, f.TotalSize, 10)
 		b = append(b, '\r', '\n')
 	case http.StatusRequestedRangeNotSatisfiable:
 		b = append(b, "Content-Range: bytes */"...)
-		b = strconv.AppendInt(b, f.All, 10)
+		b = strconv.AppendInt(b, f.TotalSize, 10)
 		b = append(b, '\r', '\n')
 	}
 	if f.Status != http.StatusNotModified {

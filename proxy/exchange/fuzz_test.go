@@ -97,7 +97,7 @@ func (b firstLetterRouter) Route(q *Query, p *Plan) {
 	case 't':
 		p.Own, p.Text, p.Location = tooOften, "text", "/elsewhere"
 	case 'h':
-		p.HandOver = true
+		p.SwitchEngine = true
 	case 'n':
 	default:
 		b.to.Route(q, p)

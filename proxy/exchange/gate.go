@@ -41,8 +41,8 @@ type Gate struct {
 // NewGate returns a Gate with limit slots.
 func NewGate(limit int) *Gate { return &Gate{limit: limit} }
 
-// Notify sets the function that is called once a slot is free after TryEnter returned
-// false. It must not block. Call Notify before the Gate is used.
+// Notify sets the function that is called when a slot has become free after TryEnter returned
+// false. The function must not block. Call Notify before the Gate is used.
 func (g *Gate) Notify(freed func()) { g.onSlotReserved = freed }
 
 // Crowded reports whether anything is waiting for a slot, so that closing a connection would help.
@@ -70,7 +70,7 @@ func (g *Gate) Enter(done <-chan struct{}) bool {
 	}
 }
 
-// TryTake takes a slot if one is free.
+// TryTake takes a slot if one is free. Unlike TryEnter, it does not join the queue otherwise.
 func (g *Gate) TryTake() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -36,7 +36,7 @@ func TestHandOverIsComplete(t *testing.T) {
 			if len(c.backends) > 1 {
 				w.do(w.m.BackendEnded)
 			}
-			if w.ended != HandOver || string(w.m.Unread()) != strings.Join(c.pieces, "") {
+			if w.ended != SwitchEngine || string(w.m.Unread()) != strings.Join(c.pieces, "") {
 				t.Errorf("ended %d with %q", w.ended, w.m.Unread())
 			}
 			if w.slot {
@@ -64,7 +64,7 @@ func TestKeyPreventsHandOver(t *testing.T) {
 				t.Fatalf("asked %q", w.sentToBackend(0))
 			}
 			w.do(w.m.BackendEnded)
-			if got := w.ended == HandOver; got != c.handedOver {
+			if got := w.ended == SwitchEngine; got != c.handedOver {
 				t.Errorf("handed over: %v, the client got %q", got, w.received())
 			}
 			if !c.handedOver && !strings.HasPrefix(w.received(), "HTTP/1.1 502 ") {

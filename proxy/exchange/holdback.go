@@ -31,7 +31,7 @@ func (m *Machine) handleFinalResponse(buf []byte, n int) {
 func (m *Machine) holdBack(buf []byte, n int) bool {
 	r := &m.Record
 	if m.response == responseHeldBack {
-		return m.env.Now < r.Answered.After(maxHoldBackTime)
+		return m.env.Now < r.Responded.After(maxHoldBackTime)
 	}
 	requestSent := m.body.done && !m.uploadAborted && m.toBackend.size() == 0
 	if int64(n)+m.respBody.left > maxHeldBackSize || !requestSent || m.resp.IsStream(buf) {
@@ -44,7 +44,7 @@ func (m *Machine) holdBack(buf []byte, n int) bool {
 	}
 	m.respBuf = append(m.respBuf[:0], buf...)
 	m.response, m.heldHeaderSize = responseHeldBack, n
-	r.Answered = m.env.Now
+	r.Responded = m.env.Now
 	return true
 }
 

@@ -56,7 +56,7 @@ func TestHeldBackResponseIsPassedOn(t *testing.T) {
 	if got := w.received(); got != unfinished {
 		t.Errorf("late: %q", got)
 	}
-	if got := w.backendSends("o").received(); got != "o" || w.ended != Idle || w.lastRecord().Done.Sub(w.lastRecord().Answered) != maxHoldBackTime {
+	if got := w.backendSends("o").received(); got != "o" || w.ended != Idle || w.lastRecord().Done.Sub(w.lastRecord().Responded) != maxHoldBackTime {
 		t.Errorf("its rest: %q, %+v", got, w.lastRecord())
 	}
 	for name, budget := range map[string]*RetryBudget{"no budget": NewRetryBudget(0, 0), "died again": nil} {

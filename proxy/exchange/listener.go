@@ -11,9 +11,9 @@ type Listener struct {
 	// Name is the configured name and may be empty. Port is the port number, or the path of a Unix
 	// socket.
 	Name, Port string
-	// Announced lists the networks of proxies whose connections begin with a PROXY protocol header.
-	// If it is nil, Config.Announced applies; an empty list means none.
-	Announced []netip.Prefix
+	// ProxyProtocolFrom lists the networks of proxies whose connections begin with a PROXY protocol
+	// header. If it is nil, Config.ProxyProtocolFrom applies; an empty list means none.
+	ProxyProtocolFrom []netip.Prefix
 	// Extra holds complete header lines that are added to responses, such as Alt-Svc.
 	Extra string
 }
@@ -23,10 +23,11 @@ func (l *Listener) Is(text string) bool {
 	return l != nil && text != "" && (text == l.Name || text == l.Port)
 }
 
-// Announces reports whether a connection to l from addr begins with a PROXY protocol header.
-func (l *Listener) Announces(c *Config, addr netip.Addr) bool {
-	if l == nil || l.Announced == nil {
-		return c.Announces(addr)
+// ExpectsProxyHeader reports whether a connection to l from addr begins with a PROXY protocol
+// header.
+func (l *Listener) ExpectsProxyHeader(c *Config, addr netip.Addr) bool {
+	if l == nil || l.ProxyProtocolFrom == nil {
+		return c.ExpectsProxyHeader(addr)
 	}
-	return slices.ContainsFunc(l.Announced, func(p netip.Prefix) bool { return p.Contains(addr) })
+	return slices.ContainsFunc(l.ProxyProtocolFrom, func(p netip.Prefix) bool { return p.Contains(addr) })
 }

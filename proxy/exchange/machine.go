@@ -34,9 +34,10 @@ const (
 	Tunnel
 	// SendFile: write the plan's File to the client, then call FileSent.
 	SendFile
-	// HandOver: pass the connection and Unread to the code that can serve the request, which is
-	// package perconn or its HTTP/2 server. The machine is done.
-	HandOver
+	// SwitchEngine: pass the connection and Unread to the code that can serve the request. An event
+	// loop passes them to package perconn, and perconn passes them to its HTTP/2 server. The
+	// machine is done.
+	SwitchEngine
 	// Idle: the connection is between requests. The engine may use the machine for another client,
 	// and must call Begin when the next bytes arrive.
 	Idle
@@ -59,8 +60,8 @@ type Env struct {
 	// Stopping is true once the proxy is shutting down. Responses then carry Connection: close.
 	Stopping bool
 	// AllFeatures is true for an engine that supports tunnels, open files, and backends that need
-	// more than HTTP/1.1 over TCP (see upstream.Backend.Special). Without it, the machine asks for
-	// such requests to be handed over.
+	// more than HTTP/1.1 over TCP (see upstream.Backend.NeedsGeneralEngine). Without it, the
+	// machine asks for an engine switch when it meets such a request.
 	AllFeatures bool
 	// BackendHasMore reports whether more data from the backend can be read without waiting. It is
 	// called only if responses are compressed.
@@ -98,7 +99,7 @@ const (
 	stageSendingFile                 // the engine is sending a static file
 	stageFlushing                    // writing the rest of the response, then storing the record
 	stageLingering                   // discarding the client's input before the connection is closed
-	stageDone                        // the connection has been closed or handed over
+	stageDone                        // the connection has been closed or has switched engines
 )
 
 // responseState is the progress of the backend's response in the current attempt.
@@ -212,7 +213,7 @@ func (m *Machine) Begin(env *Env, ip []byte, trusted bool) {
 func (m *Machine) beginRequest() {
 	m.stage = stageReadingHeaders
 	m.Record = Record{Client: m.ip, Start: m.env.Now, HTTP2: m.HTTP2, HTTP3: m.HTTP3}
-	m.deadline = m.env.Now.After(m.env.Config.Timeouts.Head)
+	m.deadline = m.env.Now.After(m.env.Config.Timeouts.Headers)
 	m.headerSize, m.bodyInBuffer = 0, 0
 	m.uploadAborted = false
 	m.response = responseNone
@@ -254,7 +255,7 @@ func (m *Machine) Bodiless() bool { return m.resp.Bodiless(m.req.Method) }
 // Request returns the parsed request headers and the buffer from which they were parsed.
 func (m *Machine) Request() (*http1.Request, []byte) { return &m.req, m.in }
 
-// Unread returns all input for a request that is handed over, including any bytes after the
+// Unread returns all input for a request that switches engines, including any bytes after the
 // request.
 func (m *Machine) Unread() []byte { return m.in }
 
@@ -306,7 +307,7 @@ func (m *Machine) parse() {
 	n, err := m.req.Parse(m.in)
 	switch {
 	case err != nil && bytes.HasPrefix(m.in, []byte(http2Preface)):
-		m.stop(HandOver)
+		m.stop(SwitchEngine)
 		return
 	case err != nil:
 		m.rejectRequest(err)
@@ -320,7 +321,7 @@ func (m *Machine) parse() {
 	m.headerSize = n
 	m.wantsUpgrade = m.req.Upgrade(m.in) != nil
 	if m.wantsUpgrade && !m.env.Stopping && !m.env.AllFeatures {
-		m.stop(HandOver)
+		m.stop(SwitchEngine)
 		return
 	}
 	c := m.env.Config
@@ -352,11 +353,14 @@ func (m *Machine) parse() {
 // route asks the Router where the request goes, and acts on the plan.
 func (m *Machine) route() {
 	e := m.env
-	e.query = Query{Request: &m.req, Buf: m.in, Client: m.ip, Trusted: m.trusted, Secure: m.Secure, Listener: m.Listener, Plain: !e.AllFeatures, Now: e.Now}
+	e.query = Query{
+		Request: &m.req, Buf: m.in, Client: m.ip, Trusted: m.trusted, Secure: m.Secure,
+		Listener: m.Listener, InEventLoop: !e.AllFeatures, Now: e.Now,
+	}
 	m.Plan.Make(e.Config, &e.IDs, &e.query, &m.Record)
 	switch {
-	case m.HandOver:
-		m.stop(HandOver)
+	case m.SwitchEngine:
+		m.stop(SwitchEngine)
 	case m.File.Status != 0:
 		m.serveFile()
 	case m.Set == nil:

@@ -128,7 +128,7 @@ func TestPipelined(t *testing.T) {
 func TestHandOver(t *testing.T) {
 	const upgrade = "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nearly"
 	w := newFakeEngine(t, nil).clientSends(get + upgrade).backendSends(hello)
-	if w.ended != HandOver || string(w.m.Unread()) != upgrade {
+	if w.ended != SwitchEngine || string(w.m.Unread()) != upgrade {
 		t.Errorf("ended %b with %q", w.ended, w.m.Unread())
 	}
 	w = newFakeEngine(t, nil)
@@ -326,7 +326,7 @@ func TestUpgrade(t *testing.T) {
 	const request = "GET /x HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: chat\r\n\r\n"
 	const switched = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: chat\r\nConnection: Upgrade\r\n\r\n"
 	w := newFakeEngine(t, nil)
-	if w.clientSends(request + "early"); w.ended != HandOver || string(w.m.Unread()) != request+"early" {
+	if w.clientSends(request + "early"); w.ended != SwitchEngine || string(w.m.Unread()) != request+"early" {
 		t.Errorf("ended with %b, unread %q", w.ended, w.m.Unread())
 	}
 	w = newFakeEngine(t, nil)

@@ -84,8 +84,8 @@ type OwnResponse struct {
 	RetryAfter int
 	// Page replaces both Text and the default body, if it is not nil.
 	Page *Page
-	// Head omits the body, for a HEAD request.
-	Head bool
+	// OmitBody is true for a HEAD request, whose response has only the headers.
+	OmitBody bool
 }
 
 // Append appends the complete response to b.
@@ -136,22 +136,22 @@ func (a *OwnResponse) AppendHeaders(b []byte) []byte {
 
 // appendContentHeaders appends Content-Type and Content-Length.
 func (a *OwnResponse) appendContentHeaders(b []byte, phrase string) []byte {
-	kind, size := "text/plain; charset=utf-8", len("000 : \n")+len(phrase)+len(a.Reason)
+	contentType, size := "text/plain; charset=utf-8", len("000 : \n")+len(phrase)+len(a.Reason)
 	switch {
 	case a.Page != nil:
-		kind, size = a.Page.Type, len(a.Page.Body)
+		contentType, size = a.Page.Type, len(a.Page.Body)
 	case a.Text != "":
 		size = len(a.Text)
 	}
 	b = append(b, "\r\nContent-Type: "...)
-	b = append(b, kind...)
+	b = append(b, contentType...)
 	b = append(b, "\r\nContent-Length: "...)
 	return strconv.AppendInt(b, int64(size), 10)
 }
 
 // AppendBody appends the body, unless the request is HEAD.
 func (a *OwnResponse) AppendBody(b []byte) []byte {
-	if a.Head || a.Status == http.StatusNoContent {
+	if a.OmitBody || a.Status == http.StatusNoContent {
 		return b
 	}
 	switch {

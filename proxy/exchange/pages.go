@@ -39,11 +39,11 @@ func (p *Pages) For(e *http1.Error, accept []byte) *Page {
 	}
 	status := strconv.Itoa(e.Status)
 	names := [...]string{"maintenance", status, status[:1] + "xx"}
-	from := names[1:]
+	candidates := names[1:]
 	if e == ErrMaintenance {
-		from = names[:]
+		candidates = names[:]
 	}
-	for _, name := range from {
+	for _, name := range candidates {
 		v, ok := (*set)[name]
 		if !ok {
 			continue
@@ -60,8 +60,8 @@ func (p *Pages) For(e *http1.Error, accept []byte) *Page {
 // pageFor returns the custom page for the own response e, or nil. The route's pages take precedence
 // over the global pages.
 func (m *Machine) pageFor(e *http1.Error) *Page {
-	general := m.env.Config.Pages
-	if m.Pages == nil && general == nil {
+	global := m.env.Config.Pages
+	if m.Pages == nil && global == nil {
 		return nil
 	}
 	var accept []byte
@@ -71,5 +71,5 @@ func (m *Machine) pageFor(e *http1.Error) *Page {
 	if page := m.Pages.For(e, accept); page != nil {
 		return page
 	}
-	return general.For(e, accept)
+	return global.For(e, accept)
 }

@@ -12,8 +12,8 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// Router decides where a request goes. All workers call Route concurrently. If Query.Plain is true,
-// Route must not block, because it runs on an event loop that serves thousands of clients.
+// Router decides where a request goes. All workers call Route concurrently. If Query.InEventLoop is
+// true, Route must not block, because the loop serves thousands of other clients.
 type Router interface {
 	Route(q *Query, p *Plan)
 }
@@ -33,9 +33,9 @@ type Query struct {
 	Secure bool
 	// Listener is the listener to which the client has connected.
 	Listener *Listener
-	// Plain is true if the engine is an event loop, which speaks only HTTP/1.1 over TCP to
-	// backends. For a request that needs more, the Router must set Plan.HandOver.
-	Plain bool
+	// InEventLoop is true if the engine is an event loop, which speaks only HTTP/1.1 over TCP to
+	// backends. For a request that needs more, the Router must set Plan.SwitchEngine.
+	InEventLoop bool
 	// Now is the current time.
 	Now rawconn.Instant
 }
@@ -59,8 +59,8 @@ type Plan struct {
 	Realm      string
 	// User is the name with which the client has authenticated, or nil.
 	User []byte
-	// HandOver passes the request to package perconn, which can serve every request.
-	HandOver bool
+	// SwitchEngine passes the request to package perconn, which can serve every request.
+	SwitchEngine bool
 	// Cookie is the name of the sticky cookie (empty: none).
 	Cookie string
 	// Rules holds the route's changes to requests and responses, and Pages its error pages. Either
@@ -82,15 +82,15 @@ type Plan struct {
 	listenerHeaders string   // Listener.Extra
 }
 
-// To returns a Router that sends every request to one set.
-func To(s *upstream.Set) Router { return singleSetRouter{s} }
+// RouteTo returns a Router that sends every request to one set.
+func RouteTo(s *upstream.Set) Router { return singleSetRouter{s} }
 
 type singleSetRouter struct{ set *upstream.Set }
 
 // Route implements Router.
 func (o singleSetRouter) Route(q *Query, p *Plan) {
 	p.Set = o.set
-	p.HandOver = q.Plain && o.set.Special()
+	p.SwitchEngine = q.InEventLoop && o.set.NeedsGeneralEngine()
 }
 
 // Make resets p, asks the Router about the request q, and fills in the routing fields of the record
@@ -104,7 +104,7 @@ func (p *Plan) Make(c *Config, ids *IDs, q *Query, r *Record) {
 	p.Request, p.Response = nil, nil
 	p.Cookie, p.OldCookie = "", false
 	p.User, p.id, p.forwardedFor = nil, nil, nil
-	p.HandOver = false
+	p.SwitchEngine = false
 	r.Secure = q.Secure
 	if q.Trusted {
 		p.resolveForwarded(c, q)
@@ -118,15 +118,15 @@ func (p *Plan) Make(c *Config, ids *IDs, q *Query, r *Record) {
 		p.assignID(ids, q)
 	}
 	c.Router.Route(q, p)
-	if p.Set == nil && p.Own == nil && p.File.Status == 0 && !p.HandOver {
+	if p.Set == nil && p.Own == nil && p.File.Status == 0 && !p.SwitchEngine {
 		p.Own = ErrNoService
 	}
 	r.Service, r.ID = p.Service, p.id
 }
 
 // resolveForwarded replaces the address and the scheme of a trusted proxy's connection with the
-// original client's. The original client is the last forwarded address that does not belong to a
-// trusted proxy.
+// address and the scheme of the original client. The original client is the last forwarded address
+// that does not belong to a trusted proxy.
 func (p *Plan) resolveForwarded(c *Config, q *Query) {
 	var from netip.Addr
 	q.Request.EachForwardedFor(q.Buf, func(a netip.Addr) bool {

@@ -131,7 +131,7 @@ func TestIDsDiffer(t *testing.T) {
 func TestMakeForgets(t *testing.T) {
 	set := upstream.NewSet(upstream.Config{})
 	full := routerFunc(func(_ *Query, p *Plan) {
-		p.Set, p.Service, p.Cookie, p.HandOver = set, "shop", "C", true
+		p.Set, p.Service, p.Cookie, p.SwitchEngine = set, "shop", "C", true
 		p.Want.Key = 7
 		p.Location, p.RetryAfter, p.Text = "/l", 3, "text"
 	})
@@ -148,7 +148,7 @@ func TestMakeForgets(t *testing.T) {
 	}
 	cfg.Router = routerFunc(func(*Query, *Plan) {})
 	p.Make(&cfg, &ids, &Query{Request: r, Buf: raw}, &rec)
-	if p.Set != nil || p.Service != "" || p.Cookie != "" || p.HandOver || p.Want.Key != 0 || p.Location != "" || p.RetryAfter != 0 || p.Text != "" {
+	if p.Set != nil || p.Service != "" || p.Cookie != "" || p.SwitchEngine || p.Want.Key != 0 || p.Location != "" || p.RetryAfter != 0 || p.Text != "" {
 		t.Errorf("left of the request before: %+v", p)
 	}
 	if p.Own != ErrNoService || rec.Service != "" {
@@ -172,9 +172,9 @@ func TestOnlySet(t *testing.T) {
 		set.Update([]upstream.Backend{b})
 		for _, plain := range []bool{false, true} {
 			var p Plan
-			To(set).Route(&Query{Plain: plain}, &p)
-			if p.Set != set || p.HandOver != (special && plain) {
-				t.Errorf("%s, plain %v: handed over %v", value, plain, p.HandOver)
+			RouteTo(set).Route(&Query{InEventLoop: plain}, &p)
+			if p.Set != set || p.SwitchEngine != (special && plain) {
+				t.Errorf("%s, plain %v: handed over %v", value, plain, p.SwitchEngine)
 			}
 		}
 	}
@@ -247,14 +247,14 @@ func TestRecordOfFailedAttempts(t *testing.T) {
 
 func TestNetworks(t *testing.T) {
 	c := Config{
-		Announced: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
-		Trusted:   []netip.Prefix{netip.MustParsePrefix("192.168.0.0/16"), netip.MustParsePrefix("fd00::/8")},
+		ProxyProtocolFrom: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
+		Trusted:           []netip.Prefix{netip.MustParsePrefix("192.168.0.0/16"), netip.MustParsePrefix("fd00::/8")},
 	}
 	for addr, want := range map[string][2]bool{
 		"10.1.1.1": {true, false}, "192.168.1.1": {false, true}, "fd00::1": {false, true}, "fe80::1": {false, false}, "8.8.8.8": {false, false},
 	} {
 		a := netip.MustParseAddr(addr)
-		if got := [2]bool{c.Announces(a), c.Trusts(a)}; got != want {
+		if got := [2]bool{c.ExpectsProxyHeader(a), c.Trusts(a)}; got != want {
 			t.Errorf("%s: announced and trusted %v, want %v", addr, got, want)
 		}
 	}
@@ -269,7 +269,7 @@ func TestPause(t *testing.T) {
 		100 * time.Millisecond: {50 * time.Millisecond, 100 * time.Millisecond},
 	} {
 		timeouts := Timeouts{Connect: connect}
-		if got := []time.Duration{timeouts.Pause(least), timeouts.Pause(most)}; !slices.Equal(got, want[:]) {
+		if got := []time.Duration{timeouts.RetryPause(least), timeouts.RetryPause(most)}; !slices.Equal(got, want[:]) {
 			t.Errorf("%v: %v, want %v", connect, got, want)
 		}
 	}

@@ -31,9 +31,9 @@ type Record struct {
 	// End says how the exchange ended: EndOK or what went wrong.
 	End string
 	// Start is when the first byte of the request arrived. For the last attempt, Picked is when the
-	// request got a slot of the backend, Connected when it had a connection, and Answered when the
+	// request got a slot of the backend, Connected when it had a connection, and Responded when the
 	// response headers arrived. Done is when the request ended. Steps that were not reached are 0.
-	Start, Picked, Connected, Answered, Done rawconn.Instant
+	Start, Picked, Connected, Responded, Done rawconn.Instant
 	// Retries counts all retries, and Redispatches the retries that went to a different backend.
 	Retries, Redispatches int
 	// In and Out count body bytes from and to the client, chunk framing included.

@@ -96,9 +96,9 @@ func (m *Machine) sendInterim() {
 func (m *Machine) startResponse(buf []byte, n int) {
 	env, req, resp, r := m.env, &m.req, &m.resp, &m.Record
 	if m.response != responseHeldBack {
-		r.Answered = env.Now
+		r.Responded = env.Now
 	}
-	r.Server.Answer.Observe(r.Answered.Sub(r.Connected))
+	r.Server.ResponseTime.Observe(r.Responded.Sub(r.Connected))
 	w := &m.respBody
 	w.noExcess = false
 	if w.kind == http1.ChunkedBody {
@@ -262,6 +262,7 @@ func (w *responseBody) queueEnd(m *Machine) {
 // are kept.
 func (m *Machine) completeResponse() {
 	r := &m.Record
+	// Status codes go up to 999, and the modulo keeps the index of the class within the array.
 	r.Server.Responses[m.resp.Status/100%6].Add(1)
 	r.Status, r.End = m.resp.Status, EndOK
 	// If the request was not sent completely, the backend would mistake the next request on the

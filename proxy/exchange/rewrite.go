@@ -79,8 +79,8 @@ func (r *Rewrite) rewrite(target []byte) (result []byte, ok bool) {
 	return result, true
 }
 
-// Matches returns the regular expression.
-func (r *Rewrite) Matches() *regexp.Regexp { return r.match }
+// Regexp returns the regular expression.
+func (r *Rewrite) Regexp() *regexp.Regexp { return r.match }
 
 // Target applies the first matching Rewrite to the received path and query. If none matches, or if
 // r is nil, it returns them unchanged.
@@ -89,8 +89,8 @@ func (r *Rules) Target(received []byte) []byte {
 		return received
 	}
 	for i := range r.Rewrite {
-		if made, ok := r.Rewrite[i].rewrite(received); ok {
-			return made
+		if rewritten, ok := r.Rewrite[i].rewrite(received); ok {
+			return rewritten
 		}
 	}
 	return received

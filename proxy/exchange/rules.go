@@ -35,22 +35,23 @@ type Rules struct {
 	MaxBody int64
 }
 
-// Over returns r with the header edits, timeouts and body limit of common as defaults. r may be
-// nil.
-func (r *Rules) Over(common *Rules) *Rules {
+// WithDefaults returns r with the header edits, timeouts and body limit of common as defaults. r
+// may be nil.
+func (r *Rules) WithDefaults(common *Rules) *Rules {
 	if r == nil {
 		return common
 	}
-	all := *r
-	all.Request, all.Response = http1.Merge(common.Request, r.Request), http1.Merge(common.Response, r.Response)
-	all.ResponseTimeout = cmp.Or(r.ResponseTimeout, common.ResponseTimeout)
-	all.SilenceTimeout = cmp.Or(r.SilenceTimeout, common.SilenceTimeout)
-	all.MaxBody = cmp.Or(r.MaxBody, common.MaxBody)
-	return &all
+	merged := *r
+	merged.Request, merged.Response = http1.Merge(common.Request, r.Request), http1.Merge(common.Response, r.Response)
+	merged.ResponseTimeout = cmp.Or(r.ResponseTimeout, common.ResponseTimeout)
+	merged.SilenceTimeout = cmp.Or(r.SilenceTimeout, common.SilenceTimeout)
+	merged.MaxBody = cmp.Or(r.MaxBody, common.MaxBody)
+	return &merged
 }
 
-// Answer puts the route's own response to a request for path into p. host must not include a port.
-func (r *Rules) Answer(p *Plan, path []byte, host string, secure bool) {
+// FillOwnResponse puts the route's own response to a request for path into p. host must not include
+// a port.
+func (r *Rules) FillOwnResponse(p *Plan, path []byte, host string, secure bool) {
 	p.Own, p.Text = r.Own, r.Text
 	switch {
 	case !r.Redirect:
@@ -148,9 +149,9 @@ func (m *Machine) editValues() *http1.Values {
 	if m.Listener != nil {
 		port = []byte(m.Listener.Port)
 	}
-	var server []byte
+	var backend []byte
 	if m.Record.Server != nil {
-		server = []byte(m.Record.Server.Name())
+		backend = []byte(m.Record.Server.Name())
 	}
-	return &http1.Values{m.Record.Client, m.req.Host(m.in), []byte(scheme), m.id, m.User, port, m.req.Path(m.in), server}
+	return &http1.Values{m.Record.Client, m.req.Host(m.in), []byte(scheme), m.id, m.User, port, m.req.Path(m.in), backend}
 }

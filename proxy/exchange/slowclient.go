@@ -34,12 +34,13 @@ func (m *Machine) ClientTooSlow() bool {
 	case stageReadingHeaders:
 		return now.Sub(m.Record.Start) > CrowdedIdleTimeout
 	case stageLingering:
-		return now.Sub(m.deadline.After(-lingerTime)) > CrowdedIdleTimeout
+		lingeringSince := m.deadline.After(-lingerTime)
+		return now.Sub(lingeringSince) > CrowdedIdleTimeout
 	case stageForwarding, stageFlushing:
 		switch {
 		case m.streaming:
 		case m.toClient.size() > 0:
-			return slow(max(m.Record.Answered, m.Record.Start), m.Record.Out)
+			return slow(max(m.Record.Responded, m.Record.Start), m.Record.Out)
 		case m.WantClient() && m.response != responseForwarding:
 			return slow(m.Record.Start, m.Record.In)
 		}

@@ -8,7 +8,7 @@ import (
 // are the headers, and the rest of buf already belongs to the new protocol.
 func (m *Machine) startTunnel(buf []byte, n int) {
 	env, r := m.env, &m.Record
-	r.Answered = env.Now
+	r.Responded = env.Now
 	r.Server.Responses[1].Add(1)
 	env.reply = http1.Reply{Method: m.req.Method, Minor: 1, Switch: true}
 	env.extra = m.Plan.FillReply(&env.reply, r, env.extra)

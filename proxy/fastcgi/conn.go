@@ -216,7 +216,7 @@ func (c *Conn) parseHeaders(p []byte) (int, error) {
 	}
 	before := len(c.headers)
 	if before == 0 {
-		c.request.Reset(http1.Limits{Head: 1<<16 - 1}) // the proxy has checked the size, and then added headers
+		c.request.Reset(http1.Limits{HeaderBytes: 1<<16 - 1}) // the proxy has checked the size, and then added headers
 	}
 	c.headers = append(c.headers, p...)
 	size, herr := c.request.Parse(c.headers)

@@ -51,6 +51,7 @@ type recordParser struct {
 // content, even if the record is empty. Next consumes at least one byte of a non-empty p unless it
 // returns an error.
 func (r *recordParser) Next(p []byte) (n int, k recordType, data []byte, last bool, err error) {
+	// Skip the padding of the previous record.
 	if r.headerLen == headerSize && r.contentLeft == 0 {
 		n = min(len(p), r.paddingLeft)
 		r.paddingLeft -= n
@@ -62,6 +63,7 @@ func (r *recordParser) Next(p []byte) (n int, k recordType, data []byte, last bo
 		}
 		r.headerLen = 0
 	}
+	// Collect the header of the next record.
 	if r.headerLen < headerSize {
 		m := copy(r.header[r.headerLen:], p[n:])
 		n, r.headerLen = n+m, r.headerLen+m

@@ -45,7 +45,7 @@ func (s *Site) appendParams(dst []byte, r *http1.Request, buf []byte, sc script,
 		dst = appendParam(dst, "HTTPS", "on")
 	}
 	name, explicitPort := splitPort(r.Host(buf))
-	full := s.Base + sc.name
+	scriptName := s.Base + sc.name
 	dst = appendParam(dst, "GATEWAY_INTERFACE", "CGI/1.1")
 	dst = appendParam(dst, "SERVER_SOFTWARE", "pingd")
 	dst = appendParam(dst, "SERVER_PROTOCOL", "HTTP/1.1")
@@ -55,8 +55,8 @@ func (s *Site) appendParams(dst []byte, r *http1.Request, buf []byte, sc script,
 	dst = appendParam(dst, "REQUEST_URI", originalTarget(r, buf, target))
 	dst = appendParam(dst, "QUERY_STRING", query)
 	dst = appendParam(dst, "DOCUMENT_ROOT", s.Root)
-	dst = appendParam(dst, "DOCUMENT_URI", full+sc.info)
-	dst = appendParam(dst, "SCRIPT_NAME", full)
+	dst = appendParam(dst, "DOCUMENT_URI", scriptName+sc.info)
+	dst = appendParam(dst, "SCRIPT_NAME", scriptName)
 	dst = appendParam(dst, "SCRIPT_FILENAME", path.Join(s.Root, sc.name))
 	dst = appendParam(dst, "SERVER_NAME", name)
 	dst = appendParam(dst, "SERVER_PORT", cmp.Or(string(explicitPort), port))
@@ -152,7 +152,9 @@ func appendHeaders(dst []byte, r *http1.Request, buf []byte) []byte {
 // the same name as X-Real-IP.
 func isForwardedHeader(name []byte) bool {
 	for _, c := range name {
-		if c != '-' && (c < '0' || c > '9') && (c|0x20 < 'a' || c|0x20 > 'z') {
+		isDigit := '0' <= c && c <= '9'
+		isLetter := 'a' <= c|0x20 && c|0x20 <= 'z'
+		if c != '-' && !isDigit && !isLetter {
 			return false
 		}
 	}

@@ -13,9 +13,9 @@
 // never block, but any file system call can block, for example on NFS. The other engine runs
 // a goroutine per connection and may block. A Server therefore caches the result of each
 // lookup, including "no such file", together with the contents of small files. An event loop
-// (exchange.Query.Plain) is served from this cache only. On a cache miss, and for a file whose
+// (exchange.Query.InEventLoop) is served from this cache only. On a cache miss, and for a file whose
 // contents are not cached, Serve moves the request to the blocking engine
-// (exchange.Plan.HandOver), which performs the lookup and fills the cache.
+// (exchange.Plan.SwitchEngine), which performs the lookup and fills the cache.
 //
 // Run revalidates recently used entries once a second, so a popular file stays available to
 // event loops and a changed file is noticed quickly. An entry that has not been validated for

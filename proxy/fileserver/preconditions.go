@@ -13,7 +13,7 @@ import (
 // prepareResponse evaluates the conditional and Range headers of the request (RFC 9110 sections 13
 // and 14). It sets the status and headers in r, and the part of the file to send.
 func (e *entry) prepareResponse(q *exchange.Query, r *exchange.File) {
-	*r = exchange.File{Status: http.StatusOK, Fields: e.headers, Size: e.size, All: e.size}
+	*r = exchange.File{Status: http.StatusOK, Headers: e.headers, Size: e.size, TotalSize: e.size}
 	header := func(name string) string { return string(q.Request.Value(q.Buf, name)) }
 	if tags := header("if-match"); tags != "" {
 		if !matchesETag(tags, e.etag, false) {

@@ -434,7 +434,7 @@ func (s *Server) getEntry(path []byte, accepted codingSet, q *exchange.Query, by
 			return e
 		}
 	}
-	if q.Plain {
+	if q.InEventLoop {
 		return nil
 	}
 	name := string(key)
@@ -472,7 +472,7 @@ func (s *Server) Serve(q *exchange.Query, p *exchange.Plan, target []byte) bool 
 		e := s.getEntry(rest, accepted, q, retry)
 		switch {
 		case e == nil:
-			p.HandOver = true
+			p.SwitchEngine = true
 			return true
 		case e.redirect:
 			p.Own, p.Location = redirectToDirectory, "/"+string(bytes.Trim(path, "/"))+"/"
@@ -491,8 +491,8 @@ func (s *Server) Serve(q *exchange.Query, p *exchange.Plan, target []byte) bool 
 			return true
 		case q.Request.Method == http1.HEAD || r.Size == 0:
 			return true
-		case q.Plain:
-			p.File, p.HandOver = exchange.File{}, true
+		case q.InEventLoop:
+			p.File, p.SwitchEngine = exchange.File{}, true
 			return true
 		}
 		var err error

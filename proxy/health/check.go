@@ -135,6 +135,7 @@ type Statuses struct {
 	bits [(maxStatus - minStatus) / 64]uint64
 }
 
+// The range of a Statuses. It covers 100 to 599, rounded outward to multiples of 64.
 const (
 	minStatus = 64
 	maxStatus = 640

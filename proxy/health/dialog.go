@@ -84,23 +84,23 @@ func (p *Probe) startStep() (send []byte, done bool) {
 // check has ended.
 func (p *Probe) continueDialog() (Result, bool) {
 	for len(p.steps) > 0 {
-		a := p.steps[0].expect(p.buf)
+		v := p.steps[0].expect(p.buf)
 		switch {
-		case a.failure != "":
-			return failed(a.failure), true
-		case a.size == 0 && len(p.buf) >= maxBody:
+		case v.failure != "":
+			return failed(v.failure), true
+		case v.size == 0 && len(p.buf) >= maxBody:
 			return failed("L7RSP the expected text is not in the response"), true
-		case a.size == 0:
+		case v.size == 0:
 			return Result{}, false
-		case a.reply != "":
-			p.buf, p.toSend = p.buf[a.size:], append(p.toSend, a.reply...)
+		case v.reply != "":
+			p.buf, p.toSend = p.buf[v.size:], append(p.toSend, v.reply...)
 			continue
 		}
 		p.steps = p.steps[1:]
 		// Consume the response only before the next send. Texts that are expected in the same
 		// response may then appear in any order.
 		if len(p.steps) > 0 && p.steps[0].send != "" {
-			p.buf = p.buf[a.size:]
+			p.buf = p.buf[v.size:]
 		}
 		more, _ := p.startStep()
 		p.toSend = append(p.toSend, more...)

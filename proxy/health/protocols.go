@@ -55,7 +55,7 @@ const (
 const mysqlQuit = "\x01\x00\x00\x00\x01"
 
 // mysqlPacket returns the body of the first packet in b, or nil if it is incomplete or invalid.
-func mysqlPacket(b []byte) (body []byte, a verdict) {
+func mysqlPacket(b []byte) (body []byte, v verdict) {
 	const headerSize, maxSize = 4, 1 << 14 // three bytes of length, one of sequence
 	if len(b) < headerSize {
 		return nil, verdict{}
@@ -82,12 +82,12 @@ func parseMySQLError(body []byte) (code int, state, text string) {
 }
 
 func mysqlGreeting(b []byte) verdict {
-	body, a := mysqlPacket(b)
+	body, v := mysqlPacket(b)
 	if body != nil && body[0] == mysqlError { // for example "Too many connections"
 		code, _, text := parseMySQLError(body)
 		return verdict{failure: backendError(fmt.Sprint(code, " ", text))}
 	}
-	return a
+	return v
 }
 
 // mysqlLoginResult returns an expect function for the response to a login. If anyUser is true, a
@@ -96,21 +96,21 @@ func mysqlGreeting(b []byte) verdict {
 // errors.
 func mysqlLoginResult(anyUser bool) func([]byte) verdict {
 	return func(b []byte) verdict {
-		body, a := mysqlPacket(b)
+		body, v := mysqlPacket(b)
 		switch {
 		case body == nil || body[0] == mysqlOK:
 		case body[0] == mysqlSwitch:
-			a.reply = string([]byte{0, 0, 0, b[3] + 1}) // an empty packet: no password
+			v.reply = string([]byte{0, 0, 0, b[3] + 1}) // an empty packet: no password
 		case body[0] == mysqlError:
 			code, state, text := parseMySQLError(body)
 			if anyUser && (state == "28000" || slices.Contains(mysqlUserErrors, code)) {
-				return a
+				return v
 			}
 			return verdict{failure: backendError(fmt.Sprint(code, " ", text))}
 		default:
 			return verdict{failure: unexpectedResponse}
 		}
-		return a
+		return v
 	}
 }
 
@@ -123,10 +123,10 @@ var mysqlUserErrors = []int{1251, 3118, 4151, 1862, 3159}
 func mysqlLogin(user string) string {
 	const protocol41, secureConnection, pluginAuth, utf8 = 0x200, 0x8000, 0x80000, 33
 	b := binary.LittleEndian.AppendUint32(nil, protocol41|secureConnection|pluginAuth)
-	b = binary.LittleEndian.AppendUint32(b, 1<<24-1)
+	b = binary.LittleEndian.AppendUint32(b, 1<<24-1) // the largest packet size
 	b = append(b, utf8)
-	b = append(b, make([]byte, 23)...)
-	b = append(append(b, user...), 0, 0)
+	b = append(b, make([]byte, 23)...)   // reserved
+	b = append(append(b, user...), 0, 0) // the end of the name, and an empty password
 	b = append(b, "mysql_native_password\x00"...)
 	return string([]byte{byte(len(b)), byte(len(b) >> 8), 0, 1}) + string(b)
 }

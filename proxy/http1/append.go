@@ -53,12 +53,12 @@ func (r *Request) Append(dst, buf []byte, o *Forward) []byte {
 	upgrade := r.Upgrade(buf) != nil
 	// Consecutive lines that are forwarded unchanged are copied in one piece, starting at copyFrom.
 	copyFrom := int(r.startLine.to) + len("\r\n")
-	session := false
+	hasAdminSession := false
 	for i := range r.fields[:r.count] {
 		f := &r.fields[i]
 		var destination []byte
 		if f.id == nameCookie && f.hasSession(buf) {
-			session = true
+			hasAdminSession = true
 		} else {
 			destination = r.destinationToRewrite(buf, f, o)
 			if destination == nil && r.forwardsHeader(buf, f, o, upgrade) {
@@ -75,7 +75,7 @@ func (r *Request) Append(dst, buf []byte, o *Forward) []byte {
 	if r.hostAt < 0 && !r.absolute {
 		dst = appendField(dst, "Host: ", o.DefaultHost)
 	}
-	if session {
+	if hasAdminSession {
 		dst = r.appendOtherCookies(dst, buf)
 	}
 	if upgrade {
@@ -124,20 +124,16 @@ func (r *Request) appendVia(dst []byte, o *Forward) []byte {
 func (r *Request) appendRequestLine(dst, buf []byte, o *Forward) []byte {
 	dst = append(dst, r.method.of(buf)...)
 	dst = append(dst, ' ')
-	if path := r.path.of(buf); len(o.Target) > 0 {
+	switch path := r.path.of(buf); {
+	case len(o.Target) > 0:
 		dst = append(dst, o.Target...)
-	} else if o.replacesPrefix(path) {
+	case o.replacesPrefix(path):
 		dst = o.appendPath(dst, path)
-	} else if len(path) == 0 {
-		if r.Method == OPTIONS { // RFC 9112 section 3.2.4
-			dst = append(dst, '*')
-		} else {
-			dst = append(dst, '/')
-		}
-	} else {
-		if path[0] == '?' {
-			dst = append(dst, '/')
-		}
+	case len(path) == 0 && r.Method == OPTIONS: // RFC 9112 section 3.2.4
+		dst = append(dst, '*')
+	case len(path) == 0 || path[0] == '?':
+		dst = append(append(dst, '/'), path...)
+	default:
 		dst = append(dst, path...)
 	}
 	dst = append(dst, " HTTP/1.1\r\n"...)
@@ -265,6 +261,7 @@ func (r *Request) appendForwarded(dst, buf []byte, o *Forward) []byte {
 	return dst
 }
 
+// trustedHas reports whether the client is a trusted proxy and has sent the header id.
 func (r *Request) trustedHas(buf []byte, o *Forward, id headerID) bool {
 	if !o.Trusted {
 		return false

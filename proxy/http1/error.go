@@ -22,6 +22,7 @@ func newErrorPair(reason string) errorPair {
 	return errorPair{&Error{400, reason}, &Error{502, "bad response from the backend: " + reason}}
 }
 
+// The errors of the parser. Names that begin with "fault" apply to both requests and responses.
 var (
 	faultBareLF     = newErrorPair("a line does not end in CRLF")
 	faultFieldName  = newErrorPair("invalid character in a header name")

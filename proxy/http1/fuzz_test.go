@@ -43,7 +43,7 @@ func FuzzRequest(f *testing.F) {
 func forwardAgain(t *testing.T, r *Request, raw []byte) {
 	out := r.Append(nil, raw, &Forward{ClientIP: []byte("10.0.0.1"), Proto: "http", DefaultHost: []byte("d")})
 	var again Request
-	again.Reset(Limits{Head: 60000})
+	again.Reset(Limits{HeaderBytes: 60000})
 	n, err := again.Parse(out)
 	if err == faultTooMany.request || err == errTargetLong {
 		return // the lines that the proxy adds exceed the limit
@@ -176,7 +176,7 @@ func FuzzResponse(f *testing.F) {
 		compareResponseWithNetHTTP(t, &r, raw, n)
 		out := r.Append(nil, raw, &Reply{Method: GET, Minor: 1, Chunk: kind == UntilClose})
 		var again Response
-		again.Reset(Limits{Head: 60000})
+		again.Reset(Limits{HeaderBytes: 60000})
 		if m, err := again.Parse(out); err != nil && err != faultTooMany.response || err == nil && m != len(out) {
 			t.Fatalf("forwarded head is refused: %d %v\n%q", m, err, out)
 		} else if err != nil {

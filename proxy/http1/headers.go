@@ -4,9 +4,9 @@ import "bytes"
 
 // Limits restricts the size of a header section. A zero field takes its default.
 type Limits struct {
-	// Head is the largest header section in bytes (default 32 KiB, at most 65,535). A larger
-	// request gets 431.
-	Head int
+	// HeaderBytes is the size of the largest header section (default 32 KiB, at most 65,535). A
+	// larger request gets 431.
+	HeaderBytes int
 	// Lines is the largest number of header lines (default and maximum 200). A request with more
 	// gets 431.
 	Lines int
@@ -18,12 +18,12 @@ type Limits struct {
 const (
 	maxHeaderSize = 1<<16 - 1
 	maxLines      = 200
-	maxNominated  = 32
+	maxNominated  = 32 // header names that Connection may list as hop-by-hop
 )
 
 func (l Limits) orDefault() Limits {
-	if l.Head <= 0 {
-		l.Head = 32 << 10
+	if l.HeaderBytes <= 0 {
+		l.HeaderBytes = 32 << 10
 	}
 	if l.Lines <= 0 {
 		l.Lines = maxLines
@@ -31,7 +31,7 @@ func (l Limits) orDefault() Limits {
 	if l.Target <= 0 {
 		l.Target = 16 << 10
 	}
-	l.Head = min(l.Head, maxHeaderSize)
+	l.HeaderBytes = min(l.HeaderBytes, maxHeaderSize)
 	l.Lines = min(l.Lines, maxLines)
 	return l
 }
@@ -116,13 +116,13 @@ func (h *headerSection) reset(lim Limits, response bool) {
 // a client's input.
 func (h *headerSection) nextLine(buf []byte) (s span, ok bool, err *Error) {
 	window := buf
-	if len(window) > h.lim.Head {
-		window = window[:h.lim.Head]
+	if len(window) > h.lim.HeaderBytes {
+		window = window[:h.lim.HeaderBytes]
 	}
 	i := bytes.IndexByte(window[h.scan:], '\n')
 	if i < 0 {
 		h.scan = len(window)
-		if len(window) == h.lim.Head {
+		if len(window) == h.lim.HeaderBytes {
 			return s, false, faultTooLong.forMessage(h.response)
 		}
 		return s, false, nil
@@ -171,8 +171,8 @@ func (h *headerSection) parseField(buf []byte, s span) *Error {
 	for i < len(line) && charClass[line[i]]&isToken != 0 {
 		i++
 	}
-	name := i
-	if h.response && name > 0 {
+	nameLen := i
+	if h.response && nameLen > 0 {
 		// A proxy must remove whitespace before the colon in a response (RFC 9112 section 5.1). In
 		// a request it is an error.
 		for i < len(line) && (line[i] == ' ' || line[i] == '\t') {
@@ -201,10 +201,10 @@ func (h *headerSection) parseField(buf []byte, s span) *Error {
 	}
 	f := &h.fields[h.count]
 	f.start, f.end = s.from, uint16(h.pos)
-	f.nameEnd = s.from + uint16(name)
-	f.normalized = i > name || h.bareLF
+	f.nameEnd = s.from + uint16(nameLen)
+	f.normalized = i > nameLen || h.bareLF
 	f.value = span{s.from + uint16(from), s.from + uint16(to)}
-	f.id = identify(line[:name])
+	f.id = identify(line[:nameLen])
 	h.count++
 	if f.id == nameOther {
 		return nil

@@ -30,6 +30,7 @@ func IsTarget[T string | []byte](s T) bool {
 	return len(s) > 0
 }
 
+// every reports whether every byte of s is in the character class c.
 func every[T string | []byte](s T, c uint8) bool {
 	for i := range len(s) {
 		if charClass[s[i]]&c == 0 {

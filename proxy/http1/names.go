@@ -67,6 +67,8 @@ func identify(b []byte) headerID {
 	return identifyLong(b)
 }
 
+// identifyLong is identify for the names that are not recognized by their length alone.
+// identifyLong continues identify for the remaining lengths.
 func identifyLong(b []byte) headerID {
 	if len(b) > 11 && b[0]|0x20 == 'x' && looseEqual(b[:12], "x-forwarded-") {
 		return identifyForwarded(b)
@@ -118,6 +120,7 @@ func identifyForwarded(b []byte) headerID {
 	return nameForwarded
 }
 
+// match returns n if b is the name s in any case, and nameOther otherwise.
 func match(b []byte, s string, n headerID) headerID {
 	if foldEqual(b, s) {
 		return n
@@ -125,6 +128,7 @@ func match(b []byte, s string, n headerID) headerID {
 	return nameOther
 }
 
+// matchLoose is like match, but an underscore in b also matches a dash.
 func matchLoose(b []byte, s string, n headerID) headerID {
 	if looseEqual(b, s) {
 		return n

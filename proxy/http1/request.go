@@ -63,7 +63,7 @@ func (r *Request) Reset(lim Limits) {
 // is complete, or 0 if more bytes are needed. The next call must pass the same bytes, followed by
 // the new bytes. Lines that have been parsed are not parsed again.
 func (r *Request) Parse(buf []byte) (int, *Error) {
-	if r.lim.Head == 0 {
+	if r.lim.HeaderBytes == 0 {
 		r.Reset(Limits{})
 	}
 	if !r.started {
@@ -125,18 +125,18 @@ func (r *Request) lineTooLongError(buf []byte) *Error {
 
 func (r *Request) parseLine(buf []byte) *Error {
 	line := r.startLine.of(buf)
-	sp := bytes.IndexByte(line, ' ')
-	end := bytes.LastIndexByte(line, ' ')
-	if sp <= 0 || end == sp {
+	firstSpace := bytes.IndexByte(line, ' ')
+	lastSpace := bytes.LastIndexByte(line, ' ')
+	if firstSpace <= 0 || lastSpace == firstSpace {
 		return errRequestLine
 	}
-	if !allInClass(line[:sp], isToken) {
+	if !allInClass(line[:firstSpace], isToken) {
 		return errMethod
 	}
-	if err := r.parseVersion(line[end+1:]); err != nil {
+	if err := r.parseVersion(line[lastSpace+1:]); err != nil {
 		return err
 	}
-	target := line[sp+1 : end]
+	target := line[firstSpace+1 : lastSpace]
 	if len(target) > r.lim.Target {
 		return errTargetLong
 	}
@@ -144,12 +144,12 @@ func (r *Request) parseLine(buf []byte) *Error {
 		return errTarget
 	}
 	base := r.startLine.from
-	r.method = span{base, base + uint16(sp)}
-	r.target = span{base + uint16(sp) + 1, base + uint16(end)}
-	if string(line[:sp]) == "CONNECT" {
+	r.method = span{base, base + uint16(firstSpace)}
+	r.target = span{base + uint16(firstSpace) + 1, base + uint16(lastSpace)}
+	if string(line[:firstSpace]) == "CONNECT" {
 		return errConnect
 	}
-	r.Method = methodOf(line[:sp])
+	r.Method = methodOf(line[:firstSpace])
 	return r.parseTarget(target)
 }
 
@@ -158,7 +158,7 @@ func (r *Request) parseVersion(v []byte) *Error {
 	switch {
 	case !ok:
 		return errRequestLine
-	case v[5] != '1':
+	case v[len("HTTP/")] != '1':
 		return errVersion
 	}
 	r.minor = minor

@@ -17,7 +17,7 @@ func (r *Response) Reset(lim Limits) {
 
 // Parse is like Request.Parse, but for a response. Every error has the status 502.
 func (r *Response) Parse(buf []byte) (int, *Error) {
-	if r.lim.Head == 0 {
+	if r.lim.HeaderBytes == 0 {
 		r.Reset(Limits{})
 	}
 	if !r.started {

@@ -98,7 +98,7 @@ func (s *connState) fail(err error) {
 // loseStreams records err and marks all streams as lost. s.mu must be held.
 func (s *connState) loseStreams(err error) {
 	s.err = err
-	for _, hs := range s.m.All() {
+	for _, hs := range s.m.OpenStreams() {
 		if st, ok := hs.Owner.(*stream); ok {
 			st.markLost()
 		}

@@ -71,19 +71,19 @@ func (e *encoder) Add(name, value string, secret bool) {
 			}
 		}
 	}
-	known := staticFields[name]
-	if index := known.find(value); index > 0 && !secret {
+	static := staticFields[name]
+	if index := static.find(value); index > 0 && !secret {
 		e.appendInt(fieldIndexed, 7, index)
 		return
 	}
 	entry := tableEntry{name, value}
 	add := !secret && entry.size() <= e.limit
 	if add {
-		e.appendInt(fieldAdded, 6, known.index)
+		e.appendInt(fieldAdded, 6, static.index)
 	} else {
-		e.appendInt(fieldSecret, 4, known.index)
+		e.appendInt(fieldSecret, 4, static.index)
 	}
-	if known.index == 0 {
+	if static.index == 0 {
 		e.appendString(name)
 	}
 	e.appendString(value)

@@ -3,6 +3,8 @@ package http2
 import (
 	"slices"
 
+	"pingd/proxy/httpconv"
+
 	"golang.org/x/net/http2/hpack"
 )
 
@@ -42,7 +44,7 @@ type streamState struct {
 	sendWindow int64
 	recvWindow int64
 	consumed   int64 // bytes that were consumed but not yet announced in a WINDOW_UPDATE
-	grown      int64 // how much the receive window has grown beyond streamWindow
+	grown      int64 // how much the receive window has grown beyond its initial size
 
 	contentLength int64 // of the peer's message, or -1
 	bodyReceived  int64
@@ -73,7 +75,7 @@ type machine struct {
 	enc        encoder
 	fields     []headerField
 	fieldsSize int  // size of fields as section 6.5.2 defines it
-	tooLong    bool // fields is incomplete because it exceeded maxHeaderList
+	tooLong    bool // fields is incomplete because it exceeded httpconv.MaxHeaderList
 
 	block struct { // the header block being received
 		stream        uint32
@@ -93,7 +95,7 @@ type machine struct {
 	recentlyClosedIDs [128]uint32
 	closedCount       int
 
-	// These counters detect abuse. NextMinute resets them.
+	// These counters detect abuse. They are reset every minute.
 	resets    int // streams that the peer has reset, or has made this side reset
 	completed int // streams that have ended normally
 	overhead  int // frames without content, minus the credits for useful frames
@@ -109,19 +111,10 @@ type machine struct {
 	err             error // the connection error that has ended the connection
 }
 
-// Limits on the memory that a peer can use.
+// Limits on the memory that a peer can use. Package httpconv has the limits that HTTP/3 shares.
 const (
-	connWindow     = 1 << 20
-	streamWindow   = 128 << 10
-	maxGrowth      = 512 << 10 // total growth of the receive windows while bodies are consumed promptly
-	maxHeaderBlock = 64 << 10  // a compressed header block
-	maxHeaderList  = 48 << 10  // a decoded header list, with 32 bytes of overhead for each header
-	maxOutput      = 1 << 20   // unsent output
-
-	// resetAllowance is by how many the canceled requests may outnumber the completed requests in a
-	// minute. A browser that leaves a page cancels up to 100 at once.
-	resetAllowance = 1000
-
+	maxHeaderBlock = 64 << 10 // a compressed header block
+	maxOutput      = 1 << 20  // unsent output
 	// overheadAllowance is the number of frames without content that a client may send in a minute;
 	// see countFrame.
 	overheadAllowance = 10_000
@@ -156,23 +149,26 @@ func newClientMachine(h handler) *machine {
 
 func newMachine(h handler, own settings) *machine {
 	own.TableSize = defaultSettings().TableSize
-	own.Window, own.HeaderList = streamWindow, maxHeaderList
-	m := &machine{h: h, ownSettings: own, peer: defaultSettings(), streams: map[uint32]*streamState{}, sendWindow: int64(defaultSettings().Window), recvWindow: connWindow}
+	own.Window, own.HeaderList = httpconv.StreamWindow, httpconv.MaxHeaderList
+	m := &machine{
+		h: h, ownSettings: own, peer: defaultSettings(), streams: map[uint32]*streamState{},
+		sendWindow: int64(defaultSettings().Window), recvWindow: httpconv.ConnWindow,
+	}
 	m.dec = hpack.NewDecoder(own.TableSize, m.addDecodedField)
-	m.dec.SetMaxStringLength(maxHeaderList)
+	m.dec.SetMaxStringLength(httpconv.MaxHeaderList)
 	m.enc.limit = int(defaultSettings().TableSize)
 	return m
 }
 
 func (m *machine) sendSettings() {
 	m.out = m.ownSettings.append(m.out)
-	m.out = appendUint32Frame(m.out, frameWindowUpdate, 0, connWindow-defaultSettings().Window)
+	m.out = appendUint32Frame(m.out, frameWindowUpdate, 0, httpconv.ConnWindow-defaultSettings().Window)
 }
 
 // addDecodedField adds a decoded field to the current header block.
 func (m *machine) addDecodedField(f headerField) {
 	m.fieldsSize += int(f.Size())
-	if m.fieldsSize > maxHeaderList {
+	if m.fieldsSize > httpconv.MaxHeaderList {
 		m.tooLong = true
 		return
 	}
@@ -192,11 +188,11 @@ func (m *machine) Swap(spare []byte) []byte {
 // Peer returns the peer's settings.
 func (m *machine) Peer() settings { return m.peer }
 
-// Streams returns the number of open streams.
-func (m *machine) Streams() int { return len(m.streams) }
+// StreamCount returns the number of open streams.
+func (m *machine) StreamCount() int { return len(m.streams) }
 
-// All returns the open streams in the order of their IDs.
-func (m *machine) All() []*streamState {
+// OpenStreams returns the open streams in the order of their IDs.
+func (m *machine) OpenStreams() []*streamState {
 	all := make([]*streamState, 0, len(m.streams))
 	for _, s := range m.streams {
 		all = append(all, s)
@@ -255,7 +251,7 @@ func (m *machine) receive(p []byte) error {
 		}
 		// A canceled request costs the client nothing, but starts work on the server
 		// (CVE-2023-44487, CVE-2025-8671).
-		if !m.isClient && m.resets > resetAllowance+m.completed {
+		if !m.isClient && m.resets > httpconv.ResetAllowance+m.completed {
 			return connError(codeEnhanceYourCalm, "most requests are canceled")
 		}
 		p = p[frameHeaderLen+h.size:]
@@ -280,10 +276,10 @@ func (m *machine) countFrame(h frameHeader) {
 // creditFrame rewards a useful frame by allowing more frames without content.
 func (m *machine) creditFrame() { m.overhead = max(m.overhead-overheadCredit, 0) }
 
-// NextMinute resets the abuse counters. Without that, a legitimate connection would eventually
-// reach a limit: it may live for days on keepalive PINGs, or carry long polls that the client
-// always cancels.
-func (m *machine) NextMinute() { m.overhead, m.resets, m.completed = 0, 0, 0 }
+// ResetAbuseCounters must be called once a minute. Without that, a legitimate connection would
+// eventually reach a limit: it may live for days on keepalive PINGs, or carry long polls that the
+// client always cancels.
+func (m *machine) ResetAbuseCounters() { m.overhead, m.resets, m.completed = 0, 0, 0 }
 
 // CountReset counts a stream that the caller resets because of an error of the peer.
 func (m *machine) CountReset() { m.resets++ }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/proxy/httpconv"
+
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 	"pgregory.net/rapid"
@@ -244,8 +246,8 @@ func TestLimits(t *testing.T) {
 		for id := uint32(1); id < 23; id += 2 {
 			must(m.Receive(frame(frameHeaders, ends, id, get)))
 		}
-		if got := outcome(t, m.Output()); got != "reset 21 REFUSED_STREAM" || m.Streams() != 10 || len(w.log) != 10 {
-			t.Errorf("%q, %d streams", got, m.Streams())
+		if got := outcome(t, m.Output()); got != "reset 21 REFUSED_STREAM" || m.StreamCount() != 10 || len(w.log) != 10 {
+			t.Errorf("%q, %d streams", got, m.StreamCount())
 		}
 	})
 	t.Run("header block", func(t *testing.T) {
@@ -292,11 +294,11 @@ func TestLimits(t *testing.T) {
 		w.hold = true
 		must(m.Receive(frame(frameHeaders, flagEndHeaders, 1, block(":method=POST :scheme=http :path=/ :authority=a"))))
 		part := frame(frameData, 0, 1, strings.Repeat("x", maxFrame))
-		for range streamWindow / maxFrame {
+		for range httpconv.StreamWindow / maxFrame {
 			must(m.Receive(part))
 		}
 		must(m.Receive(part))
-		if got := outcome(t, m.Output()); got != "reset 1 FLOW_CONTROL_ERROR" || w.bodies[1].Len() != streamWindow {
+		if got := outcome(t, m.Output()); got != "reset 1 FLOW_CONTROL_ERROR" || w.bodies[1].Len() != httpconv.StreamWindow {
 			t.Errorf("%q after %d bytes", got, w.bodies[1].Len())
 		}
 	})
@@ -316,17 +318,17 @@ func TestFloods(t *testing.T) {
 		send   func(id uint32) []byte // sent until the end, with a new stream ID each time
 		most   int                    // repetitions that may be accepted
 	}{
-		{"rapid reset, CVE-2023-44487", nil, func(id uint32) []byte { return join(request(id), frame(frameReset, 0, id, u32(8))) }, resetAllowance + 1},
-		{"MadeYouReset, CVE-2025-8671: empty WINDOW_UPDATE", nil, func(id uint32) []byte { return join(request(id), frame(frameWindowUpdate, 0, id, u32(0))) }, resetAllowance + 1},
-		{"MadeYouReset: window overflow", nil, func(id uint32) []byte { return join(request(id), frame(frameWindowUpdate, 0, id, u32(maxWindow))) }, resetAllowance + 1},
-		{"MadeYouReset: PRIORITY of 4 bytes", nil, func(id uint32) []byte { return join(request(id), frame(framePriority, 0, id, u32(0))) }, resetAllowance + 1},
-		{"MadeYouReset: PRIORITY on itself", nil, func(id uint32) []byte { return join(request(id), frame(framePriority, 0, id, u32(id)+"\x00")) }, resetAllowance + 1},
-		{"MadeYouReset: HEADERS after the end", nil, func(id uint32) []byte { return join(request(id), request(id)) }, resetAllowance + 1},
-		{"MadeYouReset: DATA after the end", nil, func(id uint32) []byte { return join(request(id), frame(frameData, 0, id, "x")) }, resetAllowance + 1},
+		{"rapid reset, CVE-2023-44487", nil, func(id uint32) []byte { return join(request(id), frame(frameReset, 0, id, u32(8))) }, httpconv.ResetAllowance + 1},
+		{"MadeYouReset, CVE-2025-8671: empty WINDOW_UPDATE", nil, func(id uint32) []byte { return join(request(id), frame(frameWindowUpdate, 0, id, u32(0))) }, httpconv.ResetAllowance + 1},
+		{"MadeYouReset: window overflow", nil, func(id uint32) []byte { return join(request(id), frame(frameWindowUpdate, 0, id, u32(maxWindow))) }, httpconv.ResetAllowance + 1},
+		{"MadeYouReset: PRIORITY of 4 bytes", nil, func(id uint32) []byte { return join(request(id), frame(framePriority, 0, id, u32(0))) }, httpconv.ResetAllowance + 1},
+		{"MadeYouReset: PRIORITY on itself", nil, func(id uint32) []byte { return join(request(id), frame(framePriority, 0, id, u32(id)+"\x00")) }, httpconv.ResetAllowance + 1},
+		{"MadeYouReset: HEADERS after the end", nil, func(id uint32) []byte { return join(request(id), request(id)) }, httpconv.ResetAllowance + 1},
+		{"MadeYouReset: DATA after the end", nil, func(id uint32) []byte { return join(request(id), frame(frameData, 0, id, "x")) }, httpconv.ResetAllowance + 1},
 		{"MadeYouReset: too much DATA", nil, func(id uint32) []byte {
 			return join(frame(frameHeaders, flagEndHeaders, id, post), frame(frameData, 0, id, "12345"))
-		}, resetAllowance + 1},
-		{"reset flood, CVE-2019-9514: invalid requests", nil, func(id uint32) []byte { return frame(frameHeaders, ends, id, post) }, resetAllowance + 1},
+		}, httpconv.ResetAllowance + 1},
+		{"reset flood, CVE-2019-9514: invalid requests", nil, func(id uint32) []byte { return frame(frameHeaders, ends, id, post) }, httpconv.ResetAllowance + 1},
 		{"CONTINUATION flood, CVE-2023-45288", frame(frameHeaders, flagEndStream, 1, get), func(uint32) []byte { return frame(frameContinuation, 0, 1, strings.Repeat("x", 1000)) }, maxHeaderBlock / 1000},
 		{"CONTINUATION flood: empty frames", frame(frameHeaders, flagEndStream, 1, get), func(uint32) []byte { return frame(frameContinuation, 0, 1, "") }, overheadAllowance},
 		{"PING flood, CVE-2019-9512", nil, func(uint32) []byte { return frame(framePing, 0, 0, "12345678") }, overheadAllowance},
@@ -357,8 +359,8 @@ func TestFloods(t *testing.T) {
 func TestDataDribble(t *testing.T) {
 	w, m := serverAfterPreface()
 	must(m.Receive(append(settingsFrame(setWindow, 0), frame(frameHeaders, ends, 1, get)...)))
-	s := m.All()[0]
-	m.Field(":status", "200", false)
+	s := m.OpenStreams()[0]
+	m.AddField(":status", "200", false)
 	m.Headers(s, false)
 	body, sent := make([]byte, 1<<20), 0
 	var err error
@@ -377,8 +379,8 @@ func TestDataDribble(t *testing.T) {
 func TestHonestOverhead(t *testing.T) {
 	_, m := serverAfterPreface()
 	must(m.Receive(frame(frameHeaders, ends, 1, get)))
-	s := m.All()[0]
-	m.Field(":status", "200", false)
+	s := m.OpenStreams()[0]
+	m.AddField(":status", "200", false)
 	m.Headers(s, false)
 	for i := range 2 * overheadAllowance {
 		if n := m.Data(s, []byte("0123456789"), false); n != 10 {
@@ -389,7 +391,7 @@ func TestHonestOverhead(t *testing.T) {
 		must(m.Receive(frame(framePing, 0, 0, "12345678")))
 	}
 	for range 3 { // minutes with nothing but PINGs
-		m.NextMinute()
+		m.ResetAbuseCounters()
 		for range overheadAllowance - 1 {
 			must(m.Receive(frame(framePing, 0, 0, "12345678")))
 			m.Swap(nil)
@@ -403,12 +405,12 @@ func TestHonestCancels(t *testing.T) {
 	_, m := serverAfterPreface()
 	id := uint32(1)
 	for range 60 { // minutes
-		for range resetAllowance {
+		for range httpconv.ResetAllowance {
 			must(m.Receive(append(frame(frameHeaders, ends, id, get), frame(frameReset, 0, id, u32(8))...)))
 			m.Swap(nil)
 			id += 2
 		}
-		m.NextMinute()
+		m.ResetAbuseCounters()
 	}
 }
 
@@ -424,7 +426,7 @@ func TestGoAway(t *testing.T) {
 	if got, want := outcome(t, m.Output()), fmt.Sprintf("goaway %d NO_ERROR goaway 3 NO_ERROR", maxStreamID); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if len(w.log) != 2 || !m.GoneAway() || m.CanOpenEventually() {
+	if len(w.log) != 2 || !m.SentFinalGoAway() || m.CanOpenEventually() {
 		t.Error(w.events())
 	}
 	must(m.Receive(frame(frameGoAway, 0, 0, u32(0)+u32(0)))) // the client sends GOAWAY, too
@@ -462,9 +464,9 @@ func TestTwoMachines(t *testing.T) {
 			if s == nil {
 				t.Fatal("no stream")
 			}
-			cw.m.Field(":method", "POST", false)
-			cw.m.Field(":path", fmt.Sprintf("/%d", i), false)
-			cw.m.Field("x-long", strings.Repeat("v", rapid.IntRange(0, 30_000).Draw(t, "field")), false)
+			cw.m.AddField(":method", "POST", false)
+			cw.m.AddField(":path", fmt.Sprintf("/%d", i), false)
+			cw.m.AddField("x-long", strings.Repeat("v", rapid.IntRange(0, 30_000).Draw(t, "field")), false)
 			cw.m.Headers(s, false)
 			sent[s] = strings.Repeat(string(rune('a'+i)), rapid.IntRange(0, 300_000).Draw(t, "body"))
 		}
@@ -486,15 +488,15 @@ func TestTwoMachines(t *testing.T) {
 				t.Fatalf("stream %d: %d bytes arrived, ended %v", s.ID, got.Len(), sw.ended[s.ID])
 			}
 		}
-		for _, s := range sw.m.All() {
-			sw.m.Field(":status", "200", false)
+		for _, s := range sw.m.OpenStreams() {
+			sw.m.AddField(":status", "200", false)
 			sw.m.Headers(s, false)
-			sw.m.Field("trailer", "1", false)
+			sw.m.AddField("trailer", "1", false)
 			sw.m.Headers(s, true)
 		}
 		exchange(t, cw.m, sw.m)
-		if cw.m.Streams() != 0 || sw.m.Streams() != 0 {
-			t.Fatalf("%d and %d streams remain", cw.m.Streams(), sw.m.Streams())
+		if cw.m.StreamCount() != 0 || sw.m.StreamCount() != 0 {
+			t.Fatalf("%d and %d streams remain", cw.m.StreamCount(), sw.m.StreamCount())
 		}
 	})
 }
@@ -506,7 +508,7 @@ func TestResponses(t *testing.T) {
 		w.m = newClientMachine(w)
 		must(w.m.Receive(settingsFrame()))
 		s := w.m.Open()
-		w.m.Field(":method", "GET", false)
+		w.m.AddField(":method", "GET", false)
 		w.m.Headers(s, true)
 		w.m.Swap(nil)
 		return w, w.m, s
@@ -557,19 +559,19 @@ func FuzzServer(f *testing.F) {
 		w, m := serverAfterPreface()
 		w.hold = true
 		_ = m.Receive(b)
-		for _, s := range m.All() {
-			m.Field(":status", "200", false)
+		for _, s := range m.OpenStreams() {
+			m.AddField(":status", "200", false)
 			m.Headers(s, false)
 			m.Data(s, make([]byte, 100_000), true)
 		}
-		if len(m.in) > maxFrame+frameHeaderLen || len(m.block.bytes) > maxHeaderBlock || m.Streams() > 10 {
-			t.Fatalf("buffers %d and %d bytes, %d streams", len(m.in), len(m.block.bytes), m.Streams())
+		if len(m.in) > maxFrame+frameHeaderLen || len(m.block.bytes) > maxHeaderBlock || m.StreamCount() > 10 {
+			t.Fatalf("buffers %d and %d bytes, %d streams", len(m.in), len(m.block.bytes), m.StreamCount())
 		}
 		held := 0
 		for _, body := range w.bodies {
 			held += body.Len()
 		}
-		if held > connWindow {
+		if held > httpconv.ConnWindow {
 			t.Fatalf("%d bytes of bodies", held)
 		}
 		outcome(t, m.Output())

@@ -20,10 +20,10 @@ import (
 type PoolConfig struct {
 	// Dial opens a connection on which HTTP/2 can begin at once.
 	Dial func(context.Context) (net.Conn, error)
-	// Idle is how long a connection without requests is kept (default 30s).
-	Idle time.Duration
-	// Stall is the timeout for each write (default 30s).
-	Stall time.Duration
+	// IdleTimeout is how long a connection without requests is kept (default 30s).
+	IdleTimeout time.Duration
+	// WriteTimeout is the timeout for each write (default 30s).
+	WriteTimeout time.Duration
 	// Spares limits the number of connections without requests (nil: no limit).
 	Spares *rawconn.Spares
 }
@@ -42,11 +42,11 @@ type Pool struct {
 
 // NewPool returns a Pool without connections.
 func NewPool(cfg PoolConfig) *Pool {
-	if cfg.Idle <= 0 {
-		cfg.Idle = 30 * time.Second
+	if cfg.IdleTimeout <= 0 {
+		cfg.IdleTimeout = 30 * time.Second
 	}
-	if cfg.Stall <= 0 {
-		cfg.Stall = 30 * time.Second
+	if cfg.WriteTimeout <= 0 {
+		cfg.WriteTimeout = 30 * time.Second
 	}
 	return &Pool{cfg: cfg}
 }
@@ -110,7 +110,7 @@ func (p *Pool) connect(ctx context.Context) (*backendConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &backendConn{connState: connState{conn: rawconn.New(conn), stall: p.cfg.Stall}, pool: p, idleSince: rawconn.Now()}
+	c := &backendConn{connState: connState{conn: rawconn.New(conn), stall: p.cfg.WriteTimeout}, pool: p, idleSince: rawconn.Now()}
 	c.m = newClientMachine((*responseEvents)(c))
 	stop := context.AfterFunc(ctx, func() { c.conn.Interrupt() })
 	c.flush()
@@ -198,7 +198,8 @@ const maxUnreadHeaders = 256 << 10
 func (c *backendConn) reserve() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.err != nil || c.retired || !c.m.CanOpenEventually() || uint32(c.reserved) >= min(c.m.Peer().Streams, maxStreamsUsed) {
+	usable := c.err == nil && !c.retired && c.m.CanOpenEventually()
+	if !usable || uint32(c.reserved) >= min(c.m.Peer().Streams, maxStreamsUsed) {
 		return false
 	}
 	c.reserved++
@@ -222,7 +223,8 @@ func (c *backendConn) newRequestStream() *stream {
 	st.out.Begin(true, http1.GET)
 	st.finished = func() {
 		c.mu.Lock()
-		if st.sentAt != 0 && rawconn.Instant(c.lastRead.Load()) < st.sentAt && rawconn.Now().Sub(st.sentAt) > silenceLimit {
+		nothingReceived := st.sentAt != 0 && rawconn.Instant(c.lastRead.Load()) < st.sentAt
+		if nothingReceived && rawconn.Now().Sub(st.sentAt) > silenceLimit {
 			c.retired = true
 		}
 		c.reserved--
@@ -246,7 +248,7 @@ func (c *backendConn) run() {
 	buf := readBuffers.Get().(*[readSize]byte)
 	defer readBuffers.Put(buf)
 	for {
-		n, err := c.conn.Read(buf[:], rawconn.Now().After(c.pool.cfg.Idle))
+		n, err := c.conn.Read(buf[:], rawconn.Now().After(c.pool.cfg.IdleTimeout))
 		if err == nil {
 			c.lastRead.Store(int64(rawconn.Now()))
 			err = c.receive(buf[:n])
@@ -271,7 +273,7 @@ func (c *backendConn) run() {
 func (c *backendConn) retireIfIdle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.reserved > 0 || rawconn.Now().Sub(c.idleSince) < c.pool.cfg.Idle {
+	if c.reserved > 0 || rawconn.Now().Sub(c.idleSince) < c.pool.cfg.IdleTimeout {
 		return false
 	}
 	c.m.GoAway(true)
@@ -316,7 +318,7 @@ func (r *responseEvents) Window(hs *streamState) { r.windowOpened(hs) }
 
 // GoAway ends the streams that the backend will not process.
 func (r *responseEvents) GoAway(last uint32, _ errorCode) {
-	for _, hs := range r.m.All() {
+	for _, hs := range r.m.OpenStreams() {
 		if hs.ID > last {
 			streamReset(hs)
 		}

@@ -165,7 +165,7 @@ func TestPoolCutResponse(t *testing.T) {
 func TestPoolClosesIdleConnections(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
-		p := pool(t, addr, PoolConfig{Idle: 20 * time.Millisecond})
+		p := pool(t, addr, PoolConfig{IdleTimeout: 20 * time.Millisecond})
 		if _, _, err := roundTrip(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}

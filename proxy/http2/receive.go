@@ -92,7 +92,7 @@ func (m *machine) handleHeaderBlock() error {
 // openByPeer opens a stream for a request of the peer.
 func (m *machine) openByPeer(id uint32) error {
 	b := &m.block
-	s := &streamState{ID: id, sendWindow: int64(m.peer.Window), recvWindow: streamWindow, contentLength: -1, gotFinal: true, receivedEnd: b.end}
+	s := &streamState{ID: id, sendWindow: int64(m.peer.Window), recvWindow: httpconv.StreamWindow, contentLength: -1, gotFinal: true, receivedEnd: b.end}
 	switch {
 	case m.sentFinalGoAway:
 		m.removeStream(s, true) // GOAWAY has told the peer that this stream will not be processed

@@ -1,12 +1,14 @@
 package http2
 
-// Field adds a header to the list that Headers sends next. name must be in lower case. value is not
+import "pingd/proxy/httpconv"
+
+// AddField adds a header to the list that Headers sends next. name must be in lower case. value is not
 // retained.
-func (m *machine) Field(name, value string, sensitive bool) {
+func (m *machine) AddField(name, value string, sensitive bool) {
 	m.enc.Add(name, value, sensitive)
 }
 
-// Headers sends the headers that Field has added on s. If end is true, it also ends the stream.
+// Headers sends the headers that AddField has added on s. If end is true, it also ends the stream.
 func (m *machine) Headers(s *streamState, end bool) {
 	block := m.enc.block
 	h := frameHeader{kind: frameHeaders, stream: s.ID}
@@ -79,7 +81,7 @@ func (m *machine) noteSent(s *streamState, end bool) {
 func (m *machine) Consume(s *streamState, n int) {
 	m.Discard(n)
 	s.consumed += int64(n)
-	if s.consumed >= streamWindow/2 && !s.receivedEnd && m.streams[s.ID] == s {
+	if s.consumed >= httpconv.StreamWindow/2 && !s.receivedEnd && m.streams[s.ID] == s {
 		more := s.consumed + m.growWindow(s)
 		m.out = appendUint32Frame(m.out, frameWindowUpdate, s.ID, uint32(more))
 		s.recvWindow += more
@@ -91,7 +93,7 @@ func (m *machine) Consume(s *streamState, n int) {
 // increase. The peer can send only one window in each round trip, so a small window would slow down
 // uploads over a link with high latency.
 func (m *machine) growWindow(s *streamState) int64 {
-	more := min(s.consumed, maxGrowth-m.grown)
+	more := min(s.consumed, httpconv.MaxWindowGrowth-m.grown)
 	s.grown += more
 	m.grown += more
 	m.Discard(int(more))
@@ -110,7 +112,7 @@ func (m *machine) undoWindowGrowth(s *streamState) {
 // streams that have ended.
 func (m *machine) Discard(n int) {
 	m.consumed += int64(n)
-	if m.consumed >= connWindow/2 {
+	if m.consumed >= httpconv.ConnWindow/2 {
 		m.out = appendUint32Frame(m.out, frameWindowUpdate, 0, uint32(m.consumed))
 		m.recvWindow += m.consumed
 		m.consumed = 0
@@ -130,7 +132,7 @@ func (m *machine) Open() *streamState {
 	if !m.CanOpenNow() {
 		return nil
 	}
-	s := &streamState{ID: m.nextStreamID, sendWindow: int64(m.peer.Window), recvWindow: streamWindow, contentLength: -1}
+	s := &streamState{ID: m.nextStreamID, sendWindow: int64(m.peer.Window), recvWindow: httpconv.StreamWindow, contentLength: -1}
 	m.nextStreamID += 2
 	m.streams[s.ID] = s
 	return s
@@ -166,5 +168,5 @@ func (m *machine) CanOpenEventually() bool {
 // HasSettings reports whether the peer's settings have been received.
 func (m *machine) HasSettings() bool { return m.gotSettings }
 
-// GoneAway reports whether a final GOAWAY has been sent.
-func (m *machine) GoneAway() bool { return m.sentFinalGoAway }
+// SentFinalGoAway reports whether a final GOAWAY has been sent.
+func (m *machine) SentFinalGoAway() bool { return m.sentFinalGoAway }

@@ -22,11 +22,12 @@ type ServerConfig struct {
 	Handle func(net.Conn)
 	// Streams is the number of concurrent requests that a client may send (default 100).
 	Streams int
-	// First is the timeout for the first request (default 10s). Idle is how long the connection may
-	// stay without requests after that (default 60s).
-	First, Idle time.Duration
-	// Stall is the timeout for each write (default 30s).
-	Stall time.Duration
+	// FirstRequestTimeout is the timeout for the first request (default 10s).
+	FirstRequestTimeout time.Duration
+	// IdleTimeout is how long the connection may stay without requests after that (default 60s).
+	IdleTimeout time.Duration
+	// WriteTimeout is the timeout for each write (default 30s).
+	WriteTimeout time.Duration
 }
 
 func (c ServerConfig) withDefaults() ServerConfig {
@@ -35,18 +36,14 @@ func (c ServerConfig) withDefaults() ServerConfig {
 			*d = def
 		}
 	}
-	set(&c.First, 10*time.Second)
-	set(&c.Idle, 60*time.Second)
-	set(&c.Stall, 30*time.Second)
+	set(&c.FirstRequestTimeout, 10*time.Second)
+	set(&c.IdleTimeout, 60*time.Second)
+	set(&c.WriteTimeout, 30*time.Second)
 	if c.Streams <= 0 {
 		c.Streams = 100
 	}
 	return c
 }
-
-// shutdownDelay is how long new requests are still accepted after the first GOAWAY. The client may
-// have sent them before it received the frame.
-const shutdownDelay = 500 * time.Millisecond
 
 // clientConn is a connection from a client, on which this side is the HTTP/2 server.
 type clientConn struct {
@@ -65,7 +62,7 @@ type clientConn struct {
 // closed and every handler has returned.
 func Serve(ctx context.Context, conn net.Conn, early []byte, cfg ServerConfig) {
 	s := &clientConn{connState: connState{conn: rawconn.New(conn)}, cfg: cfg.withDefaults()}
-	s.stall = s.cfg.Stall
+	s.stall = s.cfg.WriteTimeout
 	s.m = newServerMachine((*requestEvents)(s), s.cfg.Streams)
 	s.idleSince.Store(int64(rawconn.Now()))
 	ended, shutdownDone := make(chan struct{}), make(chan struct{})
@@ -90,14 +87,14 @@ func Serve(ctx context.Context, conn net.Conn, early []byte, cfg ServerConfig) {
 // readOnce reads and processes one piece of input. It returns an error when the connection must
 // end.
 func (s *clientConn) readOnce(buf []byte) error {
-	limit := s.idleDeadline()
-	n, err := s.conn.Read(buf, limit)
+	deadline := s.idleDeadline()
+	n, err := s.conn.Read(buf, deadline)
 	switch {
 	case err == nil:
 		if now := rawconn.Now(); now.Sub(s.minuteStart) > time.Minute {
 			s.minuteStart = now
 			s.mu.Lock()
-			s.m.NextMinute()
+			s.m.ResetAbuseCounters()
 			s.mu.Unlock()
 		}
 		return s.receive(buf[:n])
@@ -123,9 +120,9 @@ func (s *clientConn) idleDeadline() rawconn.Instant {
 
 func (s *clientConn) idleTimeout() time.Duration {
 	if s.gotRequest.Load() {
-		return s.cfg.Idle
+		return s.cfg.IdleTimeout
 	}
-	return min(s.cfg.First, s.cfg.Idle)
+	return min(s.cfg.FirstRequestTimeout, s.cfg.IdleTimeout)
 }
 
 // closeIfIdle returns an error, which ends the connection, if there has been no request for too
@@ -141,8 +138,8 @@ func (s *clientConn) closeIfIdle() error {
 	return net.ErrClosed // the caller writes the GOAWAY
 }
 
-// shutdown sends a first GOAWAY, and the final GOAWAY after shutdownDelay unless the connection has
-// ended by then.
+// shutdown sends a first GOAWAY, and the final GOAWAY after httpconv.ShutdownDelay unless the
+// connection has ended by then.
 func (s *clientConn) shutdown(ended <-chan struct{}) {
 	s.shuttingDown.Store(true)
 	if s.gotRequest.Load() { // a client that saw GOAWAY before its first request would not send it
@@ -151,7 +148,7 @@ func (s *clientConn) shutdown(ended <-chan struct{}) {
 		s.mu.Unlock()
 		s.flush()
 	}
-	t := time.NewTimer(shutdownDelay)
+	t := time.NewTimer(httpconv.ShutdownDelay)
 	defer t.Stop()
 	select {
 	case <-t.C:
@@ -172,7 +169,7 @@ func (s *clientConn) drained() bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.m.GoneAway() && s.activeRequests == 0
+	return s.m.SentFinalGoAway() && s.activeRequests == 0
 }
 
 // requestEvents is the handler of a clientConn. Its methods are called with the connection's mu
@@ -188,7 +185,7 @@ func (e *requestEvents) Headers(hs *streamState, fields []headerField, end, tooL
 	}
 	switch {
 	case tooLong:
-		s.m.Field(":status", "431", false)
+		s.m.AddField(":status", "431", false)
 		s.m.Headers(hs, true)
 		s.m.Reset(hs, codeNone)
 		return
@@ -260,7 +257,7 @@ func (s *clientConn) noteRequestEnded() bool {
 	if s.activeRequests == 0 {
 		s.idleSince.Store(int64(rawconn.Now()))
 	}
-	return s.activeRequests == 0 && s.m.GoneAway()
+	return s.activeRequests == 0 && s.m.SentFinalGoAway()
 }
 
 // Data implements handler.

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"pingd/integration/testkit"
+	"pingd/proxy/httpconv"
 	"pingd/proxy/rawconn"
 )
 
@@ -195,7 +196,7 @@ func TestSlowPreface(t *testing.T) {
 		go func() { _, _ = io.Copy(io.Discard, client) }()
 		begin, ended := time.Now(), make(chan struct{})
 		go func() {
-			Serve(t.Context(), server, nil, ServerConfig{Handle: func(net.Conn) {}, First: 5 * time.Second})
+			Serve(t.Context(), server, nil, ServerConfig{Handle: func(net.Conn) {}, FirstRequestTimeout: 5 * time.Second})
 			close(ended)
 		}()
 		for i := 0; ; i++ {
@@ -228,7 +229,7 @@ func TestFirstRequestWhileStopping(t *testing.T) {
 		transport := &http.Transport{
 			Protocols: new(http.Protocols),
 			DialContext: func(context.Context, string, string) (net.Conn, error) {
-				time.Sleep(shutdownDelay / 5)
+				time.Sleep(httpconv.ShutdownDelay / 5)
 				return client, nil
 			},
 		}
@@ -278,7 +279,7 @@ func TestInvalidTrailersCount(t *testing.T) {
 				}
 				request() // one at a time: a GOAWAY is lost if requests are still on their way when the server closes
 			case *http2.GoAwayFrame:
-				if f.ErrCode != http2.ErrCodeEnhanceYourCalm || resets > resetAllowance+1 {
+				if f.ErrCode != http2.ErrCodeEnhanceYourCalm || resets > httpconv.ResetAllowance+1 {
 					t.Errorf("%v after %d resets", f.ErrCode, resets)
 				}
 				return
@@ -294,7 +295,7 @@ func TestHeaderBomb(t *testing.T) {
 		held := make(chan int)
 		addr, _ := listen(t, ServerConfig{Handle: func(c net.Conn) {
 			st := c.(*stream)
-			buf := make([]byte, 2*maxHeaderList)
+			buf := make([]byte, 2*httpconv.MaxHeaderList)
 			for st.Ready() {
 				_, _ = c.Read(buf)
 			}
@@ -384,7 +385,7 @@ func TestManyResponsesOverASlowLine(t *testing.T) {
 		client, server := net.Pipe()
 		ended := make(chan struct{})
 		go func() {
-			Serve(t.Context(), server, nil, ServerConfig{Stall: time.Second, Handle: func(c net.Conn) {
+			Serve(t.Context(), server, nil, ServerConfig{WriteTimeout: time.Second, Handle: func(c net.Conn) {
 				if err := rawconn.New(c).Write([]byte(text), time.Second); err != nil {
 					t.Error(err)
 				}

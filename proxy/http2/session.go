@@ -24,7 +24,7 @@ type Session struct{ clientConn }
 // produced output or the connection may be ready to close.
 func NewSession(conn net.Conn, cfg ServerConfig, wakeLoop func()) *Session {
 	s := &Session{clientConn{connState: connState{conn: rawconn.New(conn), wakeLoop: wakeLoop}, cfg: cfg.withDefaults()}}
-	s.stall = s.cfg.Stall
+	s.stall = s.cfg.WriteTimeout
 	s.m = newServerMachine((*requestEvents)(&s.clientConn), s.cfg.Streams)
 	s.idleSince.Store(int64(rawconn.Now()))
 	return s
@@ -37,7 +37,7 @@ func (s *Session) Receive(p []byte) error {
 	defer s.mu.Unlock()
 	if now := rawconn.Now(); now.Sub(s.minuteStart) > time.Minute {
 		s.minuteStart = now
-		s.m.NextMinute()
+		s.m.ResetAbuseCounters()
 	}
 	return s.m.Receive(p)
 }
@@ -140,8 +140,8 @@ func (s *Session) End() {
 	s.loseStreams(net.ErrClosed)
 }
 
-// Detach converts st to a net.Conn for a goroutine, which must close it. Reads return early before
-// the remaining input.
+// Detach converts st to a net.Conn for a goroutine, which must close it. Reads first return the
+// bytes in early, and then the remaining input.
 func (s *Session) Detach(st *Stream, early []byte) net.Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()

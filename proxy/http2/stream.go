@@ -54,6 +54,7 @@ type stream struct {
 // read.
 const maxKeptInput = 4 << 10
 
+// The indexes of stream.deadline.
 const (
 	reading = iota
 	writing
@@ -238,7 +239,7 @@ func (st *stream) writeError() error {
 
 func (st *stream) sendHeaders() {
 	m := st.s.m
-	field := func(name, value string) { m.Field(name, value, unindexed(name)) }
+	field := func(name, value string) { m.AddField(name, value, unindexed(name)) }
 	if st.isClient {
 		st.hs = m.Open()
 		st.hs.Owner = st
@@ -314,7 +315,7 @@ func (st *stream) sendEnd() {
 	m := st.s.m
 	trailers := false
 	st.out.EachTrailer(func(name, value string) {
-		m.Field(name, value, false)
+		m.AddField(name, value, false)
 		trailers = true
 	})
 	if trailers {

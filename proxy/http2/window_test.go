@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"pingd/proxy/httpconv"
+
 	"golang.org/x/net/http2"
 )
 
@@ -19,7 +21,7 @@ type uploader struct {
 // begin begins an upload.
 func (u *uploader) begin(id uint32) {
 	must(u.m.Receive(frame(frameHeaders, flagEndHeaders, id, block(":method=POST :scheme=http :path=/ :authority=a"))))
-	u.stream[id] = streamWindow
+	u.stream[id] = httpconv.StreamWindow
 }
 
 // round simulates a round trip: the server receives all that the windows allow, and then the client
@@ -45,14 +47,14 @@ func (u *uploader) round(id uint32) int {
 // upload, and all uploads together stay within the limit.
 func TestWindowsGrow(t *testing.T) {
 	w, m := serverAfterPreface()
-	u := &uploader{m: m, conn: connWindow, stream: map[uint32]int{}}
+	u := &uploader{m: m, conn: httpconv.ConnWindow, stream: map[uint32]int{}}
 	id := uint32(1)
 	for range 4 {
 		u.begin(id)
 		for range 10 {
 			u.round(id)
 		}
-		if n := u.round(id); n < streamWindow+maxGrowth-maxFrame {
+		if n := u.round(id); n < httpconv.StreamWindow+httpconv.MaxWindowGrowth-maxFrame {
 			t.Fatalf("stream %d: %d bytes in a round trip", id, n)
 		}
 		must(m.Receive(append(frame(frameData, flagEndStream, id, ""), frame(frameReset, 0, id, u32(uint32(codeCancel)))...)))
@@ -69,7 +71,7 @@ func TestWindowsGrow(t *testing.T) {
 		id += 2
 		u.begin(id)
 	}
-	if held < connWindow/2 || held > connWindow+maxGrowth {
+	if held < httpconv.ConnWindow/2 || held > httpconv.ConnWindow+httpconv.MaxWindowGrowth {
 		t.Errorf("the server holds %d bytes", held)
 	}
 }

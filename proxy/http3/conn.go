@@ -12,6 +12,7 @@ import (
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/quicvarint"
 
+	"pingd/proxy/httpconv"
 	"pingd/proxy/rawconn"
 )
 
@@ -24,16 +25,19 @@ const keepAlivePeriod = 20 * time.Second
 func QUICConfig(idle time.Duration, admit func() error) *quic.Config {
 	c := &quic.Config{
 		// With these windows, a stalled upload occupies no more memory than it would over HTTP/2.
-		InitialStreamReceiveWindow: streamWindow, MaxStreamReceiveWindow: streamWindow + maxGrowth,
-		InitialConnectionReceiveWindow: 2 * streamWindow, MaxConnectionReceiveWindow: connWindow,
-		MaxIncomingStreams: 100, MaxIncomingUniStreams: 8, RequireStreamCreditRelease: true,
+		InitialStreamReceiveWindow:     httpconv.StreamWindow,
+		MaxStreamReceiveWindow:         httpconv.StreamWindow + httpconv.MaxWindowGrowth,
+		InitialConnectionReceiveWindow: 2 * httpconv.StreamWindow,
+		MaxConnectionReceiveWindow:     httpconv.ConnWindow,
+		MaxIncomingStreams:             100, MaxIncomingUniStreams: 8, RequireStreamCreditRelease: true,
 		// Keepalives stop QUIC from closing a connection whose request or WebSocket is silent.
 		// Serve closes connections that have no requests.
 		HandshakeIdleTimeout: 5 * time.Second, MaxIdleTimeout: idle, KeepAlivePeriod: keepAlivePeriod,
 		// An attacker could replay requests in 0-RTT data (RFC 8470).
 		Allow0RTT: false,
 	}
-	c.GetConfigForClient = func(*quic.ClientInfo) (*quic.Config, error) { return c, admit() } // returning nil would select the defaults of quic-go
+	// Return c, because nil would select the defaults of quic-go.
+	c.GetConfigForClient = func(*quic.ClientInfo) (*quic.Config, error) { return c, admit() }
 	return c
 }
 
@@ -69,7 +73,7 @@ func Serve(ctx context.Context, conn *quic.Conn, cfg ServerConfig) {
 		return
 	}
 	s.mu.Lock()
-	s.idleTimer = time.AfterFunc(min(s.cfg.First, s.cfg.Idle), func() { s.close(codeNoError) })
+	s.idleTimer = time.AfterFunc(min(s.cfg.FirstRequestTimeout, s.cfg.IdleTimeout), func() { s.close(codeNoError) })
 	s.mu.Unlock()
 	defer s.idleTimer.Stop()
 	stop := context.AfterFunc(ctx, s.shutdown)
@@ -105,7 +109,7 @@ func (s *clientConn) sendSettings() (err error) {
 		return err
 	}
 	var list []byte
-	for _, pair := range [][2]uint64{{settingMaxFieldSection, maxHeaderList}, {settingEnableConnect, 1}} {
+	for _, pair := range [][2]uint64{{settingMaxFieldSection, httpconv.MaxHeaderList}, {settingEnableConnect, 1}} {
 		list = quicvarint.Append(quicvarint.Append(list, pair[0]), pair[1])
 	}
 	_, err = s.control.Write(append(appendFrameHeader([]byte{streamTypeControl}, frameSettings, len(list)), list...))
@@ -134,7 +138,7 @@ func (s *clientConn) requestDone(qs *quic.Stream) {
 	if s.activeRequests > 0 {
 		return
 	}
-	wait := s.cfg.Idle
+	wait := s.cfg.IdleTimeout
 	if s.sentGoAway {
 		wait = closeDelay
 	}
@@ -147,10 +151,10 @@ func (s *clientConn) shutdown() {
 	s.sentGoAway = true
 	id := quicvarint.Append(nil, uint64(s.nextStreamID))
 	if s.activeRequests == 0 {
-		s.idleTimer.Reset(min(closeDelay, shutdownDelay))
+		s.idleTimer.Reset(min(closeDelay, httpconv.ShutdownDelay))
 	}
 	s.mu.Unlock()
-	_ = s.control.SetWriteDeadline(time.Now().Add(s.cfg.Stall))
+	_ = s.control.SetWriteDeadline(time.Now().Add(s.cfg.WriteTimeout))
 	_, _ = s.control.Write(append(appendFrameHeader(nil, frameGoAway, len(id)), id...)) // fails only if the connection is broken
 }
 
@@ -166,7 +170,7 @@ func (s *clientConn) countOutcome(canceled bool) {
 	} else if s.canceled > 0 {
 		s.canceled--
 	}
-	flood := s.canceled > resetAllowance
+	flood := s.canceled > httpconv.ResetAllowance
 	s.mu.Unlock()
 	if flood {
 		s.close(codeExcessiveLoad)
@@ -176,7 +180,7 @@ func (s *clientConn) countOutcome(canceled bool) {
 // serveRequest serves the request of a stream.
 func (s *clientConn) serveRequest(qs *quic.Stream) {
 	st := &stream{c: s, qs: qs}
-	_ = qs.SetReadDeadline(time.Now().Add(s.cfg.First))
+	_ = qs.SetReadDeadline(time.Now().Add(s.cfg.FirstRequestTimeout))
 	switch err := st.readRequestHeaders(); {
 	case errors.Is(err, errResponded):
 		qs.CancelRead(streamErrorCode(codeNoError))

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io"
 
+	"pingd/proxy/httpconv"
+
 	"github.com/quic-go/qpack"
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/quicvarint"
@@ -59,8 +61,8 @@ type protocolError struct {
 
 func (protocolError) Error() string { return "http/3 protocol error" }
 
-// maxHeadersFrame is the size of the largest HEADERS frame. Every header list within maxHeaderList
-// fits, because encoding adds only a few bytes to each header.
+// maxHeadersFrame is the size of the largest HEADERS frame. Every header list within
+// httpconv.MaxHeaderList fits, because encoding adds only a few bytes to each header.
 const maxHeadersFrame = 64 << 10
 
 // parseFrameHeader returns the type and the payload size of the frame at the start of p. n is the
@@ -99,8 +101,8 @@ func forbiddenOnControl(kind uint64) bool {
 	return kind == frameData || kind == frameHeaders || kind == framePushPromise || isReservedHTTP2Frame(kind)
 }
 
-// decodeHeaders decodes the payload of a HEADERS frame. If the list exceeds maxHeaderList, the
-// remaining headers are omitted and tooLong is true.
+// decodeHeaders decodes the payload of a HEADERS frame. If the list exceeds httpconv.MaxHeaderList,
+// the remaining headers are omitted and tooLong is true.
 func decodeHeaders(p []byte) (fields []headerField, tooLong bool, err error) {
 	next := qpack.NewDecoder().Decode(p)
 	size := 0
@@ -114,7 +116,7 @@ func decodeHeaders(p []byte) (fields []headerField, tooLong bool, err error) {
 		}
 		field := headerField{Name: f.Name, Value: f.Value}
 		size += int(field.Size())
-		if size > maxHeaderList {
+		if size > httpconv.MaxHeaderList {
 			tooLong = true
 			continue
 		}

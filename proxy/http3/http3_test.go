@@ -24,6 +24,7 @@ import (
 	"go.uber.org/goleak"
 
 	"pingd/integration/testkit"
+	"pingd/proxy/httpconv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -142,8 +143,8 @@ func TestHTTP3Limits(t *testing.T) {
 		}
 		_, _ = io.WriteString(st, postHeaders("x-wait", "yes"))
 		_ = st.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
-		body := frame(frameData, strings.Repeat("x", 8*streamWindow))
-		if n, err := io.WriteString(st, body); err == nil || n > 2*streamWindow {
+		body := frame(frameData, strings.Repeat("x", 8*httpconv.StreamWindow))
+		if n, err := io.WriteString(st, body); err == nil || n > 2*httpconv.StreamWindow {
 			t.Errorf("sent %d bytes that nobody read, %v", n, err)
 		}
 	})

@@ -199,7 +199,7 @@ func (st *stream) convertHeaders() error {
 	if tooLong {
 		var h headersBuilder
 		h.add(":status", "431")
-		_ = st.qs.SetWriteDeadline(time.Now().Add(st.c.cfg.Stall))
+		_ = st.qs.SetWriteDeadline(time.Now().Add(st.c.cfg.WriteTimeout))
 		_, _ = st.qs.Write(h.appendTo(nil))
 		_ = st.qs.Close()
 		return errResponded
@@ -311,9 +311,9 @@ func (st *stream) readBody(p []byte) (int, error) {
 	if n == 0 {
 		return 0, err
 	}
-	size := append(strconv.AppendInt(p[:0:sizeRoom], int64(n), 16), '\r', '\n')
-	copy(p[len(size):], p[sizeRoom:sizeRoom+n])
-	n += copy(p, size)
+	sizeLine := append(strconv.AppendInt(p[:0:sizeRoom], int64(n), 16), '\r', '\n')
+	copy(p[len(sizeLine):], p[sizeRoom:sizeRoom+n])
+	n += copy(p, sizeLine)
 	return n + copy(p[n:], "\r\n"), err
 }
 
@@ -505,7 +505,7 @@ func (st *stream) Ready() bool { return len(st.in) > 0 || len(st.raw) > 0 }
 // DelayedByOthers reports whether a write that has timed out was probably waiting for other
 // streams, because the connection as a whole is still making progress.
 func (st *stream) DelayedByOthers() bool {
-	return st.qs.Context().Err() == nil && rawconn.Now().Sub(rawconn.Instant(st.c.lastDataAt.Load())) < st.c.cfg.Stall
+	return st.qs.Context().Err() == nil && rawconn.Now().Sub(rawconn.Instant(st.c.lastDataAt.Load())) < st.c.cfg.WriteTimeout
 }
 
 // LocalAddr returns the local address of the connection.

@@ -11,5 +11,5 @@
 // could thereby smuggle a second request to a backend. The Append functions reject every message
 // whose text would mean something other than its header list (RFC 9113 section 10.3).
 //
-// The package does no I/O.
+// The package also defines the limits that HTTP/2 and HTTP/3 have in common. It does no I/O.
 package httpconv

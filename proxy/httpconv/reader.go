@@ -65,7 +65,7 @@ func (r *Reader) Begin(request bool, method http1.Method) {
 
 // relaxedLimits allows the largest possible header section. The proxy has checked the size on
 // receipt, and has added headers since.
-var relaxedLimits = http1.Limits{Head: 1<<16 - 1}
+var relaxedLimits = http1.Limits{HeaderBytes: 1<<16 - 1}
 
 // Next parses p, which continues the input of earlier calls, up to the next event. It returns the
 // number of bytes consumed. With GotData, data is a subslice of p.

@@ -107,11 +107,11 @@ func splitRequest(fields []hpack.HeaderField) (p pseudoHeaders, rest []hpack.Hea
 	switch {
 	case !http1.IsToken(p.method), p.scheme != "http" && p.scheme != "https", !http1.IsTarget(p.path):
 		return p, nil, false
-	case p.path[0] != '/' && (p.path != "*" || p.method != "OPTIONS"):
+	case p.path[0] != '/' && (p.path != "*" || p.method != "OPTIONS"): // only OPTIONS may have the path "*"
 		return p, nil, false
 	case p.authority != "" && !http1.IsURI(p.authority):
 		return p, nil, false
-	case (p.protocol != "") != (p.method == "CONNECT"), p.protocol != "" && !http1.IsToken(p.protocol):
+	case (p.protocol != "") != (p.method == "CONNECT"), p.protocol != "" && !http1.IsToken(p.protocol): // only extended CONNECT is supported
 		return p, nil, false
 	}
 	return p, fields[n:], true

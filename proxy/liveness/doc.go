@@ -7,11 +7,12 @@
 // and to a connection that has merely lost two packets in a row. This package instead judges a
 // backend by all connections to it together, and probes the backend before it concludes anything.
 //
-// While a backend has requests in flight and completes none, a Watcher reads the kernel's state of
-// a sample of its sockets ten times per timeout. It has the kernel send keepalive probes on quiet
-// connections. If a packet stays unanswered, it opens further connections ("probes"). Any packet
-// from the backend, except a retransmission, proves that it is alive. A backend that responds costs
-// no system call, and an idle one only a single round for each health check.
+// The Watcher works in rounds, ten for each timeout. While a backend has requests in flight and
+// completes none, each round reads the kernel's state of a sample of the backend's sockets. The
+// Watcher makes the kernel send keepalive probes on quiet connections. If a packet stays
+// unanswered, it opens further connections ("probes"). Any packet from the backend, except a
+// retransmission, proves that the backend is alive. A backend that responds costs no system call,
+// and an idle backend costs a single round for each health check.
 //
 // The kernel of a paused container or a hung machine still acknowledges packets, so from outside
 // its application merely looks slow. If a pingd process has registered the backend, the Watcher

@@ -12,8 +12,9 @@ const (
 	keepAliveTicks = timeoutTicks / 2
 	// maxKeepAlives limits how many connections to one backend send keepalive probes.
 	maxKeepAlives = 4
-	// unacceptedTicks is how long a connection that the backend never accepted survives silence. The
-	// backend may only have a full accept queue, so this resembles a timeout for connecting.
+	// unacceptedTicks is how long the backend may be silent before the connections that it never
+	// accepted are reset. The backend may only have a full accept queue, so this is as long as a
+	// typical connect timeout.
 	unacceptedTicks = 5 * timeoutTicks
 )
 

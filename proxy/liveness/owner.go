@@ -3,8 +3,8 @@ package liveness
 const (
 	// ownerInterval is the time from an owner's response to the next probe.
 	ownerInterval ticks = 2
-	// ownerPatience is how long a probe of an owner may take before further ones are sent.
-	ownerPatience ticks = 3
+	// ownerRetryDelay is how long a probe of an owner may take before further ones are sent.
+	ownerRetryDelay ticks = 3
 	// enoughOwnerProbes is how many probes of an owner must fail in the same way.
 	enoughOwnerProbes = 4
 )
@@ -14,9 +14,9 @@ const (
 // closes the connection. This works with and without TLS, and with every version of pingd. A port
 // behind a firewall never acknowledges anything, so its process never counts as frozen.
 type owner struct {
-	probes    probeList
-	responded ticks // when the process last closed a probe
-	wanted    ticks // when a backend last asked about it
+	probes     probeList
+	responded  ticks // when the process last closed a probe
+	lastNeeded ticks // when a backend last asked about it
 }
 
 // readProbes advances the probes.
@@ -51,7 +51,7 @@ func (o *owner) dueProbes(now ticks) int {
 		return 1
 	}
 	switch waited := now - o.probes[0].sent; {
-	case waited < ownerPatience:
+	case waited < ownerRetryDelay:
 		return 0
 	case waited < timeoutTicks:
 		return probesPerRound / 2

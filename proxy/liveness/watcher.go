@@ -89,7 +89,7 @@ func (w *Watcher) runRound() {
 		}
 	}
 	for addr, o := range w.owners {
-		if o.wanted < w.now {
+		if o.lastNeeded < w.now {
 			o.probes.close()
 			delete(w.owners, addr)
 			continue
@@ -138,6 +138,6 @@ func (w *Watcher) owner(addr netip.AddrPort) *owner {
 		o = &owner{responded: w.now - ownerInterval}
 		w.owners[addr] = o
 	}
-	o.wanted = w.now
+	o.lastNeeded = w.now
 	return o
 }

@@ -182,7 +182,7 @@ func (s *Sync) currentState(serving bool) proxyState {
 		if serving {
 			st.Services = append(st.Services, service)
 		}
-		if down := set.Down(); len(down) > 0 {
+		if down := set.DownNames(); len(down) > 0 {
 			st.Down[service] = sorted(down)
 		}
 	}
@@ -217,7 +217,7 @@ func (s *Sync) applyVotes() {
 	s.mu.Unlock()
 	tally := countVotes(states)
 	for service, set := range s.cfg.Sets {
-		set.Votes(func(server string) health.Votes { return tally.Votes(service, server) })
+		set.ApplyVotes(func(server string) health.Votes { return tally.Votes(service, server) })
 	}
 	if s.cfg.Limit != nil {
 		s.cfg.Limit.SetSharing(s.cfg.ReportInterval, len(states)+1)

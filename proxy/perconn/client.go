@@ -21,11 +21,9 @@ type client struct {
 	conn   *rawconn.Conn   // replaced under mu, before the first request
 	cutoff context.Context // ends when the grace period of a shutdown is over
 
-	// the client's address as text
-	ip   []byte
-	from netip.AddrPort // invalid if unknown
-	// the client is a trusted proxy
-	trusted       bool
+	ip            []byte         // the client's address as text
+	from          netip.AddrPort // invalid if unknown
+	trusted       bool           // the client is a trusted proxy
 	listener      *exchange.Listener
 	secure        bool       // the client uses TLS
 	isStream      bool       // conn is a stream of HTTP/2 or HTTP/3
@@ -96,14 +94,14 @@ func (c *client) waitForRequest() []byte {
 	}
 	wait := c.e.cfg.Timeouts.KeepAlive
 	if c.first {
-		wait = min(wait, c.e.cfg.Timeouts.Head)
+		wait = min(wait, c.e.cfg.Timeouts.Headers)
 	}
 	if draining { // the connection was accepted just before the shutdown; its request is on the way
-		wait = min(wait, exchange.Parting)
+		wait = min(wait, exchange.ShutdownIdleGrace)
 	}
-	limit := rawconn.Now().After(wait)
+	deadline := rawconn.Now().After(wait)
 	for {
-		n, err := c.conn.ReadLeased(&c.buf, limit)
+		n, err := c.conn.ReadLeased(&c.buf, deadline)
 		if err != nil && !errors.Is(err, rawconn.ErrInterrupted) {
 			return nil
 		}
@@ -119,7 +117,7 @@ func (c *client) waitForRequest() []byte {
 		if err == nil {
 			return c.buf.b[:n]
 		}
-		limit = rawconn.Now().After(time.Second)
+		deadline = rawconn.Now().After(time.Second)
 	}
 }
 
@@ -195,11 +193,11 @@ func (l *lazyBuffer) Take() []byte {
 }
 
 // read reads from conn into the buffer.
-func (l *lazyBuffer) read(conn *rawconn.Conn, limit rawconn.Instant) (int, error) {
+func (l *lazyBuffer) read(conn *rawconn.Conn, deadline rawconn.Instant) (int, error) {
 	if l.b == nil {
-		return conn.ReadLeased(l, limit)
+		return conn.ReadLeased(l, deadline)
 	}
-	return conn.Read(l.b[:], limit)
+	return conn.Read(l.b[:], deadline)
 }
 
 // Return puts the buffer back into the pool.

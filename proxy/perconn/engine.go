@@ -28,23 +28,22 @@ type Engine struct {
 	tunnels        context.Context // ends with CloseTunnels
 	endTunnels     context.CancelFunc
 	draining       atomic.Bool
-	tlsStats       secureStats
+	tlsStats       tlsCounters
 	waitingStreams atomic.Int64 // HTTP/2 and HTTP/3 requests that are waiting for a slot of the Gate
 	offload        Admit
 
 	// mu guards the fields below.
-	mu      sync.Mutex
-	closed  bool // the engine accepts no more clients
-	held    bool // see Hold
-	clients map[*client]struct{}
-	// one for each HTTP/2 or HTTP/3 connection
-	multiplexed map[*streamSlots]struct{}
-	wg          sync.WaitGroup // counts the goroutines of clients, and a Hold
+	mu          sync.Mutex
+	closed      bool // the engine accepts no more clients
+	held        bool // see Hold
+	clients     map[*client]struct{}
+	multiplexed map[*streamSlots]struct{} // the HTTP/2 and HTTP/3 connections
+	wg          sync.WaitGroup            // counts the goroutines of clients, and a Hold
 }
 
 // Admit offers a TLS client to the event loops after its handshake, and returns true if they have
 // taken it over. See eventloop.Engine.Admit for the parameters.
-type Admit func(conn *tls.Conn, by *rawconn.Carrier, from netip.Addr, on *exchange.Listener, lane exchange.StreamSlots) bool
+type Admit func(conn *tls.Conn, carrier *rawconn.Carrier, from netip.Addr, on *exchange.Listener, slots exchange.StreamSlots) bool
 
 // New returns an Engine for cfg.
 func New(cfg exchange.Config) *Engine {
@@ -64,8 +63,8 @@ func (e *Engine) CloseTunnels() { e.endTunnels() }
 // Adopt and Listen. When ctx ends, it shuts down in these steps:
 //
 //  1. It closes ln. From now on responses carry Connection: close.
-//  2. It gives idle clients exchange.Parting to send one more request, and then closes their
-//     connections.
+//  2. It gives idle clients exchange.ShutdownIdleGrace to send one more request, and then closes
+//     their connections.
 //  3. It gives requests in progress Timeouts.Grace to finish, and then aborts them.
 //
 // It returns when the last goroutine has exited. The error is nil unless accepting failed.
@@ -90,8 +89,8 @@ func (e *Engine) Serve(ctx context.Context, ln net.Listener) error {
 func (e *Engine) Offload(admit Admit) { e.offload = admit }
 
 // Hold lets Adopt accept clients during the shutdown, and keeps Serve from returning, until release
-// is called. The event loops need this, because they may hand over clients until they exit. Call
-// Hold at most once, before Serve.
+// is called. The event loops need this, because their clients may switch engines until the loops
+// exit. Call Hold at most once, before Serve.
 func (e *Engine) Hold() (release func()) {
 	e.held = true
 	e.wg.Add(1)
@@ -122,7 +121,7 @@ func (e *Engine) drain() {
 	e.startStopping()
 	ended := make(chan struct{})
 	go func() { e.wg.Wait(); close(ended) }()
-	idleGrace := time.NewTimer(exchange.Parting)
+	idleGrace := time.NewTimer(exchange.ShutdownIdleGrace)
 	defer idleGrace.Stop()
 	select {
 	case <-ended:
@@ -179,9 +178,13 @@ func (e *Engine) adopt(conn net.Conn, early []byte, on *exchange.Listener, secur
 	e.wg.Go(func() {
 		rawconn.GrowStack()
 		defer e.closeClient(c)
-		if c.handshake(secure) && (secure == nil || !c.tryOffload()) {
-			c.serve()
+		if !c.handshake(secure) {
+			return
 		}
+		if secure != nil && c.tryOffload() {
+			return
+		}
+		c.serve()
 	})
 	e.mu.Unlock()
 	return true

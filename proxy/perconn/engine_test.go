@@ -270,7 +270,7 @@ func TestHold(t *testing.T) {
 func TestStopping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, ln := teapotConfig(), newListener()
-		cfg.Timeouts.Grace, cfg.Timeouts.Head = 3*time.Second, time.Hour
+		cfg.Timeouts.Grace, cfg.Timeouts.Headers = 3*time.Second, time.Hour
 		_, stop := serve(cfg, ln)
 		idle, late, half := ln.dial(), ln.dial(), ln.dial()
 		for _, c := range []net.Conn{idle, late} {
@@ -296,7 +296,7 @@ func TestStopping(t *testing.T) {
 			closed <- time.Since(began)
 		}()
 		synctest.Wait()
-		<-time.After(exchange.Parting / 2)
+		<-time.After(exchange.ShutdownIdleGrace / 2)
 		if _, err := io.WriteString(late, "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
@@ -307,10 +307,10 @@ func TestStopping(t *testing.T) {
 			_ = res.Body.Close()
 		}
 		_ = late.Close()
-		if at := <-closed; at.Round(time.Millisecond) != exchange.Parting {
+		if at := <-closed; at.Round(time.Millisecond) != exchange.ShutdownIdleGrace {
 			t.Errorf("the idle one was closed after %s", at)
 		}
-		if at := <-ended; at.Round(time.Millisecond) != exchange.Parting+3*time.Second {
+		if at := <-ended; at.Round(time.Millisecond) != exchange.ShutdownIdleGrace+3*time.Second {
 			t.Errorf("it ended after %s", at)
 		}
 		for _, c := range []net.Conn{idle, half} {
@@ -324,7 +324,7 @@ func TestStopping(t *testing.T) {
 func TestSlowHeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, ln := teapotConfig(), newListener()
-		cfg.Timeouts.Head = 2 * time.Second
+		cfg.Timeouts.Headers = 2 * time.Second
 		_, stop := serve(cfg, ln)
 		began := time.Now()
 		slow, silent := ln.dial(), ln.dial()
@@ -391,7 +391,7 @@ func TestAnnouncedClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen []string
 		cfg, ln := teapotConfig(), newListener()
-		cfg.Announced = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
+		cfg.ProxyProtocolFrom = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
 		cfg.Trusted = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
 		cfg.Router = ownResponseRouter(func(q *exchange.Query) *http1.Error {
 			who := string(q.Client)
@@ -434,7 +434,7 @@ func TestAnnouncedClients(t *testing.T) {
 func TestHandshakeFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, ln := teapotConfig(), newListener()
-		cfg.Timeouts.Head = 2 * time.Second
+		cfg.Timeouts.Headers = 2 * time.Second
 		f, stop := serve(cfg, nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		listened := make(chan error, 1)
@@ -452,7 +452,7 @@ func TestHandshakeFails(t *testing.T) {
 			t.Errorf("the silent one: %v after %s", err, time.Since(began))
 		}
 		synctest.Wait()
-		if s := f.SecureStats(); s.Failed != 2 || s.Handshakes != 0 {
+		if s := f.TLSStats(); s.Failed != 2 || s.Handshakes != 0 {
 			t.Errorf("%+v", s)
 		}
 		_, _ = silent.Close(), plain.Close()

@@ -19,10 +19,10 @@ const (
 )
 
 // setWaitReason records what the proxy is waiting for the client to do.
-func (c *client) setWaitReason(a waitReason) {
+func (c *client) setWaitReason(reason waitReason) {
 	c.mu.Lock()
-	if c.waitingFor != a {
-		c.waitingFor, c.roundsWaited = a, 0
+	if c.waitingFor != reason {
+		c.waitingFor, c.roundsWaited = reason, 0
 	}
 	c.mu.Unlock()
 }
@@ -32,11 +32,11 @@ func (c *client) setWaitReason(a waitReason) {
 func (e *Engine) runEvictionRound() {
 	e.eachClient((*client).evictIfSlow)
 	e.mu.Lock()
-	lanes := slices.Collect(maps.Keys(e.multiplexed))
+	multiplexed := slices.Collect(maps.Keys(e.multiplexed))
 	e.mu.Unlock()
-	for _, l := range lanes {
-		l.each((*client).evictIfSlow)
-		l.evictIfIdle()
+	for _, slots := range multiplexed {
+		slots.each((*client).evictIfSlow)
+		slots.evictIfIdle()
 	}
 }
 
@@ -49,9 +49,9 @@ func (l *streamSlots) evictIfIdle() {
 	l.idleRounds++
 	if l.idleRounds > exchange.IdleEvictionRounds {
 		l.mu.Lock()
-		leave := l.shutdown
+		shutdown := l.shutdown
 		l.mu.Unlock()
-		leave()
+		shutdown()
 	}
 }
 

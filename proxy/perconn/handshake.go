@@ -13,31 +13,31 @@ import (
 	"pingd/proxy/tlscert"
 )
 
-// SecureStats counts the TLS handshakes of an Engine.
-type SecureStats struct {
+// TLSStats counts the TLS handshakes of an Engine.
+type TLSStats struct {
 	Handshakes int64 // completed
 	Resumed    int64 // completed handshakes that resumed a session
 	Failed     int64
 }
 
-type secureStats struct{ handshakes, resumed, failed atomic.Int64 }
+type tlsCounters struct{ handshakes, resumed, failed atomic.Int64 }
 
-// SecureStats returns the current counters.
-func (e *Engine) SecureStats() SecureStats {
-	return SecureStats{e.tlsStats.handshakes.Load(), e.tlsStats.resumed.Load(), e.tlsStats.failed.Load()}
+// TLSStats returns the current counters.
+func (e *Engine) TLSStats() TLSStats {
+	return TLSStats{e.tlsStats.handshakes.Load(), e.tlsStats.resumed.Load(), e.tlsStats.failed.Load()}
 }
 
 // handshake reads the PROXY protocol header and performs the TLS handshake, if the client is
 // expected to send them. It returns false if the client must not be served.
 func (c *client) handshake(secure *tls.Config) bool {
-	limit := time.Now().Add(c.e.cfg.Timeouts.Head)
+	deadline := time.Now().Add(c.e.cfg.Timeouts.Headers)
 	c.setWaitReason(waitHandshake)
 	defer c.setWaitReason(notWaiting)
 	conn := c.conn.Conn
 	_, hasHeader := conn.(*proxyproto.Conn)
-	expectsHeader := c.from.IsValid() && c.listener.Announces(&c.e.cfg, c.from.Addr())
+	expectsHeader := c.from.IsValid() && c.listener.ExpectsProxyHeader(&c.e.cfg, c.from.Addr())
 	if expectsHeader && !hasHeader && len(c.early) == 0 {
-		p, err := proxyproto.Accept(conn, limit)
+		p, err := proxyproto.Accept(conn, deadline)
 		if err != nil {
 			c.e.log.Debug("refused a connection", "from", c.from, "err", err)
 			return false
@@ -54,9 +54,9 @@ func (c *client) handshake(secure *tls.Config) bool {
 		conn = carrier
 	}
 	tlsConn := tls.Server(conn, secure)
-	ctx, cancel := context.WithDeadline(c.e.cutoff, limit)
+	ctx, cancel := context.WithDeadline(c.e.cutoff, deadline)
 	stopWatching := c.e.afterIdleGrace(ctx, func() {
-		if carrier == nil || !carrier.Heard() { // a handshake that has begun may finish; the link may just be slow
+		if carrier == nil || !carrier.ReceivedData() { // a handshake that has begun may finish; the link may just be slow
 			cancel()
 		}
 	})
@@ -124,11 +124,11 @@ func (c *client) tryOffload() bool {
 	return false
 }
 
-// afterIdleGrace calls cancel when exchange.Parting has passed since the shutdown began. It does
-// not do so if ctx ends first, or if stop is called before the shutdown.
+// afterIdleGrace calls cancel when exchange.ShutdownIdleGrace has passed since the shutdown began.
+// It does not do so if ctx ends first, or if stop is called before the shutdown.
 func (e *Engine) afterIdleGrace(ctx context.Context, cancel func()) (stop func() bool) {
 	return context.AfterFunc(e.stopping, func() {
-		t := time.NewTimer(exchange.Parting)
+		t := time.NewTimer(exchange.ShutdownIdleGrace)
 		defer t.Stop()
 		select {
 		case <-t.C:

@@ -14,8 +14,8 @@ import (
 // errCrowded refuses an HTTP/3 client, which then falls back to TCP.
 var errCrowded = errors.New("too many clients of HTTP/2 and HTTP/3")
 
-// QUIC returns the configuration for listeners that are given to ListenHTTP3.
-func (e *Engine) QUIC() *quic.Config {
+// QUICConfig returns the configuration for listeners that are given to ListenHTTP3.
+func (e *Engine) QUICConfig() *quic.Config {
 	return http3.QUICConfig(e.cfg.Timeouts.KeepAlive, func() error {
 		if e.cfg.HTTP2.Full() {
 			return errCrowded
@@ -77,7 +77,7 @@ func (e *Engine) serveHTTP3(conn *quic.Conn, on *exchange.Listener) {
 	l, ctx := e.openSlots()
 	defer e.closeSlots(l)
 	http3.Serve(ctx, conn, http3.ServerConfig{
-		Handle: func(conn net.Conn) { e.serveStream(conn, l, on, nil) }, First: t.Head, Idle: t.KeepAlive, Stall: t.Body,
+		Handle: func(conn net.Conn) { e.serveStream(conn, l, on, nil) }, FirstRequestTimeout: t.Headers, IdleTimeout: t.KeepAlive, WriteTimeout: t.Body,
 	})
 }
 

@@ -44,17 +44,17 @@ var requestStates = sync.Pool{New: func() any {
 // it. It reports whether the connection stays open.
 func (c *client) serveRequests(p []byte) (keepAlive bool) {
 	c.requestState = requestStates.Get().(*requestState)
-	w, m := c.requestState, &c.requestState.m
-	w.env.Config = &c.e.cfg
+	state, m := c.requestState, &c.requestState.m
+	state.env.Config = &c.e.cfg
 	if c.e.cfg.Compress != nil {
-		w.env.BackendHasMore = c.backendHasMore
+		state.env.BackendHasMore = c.backendHasMore
 	}
-	w.machineMu.Lock()
+	state.machineMu.Lock()
 	c.updateTime()
 	m.Secure, m.HTTP2 = c.secure, c.isStream
 	m.Listener = c.listener
 	m.HTTP3 = c.isStream && overHTTP3(c.conn.Conn)
-	m.Begin(&w.env, c.ip, c.trusted)
+	m.Begin(&state.env, c.ip, c.trusted)
 	m.ClientData(p)
 	end := c.runActions()
 	for end == 0 {
@@ -62,18 +62,18 @@ func (c *client) serveRequests(p []byte) (keepAlive bool) {
 		end = c.runActions()
 	}
 	var early []byte
-	if end&exchange.HandOver != 0 {
+	if end&exchange.SwitchEngine != 0 {
 		early = append(early, m.Unread()...)
 	}
-	w.machineMu.Unlock()
+	state.machineMu.Unlock()
 	m.Reset()
-	w.env.Config, w.env.BackendHasMore = nil, nil
+	state.env.Config, state.env.BackendHasMore = nil, nil
 	c.requestState = nil
-	requestStates.Put(w)
+	requestStates.Put(state)
 	c.buf.Return()
 	switch {
-	case end&exchange.HandOver != 0:
-		c.serveHTTP2(early)
+	case end&exchange.SwitchEngine != 0:
+		c.serveHTTP2(early) // in this engine, only the HTTP/2 preface causes SwitchEngine
 	case end&exchange.Abort != 0:
 		c.conn.Abort()
 	}
@@ -86,10 +86,10 @@ func (c *client) updateTime() {
 }
 
 // backendHasMore implements exchange.Env.BackendHasMore.
-func (c *client) backendHasMore() bool { return c.backend.More() }
+func (c *client) backendHasMore() bool { return c.backend.HasInput() }
 
 // runActions performs the machine's actions until there are none, and then returns 0. If an action
-// ends the machine's work (HandOver, Idle, Close or Abort), it returns that action instead.
+// ends the machine's work (SwitchEngine, Idle, Close or Abort), it returns that action instead.
 func (c *client) runActions() exchange.Actions {
 	m := &c.m
 	for {
@@ -102,7 +102,7 @@ func (c *client) runActions() exchange.Actions {
 			c.writeBackend()
 		}
 		if actions&exchange.SendClient != 0 && !c.writeClient() {
-			actions &= exchange.KeepBackend | exchange.DropBackend
+			actions &= exchange.KeepBackend | exchange.DropBackend // the other actions are obsolete
 		}
 		if actions&(exchange.KeepBackend|exchange.DropBackend) != 0 {
 			c.releaseBackend(actions&exchange.KeepBackend != 0)
@@ -123,7 +123,7 @@ func (c *client) runActions() exchange.Actions {
 			c.sendFile()
 		case actions&exchange.HalfClose != 0:
 			_ = c.conn.CloseWrite()
-		case actions >= exchange.HandOver:
+		case actions >= exchange.SwitchEngine:
 			return actions
 		}
 	}
@@ -138,7 +138,7 @@ func (c *client) waitForEvent() {
 		}
 		c.readBackend()
 	case c.m.WantClient():
-		if c.conn.Leases() { // do not hold a buffer while waiting for a slow client
+		if c.conn.LeasesCheaply() { // do not hold a buffer while waiting for a slow client
 			c.buf.Return()
 		}
 		c.setWaitReason(waitHeaders)
@@ -194,17 +194,17 @@ func (c *client) reportFailure(failed func()) {
 func (c *client) readBackend() {
 	s := c.backend
 	c.readDeadline = c.m.Deadline()
-	limit, watch := c.readDeadline, false
+	deadline, watch := c.readDeadline, false
 	// If the backend takes long, wake up early and start to watch whether the client leaves. A
 	// stream needs no such watch, because it reports a cancellation itself; see serveStream.
 	if c.upload == nil && !c.isStream {
 		soon := rawconn.Now().After(watchClientAfter)
-		if soon < limit {
-			limit, watch = soon, true
+		if soon < deadline {
+			deadline, watch = soon, true
 		}
 	}
 	c.machineMu.Unlock()
-	n, err := c.buf.read(s.Conn, limit)
+	n, err := c.buf.read(s.Conn, deadline)
 	c.machineMu.Lock()
 	c.updateTime()
 	switch {
@@ -300,7 +300,7 @@ func (c *client) concat(a, b []byte) []byte {
 func (c *client) pick() {
 	set := c.m.Set
 	var err error
-	s := set.Try(&c.m.Want)
+	s := set.TryAcquire(&c.m.Want)
 	if s == nil {
 		ctx, done := c.waitContext()
 		s, err = set.Acquire(ctx, &c.m.Want)
@@ -316,7 +316,7 @@ func (c *client) pick() {
 	case c.cancelled.Load():
 		c.m.ClientFailed()
 	case errors.Is(err, upstream.ErrQueue):
-		c.m.Queued(0)
+		c.m.Queued(0) // Acquire has already waited for as long as the queue allows
 		c.m.Expired()
 	default:
 		c.m.NoBackend()
@@ -328,7 +328,7 @@ func (c *client) connect() {
 	c.buf.Return()
 	var s *upstream.Conn
 	if !c.m.NeedsNewConn() {
-		s = c.slot.Idle(!c.m.Replayable())
+		s = c.slot.TakeIdle(!c.m.Replayable())
 	}
 	if s == nil {
 		ctx, done := c.waitContext()

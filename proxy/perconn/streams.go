@@ -31,23 +31,23 @@ func (c *client) serveHTTP2(early []byte) {
 	}
 	defer c.e.cfg.HTTP2.Cancel()
 	t := &c.e.cfg.Timeouts
-	l, ctx := c.e.openSlots()
-	defer c.e.closeSlots(l)
+	slots, ctx := c.e.openSlots()
+	defer c.e.closeSlots(slots)
 	http2.Serve(ctx, c.conn.Conn, early, http2.ServerConfig{
-		Handle: func(conn net.Conn) { c.e.serveStream(conn, l, c.listener, nil) }, First: t.Head, Idle: t.KeepAlive, Stall: t.Body,
+		Handle: func(conn net.Conn) { c.e.serveStream(conn, slots, c.listener, nil) }, FirstRequestTimeout: t.Headers, IdleTimeout: t.KeepAlive, WriteTimeout: t.Body,
 	})
 }
 
 // serveStream serves the request on an HTTP/2 or HTTP/3 stream. free frees the request's slot. If
 // free is nil, the request has to get a slot first.
-func (e *Engine) serveStream(conn net.Conn, l *streamSlots, on *exchange.Listener, free func()) {
+func (e *Engine) serveStream(conn net.Conn, slots *streamSlots, on *exchange.Listener, free func()) {
 	if free == nil {
-		free = l.Take()
+		free = slots.Take()
 	}
 	if free == nil {
 		began := rawconn.Now()
 		var refused *http1.Error
-		free, refused = l.waitForSlot(conn)
+		free, refused = slots.waitForSlot(conn)
 		if free == nil {
 			e.refuseStream(conn, began, refused)
 			return
@@ -56,9 +56,9 @@ func (e *Engine) serveStream(conn net.Conn, l *streamSlots, on *exchange.Listene
 	defer free()
 	c := newClient(e, conn, nil, on)
 	c.isStream = true
-	l.add(c)
+	slots.add(c)
 	defer func() {
-		l.remove(c)
+		slots.remove(c)
 		if r := recover(); r != nil {
 			e.log.Error("panic while serving a request", "panic", r, "stack", string(debug.Stack()))
 		}
@@ -90,7 +90,7 @@ type streamSlots struct {
 	active     atomic.Int64 // requests that hold a slot
 	idleRounds int          // consecutive eviction rounds that found no request
 
-	// guards the fields below
+	// mu guards the fields below.
 	mu       sync.Mutex
 	shutdown func() // closes the connection once its requests have finished
 	streams  map[*client]struct{}
@@ -121,8 +121,8 @@ func (l *streamSlots) each(do func(*client)) {
 // should shut down. The caller must call closeSlots.
 func (e *Engine) openSlots() (*streamSlots, context.Context) {
 	l := newStreamSlots(e)
-	ctx, leave := context.WithCancel(e.stopping)
-	l.shutdown = leave
+	ctx, shutdown := context.WithCancel(e.stopping)
+	l.shutdown = shutdown
 	e.registerSlots(l)
 	return l, ctx
 }
@@ -246,8 +246,11 @@ func (e *Engine) refuseStream(conn net.Conn, began rawconn.Instant, refused *htt
 		if size, err := req.Parse(p); size > 0 && err == nil {
 			r.Method, r.Target, r.Host = req.MethodBytes(p), req.Target(p), req.Host(p)
 		}
-		a := exchange.OwnResponse{Status: r.Status, Reason: r.End, Date: new(exchange.DateCache).At(now), Minor: 1, Head: req.Method == http1.HEAD, Page: e.cfg.Pages.For(refused, nil)}
-		_, _ = conn.Write(a.Append(nil))
+		response := exchange.OwnResponse{
+			Status: r.Status, Reason: r.End, Date: new(exchange.DateCache).At(now), Minor: 1,
+			OmitBody: req.Method == http1.HEAD, Page: e.cfg.Pages.For(refused, nil),
+		}
+		_, _ = conn.Write(response.Append(nil))
 	}
 	if e.cfg.Record != nil {
 		e.cfg.Record(&r)

@@ -24,8 +24,8 @@ func (c *client) startUpload() {
 		c.machineMu.Lock()
 		defer c.machineMu.Unlock()
 		c.forwardBody()
-		// Wake the client's goroutine if it has actions to perform, or if the deadline has moved
-		// forward.
+		// Wake the client's goroutine if it has actions to perform, or if the deadline is now
+		// earlier than the deadline of its read.
 		if c.pendingActions != 0 || c.m.Deadline() < c.readDeadline {
 			c.backend.Interrupt()
 		}
@@ -42,8 +42,8 @@ const watchClientAfter = 200 * time.Millisecond
 func (c *client) startClientWatch() {
 	u := &upload{done: make(chan struct{})}
 	c.upload = u
-	client := c.conn.Presence()
-	if client == nil {
+	presence := c.conn.Presence()
+	if presence == nil {
 		close(u.done)
 		return
 	}
@@ -62,9 +62,9 @@ func (c *client) startClientWatch() {
 	}
 	go func() {
 		defer close(u.done)
-		if client.WaitClosing() {
+		if presence.WaitClosing() {
 			report(c.m.ClientClosing)
-			if client.WaitGone() {
+			if presence.WaitGone() {
 				report(c.m.ClientFailed)
 			}
 		}
@@ -119,8 +119,8 @@ func (c *client) forwardBody() {
 		default:
 			c.reportFailure(c.m.ClientFailed)
 		}
-		if o := c.m.TakeActions() &^ exchange.SendBackend; o != 0 {
-			c.pendingActions |= o
+		if actions := c.m.TakeActions() &^ exchange.SendBackend; actions != 0 {
+			c.pendingActions |= actions
 			return
 		}
 	}

@@ -17,12 +17,11 @@ import (
 // use the connection during either call.
 type Carrier struct {
 	net.Conn
-	conn     *Conn
-	detached io.ReadWriter // replaces conn after Detach
-	// the peer has sent data
-	heard atomic.Bool
+	conn         *Conn
+	detached     io.ReadWriter // replaces conn after Detach
+	receivedData atomic.Bool   // the peer has sent data
 
-	// guards the fields below, and serializes writes
+	// mu guards the fields below, and serializes writes.
 	mu       sync.Mutex
 	stall    time.Duration // the write timeout while writes are being buffered, otherwise 0
 	buffered []byte
@@ -60,14 +59,14 @@ func (c *Carrier) Read(p []byte) (int, error) {
 		return c.detached.Read(p)
 	}
 	n, err := c.conn.read(p)
-	if n > 0 && !c.heard.Load() {
-		c.heard.Store(true)
+	if n > 0 && !c.receivedData.Load() {
+		c.receivedData.Store(true)
 	}
 	return n, err
 }
 
-// Heard reports whether the peer has sent anything. Any goroutine may call it.
-func (c *Carrier) Heard() bool { return c.heard.Load() }
+// ReceivedData reports whether the peer has sent anything. Any goroutine may call it.
+func (c *Carrier) ReceivedData() bool { return c.receivedData.Load() }
 
 // Write implements net.Conn.
 func (c *Carrier) Write(p []byte) (int, error) {

@@ -86,8 +86,8 @@ type direction struct {
 	call func(fd uintptr) bool
 }
 
-// New wraps c. It uses raw system calls if c is a TCP connection, a Unix socket, or TLS on a Carrier, and the
-// system supports them.
+// New wraps c. It uses raw system calls if c is a TCP connection, a Unix socket, or TLS on a
+// Carrier, and the system supports them.
 func New(c net.Conn) *Conn {
 	w := &Conn{Conn: c}
 	if s, ok := c.(syscall.Conn); ok && rawCalls && isSocket(c) {
@@ -115,12 +115,12 @@ func isSocket(c net.Conn) bool {
 	return false
 }
 
-// Read reads once into p, waiting until limit at the latest. After limit, the error matches
-// os.ErrDeadlineExceeded. At the end of the input it is io.EOF.
-func (c *Conn) Read(p []byte, limit Instant) (int, error) {
+// Read reads once into p, waiting until deadline at the latest. After the deadline, the error
+// matches os.ErrDeadlineExceeded. At the end of the input it is io.EOF.
+func (c *Conn) Read(p []byte, deadline Instant) (int, error) {
 	for {
-		if limit == 0 || c.in.deadline == 0 || c.in.deadline > limit {
-			c.setDeadline(&c.in, limit, c.SetReadDeadline)
+		if deadline == 0 || c.in.deadline == 0 || c.in.deadline > deadline {
+			c.setDeadline(&c.in, deadline, c.SetReadDeadline)
 		}
 		// Interrupt sets the flag before it sets its deadline. So either the flag is seen here, or
 		// the deadline of Interrupt replaces the deadline that was just set.
@@ -134,7 +134,7 @@ func (c *Conn) Read(p []byte, limit Instant) (int, error) {
 		if c.readInterrupted.Load() {
 			return 0, ErrInterrupted
 		}
-		if limit != 0 && Now() >= limit {
+		if deadline != 0 && Now() >= deadline {
 			return c.readAfterDeadline(p)
 		}
 		c.in.deadline = 0
@@ -164,21 +164,21 @@ func (c *Conn) Write(p []byte, stall time.Duration) error {
 	if c.carrier != nil {
 		return c.writeThroughCarrier(p, stall)
 	}
-	limit := Now().After(stall)
+	deadline := Now().After(stall)
 	for len(p) > 0 {
 		part := p
 		if !c.resumable { // always set a new deadline, because an expired one would break the connection
 			part, c.out.deadline = p[:min(len(p), maxTLSWrite)], 0
 		}
-		if c.out.deadline == 0 || c.out.deadline > limit {
-			c.setDeadline(&c.out, limit, c.SetWriteDeadline)
+		if c.out.deadline == 0 || c.out.deadline > deadline {
+			c.setDeadline(&c.out, deadline, c.SetWriteDeadline)
 		}
 		n, err := c.write(part)
 		wasLastTry := c.out.noWait
 		p, c.out.noWait = p[n:], false
 		if err == nil {
 			if len(p) > 0 {
-				limit = Now().After(stall)
+				deadline = Now().After(stall)
 			}
 			continue
 		}
@@ -187,9 +187,9 @@ func (c *Conn) Write(p []byte, stall time.Duration) error {
 		}
 		now := Now()
 		if n > 0 || (c.shared != nil && c.shared.DelayedByOthers()) {
-			limit = now.After(stall)
+			deadline = now.After(stall)
 		}
-		if now >= limit {
+		if now >= deadline {
 			if wasLastTry || c.raw == nil {
 				return err
 			}
@@ -282,42 +282,42 @@ func (c *Conn) Abort() {
 
 // ReadLeased is like Read, but reads into a buffer from lease. If it reads data or reaches the end
 // of the input, the caller is responsible for returning the buffer.
-func (c *Conn) ReadLeased(lease Lease, limit Instant) (n int, err error) {
+func (c *Conn) ReadLeased(lease Lease, deadline Instant) (n int, err error) {
 	if c.raw == nil {
-		return c.readLeasedPortable(lease, limit)
+		return c.readLeasedPortable(lease, deadline)
 	}
 	c.in.lease = lease
-	n, err = c.Read(nil, limit)
+	n, err = c.Read(nil, deadline)
 	c.in.lease = nil
 	return n, err
 }
 
-// Leases reports whether ReadLeased can wait without a buffer at no extra cost. Otherwise
+// LeasesCheaply reports whether ReadLeased can wait without a buffer at no extra cost. Otherwise
 // ReadLeased may read a single byte first, which pays off only for a long wait.
-func (c *Conn) Leases() bool { return c.raw != nil }
+func (c *Conn) LeasesCheaply() bool { return c.raw != nil }
 
 // readLeasedPortable is ReadLeased without raw system calls. Unless the connection offers a better
 // way, it waits for a single byte and leaves the rest for the next Read.
-func (c *Conn) readLeasedPortable(lease Lease, limit Instant) (n int, err error) {
+func (c *Conn) readLeasedPortable(lease Lease, deadline Instant) (n int, err error) {
 	if r, ok := c.Conn.(interface{ Ready() bool }); ok && r.Ready() {
-		return c.Read(lease.Take(), limit)
+		return c.Read(lease.Take(), deadline)
 	}
 	if _, ok := c.Conn.(interface{ BlocksOnEmptyRead() }); ok { // a Read into an empty buffer blocks until there is data
-		if _, err = c.Read(nil, limit); err == nil || errors.Is(err, io.EOF) {
-			return c.Read(lease.Take(), limit)
+		if _, err = c.Read(nil, deadline); err == nil || errors.Is(err, io.EOF) {
+			return c.Read(lease.Take(), deadline)
 		}
 		return 0, err
 	}
-	n, err = c.Read(c.firstByte[:], limit)
+	n, err = c.Read(c.firstByte[:], deadline)
 	if err == nil || errors.Is(err, io.EOF) {
 		copy(lease.Take(), c.firstByte[:n])
 	}
 	return n, err
 }
 
-// More reports whether a Read is known to return without waiting. No other goroutine may read at
-// the same time.
-func (c *Conn) More() bool {
+// HasInput reports whether a Read is known to return without waiting. No other goroutine may read
+// at the same time.
+func (c *Conn) HasInput() bool {
 	if c.raw == nil {
 		r, ok := c.Conn.(interface{ Ready() bool })
 		return ok && r.Ready()
@@ -325,9 +325,9 @@ func (c *Conn) More() bool {
 	return !c.Quiet()
 }
 
-// setDeadline sets the deadline of the direction d to limit, using set.
-func (c *Conn) setDeadline(d *direction, limit Instant, set func(time.Time) error) {
-	if limit == 0 && d.deadline == 0 {
+// setDeadline sets the deadline of the direction d by calling set.
+func (c *Conn) setDeadline(d *direction, deadline Instant, set func(time.Time) error) {
+	if deadline == 0 && d.deadline == 0 {
 		if d == &c.out {
 			return
 		}
@@ -335,12 +335,12 @@ func (c *Conn) setDeadline(d *direction, limit Instant, set func(time.Time) erro
 		_ = set(time.Time{})
 		return
 	}
-	d.deadline = limit
-	if limit == 0 {
+	d.deadline = deadline
+	if deadline == 0 {
 		_ = set(time.Time{})
 		return
 	}
-	_ = set(limit.Time()) // fails only on a closed connection, which the read or write will report
+	_ = set(deadline.Time()) // fails only on a closed connection, which the read or write will report
 }
 
 func (c *Conn) read(p []byte) (int, error) {

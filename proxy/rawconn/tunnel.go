@@ -26,7 +26,9 @@ func Tunnel(client, backend *Conn, silence, stall time.Duration) (fromClient, fr
 		fromClient = copyOneWay(backend, client, &lastActivity, silence, stall, &clientEnded)
 		// Nothing reads from the client any more. Without this watch, a silent backend would never
 		// learn that the client has vanished.
-		if p := client.Presence(); p != nil && !backendEnded.Load() && p.WaitGone() && !backendEnded.Load() {
+		presence := client.Presence()
+		clientVanished := presence != nil && !backendEnded.Load() && presence.WaitGone()
+		if clientVanished && !backendEnded.Load() {
 			backend.Abort()
 			client.Abort()
 		}

@@ -21,7 +21,7 @@
 //	                                       the backend that the sticky cookie names
 //
 // The proxy has two engines: event loops, which must never block, and a goroutine per connection.
-// When an event loop asks (exchange.Query.Plain) about a request that needs blocking work or a
-// backend protocol that the loop does not speak, the router sets exchange.Plan.HandOver. The other
+// When an event loop asks (exchange.Query.InEventLoop) about a request that needs blocking work or a
+// backend protocol that the loop does not speak, the router sets exchange.Plan.SwitchEngine. The other
 // engine then takes the connection and routes the request again.
 package router

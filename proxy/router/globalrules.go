@@ -81,7 +81,7 @@ func mergeRules(r, common *exchange.Rules) *exchange.Rules {
 	if common == nil {
 		return r
 	}
-	return r.Over(common)
+	return r.WithDefaults(common)
 }
 
 // addConditional returns rules combined with the conditional rules that the request matches. The

@@ -99,7 +99,7 @@ func (g *Guard) activate(manager *auth.Manager) (active *activeGuard, err error)
 			return nil, err
 		}
 		cfg.RedirectToLogin = func(q *exchange.Query, p *exchange.Plan) {
-			login.Answer(p, q.Request.Path(q.Buf), bareHost(q.Request.Host(q.Buf)), q.Secure)
+			login.FillOwnResponse(p, q.Request.Path(q.Buf), bareHost(q.Request.Host(q.Buf)), q.Secure)
 		}
 	}
 	active = new(activeGuard)
@@ -117,8 +117,8 @@ func (g *Guard) activate(manager *auth.Manager) (active *activeGuard, err error)
 // limit is charged only after it is clear that the request stays in this engine.
 func (g *activeGuard) admit(q *exchange.Query, p *exchange.Plan) bool {
 	attempt := g.auth.Begin(q)
-	if q.Plain && attempt.MayBlock() {
-		p.HandOver = true
+	if q.InEventLoop && attempt.MayBlock() {
+		p.SwitchEngine = true
 		return false
 	}
 	client := clientOf(q)

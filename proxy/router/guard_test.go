@@ -57,7 +57,7 @@ func TestWrongPasswordsAreLimited(t *testing.T) {
 	}
 	inLoop = requestWithPassword("192.0.2.2", "anna", "wrong")
 	inLoop.inEventLoop = true
-	if p := planFor(t, r, inLoop); !p.HandOver {
+	if p := planFor(t, r, inLoop); !p.SwitchEngine {
 		t.Error("a password would be checked in an event loop:", p.Own)
 	}
 }

@@ -206,8 +206,8 @@ func (r *Router) route(q *exchange.Query, p *exchange.Plan) {
 	}
 	p.Service, p.Rules = s.Name, s.Rules
 	// An event loop (q.Plain) cannot serve backends with special protocols, such as TLS or FastCGI.
-	if q.Plain && s.Set.Special() {
-		p.HandOver = true
+	if q.InEventLoop && s.Set.NeedsGeneralEngine() {
+		p.SwitchEngine = true
 		return
 	}
 	if !r.rejectOverLimit(q, p) {
@@ -221,8 +221,8 @@ func (r *Router) respondLocally(s *Service, q *exchange.Query, p *exchange.Plan,
 	if s.guard != nil {
 		p.Rules = s.Rules
 		// Switch engines before the guard charges the rate limit, or the request would count twice.
-		if q.Plain && s.Set.Special() {
-			p.HandOver = true
+		if q.InEventLoop && s.Set.NeedsGeneralEngine() {
+			p.SwitchEngine = true
 			return true
 		}
 		if !s.guard.admit(q, p) {
@@ -231,14 +231,14 @@ func (r *Router) respondLocally(s *Service, q *exchange.Query, p *exchange.Plan,
 	}
 	if s.files != nil && s.files.Serve(q, p, s.Rules.Target(path)) {
 		p.Service, p.Rules = s.Name, s.Rules
-		if !p.HandOver && r.rejectOverLimit(q, p) {
+		if !p.SwitchEngine && r.rejectOverLimit(q, p) {
 			p.File.Close()
 		}
 		return true
 	}
 	if s.Rules != nil && s.Rules.Own != nil {
 		p.Rules = s.Rules
-		s.Rules.Answer(p, path, bareHost(q.Request.Host(q.Buf)), q.Secure)
+		s.Rules.FillOwnResponse(p, path, bareHost(q.Request.Host(q.Buf)), q.Secure)
 		return true
 	}
 	return false

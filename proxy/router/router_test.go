@@ -78,7 +78,7 @@ func planFor(t testing.TB, r *Router, request testRequest) *exchange.Plan {
 	var rec exchange.Record
 	ids := exchange.NewIDs()
 	p.Make(&exchange.Config{Router: r, Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}, &ids, &exchange.Query{
-		Request: &req, Buf: buf, Client: []byte(request.client), Trusted: request.trusted, Secure: request.secure, Plain: request.inEventLoop, Now: request.now,
+		Request: &req, Buf: buf, Client: []byte(request.client), Trusted: request.trusted, Secure: request.secure, InEventLoop: request.inEventLoop, Now: request.now,
 	}, &rec)
 	if rec.Service != p.Service {
 		t.Errorf("service %q in the record, %q in the plan", rec.Service, p.Service)
@@ -167,12 +167,12 @@ func TestEngineSwitch(t *testing.T) {
 	req := get()
 	req.inEventLoop = true
 	for range 3 {
-		if p := planFor(t, r, req); !p.HandOver || p.Own == errRateLimited {
+		if p := planFor(t, r, req); !p.SwitchEngine || p.Own == errRateLimited {
 			t.Fatal("the request stays in the event loop, or is rate-limited there")
 		}
 	}
 	req.inEventLoop = false
-	if p := planFor(t, r, req); p.HandOver || p.Set != grpc.Set {
+	if p := planFor(t, r, req); p.SwitchEngine || p.Set != grpc.Set {
 		t.Error("the goroutine engine does not serve the request")
 	}
 }

@@ -119,8 +119,8 @@ func (o *optionParser) checkRewrites(s *Spec) error {
 			s.If = new(Conditions)
 		}
 		for i := range r.Rewrite {
-			s.If.rewriteRegexps = append(s.If.rewriteRegexps, r.Rewrite[i].Matches())
-			o.conditions = append(o.conditions, "rewrite="+r.Rewrite[i].Matches().String())
+			s.If.rewriteRegexps = append(s.If.rewriteRegexps, r.Rewrite[i].Regexp())
+			o.conditions = append(o.conditions, "rewrite="+r.Rewrite[i].Regexp().String())
 		}
 	case r.Cut+len(r.Path) > 0:
 		return errors.New("rewrite cannot be combined with path=, because it replaces the entire path")

@@ -63,9 +63,11 @@ type Backend struct {
 	TLS TLS
 }
 
-// Special reports whether the backend needs more than HTTP/1.1 over TCP, so that an event loop
-// cannot use it.
-func (b *Backend) Special() bool { return b.oneRequestPerConn() || b.TLS.On || b.socketPath() != "" }
+// NeedsGeneralEngine reports whether the backend needs more than HTTP/1.1 over TCP, so that package
+// perconn can use it but an event loop cannot.
+func (b *Backend) NeedsGeneralEngine() bool {
+	return b.oneRequestPerConn() || b.TLS.On || b.socketPath() != ""
+}
 
 // oneRequestPerConn reports whether a Conn to the backend must not be reused. With HTTP/2 a Conn is
 // a single stream. With FastCGI an idle connection would occupy a php-fpm process. With the PROXY
@@ -171,10 +173,10 @@ func CheckSocket(words []string) error {
 	file := strings.TrimPrefix(words[0], "unix:")
 	php := strings.Contains(file, "fpm") || strings.Contains(file, "php")
 	fastCGI := slices.Contains(words, "proto=fastcgi")
-	bare := file == words[0]
+	lacksPrefix := file == words[0]
 	isSocket := strings.HasPrefix(file, "/") && strings.HasSuffix(file, ".sock")
 	lacksProto := php && !fastCGI
-	if !isSocket || (!bare && !lacksProto) {
+	if !isSocket || (!lacksPrefix && !lacksProto) {
 		return nil
 	}
 	e := &ParseError{Value: strings.Join(words, " "), Rule: "a Unix socket begins with unix:", Instead: "unix:" + strings.Join(append([]string{file}, words[1:]...), " ")}

@@ -87,7 +87,8 @@ func (m *Server) check(ctx context.Context) {
 	}
 	// This must come after the state has been updated, because a request gives up if it finds the
 	// backend checked but not up.
-	if first := !m.checked.Swap(true); first && !changed {
+	first := !m.checked.Swap(true)
+	if first && !changed {
 		m.set.wakeWaiting() // requests may be waiting for this result
 	}
 }
@@ -117,35 +118,35 @@ func (m *Server) probe(ctx context.Context) health.Result {
 		p := netip.AddrPortFrom(a.AddrPort().Addr().Unmap(), port)
 		m.resolved.Store(&p)
 	}
-	p, request := b.Check.Begin(b.Host())
-	if limit, ok := ctx.Deadline(); ok {
-		_ = c.SetDeadline(limit)
+	probe, request := b.Check.Begin(b.Host())
+	if deadline, ok := ctx.Deadline(); ok {
+		_ = c.SetDeadline(deadline)
 	}
 	if len(request) > 0 {
 		_, err = c.Write(request)
 	}
-	if p == nil && err == nil {
+	if probe == nil && err == nil {
 		return health.Connected()
 	}
 	for buf := make([]byte, 4096); err == nil; {
 		var n int
 		n, err = c.Read(buf)
-		r, done := p.Receive(buf[:n])
-		if more := p.Next(); len(more) > 0 && err == nil {
+		r, done := probe.Receive(buf[:n])
+		if more := probe.Next(); len(more) > 0 && err == nil {
 			_, err = c.Write(more)
 		}
 		if done {
-			m.pipelines.Store(r.Passed && p.Pipelining() && b.CheckPort == 0)
+			m.pipelines.Store(r.Passed && probe.Pipelining() && b.CheckPort == 0)
 			return r
 		}
 	}
 	if isTimeout(err) {
 		return health.Result{Text: "L7TOUT"}
 	}
-	if p == nil {
+	if probe == nil {
 		return health.Result{Text: connectResult(err)}
 	}
-	return p.End()
+	return probe.End()
 }
 
 // dialForCheck connects to the backend for a check. Only HTTP checks use HTTP/2 or FastCGI.

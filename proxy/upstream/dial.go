@@ -11,7 +11,8 @@ import (
 	"pingd/proxy/health"
 )
 
-// MaxRedials is how often an unanswered connection attempt is replaced by a new one.
+// MaxRedials is how many times a connection attempt that gets no reply is replaced by a new
+// attempt.
 const MaxRedials = 4
 
 // RedialAfter returns how long to wait for the reply to a connection attempt before replacing the
@@ -72,13 +73,14 @@ func dial(ctx context.Context, addr string, track func(socket syscall.RawConn, t
 		return d.DialContext(ctx, "tcp", addr)
 	}
 
-	// A connection that was made before ctx's deadline counts, although this process may only notice
-	// it later: it may have been stopped, or have had no CPU.
-	attempt, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
+	// A connection that was established before the deadline of ctx must succeed even if this
+	// process notices it only later, because it was stopped or starved of CPU. The deadline
+	// therefore aborts the attempt only if the socket is not connected.
+	attempt, abort := context.WithCancel(context.WithoutCancel(ctx))
+	defer abort()
 	defer context.AfterFunc(ctx, func() {
 		if s := socket.Load(); s == nil || context.Cause(ctx) != context.DeadlineExceeded || !isConnected(*s) {
-			end()
+			abort()
 		}
 	})()
 	c, err := d.DialContext(attempt, "tcp", addr)

@@ -17,7 +17,7 @@
 // at startup, until the first health checks have finished, and for a short time after the last
 // backend has gone down (Config.Hold).
 //
-// Goroutines use Set.Acquire, Server.Idle, Server.Dial and Server.Keep. Event loops must not block,
-// so they have their own Pickers and connections, and use Set.Wait and the methods in
+// Goroutines use Set.Acquire, Server.TakeIdle, Server.Dial and Server.Keep. Event loops must not
+// block, so they have their own Pickers and connections, and use Set.Wait and the methods in
 // nonblocking.go.
 package upstream

@@ -55,8 +55,8 @@ func (g connectReport) apply() {
 	}
 }
 
-// HasQueue reports whether requests are queued. A new one must then join the queue instead
-// of overtaking them.
+// HasQueue reports whether requests are queued. A new request must then join the queue instead of
+// overtaking them.
 func (s *Set) HasQueue() bool { return s.queueLen.Load() > 0 }
 
 // OnChange registers changed, which is called after each change of the members, from any

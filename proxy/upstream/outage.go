@@ -37,8 +37,8 @@ func (s *Set) updateOutage() {
 // Hold returns Config.Hold.
 func (s *Set) Hold() time.Duration { return s.cfg.Hold }
 
-// Out reports whether the Set has an outage: no backend is up, although one was up before.
-func (s *Set) Out() bool { return s.outage.began.Load() != 0 }
+// InOutage reports whether the Set has an outage: no backend is up, although one was up before.
+func (s *Set) InOutage() bool { return s.outage.began.Load() != 0 }
 
 // holdRemaining returns how much longer requests will wait during the current outage. The result is
 // 0 or less if they do not wait.

@@ -47,9 +47,9 @@ func (s *Set) Empty() bool {
 	return list.known && len(list.members) == 0
 }
 
-// Try is like Acquire, but never waits. It returns nil if there is no free slot, or if other
+// TryAcquire is like Acquire, but never waits. It returns nil if there is no free slot, or if other
 // requests are waiting.
-func (s *Set) Try(want *Want) *Server {
+func (s *Set) TryAcquire(want *Want) *Server {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.waiters) > 0 {
@@ -63,7 +63,7 @@ func (s *Set) Try(want *Want) *Server {
 // Release. Acquire waits if all slots are taken, if the first health checks are still running, or
 // during Config.Hold. Otherwise it returns at once.
 func (s *Set) Acquire(ctx context.Context, want *Want) (*Server, error) {
-	if m := s.Try(want); m != nil {
+	if m := s.TryAcquire(want); m != nil {
 		return m, nil
 	}
 	got := make(chan *Server, 1)
@@ -103,9 +103,9 @@ type Waiter struct {
 	Set *Set
 	// Want holds the requirements of the request.
 	Want Want
-	// Got is called once, with a backend of which a slot has been taken, or with nil if no backend
-	// is available any more. It is called with the Set's lock held, so it must not block or call
-	// the Set.
+	// Got is called once, with a backend in which the request now holds a slot, or with nil if no
+	// backend is available any more. It is called with the Set's lock held, so it must not block or
+	// call the Set.
 	Got func(*Server)
 }
 

@@ -168,7 +168,7 @@ func TestVotes(t *testing.T) {
 	changes := 0
 	withFakeTimeSet(t, Config{Changed: func() { changes++ }}, func(t *testing.T, s *Set, n *network) {
 		votes := func(down int) {
-			s.Votes(func(server string) health.Votes {
+			s.ApplyVotes(func(server string) health.Votes {
 				if server != "b:1" {
 					return health.Votes{Others: 2, Down: down}
 				}
@@ -183,8 +183,8 @@ func TestVotes(t *testing.T) {
 		votes(0)
 		n.set("a:1", true)
 		<-time.After(10 * time.Second)
-		if a.State() != health.Refusing || len(s.Down()) != 1 || changes != 1 {
-			t.Errorf("%v alone, down %v, %d changes", a.State(), s.Down(), changes)
+		if a.State() != health.Refusing || len(s.DownNames()) != 1 || changes != 1 {
+			t.Errorf("%v alone, down %v, %d changes", a.State(), s.DownNames(), changes)
 		}
 		votes(1)
 		if a.State() != health.Down {
@@ -192,7 +192,7 @@ func TestVotes(t *testing.T) {
 		}
 		n.set("a:1", false)
 		<-time.After(10 * time.Second)
-		if a.State() != health.Up || len(s.Down()) != 0 || changes != 2 {
+		if a.State() != health.Up || len(s.DownNames()) != 0 || changes != 2 {
 			t.Errorf("%v while one of three says down, %d changes", a.State(), changes)
 		}
 		votes(2)

@@ -56,7 +56,7 @@ type Reason uint8
 const (
 	ByTurn     Reason = iota // chosen by the balancing algorithm
 	ByCookie                 // named by the sticky cookie
-	Only                     // the request has already failed on every backend that is up
+	AllTried                 // the request has already failed on every backend that is up
 	LastResort               // no backend is up, and this one has only refused connections
 	Backup                   // a backup, because no other backend can be picked
 )
@@ -66,7 +66,7 @@ func (r Reason) String() string {
 	return [...]string{
 		ByTurn:     "it was its turn",
 		ByCookie:   "the client's cookie names it",
-		Only:       "the request had failed on every backend",
+		AllTried:   "the request had failed on every backend",
 		LastResort: "no backend is up, and this one only refused connections",
 		Backup:     "it is a backup, and no other backend was available",
 	}[min(r, Backup)]
@@ -125,7 +125,7 @@ func (p *Picker) find(w *Want) (*Server, bool) {
 	p.includeTried = true
 	if w.Tried.n > 0 {
 		if m, ok := p.primaries.Pick(w.Key, p.admit); ok {
-			w.Why = Only
+			w.Why = AllTried
 			return m, true
 		}
 	}

@@ -76,7 +76,7 @@ type Counters struct {
 	BytesIn       atomic.Int64 // from clients
 	BytesOut      atomic.Int64 // to clients
 	ChecksFailed  atomic.Int64
-	Answer        Histogram // time from having a connection to receiving the response headers
+	ResponseTime  Histogram // time from having a connection to receiving the response headers
 }
 
 // Backend returns the current description.
@@ -117,14 +117,15 @@ type Conn struct {
 	idleSince rawconn.Instant
 }
 
-// SureFor is how long an idle connection may be used for a request that cannot be retried. After
-// that, the backend might be closing the connection at the very moment of the request because of
-// its own idle timeout. That timeout is 2 s in Gunicorn, and 5 s in Apache and Node.js.
-const SureFor = time.Second
+// MaxIdleWithoutRetry is how long a connection may have been idle and still be used for a request
+// that cannot be retried. After that, the backend might be closing the connection at the very
+// moment of the request because of its own idle timeout. That timeout is 2 s in Gunicorn, and 5 s
+// in Apache and Node.js.
+const MaxIdleWithoutRetry = time.Second
 
-// Idle returns an idle connection that is still open, or nil. With verify, the connection must also
-// have been idle for less than SureFor.
-func (s *Server) Idle(verify bool) *Conn {
+// TakeIdle returns an idle connection that is still open, or nil. With verify, the connection must
+// also have been idle for less than MaxIdleWithoutRetry.
+func (s *Server) TakeIdle(verify bool) *Conn {
 	for {
 		s.mu.Lock()
 		n := len(s.idle)
@@ -137,7 +138,7 @@ func (s *Server) Idle(verify bool) *Conn {
 		s.idle = s.idle[:n-1]
 		s.mu.Unlock()
 		s.set.cfg.Spares.Free(1)
-		if c.Quiet() && (!verify || rawconn.Now()-c.idleSince < rawconn.Instant(SureFor)) {
+		if c.Quiet() && (!verify || rawconn.Now()-c.idleSince < rawconn.Instant(MaxIdleWithoutRetry)) {
 			return c
 		}
 		_ = c.Close() // closed by the backend, too old, or it has unexpected data
@@ -250,9 +251,9 @@ func (s *Server) updateState(why string) {
 	}
 }
 
-// closeIdle marks the backend as removed and closes its idle connections. Connections in use are
+// retire marks the backend as removed and closes its idle connections. Connections in use are
 // closed when their requests end.
-func (s *Server) closeIdle() {
+func (s *Server) retire() {
 	s.mu.Lock()
 	s.removed.Store(true)
 	idle := s.idle

@@ -87,13 +87,13 @@ type Set struct {
 	began   time.Time       // when Run started, or when the Set was created if it has not
 	wg      sync.WaitGroup
 
-	list           atomic.Pointer[membership] // current members, for Pickers
-	queueLen       atomic.Int64               // len(waiters), plus requests that are about to be queued
-	special        atomic.Bool                // a member is Special
-	outage         outage
-	connectReports chan connectReport
-	rampStarted    chan struct{} // signals that a slow start is in progress
-	onChange       []func()
+	list               atomic.Pointer[membership] // current members, for Pickers
+	queueLen           atomic.Int64               // len(waiters), plus requests that are about to be queued
+	needsGeneralEngine atomic.Bool                // a member cannot be used by an event loop
+	outage             outage
+	connectReports     chan connectReport
+	rampStarted        chan struct{} // signals that a slow start is in progress
+	onChange           []func()
 
 	retired           []*http2.Pool // HTTP/2 pools of removed backends
 	overrides         map[string]Override
@@ -153,8 +153,8 @@ func (s *Set) Run(ctx context.Context) {
 			for _, m := range s.Servers() {
 				m.closeIdleBefore(before)
 			}
-		case g := <-s.connectReports:
-			g.apply()
+		case report := <-s.connectReports:
+			report.apply()
 		case <-ctx.Done():
 		}
 	}
@@ -238,7 +238,7 @@ func (s *Set) Update(list []Backend) {
 		s.log.Info("backend added", "backend", m.name, "addr", m.addr)
 	}
 	for _, m := range old {
-		m.closeIdle()
+		m.retire()
 		s.log.Info("backend removed", "backend", m.name, "addr", m.addr)
 	}
 	for _, changed := range s.onChange {
@@ -260,7 +260,7 @@ func (s *Set) newServer(b *Backend) *Server {
 		Dial: func(ctx context.Context) (net.Conn, error) {
 			return m.connect(ctx, m.addr, m.Backend(), netip.AddrPort{}, netip.AddrPort{})
 		},
-		Idle: s.cfg.IdleTime, Spares: s.cfg.Spares,
+		IdleTimeout: s.cfg.IdleTime, Spares: s.cfg.Spares,
 	})
 	m.override = s.overrides[m.name]
 	m.drained.Store(m.override.Drain)

@@ -343,7 +343,7 @@ func TestParse(t *testing.T) {
 		"check-down-interval=5s check-timeout=900ms check-rise=1 check-fall=4 proto=h2 send-proxy=v2"
 	if b, err := Parse("x", full); err != nil || b.Timing != (health.Config{
 		Interval: time.Second, FastInterval: 100 * time.Millisecond, DownInterval: 5 * time.Second, Timeout: 900 * time.Millisecond, Rise: 1, Fall: 4,
-	}) || !b.HTTP2 || b.SendProxy != proxyproto.V2 || !b.Special() || b.SlowStart != 30*time.Second || b.Check.Host != "x.org" || b.Check.Body != "a b" {
+	}) || !b.HTTP2 || b.SendProxy != proxyproto.V2 || !b.NeedsGeneralEngine() || b.SlowStart != 30*time.Second || b.Check.Host != "x.org" || b.Check.Body != "a b" {
 		t.Errorf("%+v, %v", b, err)
 	}
 	b, err := Parse("app1", " 10.0.0.1:80  weight=3 check=/ok?x idempotency=key retry=connect maxconn=7")

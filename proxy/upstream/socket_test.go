@@ -29,7 +29,7 @@ func TestParseSockets(t *testing.T) {
 		"a:9000 proto=fcgi":                                          "neither h2 nor fastcgi",
 	} {
 		b, err := Parse("", value)
-		if want == "" && (err != nil || !b.Special()) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if want == "" && (err != nil || !b.NeedsGeneralEngine()) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v", value, err)
 		}
 	}

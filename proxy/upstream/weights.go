@@ -68,19 +68,19 @@ func (s *Set) publish() {
 	}
 	if ramping {
 		for i, m := range s.members {
-			up, slow := now.Sub(m.upSince), orDefault(m.Backend().SlowStart, s.cfg.SlowStart)
+			upFor, slowStart := now.Sub(m.upSince), orDefault(m.Backend().SlowStart, s.cfg.SlowStart)
 			if m.State() != health.Up || m.upSince.IsZero() {
-				up = slow
+				upFor = slowStart
 			}
-			list.weights[i] = health.Ramp(list.weights[i], up, slow)
+			list.weights[i] = health.Ramp(list.weights[i], upFor, slowStart)
 		}
 	}
 	s.list.Store(list)
-	special := false
+	needsGeneralEngine := false
 	for _, m := range s.members {
-		special = special || m.Backend().Special()
+		needsGeneralEngine = needsGeneralEngine || m.Backend().NeedsGeneralEngine()
 	}
-	s.special.Store(special)
+	s.needsGeneralEngine.Store(needsGeneralEngine)
 	if ramping {
 		select {
 		case s.rampStarted <- struct{}{}:
@@ -109,9 +109,9 @@ func (s *Set) markUp(m *Server) {
 	s.publish()
 }
 
-// Votes applies the check results of the other proxies, which about returns for each backend name.
-// Local backends are exempt, because other proxies may not know them.
-func (s *Set) Votes(about func(server string) health.Votes) {
+// ApplyVotes applies the check results of the other proxies. The function about returns them for a
+// backend name. Local backends are exempt, because other proxies may not know them.
+func (s *Set) ApplyVotes(about func(server string) health.Votes) {
 	s.mu.Lock()
 	s.votes = about
 	members := s.members
@@ -155,8 +155,8 @@ func (m *Server) restore(down map[string]bool) {
 	}
 }
 
-// Down returns the names of the backends that this proxy's own checks have found down.
-func (s *Set) Down() []string {
+// DownNames returns the names of the backends that this proxy's own checks have found down.
+func (s *Set) DownNames() []string {
 	var down []string
 	for _, m := range s.Servers() {
 		m.mu.Lock()
@@ -178,5 +178,5 @@ func (s *Set) Has(name string) bool {
 	return false
 }
 
-// Special reports whether any backend needs more than HTTP/1.1 over TCP.
-func (s *Set) Special() bool { return s.special.Load() }
+// NeedsGeneralEngine reports whether any backend needs more than HTTP/1.1 over TCP.
+func (s *Set) NeedsGeneralEngine() bool { return s.needsGeneralEngine.Load() }
