@@ -25,7 +25,7 @@ func TestFillGap(t *testing.T) {
 		c := demo.New(time.Now())
 		var mu sync.Mutex
 		remembered := map[int64]cluster.State{} // what the processes remember; guarded by mu
-		cut := false
+		cutOff := false
 		r := startMonitor(t, proc, sys, func(cfg *Config) {
 			cfg.Rules = []alert.Rule{}
 			cfg.Cluster = func(context.Context) (cluster.State, error) {
@@ -35,7 +35,7 @@ func TestFillGap(t *testing.T) {
 				mu.Lock()
 				defer mu.Unlock()
 				remembered[now.Unix()] = s
-				if cut {
+				if cutOff {
 					return cluster.State{}, errors.New("cut off")
 				}
 				return s, nil
@@ -52,12 +52,12 @@ func TestFillGap(t *testing.T) {
 			}
 		})
 		advance(30 * time.Second)
-		set := func(c bool) {
+		setCutOff := func(on bool) {
 			mu.Lock()
 			defer mu.Unlock()
-			cut = c
+			cutOff = on
 		}
-		set(true)
+		setCutOff(true)
 		from := time.Now().Unix() + 2
 		advance(10 * time.Second)
 		c.SetLeader("h3")
@@ -66,10 +66,10 @@ func TestFillGap(t *testing.T) {
 		if v := r.history.Stat(probeSeries, from, to); v.N != 0 {
 			t.Fatalf("%d seconds recorded while it was cut off", v.N)
 		}
-		set(false)
+		setCutOff(false)
 		advance(30 * time.Second)
 		if v := r.history.Stat("requests.rate", from, to); v.N < int(to-from) || v.Min < 1000 {
-			t.Errorf("of %d missed seconds it has %+v", to-from+1, v)
+			t.Errorf("the %d missed seconds were not filled: %+v", to-from+1, v)
 		}
 		var leaders []string
 		for _, e := range r.state.Events.Since(0) {
@@ -88,11 +88,11 @@ func TestFillGap(t *testing.T) {
 func TestFillFirstHour(t *testing.T) {
 	proc, sys := fakeHost(t, "")
 	testkit.Simulate(t, func(t *testing.T) {
-		born := time.Now()
+		clusterStart := time.Now()
 		advance(15 * time.Minute)
-		old := demo.New(born)
+		old := demo.New(clusterStart)
 		var remembered []cluster.State
-		for s := born; s.Before(time.Now()); s = s.Add(time.Second) {
+		for s := clusterStart; s.Before(time.Now()); s = s.Add(time.Second) {
 			remembered = append(remembered, old.AdvanceTo(s))
 		}
 		requests := 0
@@ -112,14 +112,14 @@ func TestFillFirstHour(t *testing.T) {
 			}
 		})
 		advance(time.Minute)
-		if v := r.history.Stat("raft.commits", born.Unix()+5, born.Unix()+850); v.N < 840 {
+		if v := r.history.Stat("raft.commits", clusterStart.Unix()+5, clusterStart.Unix()+850); v.N < 840 {
 			t.Errorf("%d of 845 seconds are filled", v.N)
 		}
 		found := false
 		for _, e := range r.state.Events.Since(0) {
 			if e.Kind == "leader" && strings.HasPrefix(e.Text, "no leader") {
 				found = true
-				if at := e.Time.Sub(born).Seconds(); at < 200 || at > 202 {
+				if at := e.Time.Sub(clusterStart).Seconds(); at < 200 || at > 202 {
 					t.Errorf("the leader was lost at %v s, want 201", at)
 				}
 			}
@@ -130,7 +130,7 @@ func TestFillFirstHour(t *testing.T) {
 		before := requests
 		advance(time.Minute)
 		if requests != before {
-			t.Errorf("it requested the same gaps %d times more", requests-before)
+			t.Errorf("the same gaps were requested %d more times", requests-before)
 		}
 	})
 }
@@ -141,7 +141,7 @@ func TestBackfill(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		proc, sys := fakeHost(t, "")
 		now := time.Now().Truncate(time.Hour).Add(90 * time.Second)
-		old := newMonitor(t, Config{Name: "h2", HostProc: proc, HostSys: sys, Engine: "off", Dir: t.TempDir(), Rules: []alert.Rule{}})
+		peer := newMonitor(t, Config{Name: "h2", HostProc: proc, HostSys: sys, Engine: "off", Dir: t.TempDir(), Rules: []alert.Rule{}})
 		const hours = 3
 		start := now.Add(-hours * time.Hour)
 		c := demo.New(start)
@@ -151,15 +151,15 @@ func TestBackfill(t *testing.T) {
 				continue // one value in twenty seconds is enough
 			}
 			state := c.AdvanceTo(at)
-			old.state.UpdateCluster(state, at)
-			old.previousSample.Time = at.Add(-time.Second)
-			old.sample.Time = at
-			old.record(at)
+			peer.state.UpdateCluster(state, at)
+			peer.previousSample.Time = at.Add(-time.Second)
+			peer.sample.Time = at
+			peer.record(at)
 			if at.Second() == 3 || i%60 == 0 {
-				old.history.WriteMinute(at.Unix())
+				peer.history.WriteMinute(at.Unix())
 			}
 		}
-		srv := simhttp.NewServer(t, old.Handler())
+		srv := simhttp.NewServer(t, peer.Handler())
 
 		m := newMonitor(t, Config{Name: "h1", HostProc: proc, HostSys: sys, Engine: "off", Dir: t.TempDir(), Rules: []alert.Rule{}, Dial: testkit.Dialer(t).DialContext, Peer: func(node string) (api.Peer, bool) {
 			return api.Peer{Base: srv.URL}, node == "h2"

@@ -12,29 +12,30 @@ import (
 // clients are being served.
 func TestShouldSendHeartbeat(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		m, c := newSampledMonitor(t, Config{Name: "h1"}, 2)
+		standalone, c := newSampledMonitor(t, Config{Name: "h1"}, 2)
 		now := time.Now()
-		if !m.shouldSendHeartbeat(now) {
-			t.Error("a host alone is not well")
+		if !standalone.shouldSendHeartbeat(now) {
+			t.Error("a monitor without a cluster sends no heartbeat")
 		}
-		other, _ := newSampledMonitor(t, Config{Name: "h1", Cluster: c.State}, 2)
+		clustered, _ := newSampledMonitor(t, Config{Name: "h1", Cluster: c.State}, 2)
 		state := c.AdvanceTo(now)
-		other.updateCluster(state, nil, now)
-		if !other.shouldSendHeartbeat(now) {
-			t.Errorf("%+v", other.state.Verdict(now))
+		clustered.updateCluster(state, nil, now)
+		if !clustered.shouldSendHeartbeat(now) {
+			t.Errorf("no heartbeat for a healthy cluster; verdict %+v", clustered.state.Verdict(now))
 		}
-		if other.shouldSendHeartbeat(now.Add(time.Hour)) {
-			t.Error("serves without news from the cluster")
+		if clustered.shouldSendHeartbeat(now.Add(time.Hour)) {
+			t.Error("heartbeat although the cluster's state is stale")
 		}
 		state.Leader = ""
-		other.updateCluster(state, nil, now)
-		if other.shouldSendHeartbeat(now) {
-			t.Error("serves without a leader")
+		clustered.updateCluster(state, nil, now)
+		if clustered.shouldSendHeartbeat(now) {
+			t.Error("heartbeat although there is no leader")
 		}
-		state.Leader, state.Nodes = "h1", append([]cluster.Node{{Name: "a", Alive: true, Roles: []string{"monitor"}}}, state.Nodes...)
-		other.updateCluster(state, nil, now)
-		if other.shouldSendHeartbeat(now) {
-			t.Error("two monitors call")
+		state.Leader = "h1"
+		state.Nodes = append([]cluster.Node{{Name: "a", Alive: true, Roles: []string{"monitor"}}}, state.Nodes...)
+		clustered.updateCluster(state, nil, now)
+		if clustered.shouldSendHeartbeat(now) {
+			t.Error("heartbeat although another monitor's name sorts first")
 		}
 	})
 }

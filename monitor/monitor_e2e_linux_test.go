@@ -32,7 +32,8 @@ func TestMetricsOfThisMachine(t *testing.T) {
 	for line := range strings.Lines(string(out)) {
 		// promtool objects to names of node_exporter, on which dashboards rely.
 		inherited := strings.HasPrefix(line, "node_memory_") || strings.HasPrefix(line, "node_netstat_")
-		if inherited && strings.Contains(line, "camelCase") || strings.HasPrefix(line, "node_entropy_available_bits use base unit") {
+		camelCase := inherited && strings.Contains(line, "camelCase")
+		if camelCase || strings.HasPrefix(line, "node_entropy_available_bits use base unit") {
 			continue
 		}
 		t.Errorf("promtool: %s", line)

@@ -62,6 +62,7 @@ func newSampledMonitor(t testing.TB, cfg Config, seconds int) (*Monitor, *demo.C
 	return m, c
 }
 
+// get returns the body of the monitor's response to a GET request. The status must be 200.
 func get(t *testing.T, m *Monitor, url string) string {
 	t.Helper()
 	r := httptest.NewRequest(http.MethodGet, url, nil)
@@ -114,7 +115,7 @@ func TestClockSetBack(t *testing.T) {
 			}
 		}
 		if s := m.history.Stat("procs.count", newest-60, newest); s.N != 3 {
-			t.Errorf("%d seconds since, want 3", s.N)
+			t.Errorf("%d seconds recorded since the clock was set back, want 3", s.N)
 		}
 		if body := get(t, m, "/api/v1/now?name=procs.count,raft.has_leader"); !strings.Contains(body, `"procs.count":`) || !strings.Contains(body, time.Unix(newest-58, 0).UTC().Format(time.RFC3339)) {
 			t.Errorf("now: %s", body)

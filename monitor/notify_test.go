@@ -20,15 +20,15 @@ import (
 	"pingd/monitor/notify"
 )
 
-// recorder is a notify.Channel that records its messages.
-type recorder struct {
+// recordingChannel is a notify.Channel that records its messages.
+type recordingChannel struct {
 	mu  sync.Mutex
 	got []string
 }
 
-func (w *recorder) Name() string { return "test" }
+func (w *recordingChannel) Name() string { return "test" }
 
-func (w *recorder) Send(_ context.Context, m notify.Message) error {
+func (w *recordingChannel) Send(_ context.Context, m notify.Message) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i := range m.Notices {
@@ -37,7 +37,8 @@ func (w *recorder) Send(_ context.Context, m notify.Message) error {
 	return nil
 }
 
-func (w *recorder) take() string {
+// take returns the messages since the last call, separated by semicolons.
+func (w *recordingChannel) take() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := strings.Join(w.got, "; ")
@@ -45,7 +46,7 @@ func (w *recorder) take() string {
 	return s
 }
 
-func rules(t *testing.T, lines ...string) []alert.Rule {
+func parseRules(t *testing.T, lines ...string) []alert.Rule {
 	t.Helper()
 	out := []alert.Rule{}
 	for _, l := range lines {
@@ -61,18 +62,19 @@ func rules(t *testing.T, lines ...string) []alert.Rule {
 // runningMonitor is a monitor that runs in fake time.
 type runningMonitor struct {
 	*Monitor
-	c   *demo.Cluster
-	way *recorder
+	cluster *demo.Cluster
+	channel *recordingChannel
 }
 
-// startMonitor starts a monitor that stops at the end of the test. Its host has no file systems, so that a full
-// disk of the real machine raises no alert.
+// startMonitor starts a monitor that stops at the end of the test. Its host has no file systems, so
+// that a full disk of the real machine raises no alert. The function change, if it is not nil,
+// adjusts the configuration.
 func startMonitor(t *testing.T, proc, sys string, change func(*Config)) runningMonitor {
 	t.Helper()
-	r := runningMonitor{c: demo.New(time.Now()), way: &recorder{}}
+	r := runningMonitor{cluster: demo.New(time.Now()), channel: &recordingChannel{}}
 	cfg := Config{
-		Name: "h1", HostProc: proc, HostSys: sys, HostRoot: filepath.Join(proc, "no-root"), Engine: "off", Cluster: r.c.State, Channels: []notify.Channel{r.way},
-		Rules: rules(t, "no_leader: raft.has_leader crit < 1 for 2s", "dead: nodes.dead warn > 0", "busy: load.1 warn > 1"),
+		Name: "h1", HostProc: proc, HostSys: sys, HostRoot: filepath.Join(proc, "no-root"), Engine: "off", Cluster: r.cluster.State, Channels: []notify.Channel{r.channel},
+		Rules: parseRules(t, "no_leader: raft.has_leader crit < 1 for 2s", "dead: nodes.dead warn > 0", "busy: load.1 warn > 1"),
 	}
 	if change != nil {
 		change(&cfg)
@@ -105,12 +107,12 @@ func TestNotifications(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		r := startMonitor(t, proc, sys, nil)
 		advance(5 * time.Second)
-		if got := r.way.take(); got != "" {
+		if got := r.channel.take(); got != "" {
 			t.Errorf("notifications without a problem: %q", got)
 		}
-		r.c.SetDead("h3", true)
+		r.cluster.SetDead("h3", true)
 		advance(5 * time.Second)
-		if got := r.way.take(); got != "h1 WARNING: h3 is down, visits go on" {
+		if got := r.channel.take(); got != "h1 WARNING: h3 is down, visits go on" {
 			t.Errorf("sent %q", got)
 		}
 		if body := get(t, r.Monitor, "/api/v1/alerts"); !strings.Contains(body, `"rule":"dead"`) || !strings.Contains(body, `"node":"h1"`) {
@@ -119,9 +121,9 @@ func TestNotifications(t *testing.T) {
 		if body := get(t, r.Monitor, "/api/v1/events"); !strings.Contains(body, `"kind":"alert","severity":"warn","subject":"dead"`) {
 			t.Errorf("events %s", body)
 		}
-		r.c.SetDead("h3", false)
+		r.cluster.SetDead("h3", false)
 		advance(5 * time.Second)
-		if got := r.way.take(); got != "h1 CLEARED: h3 is back after 7 s" {
+		if got := r.channel.take(); got != "h1 CLEARED: h3 is back after 7 s" {
 			t.Errorf("sent %q", got)
 		}
 	})
@@ -134,18 +136,18 @@ func TestOneMonitorNotifies(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		r := startMonitor(t, proc, sys, func(c *Config) { c.Name = "h2" })
 		advance(5 * time.Second)
-		if got := r.way.take(); got != "h2 WARNING: load.1: 5" {
+		if got := r.channel.take(); got != "h2 WARNING: load.1: 5" {
 			t.Errorf("sent %q, want the alert of its own host", got)
 		}
-		r.c.SetDead("h3", true)
+		r.cluster.SetDead("h3", true)
 		advance(5 * time.Second)
-		if got := r.way.take(); got != "" {
+		if got := r.channel.take(); got != "" {
 			t.Errorf("sent %q, want nothing: h1 sends it", got)
 		}
-		r.c.SetDead("h1", true)
+		r.cluster.SetDead("h1", true)
 		advance(5 * time.Second)
-		if got := r.way.take(); got != "h2 WARNING: h1 and h3 are down, visits go on" {
-			t.Errorf("sent %q: h1 may have died before it sent it", got)
+		if got := r.channel.take(); got != "h2 WARNING: h1 and h3 are down, visits go on" {
+			t.Errorf("sent %q, want the problem reported again, because h1 may have died before reporting it", got)
 		}
 	})
 }
@@ -155,7 +157,7 @@ func TestSilence(t *testing.T) {
 	dir := t.TempDir()
 	testkit.Simulate(t, func(t *testing.T) {
 		r := startMonitor(t, proc, sys, func(c *Config) { c.Actions, c.Dir = true, dir })
-		post := func(method, url, body string) int {
+		send := func(method, url, body string) int {
 			req := httptest.NewRequest(method, url, strings.NewReader(body))
 			req.Host = "127.0.0.1"
 			req.Header.Set("Content-Type", "application/json")
@@ -164,39 +166,39 @@ func TestSilence(t *testing.T) {
 			return w.Code
 		}
 		advance(3 * time.Second)
-		r.way.take()
+		r.channel.take()
 		until := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
-		if code := post(http.MethodPost, "/api/v1/silences", `{"rule":"dead","until":"`+until+`","why":"known"}`); code != 204 {
+		if code := send(http.MethodPost, "/api/v1/silences", `{"rule":"dead","until":"`+until+`","why":"known"}`); code != 204 {
 			t.Fatalf("silence: %d", code)
 		}
-		r.c.SetDead("h3", true)
+		r.cluster.SetDead("h3", true)
 		advance(5 * time.Second)
-		if got := r.way.take(); got != "" {
+		if got := r.channel.take(); got != "" {
 			t.Errorf("sent %q although silenced", got)
 		}
 		body := get(t, r.Monitor, "/api/v1/alerts")
 		if !strings.Contains(body, `"silenced":true`) || !strings.Contains(body, `"why":"known"`) {
 			t.Errorf("alerts %s", body)
 		}
-		if code := post(http.MethodDelete, "/api/v1/silences?id=/dead/", ""); code != 204 {
+		if code := send(http.MethodDelete, "/api/v1/silences?id=/dead/", ""); code != 204 {
 			t.Fatalf("end of the silence: %d", code)
 		}
 		if body := get(t, r.Monitor, "/api/v1/alerts"); strings.Contains(body, `"silenced":true`) {
 			t.Errorf("alerts %s", body)
 		}
-		if code := post(http.MethodPost, "/api/v1/backends/drain", `{"backend":"h1","drain":true}`); code != 404 {
+		if code := send(http.MethodPost, "/api/v1/backends/drain", `{"backend":"h1","drain":true}`); code != 404 {
 			t.Errorf("drain without an operator: %d", code)
 		}
-		if code := post(http.MethodPost, "/api/v1/silences", `{"rule":"busy","until":"`+until+`"}`); code != 204 {
+		if code := send(http.MethodPost, "/api/v1/silences", `{"rule":"busy","until":"`+until+`"}`); code != 204 {
 			t.Fatalf("silence: %d", code)
 		}
 	})
 	// Alerts, silences and events survive a restart, and notifications are not repeated.
 	testkit.Simulate(t, func(t *testing.T) {
 		r := startMonitor(t, proc, sys, func(c *Config) { c.Dir = dir })
-		r.c.SetDead("h3", true)
+		r.cluster.SetDead("h3", true)
 		advance(5 * time.Second)
-		if got := r.way.take(); got != "" {
+		if got := r.channel.take(); got != "" {
 			t.Errorf("sent again after a restart: %q", got)
 		}
 		body := get(t, r.Monitor, "/api/v1/alerts")
@@ -245,12 +247,12 @@ func (s *sharedSilences) Delete(_ context.Context, id string) error {
 }
 
 // fakeOperator can drain backends, but not change weights.
-type fakeOperator struct{ did []string }
+type fakeOperator struct{ calls []string }
 
 func (o *fakeOperator) Can() (drain, weight bool) { return true, false }
 
 func (o *fakeOperator) Drain(_ context.Context, backend string, drain bool) error {
-	o.did = append(o.did, fmt.Sprintf("%s %v", backend, drain))
+	o.calls = append(o.calls, fmt.Sprintf("%s %v", backend, drain))
 	return nil
 }
 
@@ -275,8 +277,8 @@ func TestSharedActions(t *testing.T) {
 		if got := r.state.Silences(time.Now()); len(got) != 0 {
 			t.Errorf("silences %+v", got)
 		}
-		if err := a.Drain(t.Context(), "h1", true); err != nil || !slices.Equal(o.did, []string{"h1 true"}) {
-			t.Errorf("drained %q, %v", o.did, err)
+		if err := a.Drain(t.Context(), "h1", true); err != nil || !slices.Equal(o.calls, []string{"h1 true"}) {
+			t.Errorf("drained %q, %v", o.calls, err)
 		}
 		if body := get(t, r.Monitor, "/api/v1/details"); !strings.Contains(body, `"actions":{"silence":true,"note":true,"drain":true,"weight":false}`) {
 			t.Errorf("details %.300s", body)

@@ -14,14 +14,14 @@ func TestTotalOutage(t *testing.T) {
 		return cluster.Node{Name: name, Alive: true, Started: start.Add(time.Duration(started) * time.Second)}
 	}
 	for name, tc := range map[string]struct {
-		before int // seconds before the start of this monitor
+		before int // the history ends this many seconds before this monitor starts; 0: it is empty
 		nodes  []cluster.Node
 		want   time.Duration
 	}{
-		"all were down":           {300, []cluster.Node{node("h1", 0), node("h2", -20), {Name: "h3"}}, 280 * time.Second},
-		"one went on":             {300, []cluster.Node{node("h1", 0), node("h2", -900)}, 0},
-		"a quick restart":         {60, []cluster.Node{node("h1", 0)}, 0},
-		"nothing is known before": {0, []cluster.Node{node("h1", 0)}, 0},
+		"all were down":      {300, []cluster.Node{node("h1", 0), node("h2", -20), {Name: "h3"}}, 280 * time.Second},
+		"one kept running":   {300, []cluster.Node{node("h1", 0), node("h2", -900)}, 0},
+		"a quick restart":    {60, []cluster.Node{node("h1", 0)}, 0},
+		"no earlier history": {0, []cluster.Node{node("h1", 0)}, 0},
 	} {
 		o := outageDetector{historyEnd: start.Add(-time.Duration(tc.before) * time.Second)}
 		if tc.before == 0 {
@@ -29,19 +29,19 @@ func TestTotalOutage(t *testing.T) {
 		}
 		c := &cluster.State{Nodes: tc.nodes}
 		if _, _, ok := o.detect(c, start); ok {
-			t.Errorf("%s: told before all nodes are known", name)
+			t.Errorf("%s: reported before all nodes are known", name)
 		}
 		from, to, ok := o.detect(c, start.Add(outageSettle))
-		if ok != (tc.want > 0) || ok && to.Sub(from) != tc.want {
+		if ok != (tc.want > 0) || (ok && to.Sub(from) != tc.want) {
 			t.Errorf("%s: %v to %v, %v", name, from, to, ok)
 		}
 		if _, _, again := o.detect(c, start.Add(time.Minute)); again {
-			t.Errorf("%s: told twice", name)
+			t.Errorf("%s: reported twice", name)
 		}
 	}
 	m, _ := newSampledMonitor(t, Config{Name: "h1"}, 2)
 	m.reportOutage(start.Add(-time.Hour), start, start)
 	if e := m.state.Events.Newest(1); len(e) != 1 || !strings.HasPrefix(e[0].Text, "the whole cluster was down for about 1 h 0 m, until ") || e[0].Severity != cluster.Bad {
-		t.Errorf("%+v", e)
+		t.Errorf("the event for an outage is %+v", e)
 	}
 }

@@ -38,28 +38,28 @@ func TestLargeClusterIsPolledLessOften(t *testing.T) {
 	proc, sys := fakeHost(t, "")
 	testkit.Simulate(t, func(t *testing.T) {
 		var mu sync.Mutex // the monitor polls on its own goroutine
-		looks := 0
+		polls := 0
 		c := demo.New(time.Now())
 		r := startMonitor(t, proc, sys, func(cfg *Config) {
 			cfg.Rules = []alert.Rule{}
 			cfg.Cluster = func(context.Context) (cluster.State, error) {
 				mu.Lock()
 				defer mu.Unlock()
-				looks++
+				polls++
 				return largeCluster(c, 100), nil
 			}
 		})
 		advance(20 * time.Second)
 		mu.Lock()
-		looks = 0
+		polls = 0
 		from := time.Now().Unix()
 		c.SetLeader("h3")
 		mu.Unlock()
 		advance(60 * time.Second)
 		mu.Lock()
 		defer mu.Unlock()
-		if looks < 11 || looks > 13 {
-			t.Errorf("%d looks in a minute", looks)
+		if polls < 11 || polls > 13 {
+			t.Errorf("%d polls in a minute, want about 12", polls)
 		}
 		if v := r.history.Stat("nodes.alive", from, from+59); v.N != 60 || v.Min != 100 {
 			t.Errorf("nodes: %+v", v)

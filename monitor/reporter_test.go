@@ -25,14 +25,14 @@ func TestOneCauseOneMessage(t *testing.T) {
 		want   []string      // parts of each message
 	}{
 		{
-			"the leader dies", func(r runningMonitor) { r.c.SetDead("h2", true); r.c.SetLeader("h3") }, nil, func(r runningMonitor) { r.c.SetDead("h2", false) },
+			"the leader dies", func(r runningMonitor) { r.cluster.SetDead("h2", true); r.cluster.SetLeader("h3") }, nil, func(r runningMonitor) { r.cluster.SetDead("h2", false) },
 			11 * time.Minute,
 			[]string{"h1 WARNING: h2 is down, visits go on", "h1 CLEARED: h2 is back after 1 m"},
 		},
 		{
-			"one after the other", func(r runningMonitor) { r.c.SetDead("h2", true); r.c.SetLeader("h3") },
-			func(r runningMonitor) { r.c.SetDead("h1", true) },
-			func(r runningMonitor) { r.c.SetDead("h1", false); r.c.SetDead("h2", false) },
+			"one after the other", func(r runningMonitor) { r.cluster.SetDead("h2", true); r.cluster.SetLeader("h3") },
+			func(r runningMonitor) { r.cluster.SetDead("h1", true) },
+			func(r runningMonitor) { r.cluster.SetDead("h1", false); r.cluster.SetDead("h2", false) },
 			time.Minute,
 			[]string{"WARNING: h2 is down, visits go on", "CRITICAL: The service is unreachable: h1 and h2 are not responding", "CLEARED: h1 and h2 are back"},
 		},
@@ -40,11 +40,11 @@ func TestOneCauseOneMessage(t *testing.T) {
 		testkit.Simulate(t, func(t *testing.T) {
 			old := demo.New(time.Now().Add(-time.Hour)) // its own failures are over
 			r := startMonitor(t, proc, sys, func(c *Config) { c.Rules, c.Cluster = alert.Defaults(), old.State })
-			r.c = old
-			r.c.SetLeader("h2")
+			r.cluster = old
+			r.cluster.SetLeader("h2")
 			advance(30 * time.Second)
-			if got := r.way.take(); got != "" {
-				t.Errorf("%s: before it: %s", tc.name, got)
+			if got := r.channel.take(); got != "" {
+				t.Errorf("%s: messages before the outage: %s", tc.name, got)
 			}
 			tc.begin(r)
 			if tc.worsen != nil {
@@ -55,7 +55,7 @@ func TestOneCauseOneMessage(t *testing.T) {
 			tc.end(r)
 			advance(tc.after)
 			var got []string
-			if all := r.way.take(); all != "" {
+			if all := r.channel.take(); all != "" {
 				got = strings.Split(all, "; ")
 			}
 			if len(got) != len(tc.want) {
@@ -79,7 +79,7 @@ func TestBusyMachine(t *testing.T) {
 		if body := get(t, r.Monitor, "/api/v1/alerts"); !strings.Contains(body, `"rule":"load_average_15"`) {
 			t.Errorf("no alert on the page: %.300s", body)
 		}
-		if got := r.way.take(); got != "" {
+		if got := r.channel.take(); got != "" {
 			t.Errorf("sent %q", got)
 		}
 	})
@@ -97,26 +97,26 @@ func TestReporter(t *testing.T) {
 		}
 		return p
 	}
-	tell := &reporter{}
+	r := &reporter{}
 	for i, step := range []struct {
 		what     string
 		problems []cluster.Problem
 		want     string
 	}{
-		{"known before the start", []cluster.Problem{problem(alert.Warn, false, "a")}, ""},
-		{"over", nil, "CLEARED: resolved after 0 s: full"},
+		{"restored at startup", []cluster.Problem{problem(alert.Warn, false, "a")}, ""},
+		{"resolved", nil, "CLEARED: resolved after 0 s: full"},
 		{"new", []cluster.Problem{problem(alert.Warn, false, "a")}, "WARNING: full"},
 		{"the same", []cluster.Problem{problem(alert.Warn, false, "a")}, ""},
-		{"another alert of it", []cluster.Problem{problem(alert.Warn, false, "a", "b")}, "joined WARNING: full"},
+		{"another alert with the same cause", []cluster.Problem{problem(alert.Warn, false, "a", "b")}, "joined WARNING: full"},
 		{"worse", []cluster.Problem{problem(alert.Crit, false, "a", "b")}, "CRITICAL: full"},
 		{"better", []cluster.Problem{problem(alert.Warn, false, "a")}, ""},
 		{"silenced", []cluster.Problem{problem(alert.Crit, true, "a")}, ""},
 		{"no longer silenced", []cluster.Problem{problem(alert.Crit, false, "a")}, "CRITICAL: full"},
 		{"silenced again", []cluster.Problem{problem(alert.Crit, true, "a")}, ""},
-		{"over while silenced", nil, ""},
+		{"resolved while silenced", nil, ""},
 	} {
 		var got []string
-		for _, n := range tell.update(c, step.problems, true, now) {
+		for _, n := range r.update(c, step.problems, true, now) {
 			line := notify.Line(&n)
 			if n.Joined {
 				line = "joined " + line
@@ -127,8 +127,8 @@ func TestReporter(t *testing.T) {
 			t.Errorf("%d, %s: %q, want %q", i, step.what, got, step.want)
 		}
 	}
-	if len(tell.problems) != 0 {
-		t.Errorf("remembers %+v", tell.problems)
+	if len(r.problems) != 0 {
+		t.Errorf("resolved problems are still tracked: %+v", r.problems)
 	}
 }
 
@@ -138,19 +138,20 @@ func TestReturnOfTheFirstMonitor(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	lost := cluster.Alert{Alert: alert.Alert{Rule: "node_dead", Severity: alert.Warn, Cluster: true}, Node: "h2"}
 	problem := cluster.Problem{
-		ID: "nodes", Severity: alert.Warn, Since: now.Unix(), Title: "h1 does not answer", Lost: []string{"h1"}, Alerts: []cluster.Alert{lost}, Keys: []string{lost.Key()},
+		ID: "nodes", Severity: alert.Warn, Since: now.Unix(), Title: "h1 is not responding", Lost: []string{"h1"}, Alerts: []cluster.Alert{lost}, Keys: []string{lost.Key()},
 	}
 	c := &cluster.State{Nodes: []cluster.Node{{Name: "h1", Alive: true}}}
 	for _, late := range []time.Duration{0, 2 * takeoverWindow} {
-		tell := &reporter{initialized: true}
-		if got := tell.update(c, []cluster.Problem{problem}, true, now); len(got) != 1 {
+		r := &reporter{initialized: true}
+		if got := r.update(c, []cluster.Problem{problem}, true, now); len(got) != 1 {
 			t.Fatalf("the loss has %d messages", len(got))
 		}
-		if got := tell.update(c, []cluster.Problem{problem}, false, now); len(got) != 0 {
-			t.Errorf("it sends %v after another took over", got)
+		if got := r.update(c, []cluster.Problem{problem}, false, now); len(got) != 0 {
+			t.Errorf("sent %v after another monitor took over", got)
 		}
-		got := tell.update(c, nil, false, now.Add(late+time.Second))
-		if late == 0 && (len(got) != 1 || !strings.Contains(got[0].Title, "h1 is back")) || late > 0 && len(got) != 0 {
+		got := r.update(c, nil, false, now.Add(late+time.Second))
+		reportedReturn := len(got) == 1 && strings.Contains(got[0].Title, "h1 is back")
+		if (late == 0 && !reportedReturn) || (late > 0 && len(got) != 0) {
 			t.Errorf("%v later: %+v", late, got)
 		}
 	}

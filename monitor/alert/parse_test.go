@@ -88,7 +88,7 @@ func TestDefaults(t *testing.T) {
 		}
 		seen[r.Name] = true
 		if d := findBuiltin(r.Name); d != &defaults[i] || d.text == "" || d.nextStep == "" || d.cause == "" {
-			t.Errorf("preset of %s: %+v", r.Name, d)
+			t.Errorf("built-in rule %s is incomplete: %+v", r.Name, d)
 		}
 	}
 	for _, name := range []string{
@@ -103,8 +103,8 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-func TestWith(t *testing.T) {
-	must := func(lines ...string) (rules []Rule) {
+func TestOverride(t *testing.T) {
+	parseAll := func(lines ...string) (rules []Rule) {
 		for _, l := range lines {
 			r, err := Parse(l)
 			if err != nil {
@@ -114,7 +114,7 @@ func TestWith(t *testing.T) {
 		}
 		return rules
 	}
-	got := Override(must("a: cpu.busy warn > 1", "b: cpu.busy warn > 2", "c: cpu.busy warn > 3"), must("b: off", "a: cpu.busy warn > 9", "d: load.1 warn > 4"))
+	got := Override(parseAll("a: cpu.busy warn > 1", "b: cpu.busy warn > 2", "c: cpu.busy warn > 3"), parseAll("b: off", "a: cpu.busy warn > 9", "d: load.1 warn > 4"))
 	text := ""
 	for _, r := range got {
 		text += r.String() + "; "
@@ -124,7 +124,7 @@ func TestWith(t *testing.T) {
 	}
 }
 
-func TestValue(t *testing.T) {
+func TestFormatValue(t *testing.T) {
 	for _, tc := range []struct {
 		v    float64
 		unit string
@@ -140,7 +140,7 @@ func TestValue(t *testing.T) {
 		{7.999, "", "8"},
 	} {
 		if got := FormatValue(tc.v, tc.unit); got != tc.want {
-			t.Errorf("Value(%v, %q) = %q, want %q", tc.v, tc.unit, got, tc.want)
+			t.Errorf("FormatValue(%v, %q) = %q, want %q", tc.v, tc.unit, got, tc.want)
 		}
 	}
 }

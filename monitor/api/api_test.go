@@ -51,13 +51,14 @@ func newTestServer(t testing.TB, cfg Config) *Server {
 	return s
 }
 
-func request(s *Server, method, url, body string, head ...string) *httptest.ResponseRecorder {
+// request serves one request. The headers alternate between names and values.
+func request(s *Server, method, url, body string, headers ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(method, url, strings.NewReader(body))
 	r.Host = "127.0.0.1:19999"
-	for i := 0; i+1 < len(head); i += 2 {
-		r.Header.Set(head[i], head[i+1])
-		if head[i] == "Host" {
-			r.Host = head[i+1]
+	for i := 0; i+1 < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+		if headers[i] == "Host" {
+			r.Host = headers[i+1]
 		}
 	}
 	w := httptest.NewRecorder()
@@ -67,8 +68,8 @@ func request(s *Server, method, url, body string, head ...string) *httptest.Resp
 
 func TestResponses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := newTestState(t)
-		s := newTestServer(t, Config{State: b, Rules: []string{"a: cpu.busy warn > 1"}, Sockets: func(context.Context) (map[string]int, error) {
+		st, _ := newTestState(t)
+		s := newTestServer(t, Config{State: st, Rules: []string{"a: cpu.busy warn > 1"}, Sockets: func(context.Context) (map[string]int, error) {
 			return map[string]int{"listen": 3}, nil
 		}})
 		for _, tc := range []struct {
@@ -111,7 +112,7 @@ func TestResponses(t *testing.T) {
 				t.Errorf("%s: headers %v", tc.url, w.Header())
 			}
 		}
-		if w := request(newTestServer(t, Config{State: b}), http.MethodGet, "/api/v1/sockets", ""); w.Code != 404 {
+		if w := request(newTestServer(t, Config{State: st}), http.MethodGet, "/api/v1/sockets", ""); w.Code != 404 {
 			t.Errorf("sockets without Config.Sockets: %d", w.Code)
 		}
 	})
@@ -119,15 +120,15 @@ func TestResponses(t *testing.T) {
 
 func TestTooManySeries(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := newTestState(t)
+		st, _ := newTestState(t)
 		var r series.Recorder
-		_, newest := b.History.Bounds()
-		r.Begin(b.History.Ring, newest)
+		_, newest := st.History.Bounds()
+		r.Begin(st.History.Ring, newest)
 		for i := range maxNames + 1 {
 			r.Put(1, "disk", fmt.Sprint(i), "util")
 		}
 		r.End()
-		s := newTestServer(t, Config{State: b})
+		s := newTestServer(t, Config{State: st})
 		if w := request(s, http.MethodGet, "/api/v1/series", ""); w.Code != 400 || !strings.Contains(w.Body.String(), "hint: name=cpu.*") {
 			t.Errorf("all series: %d %.200s", w.Code, w.Body)
 		}
@@ -136,8 +137,8 @@ func TestTooManySeries(t *testing.T) {
 
 func TestUnpack(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := newTestState(t)
-		s := newTestServer(t, Config{State: b})
+		st, _ := newTestState(t)
+		s := newTestServer(t, Config{State: st})
 		var got Series
 		body := request(s, http.MethodGet, "/api/v1/series?name=cpu.busy&from=-100&step=10&minmax=1", "").Body
 		if err := json.Unmarshal(body.Bytes(), &got); err != nil {
@@ -148,21 +149,21 @@ func TestUnpack(t *testing.T) {
 		if start != got.From || len(points) != got.Points || points[3].Min >= points[3].Avg || points[3].Max <= points[3].Avg {
 			t.Errorf("%d points from %d: %v", len(points), start, points)
 		}
-		var holed Series
-		if err := json.Unmarshal([]byte(`{"avg":{"a":[1,null]}}`), &holed); err != nil {
+		var withGap Series
+		if err := json.Unmarshal([]byte(`{"avg":{"a":[1,null]}}`), &withGap); err != nil {
 			t.Fatal(err)
 		}
-		if _, all := holed.Unpack(); all["a"][0].Min != 1 || !all["a"][1].Empty() {
+		if _, all := withGap.Unpack(); all["a"][0].Min != 1 || !all["a"][1].Empty() {
 			t.Errorf("points %v", all["a"])
 		}
 	})
 }
 
-func TestEscapeFormulas(t *testing.T) {
+func TestEventsCSVEscapesFormulas(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := newTestState(t)
-		b.Events.Add([]cluster.Event{{Kind: "node", Subject: `=HYPERLINK("http://evil")`, Text: "+1"}})
-		w := request(newTestServer(t, Config{State: b}), http.MethodGet, "/api/v1/events?format=csv&limit=1", "")
+		st, _ := newTestState(t)
+		st.Events.Add([]cluster.Event{{Kind: "node", Subject: `=HYPERLINK("http://evil")`, Text: "+1"}})
+		w := request(newTestServer(t, Config{State: st}), http.MethodGet, "/api/v1/events?format=csv&limit=1", "")
 		if body := w.Body.String(); !strings.Contains(body, `"'=HYPERLINK(""http://evil"")",'+1`) {
 			t.Errorf("csv %s", body)
 		}
@@ -171,10 +172,10 @@ func TestEscapeFormulas(t *testing.T) {
 
 func TestGuard(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := newTestState(t)
-		b.Name = "h1.example.org"
-		open := true
-		s := newTestServer(t, Config{State: b, Hosts: []string{"mon.example.org"}, Authorize: func(*http.Request) bool { return open }})
+		st, _ := newTestState(t)
+		st.Name = "h1.example.org"
+		authorized := true
+		s := newTestServer(t, Config{State: st, Hosts: []string{"mon.example.org"}, Authorize: func(*http.Request) bool { return authorized }})
 		for host, want := range map[string]int{
 			"127.0.0.1:19999": 200, "[::1]:1": 200, "localhost": 200, "h2": 200, "h1.example.org:80": 200, "MON.example.org.": 200,
 			"evil.example.com": 421, "127.0.0.1.evil.com": 421, "x.localhost": 200,
@@ -189,7 +190,7 @@ func TestGuard(t *testing.T) {
 				t.Errorf("%s: %d %s, want 405", method, w.Code, w.Body)
 			}
 		}
-		open = false
+		authorized = false
 		if w := request(s, http.MethodGet, "/api/v1/now", ""); w.Code != 401 {
 			t.Errorf("without the secret: %d, want 401", w.Code)
 		}
@@ -198,15 +199,15 @@ func TestGuard(t *testing.T) {
 
 func TestText(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, c := newTestState(t)
+		st, c := newTestState(t)
 		now := time.Now()
 		c.Change(func(s *cluster.State) {
 			s.Counters = append(s.Counters, cluster.Counter{Name: "evil\x1b[2J\nname\u202e", Alive: true})
 		})
 		c.SetDead("h3", true)
-		b.UpdateCluster(c.AdvanceTo(now), now)
-		b.SetAlerts([]alert.Alert{{Rule: "full", Subject: "/", Severity: alert.Crit, Since: now.Unix() - 90, Value: 99, Unit: "%", About: "space used on"}})
-		s := newTestServer(t, Config{State: b})
+		st.UpdateCluster(c.AdvanceTo(now), now)
+		st.SetAlerts([]alert.Alert{{Rule: "full", Subject: "/", Severity: alert.Crit, Since: now.Unix() - 90, Value: 99, Unit: "%", About: "space used on"}})
+		s := newTestServer(t, Config{State: st})
 		w := request(s, http.MethodGet, "/", "", "User-Agent", "curl/8.5.0", "Accept", "*/*")
 		body := w.Body.String()
 		for _, want := range []string{
@@ -224,17 +225,17 @@ func TestText(t *testing.T) {
 		}
 		for d, want := range map[time.Duration]string{-1: "0 s", 59 * time.Second: "59 s", 61 * time.Minute: "1 h 1 m", 50 * time.Hour: "2 d"} {
 			if got := FormatDuration(d); got != want {
-				t.Errorf("Ago(%v) = %q, want %q", d, got, want)
+				t.Errorf("FormatDuration(%v) = %q, want %q", d, got, want)
 			}
 		}
 	})
 }
 
-func TestTextOfHost(t *testing.T) {
+func TestTextWithoutCluster(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := newTestState(t)
-		b.HasCluster = false
-		w := request(newTestServer(t, Config{State: b}), http.MethodGet, "/?format=text", "")
+		st, _ := newTestState(t)
+		st.HasCluster = false
+		w := request(newTestServer(t, Config{State: st}), http.MethodGet, "/?format=text", "")
 		if body := w.Body.String(); !strings.HasPrefix(body, "pingd test  host OK: Healthy\n  h1\n") || strings.Contains(body, "STORE") {
 			t.Errorf("text %s", body)
 		}
@@ -275,42 +276,42 @@ func (o *fakeOperator) SetWeight(_ context.Context, b string, w int) error {
 
 func TestActions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := newTestState(t)
-		b.Actions = state.Actions{Silence: true, Note: true, Drain: true}
+		st, _ := newTestState(t)
+		st.Actions = state.Actions{Silence: true, Note: true, Drain: true}
 		op := &fakeOperator{}
-		s := newTestServer(t, Config{State: b, Operator: op})
-		json := []string{"Content-Type", "application/json; charset=utf-8"}
+		s := newTestServer(t, Config{State: st, Operator: op})
+		jsonType := []string{"Content-Type", "application/json; charset=utf-8"}
 		until := time.Now().Add(time.Hour).Format(time.RFC3339)
 		for _, tc := range []struct {
 			method, url, body string
-			head              []string
+			headers           []string
 			code              int
-			did               string
+			call              string
 		}{
-			{"POST", "/api/v1/silences", `{"rule":"full","subject":"/","until":"` + until + `"}`, json, 204, "silence /full//"},
-			{"DELETE", "/api/v1/silences?id=/full//", "", json, 204, "unsilence /full//"},
-			{"POST", "/api/v1/notes", `{"text":" deployed\n 1.4 "}`, json, 204, "note deployed 1.4"},
-			{"POST", "/api/v1/notes", `{"text":" "}`, json, 400, ""},
-			{"POST", "/api/v1/backends/drain", `{"backend":"c1","drain":true}`, json, 204, "drain c1 true"},
-			{"POST", "/api/v1/backends/drain", `{"backend":"none"}`, json, 409, "fail"},
-			{"POST", "/api/v1/backends/weight", `{"backend":"c1","weight":3}`, json, 404, ""}, // not allowed
-			{"POST", "/api/v1/silences", `{"rule":"full","until":"2001-01-01T00:00:00Z"}`, json, 400, ""},
-			{"POST", "/api/v1/silences", `{"rule":"full","unknown":1}`, json, 400, ""},
-			{"POST", "/api/v1/silences", `{} {}`, json, 400, ""},
-			{"POST", "/api/v1/silences", strings.Repeat(" ", maxActionBytes+1), json, 400, ""},
-			{"POST", "/", "{}", json, 405, ""},
+			{"POST", "/api/v1/silences", `{"rule":"full","subject":"/","until":"` + until + `"}`, jsonType, 204, "silence /full//"},
+			{"DELETE", "/api/v1/silences?id=/full//", "", jsonType, 204, "unsilence /full//"},
+			{"POST", "/api/v1/notes", `{"text":" deployed\n 1.4 "}`, jsonType, 204, "note deployed 1.4"},
+			{"POST", "/api/v1/notes", `{"text":" "}`, jsonType, 400, ""},
+			{"POST", "/api/v1/backends/drain", `{"backend":"c1","drain":true}`, jsonType, 204, "drain c1 true"},
+			{"POST", "/api/v1/backends/drain", `{"backend":"none"}`, jsonType, 409, "fail"},
+			{"POST", "/api/v1/backends/weight", `{"backend":"c1","weight":3}`, jsonType, 404, ""}, // not allowed
+			{"POST", "/api/v1/silences", `{"rule":"full","until":"2001-01-01T00:00:00Z"}`, jsonType, 400, ""},
+			{"POST", "/api/v1/silences", `{"rule":"full","unknown":1}`, jsonType, 400, ""},
+			{"POST", "/api/v1/silences", `{} {}`, jsonType, 400, ""},
+			{"POST", "/api/v1/silences", strings.Repeat(" ", maxActionBytes+1), jsonType, 400, ""},
+			{"POST", "/", "{}", jsonType, 405, ""},
 			// Requests that a page of another site can make a browser send.
 			{"POST", "/api/v1/backends/drain", `{"backend":"c1"}`, []string{"Content-Type", "text/plain"}, 405, ""},
 			{"POST", "/api/v1/backends/drain", `{"backend":"c1"}`, nil, 405, ""},
-			{"POST", "/api/v1/backends/drain", `{"backend":"c1"}`, append([]string{"Origin", "http://evil.example.org"}, json...), 405, ""},
-			{"POST", "/api/v1/backends/drain", `{"backend":"c1"}`, append([]string{"Origin", "null"}, json...), 405, ""},
-			{"POST", "/api/v1/backends/drain", `{"backend":"c1"}`, append([]string{"Sec-Fetch-Site", "cross-site"}, json...), 405, ""},
-			{"POST", "/api/v1/backends/drain", `{"backend":"c2"}`, append([]string{"Sec-Fetch-Site", "same-origin", "Origin", "http://127.0.0.1:19999"}, json...), 204, "drain c2 false"},
+			{"POST", "/api/v1/backends/drain", `{"backend":"c1"}`, append([]string{"Origin", "http://evil.example.org"}, jsonType...), 405, ""},
+			{"POST", "/api/v1/backends/drain", `{"backend":"c1"}`, append([]string{"Origin", "null"}, jsonType...), 405, ""},
+			{"POST", "/api/v1/backends/drain", `{"backend":"c1"}`, append([]string{"Sec-Fetch-Site", "cross-site"}, jsonType...), 405, ""},
+			{"POST", "/api/v1/backends/drain", `{"backend":"c2"}`, append([]string{"Sec-Fetch-Site", "same-origin", "Origin", "http://127.0.0.1:19999"}, jsonType...), 204, "drain c2 false"},
 		} {
 			op.calls = nil
-			w := request(s, tc.method, tc.url, tc.body, tc.head...)
-			if did := strings.Join(op.calls, ","); w.Code != tc.code || did != tc.did {
-				t.Errorf("%s %s %.60s %v: %d, did %q; want %d, %q\n%s", tc.method, tc.url, tc.body, tc.head, w.Code, did, tc.code, tc.did, w.Body)
+			w := request(s, tc.method, tc.url, tc.body, tc.headers...)
+			if call := strings.Join(op.calls, ","); w.Code != tc.code || call != tc.call {
+				t.Errorf("%s %s %.60s %v: %d, call %q; want %d, %q\n%s", tc.method, tc.url, tc.body, tc.headers, w.Code, call, tc.code, tc.call, w.Body)
 			}
 		}
 	})
@@ -318,18 +319,18 @@ func TestActions(t *testing.T) {
 
 func TestForwardToNode(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		far, _ := newTestState(t)
-		far.Name = "h2"
-		other := newTestServer(t, Config{State: far, Authorize: func(r *http.Request) bool {
+		remoteState, _ := newTestState(t)
+		remoteState.Name = "h2"
+		remote := newTestServer(t, Config{State: remoteState, Authorize: func(r *http.Request) bool {
 			if r.Header.Get("Cookie") != "" {
 				t.Error("the viewer's cookie was forwarded")
 			}
 			return r.Header.Get("Authorization") == "Bearer cluster's"
 		}})
-		srv := simhttp.NewServer(t, other.Handler())
+		srv := simhttp.NewServer(t, remote.Handler())
 		silent := simhttp.NewServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
-		b, _ := newTestState(t)
-		s := newTestServer(t, Config{State: b, Operator: &fakeOperator{}, Dial: testkit.Dialer(t).DialContext, Peer: func(node string) (Peer, bool) {
+		st, _ := newTestState(t)
+		s := newTestServer(t, Config{State: st, Operator: &fakeOperator{}, Dial: testkit.Dialer(t).DialContext, Peer: func(node string) (Peer, bool) {
 			return map[string]Peer{
 				"h2": {Base: srv.URL, Header: http.Header{"Authorization": {"Bearer cluster's"}}},
 				"h4": {Base: silent.URL},
@@ -356,14 +357,14 @@ func TestForwardToNode(t *testing.T) {
 				t.Errorf("%s: headers %v", tc.url, w.Header())
 			}
 		}
-		if w := request(newTestServer(t, Config{State: b}), "GET", "/api/v1/host?node=h2", ""); w.Code != 404 {
+		if w := request(newTestServer(t, Config{State: st}), "GET", "/api/v1/host?node=h2", ""); w.Code != 404 {
 			t.Errorf("a monitor without a cluster: %d", w.Code)
 		}
 
 		// Streams are forwarded without buffering.
-		here := simhttp.NewServer(t, s.Handler())
+		local := simhttp.NewServer(t, s.Handler())
 		ctx, cancel := context.WithCancel(t.Context())
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, here.URL+"/api/v1/stream?node=h2", nil)
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, local.URL+"/api/v1/stream?node=h2", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -375,7 +376,7 @@ func TestForwardToNode(t *testing.T) {
 		if name, _, data := in.next(t); name != "hello" || !strings.Contains(data, `"name":"h2"`) {
 			t.Errorf("greeting %q %.100s", name, data)
 		}
-		other.Publish(time.Now(), false)
+		remote.Publish(time.Now(), false)
 		if name, _, _ := in.next(t); name != "names" {
 			t.Errorf("a forwarded tick is %q", name)
 		}

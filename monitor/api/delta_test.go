@@ -21,17 +21,17 @@ import (
 // busyCluster is a cluster with many backends, all of which get requests.
 type busyCluster struct {
 	*state.State
-	c    *demo.Cluster
+	demo *demo.Cluster
 	now  time.Time
 	rand *rand.Rand
 	rec  series.Recorder
 }
 
-func newBusyCluster(t testing.TB, servers int) *busyCluster {
-	b, c := newTestState(t)
+func newBusyCluster(t testing.TB, backends int) *busyCluster {
+	st, c := newTestState(t)
 	c.Change(func(st *cluster.State) {
 		for p := range st.Proxies {
-			for i := range servers {
+			for i := range backends {
 				more := st.Proxies[p].Backends[0]
 				more.Name, more.Addr = fmt.Sprint("server-", i), fmt.Sprintf("10.1.%d.%d:8000", i/250, i%250)
 				more.Latency.Counts = slices.Clone(more.Latency.Counts)
@@ -39,7 +39,7 @@ func newBusyCluster(t testing.TB, servers int) *busyCluster {
 			}
 		}
 	})
-	out := &busyCluster{State: b, c: c, now: time.Now(), rand: rand.New(rand.NewPCG(1, 2))}
+	out := &busyCluster{State: st, demo: c, now: time.Now(), rand: rand.New(rand.NewPCG(1, 2))}
 	for range 3 {
 		out.advanceSecond()
 	}
@@ -49,25 +49,28 @@ func newBusyCluster(t testing.TB, servers int) *busyCluster {
 // advanceSecond simulates one second.
 func (b *busyCluster) advanceSecond() {
 	b.now = b.now.Add(time.Second)
-	b.c.Change(func(st *cluster.State) {
+	b.demo.Change(func(st *cluster.State) {
 		for p := range st.Proxies {
 			for i := range st.Proxies[p].Backends {
 				s, n := &st.Proxies[p].Backends[i], b.rand.Uint64N(900)
-				s.Requests, s.Codes[1], s.Codes[3], s.BytesOut = s.Requests+n, s.Codes[1]+n, s.Codes[3]+n/50, s.BytesOut+2000*n+b.rand.Uint64N(10000)
+				s.Requests += n
+				s.Codes[1] += n
+				s.Codes[3] += n / 50
+				s.BytesOut += 2000*n + b.rand.Uint64N(10000)
 			}
 		}
 	})
-	b.UpdateCluster(b.c.AdvanceTo(b.now), b.now)
+	b.UpdateCluster(b.demo.AdvanceTo(b.now), b.now)
 	old, next := b.ClusterStates()
 	b.rec.Begin(b.History.Ring, b.now.Unix())
 	cluster.Record(&b.rec, &old, &next)
 	b.rec.End()
 }
 
-func (b *busyCluster) setState(server int, to string) {
-	b.c.Change(func(st *cluster.State) {
+func (b *busyCluster) setState(backend int, to string) {
+	b.demo.Change(func(st *cluster.State) {
 		for p := range st.Proxies {
-			st.Proxies[p].Backends[server].State = to
+			st.Proxies[p].Backends[backend].State = to
 		}
 	})
 }
@@ -75,20 +78,22 @@ func (b *busyCluster) setState(server int, to string) {
 // pageState is the page's copy of the cluster, by list and name.
 type pageState map[string]map[string]string
 
-func (k pageState) apply(t *testing.T, message []byte) (state deltaState) {
+// apply applies the delta in a message of the stream, as the page does, and returns the message's
+// state.
+func (page pageState) apply(t *testing.T, message []byte) (state deltaState) {
 	t.Helper()
 	_, data, _ := strings.Cut(string(message), "data: ")
-	whole := struct{ State *deltaState }{&state}
+	envelope := struct{ State *deltaState }{&state}
 	if !strings.Contains(string(message), "event: news") {
-		if err := json.Unmarshal([]byte(data), &whole); err != nil {
+		if err := json.Unmarshal([]byte(data), &envelope); err != nil {
 			t.Fatal(err)
 		}
 	} else if err := json.Unmarshal([]byte(data), &state); err != nil {
 		t.Fatal(err)
 	}
 	for list, all := range state.Parts.Set {
-		if k[list] == nil {
-			k[list] = map[string]string{}
+		if page[list] == nil {
+			page[list] = map[string]string{}
 		}
 		for _, text := range all {
 			var object struct{ Name string }
@@ -98,11 +103,11 @@ func (k pageState) apply(t *testing.T, message []byte) (state deltaState) {
 			} else if err := json.Unmarshal(text, &object); err != nil {
 				t.Fatal(err)
 			}
-			k[list][object.Name] = string(text)
+			page[list][object.Name] = string(text)
 		}
 	}
 	for _, gone := range state.Parts.Gone {
-		delete(k[gone[0]], gone[1])
+		delete(page[gone[0]], gone[1])
 	}
 	return state
 }
@@ -111,7 +116,7 @@ const pageQuery = "/api/v1/stream?parts=1&range=300&fill=requests.*,latency.*,ra
 
 // On a connection of 200 KB/s, the page of a thousand backends must be useful within a second, and
 // must then leave bandwidth for other traffic.
-func TestBytesOfAThousandServers(t *testing.T) {
+func TestStreamSizeWithAThousandBackends(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newBusyCluster(t, 1000)
 		b.setState(700, "MAINT")
@@ -124,14 +129,14 @@ func TestBytesOfAThousandServers(t *testing.T) {
 		first, rest := next(), 0
 		page.apply(t, first)
 		if p := page["servers/h1"]; !strings.Contains(p["server-697"], "MAINT") || len(p) != greetingHealthy+1 {
-			t.Errorf("the first message has %d servers, and of the sick one %q", len(p), p["server-697"])
+			t.Errorf("the first message has %d backends, and the unhealthy backend is %q", len(p), p["server-697"])
 		}
 		for text := next(); text != nil; text = next() {
 			rest += len((&message{plain: text}).compress())
 			page.apply(t, text)
 		}
 		if n := len(page["servers/h1"]); n != 1003 {
-			t.Errorf("the page knows %d servers, want 1003", n)
+			t.Errorf("the page knows %d backends, want 1003", n)
 		}
 		tick := 0
 		for range 5 {
@@ -142,7 +147,7 @@ func TestBytesOfAThousandServers(t *testing.T) {
 		hello := len((&message{plain: first}).compress())
 		t.Logf("compressed: first message %d bytes, the others %d, a tick %d", hello, rest, tick)
 		if hello > 15_000 || rest > 200_000 || tick > 10_000 {
-			t.Error("at most 15,000, 200,000 and 10,000 are allowed")
+			t.Error("the limits are 15,000 bytes for the first message, 200,000 for the others and 10,000 for a tick")
 		}
 	})
 }
@@ -176,11 +181,11 @@ func TestDeltasAddUp(t *testing.T) {
 			case 3:
 				b.setState(250, "UP")
 			case 5:
-				b.c.Change(func(st *cluster.State) { st.Proxies[0].Backends = slices.Delete(st.Proxies[0].Backends, 9, 12) })
+				b.demo.Change(func(st *cluster.State) { st.Proxies[0].Backends = slices.Delete(st.Proxies[0].Backends, 9, 12) })
 			case 6:
-				b.c.SetDead("h3", true)
+				b.demo.SetDead("h3", true)
 			case 8:
-				b.c.SetDead("h3", false)
+				b.demo.SetDead("h3", false)
 			}
 			b.advanceSecond()
 			s.Publish(b.now, i%3 == 0)
@@ -193,9 +198,9 @@ func TestDeltasAddUp(t *testing.T) {
 			s.Publish(b.now, false)
 			read()
 		}
-		other, w := open()
+		fresh, w := open()
 		s.deltas.hub.leave(w)
-		for list, all := range other {
+		for list, all := range fresh {
 			for name, text := range all {
 				if page[list][name] != text {
 					t.Errorf("%s %s is %s, want %s", list, name, page[list][name], text)

@@ -30,8 +30,8 @@ func TestPageSize(t *testing.T) {
 	}
 }
 
-// TestPageOrigin also checks that no code turns text into markup or code.
-func TestPageOrigin(t *testing.T) {
+// The page names no other origin, and has no code that turns text into markup or code.
+func TestPageLoadsNothingForeign(t *testing.T) {
 	forbidden := regexp.MustCompile(`innerHTML|outerHTML|insertAdjacentHTML|document\.write|\beval\(|new Function|import\(|@import|url\(`)
 	for _, s := range pageSources {
 		text := string(s.read())
@@ -48,10 +48,10 @@ func TestPageOrigin(t *testing.T) {
 
 func TestPageHandler(t *testing.T) {
 	h := pageHandler()
-	get := func(path string, head ...string) *http.Response {
+	get := func(path string, headers ...string) *http.Response {
 		r := httptest.NewRequest(http.MethodGet, path, nil)
-		for i := 0; i+1 < len(head); i += 2 {
-			r.Header.Set(head[i], head[i+1])
+		for i := 0; i+1 < len(headers); i += 2 {
+			r.Header.Set(headers[i], headers[i+1])
 		}
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
@@ -72,7 +72,7 @@ func TestPageHandler(t *testing.T) {
 			t.Errorf("%s differs when compressed", path)
 		}
 		if r := get(path, "If-None-Match", r.Header.Get("ETag")); r.StatusCode != http.StatusNotModified {
-			t.Errorf("%s: %d for the current one", path, r.StatusCode)
+			t.Errorf("%s: %d for the current ETag, want 304", path, r.StatusCode)
 		}
 	}
 	if r := get("/js/app.js"); r.StatusCode != 404 {

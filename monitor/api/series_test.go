@@ -15,8 +15,8 @@ import (
 	"pingd/monitor/state"
 )
 
-// newLongServer returns a server with an hour of maxNames series.
-func newLongServer(t *testing.T) *Server {
+// newServerWithFullHistory returns a server with an hour of maxNames series.
+func newServerWithFullHistory(t *testing.T) *Server {
 	t.Helper()
 	now := time.Now().Truncate(time.Second)
 	h, err := history.Open(history.Config{Span: time.Hour}, now.Add(-time.Hour))
@@ -38,11 +38,11 @@ func newLongServer(t *testing.T) *Server {
 // the whole period with bounded memory.
 func TestResponseLimits(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := newLongServer(t)
+		s := newServerWithFullHistory(t)
 		for _, tc := range []struct {
-			query  string
-			values int // for each point of a series
-			most   uint64
+			query    string
+			values   int // for each point of a series
+			maxAlloc uint64
 		}{
 			{"", 1, 120 << 20},
 			{"&minmax=1&step=1", 1, 120 << 20}, // seconds have no minimum and maximum
@@ -54,8 +54,8 @@ func TestResponseLimits(t *testing.T) {
 			runtime.ReadMemStats(&before)
 			w := request(s, "GET", "/api/v1/series?from=-3599&to=0"+tc.query, "")
 			runtime.ReadMemStats(&after)
-			if used := after.TotalAlloc - before.TotalAlloc; w.Code != 200 || used > tc.most {
-				t.Errorf("%s: %d, %d bytes made with %d MB", tc.query, w.Code, w.Body.Len(), used>>20)
+			if used := after.TotalAlloc - before.TotalAlloc; w.Code != 200 || used > tc.maxAlloc {
+				t.Errorf("%s: status %d, %d bytes, %d MB allocated", tc.query, w.Code, w.Body.Len(), used>>20)
 			}
 			if strings.Contains(tc.query, "csv") {
 				continue
@@ -79,8 +79,8 @@ func TestResponseLimits(t *testing.T) {
 // Requests wait while other responses are being encoded, and all of them are served.
 func TestSemaphore(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := newTestState(t)
-		s := newTestServer(t, Config{State: b})
+		st, _ := newTestState(t)
+		s := newTestServer(t, Config{State: st})
 		var releases []func()
 		for range maxEncoding {
 			release, ok := s.encoding.acquire(httptest.NewRequest("GET", "/", nil))
@@ -89,13 +89,13 @@ func TestSemaphore(t *testing.T) {
 			}
 			releases = append(releases, release)
 		}
-		answered := make(chan int)
+		bodySizes := make(chan int)
 		for range 3 {
-			go func() { answered <- request(s, "GET", "/api/v1/series?name=cpu.busy", "").Body.Len() }()
+			go func() { bodySizes <- request(s, "GET", "/api/v1/series?name=cpu.busy", "").Body.Len() }()
 		}
 		synctest.Wait()
 		select {
-		case <-answered:
+		case <-bodySizes:
 			t.Fatal("a request did not wait for the semaphore")
 		default:
 		}
@@ -103,8 +103,8 @@ func TestSemaphore(t *testing.T) {
 			release()
 		}
 		for range 3 {
-			if n := <-answered; n == 0 {
-				t.Error("an empty answer")
+			if n := <-bodySizes; n == 0 {
+				t.Error("an empty response")
 			}
 		}
 		if len(s.encoding) != 0 || len(s.sending) != 0 {

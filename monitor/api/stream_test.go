@@ -45,8 +45,8 @@ func (e *eventReader) next(t *testing.T) (name, id, data string) {
 
 func TestStream(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, c := newTestState(t)
-		s := newTestServer(t, Config{State: b, Rules: []string{"a: load.1 warn > 9"}})
+		st, c := newTestState(t)
+		s := newTestServer(t, Config{State: st, Rules: []string{"a: load.1 warn > 9"}})
 		srv := simhttp.NewServer(t, s.Handler())
 		res, err := simhttp.Client(t).Get(srv.URL + "/api/v1/stream?range=60&fill=raft.*")
 		if err != nil {
@@ -63,17 +63,17 @@ func TestStream(t *testing.T) {
 			t.Fatalf("greeting %q %q: %v", name, id, err)
 		}
 		if h.State.Cluster.Leader != "h1" || h.State.Verdict.Word != cluster.OK || len(h.Fill.Avg["raft.commits"]) != 60 || h.Fill.Avg["cpu.user"] != nil ||
-			len(h.Names) != b.History.Len() || len(h.Rules) != 1 || len(h.State.Events) == 0 {
+			len(h.Names) != st.History.Len() || len(h.Rules) != 1 || len(h.State.Events) == 0 {
 			t.Errorf("greeting %.400s", data)
 		}
 		if strings.Contains(data, `"bounds"`) {
-			t.Error("a page gets the buckets of latencies")
+			t.Error("the greeting contains the buckets of latency histograms")
 		}
 
 		now := time.Now()
 		s.Publish(now, true)
 		if name, _, data = in.next(t); name != "names" {
-			t.Errorf("a first tick names its series, got %q %.100s", name, data)
+			t.Errorf("the first tick must be preceded by the names of the series, got %q %.100s", name, data)
 		}
 		name, id, data = in.next(t)
 		var tick struct {
@@ -82,14 +82,14 @@ func TestStream(t *testing.T) {
 			State   *snapshot
 			Details *json.RawMessage
 		}
-		if err := json.Unmarshal([]byte(data), &tick); err != nil || len(tick.V) != b.History.Len() || tick.T != now.Unix() || id != fmt.Sprint(now.Unix()) ||
+		if err := json.Unmarshal([]byte(data), &tick); err != nil || len(tick.V) != st.History.Len() || tick.T != now.Unix() || id != fmt.Sprint(now.Unix()) ||
 			name != "" || tick.State == nil || tick.Details == nil {
-			t.Errorf("tick %q %q of %d values, %d series: %v", name, id, len(tick.V), b.History.Len(), err)
+			t.Errorf("tick %q %q of %d values, %d series: %v", name, id, len(tick.V), st.History.Len(), err)
 		}
 
 		// Events are sent at once.
 		c.SetLeader("h3")
-		s.PublishEvents(b.UpdateCluster(c.AdvanceTo(now.Add(time.Second)), now))
+		s.PublishEvents(st.UpdateCluster(c.AdvanceTo(now.Add(time.Second)), now))
 		name, _, data = in.next(t)
 		if name != "news" || !strings.Contains(data, "leader h1 → h3, term 9") || !strings.Contains(data, `"leader":"h3"`) {
 			t.Errorf("news %q %.300s", name, data)
@@ -111,8 +111,8 @@ func TestStream(t *testing.T) {
 
 func TestPublishWithoutViewers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := newTestState(t)
-		s := newTestServer(t, Config{State: b})
+		st, _ := newTestState(t)
+		s := newTestServer(t, Config{State: st})
 		if n := testing.AllocsPerRun(20, func() { s.Publish(time.Now(), true) }); n != 0 {
 			t.Errorf("a tick without viewers allocates %v times", n)
 		}
@@ -127,14 +127,14 @@ func TestSlowViewer(t *testing.T) {
 		<-quick.queue
 	}
 	if h.count() != 1 {
-		t.Errorf("%d viewers, want the quick one", h.count())
+		t.Errorf("%d viewers, want only the quick viewer", h.count())
 	}
 	n := 0
 	for range slow.queue {
 		n++
 	}
 	if n != viewerQueue {
-		t.Errorf("the slow one got %d, want %d and an end", n, viewerQueue)
+		t.Errorf("the slow viewer got %d messages before it was disconnected, want %d", n, viewerQueue)
 	}
 	h.leave(slow)
 	h.close()
@@ -155,8 +155,8 @@ func TestViewerLimit(t *testing.T) {
 }
 
 func BenchmarkPublish(b *testing.B) {
-	board, _ := newTestState(b)
-	s := newTestServer(b, Config{State: board})
+	st, _ := newTestState(b)
+	s := newTestServer(b, Config{State: st})
 	v := s.hub.join()
 	now := time.Now()
 	b.ReportAllocs()
@@ -171,7 +171,7 @@ func BenchmarkPublish(b *testing.B) {
 // The state of a very large cluster is sent less often, but the verdict is sent every second.
 func TestLargeCluster(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, c := newTestState(t)
+		st, c := newTestState(t)
 		c.Change(func(st *cluster.State) {
 			for i := range 4000 {
 				n := st.Nodes[0]
@@ -179,27 +179,27 @@ func TestLargeCluster(t *testing.T) {
 				st.Nodes = append(st.Nodes, n)
 			}
 		})
-		b.UpdateCluster(c.AdvanceTo(time.Now()), time.Now())
-		s := newTestServer(t, Config{State: b})
+		st.UpdateCluster(c.AdvanceTo(time.Now()), time.Now())
+		s := newTestServer(t, Config{State: st})
 		v := s.hub.join()
 		defer s.hub.leave(v)
-		sizes := ""
+		pattern := ""
 		for i := range 14 {
 			now := time.Now().Add(time.Duration(i) * time.Second)
-			b.UpdateCluster(c.AdvanceTo(now), now)
+			st.UpdateCluster(c.AdvanceTo(now), now)
 			s.Publish(now, false)
 			msg := string((<-v.queue).plain)
 			if !strings.Contains(msg, `"verdict":{"word":"OK"`) {
 				t.Fatalf("a tick without a verdict: %.300s", msg)
 			}
 			if strings.Contains(msg, `"more3999"`) {
-				sizes += "C"
+				pattern += "C"
 			} else {
-				sizes += "."
+				pattern += "."
 			}
 		}
-		if n := strings.Count(sizes, "C"); sizes[0] != 'C' || n < 2 || n > 7 {
-			t.Errorf("the state came %s", sizes)
+		if n := strings.Count(pattern, "C"); pattern[0] != 'C' || n < 2 || n > 7 {
+			t.Errorf("ticks with the cluster's state (C): %s", pattern)
 		}
 	})
 }
@@ -207,8 +207,8 @@ func TestLargeCluster(t *testing.T) {
 // A page that accepts gzip receives each message as soon as it is sent.
 func TestCompressedStream(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, c := newTestState(t)
-		s := newTestServer(t, Config{State: b})
+		st, c := newTestState(t)
+		s := newTestServer(t, Config{State: st})
 		srv := simhttp.NewServer(t, s.Handler())
 		// The client asks for gzip, and unpacks the stream.
 		res, err := simhttp.Client(t).Get(srv.URL + "/api/v1/stream?range=60&fill=raft.*")
@@ -217,7 +217,7 @@ func TestCompressedStream(t *testing.T) {
 		}
 		defer res.Body.Close()
 		if !res.Uncompressed {
-			t.Error("it is not compressed")
+			t.Error("the stream is not compressed")
 		}
 		in := newEventReader(res.Body)
 		if name, _, _ := in.next(t); name != "hello" {
@@ -226,7 +226,7 @@ func TestCompressedStream(t *testing.T) {
 		for _, leader := range []string{"h3", "h2"} {
 			c.SetLeader(leader)
 			now := time.Now()
-			s.PublishEvents(b.UpdateCluster(c.AdvanceTo(now), now))
+			s.PublishEvents(st.UpdateCluster(c.AdvanceTo(now), now))
 			if name, _, data := in.next(t); name != "news" || !strings.Contains(data, `"leader":"`+leader+`"`) {
 				t.Errorf("%q %.200s", name, data)
 			}

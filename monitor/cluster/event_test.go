@@ -66,7 +66,7 @@ func TestEvents(t *testing.T) {
 			o.Proxies[0].Backends[0].Weight, o.Proxies[0].Backends[0].Addr = 1, "a:1"
 			n.Proxies[0].Backends[0].Weight, n.Proxies[0].Backends[0].Addr = 3, "a:2"
 		}, []string{"info config backend c1: address a:1 → a:2", "info config backend c1: weight 1 → 3"}},
-		{"learner votes", func(o, _ *State) { o.Stores[0].Voter = false }, []string{"good member s1 is a voter"}},
+		{"learner becomes a voter", func(o, _ *State) { o.Stores[0].Voter = false }, []string{"good member s1 is a voter"}},
 		{"node dies with its roles", func(o, n *State) {
 			o.Stores[1].Name, n.Stores[1].Name = "h2", "h2"
 			n.Nodes[1].Alive, n.Stores[1].Alive = false, false
@@ -75,7 +75,7 @@ func TestEvents(t *testing.T) {
 			o.Stores[1].Name, n.Stores[1].Name = "h2", "h2"
 			o.Nodes[1].Alive, n.Nodes[1].Alive, n.Stores[1].Alive = false, false, false
 		}, nil},
-		{"backend falls", func(_, n *State) {
+		{"backend goes down", func(_, n *State) {
 			n.Proxies[0].Backends = []Backend{{Name: "c1", State: "DOWN", Check: "L4CON"}, {Name: "c2", State: "UP"}}
 		}, []string{"bad backend backend c1 is down at proxy p1: refuses connections"}},
 		{"backend that another proxy has, too", func(o, n *State) {

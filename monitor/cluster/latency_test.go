@@ -24,7 +24,7 @@ func TestLatency(t *testing.T) {
 		t.Error("no percentiles")
 	}
 	if _, ok := now.Since(now).Percentiles(); ok {
-		t.Error("percentiles of nothing")
+		t.Error("percentiles although nothing was measured")
 	}
 	q, _ = Latency{Bounds: bounds, Counts: []uint64{0, 0, 0, 5}}.Percentiles()
 	near("above all bounds", q, [3]float64{4, 4, 4})
@@ -33,7 +33,7 @@ func TestLatency(t *testing.T) {
 	q, _ = now.Since(old).Plus(old).Percentiles()
 	near("sum", q, [3]float64{1, 1.9, 1.98})
 	q, _ = Latency{P50MS: 1, P95MS: 2, P99MS: 3}.Plus(Latency{P50MS: 2}).Percentiles()
-	near("given", q, [3]float64{2, 2, 3})
+	near("without buckets", q, [3]float64{2, 2, 3})
 	if _, ok := (Latency{}).Percentiles(); ok {
 		t.Error("percentiles of the zero value")
 	}

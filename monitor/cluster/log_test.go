@@ -12,7 +12,7 @@ func TestLogLimit(t *testing.T) {
 		t.Errorf("%d events from %d", len(all), all[0].ID)
 	}
 	if last := l.Since(maxEvents + 8); len(last) != 2 {
-		t.Errorf("%d events since the last but two", len(last))
+		t.Errorf("%d events, want the last 2", len(last))
 	}
 }
 

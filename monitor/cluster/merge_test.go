@@ -22,7 +22,7 @@ func TestMerge(t *testing.T) {
 	next.Stores[1].Applied, next.Leader = 90, ""
 	got := Merge(old, next, t0.Add(time.Second))
 	if len(got.Stores) != 3 || got.Stores[1].Name != "s2" || got.Stores[1].Alive || !got.Stores[1].LastSeen.Equal(t0) {
-		t.Errorf("a vanished store stays as dead: %+v", got.Stores)
+		t.Errorf("a missing store must be kept and marked as dead: %+v", got.Stores)
 	}
 	if got.Stores[2].Lag != 10 {
 		t.Errorf("lag %d, want 10", got.Stores[2].Lag)
@@ -37,7 +37,7 @@ func TestMerge(t *testing.T) {
 		t.Error("the old state was changed")
 	}
 	if got.Stores[1].Alive || got.wasRemoved("s2") {
-		t.Error("a store that is still a member has not left")
+		t.Error("a missing store that is still a member counts as alive or as removed")
 	}
 	gone := Merge(got, next, t0.Add(25*time.Hour))
 	if len(gone.Stores) != 2 {
@@ -51,21 +51,21 @@ func TestStoppedNode(t *testing.T) {
 	next.Nodes = next.Nodes[:2]
 	stopped := Merge(seen, next, t0.Add(time.Second))
 	if n := stopped.Nodes[2]; n.Alive || n.Left.IsZero() {
-		t.Errorf("stopped right after its last answer: %+v", n)
+		t.Errorf("a node that disappears right after a response must count as stopped: %+v", n)
 	}
 	if v := VerdictOf(stopped, Responses{}); v.Word != OK {
 		t.Errorf("verdict %v with a stopped node", v)
 	}
 	if later := Merge(stopped, next, t0.Add(keepDeadRole+2*time.Second)); len(later.Nodes) != 2 {
-		t.Errorf("a stopped node is kept: %+v", later.Nodes)
+		t.Errorf("a stopped node must be dropped after keepDeadRole: %+v", later.Nodes)
 	}
 
 	failing := healthy(1)
 	failing.Nodes[2].Alive, failing.Nodes[2].Error = false, "connection refused"
 	died := Merge(seen, failing, t0.Add(time.Second))
-	died = Merge(died, next, t0.Add(10*time.Second)) // the announcement ends later
+	died = Merge(died, next, t0.Add(10*time.Second)) // the announcement expires later
 	if n := died.Nodes[2]; n.Alive || !n.Left.IsZero() {
-		t.Errorf("found dead before its announcement ended: %+v", n)
+		t.Errorf("a node that failed before its announcement expired must count as crashed: %+v", n)
 	}
 	if v := VerdictOf(died, Responses{}); v.Word != Degraded || !strings.HasPrefix(v.Headline, "h3 is down") {
 		t.Errorf("verdict %v", v)
@@ -86,7 +86,7 @@ func TestRemovedStore(t *testing.T) {
 	}
 	next.Members = append(next.Members, "s3")
 	if got = Merge(old, next, t0.Add(time.Second)); len(got.Stores) != 3 || got.Stores[2].Alive {
-		t.Errorf("a member that does not answer is dead, not gone: %+v", got.Stores)
+		t.Errorf("a member that does not respond must be kept and marked as dead: %+v", got.Stores)
 	}
 }
 

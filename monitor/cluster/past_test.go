@@ -12,19 +12,19 @@ func TestPastProblems(t *testing.T) {
 	problem := func(id, title string, severity alert.Severity, keys ...string) Problem {
 		return Problem{ID: id, Title: title, Severity: severity, Since: 100, Keys: keys}
 	}
-	servers := problem("servers", "server c1 is down", alert.Warn, "h1/backend_down/c1")
+	backend := problem("servers", "server c1 is down", alert.Warn, "h1/backend_down/c1")
 	disk := problem("space/h2", "disk of h2 is full", alert.Warn, "h2/space/")
 	worse := problem("space/h2", "disk of h2 is very full", alert.Crit, "h2/space/")
-	lost := problem("nodes", "h3 does not answer", alert.Warn, "h1/node_dead/", "h1/backend_down/c1")
-	note := problem("cpu", "busy", alert.Warn, "h1/cpu/")
-	note.Quiet = true
+	lost := problem("nodes", "h3 is not responding", alert.Warn, "h1/node_dead/", "h1/backend_down/c1")
+	quiet := problem("cpu", "busy", alert.Warn, "h1/cpu/")
+	quiet.Quiet = true
 	var l PastLog
 	for _, step := range []struct {
 		now      int64
 		problems []Problem
 		changed  bool
 	}{
-		{100, []Problem{servers, disk, note}, true},
+		{100, []Problem{backend, disk, quiet}, true},
 		{101, []Problem{lost, worse}, true}, // the backend is down because its node is down
 		{102, []Problem{lost}, false},
 		{105, []Problem{lost, disk}, false}, // h2 did not respond in time
@@ -40,29 +40,30 @@ func TestPastProblems(t *testing.T) {
 	}
 	want := []PastProblem{
 		{Title: "disk of h2 is very full", Severity: alert.Crit, Since: 100, Until: 115},
-		{Title: "h3 does not answer", Severity: alert.Warn, Since: 100, Until: 115},
+		{Title: "h3 is not responding", Severity: alert.Warn, Since: 100, Until: 115},
 	}
 	if got := l.Newest(9); !reflect.DeepEqual(got, want) && !reflect.DeepEqual(got, []PastProblem{want[1], want[0]}) {
 		t.Errorf("%+v", got)
 	}
 	l.Update([]Problem{disk}, 200)
-	var again PastLog
-	if err := again.Restore(l.Save()); err != nil || again.OpenCount() != 1 || len(again.Newest(9)) != 2 {
-		t.Errorf("restored: %d open, %+v, %v", again.OpenCount(), again.Newest(9), err)
+	var restored PastLog
+	if err := restored.Restore(l.Save()); err != nil || restored.OpenCount() != 1 || len(restored.Newest(9)) != 2 {
+		t.Errorf("restored: %d open, %+v, %v", restored.OpenCount(), restored.Newest(9), err)
 	}
-	again.Update(nil, 300)
-	again.Update(nil, 150)
-	if again.Update(nil, 160); again.OpenCount() != 0 || again.Newest(1)[0].Until != 150 {
-		t.Errorf("after the clock was set back: %+v", again.Newest(1))
+	restored.Update(nil, 300)
+	restored.Update(nil, 150)
+	restored.Update(nil, 160)
+	if restored.OpenCount() != 0 || restored.Newest(1)[0].Until != 150 {
+		t.Errorf("after the clock was set back: %+v", restored.Newest(1))
 	}
 	for range 2 * maxPast {
-		again.Add(PastProblem{Since: 7, Until: 5})
+		restored.Add(PastProblem{Since: 7, Until: 5})
 	}
-	if all := again.Newest(5 * maxPast); len(all) != maxPast || all[0].Duration() != 0 {
+	if all := restored.Newest(5 * maxPast); len(all) != maxPast || all[0].Duration() != 0 {
 		t.Errorf("%d problems, the last %+v", len(all), all[0])
 	}
-	if err := again.Restore([]byte("{")); err == nil {
-		t.Error("damage was not noticed")
+	if err := restored.Restore([]byte("{")); err == nil {
+		t.Error("no error for invalid JSON")
 	}
 }
 

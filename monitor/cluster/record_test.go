@@ -78,7 +78,7 @@ func TestRecord(t *testing.T) {
 		"host.h1.cpu": 50, "host.h1.memory": 25, "host.h1.space": 90, "-host.h2.cpu": 0,
 	})
 	if none := recorded(t, func(r *series.Recorder) { Record(r, &State{}, &now); Record(r, &now, &old) }); none.Len() != 0 {
-		t.Errorf("a first state, and one in the past, give %q", none.Names())
+		t.Errorf("a first state or a state from the past recorded %q", none.Names())
 	}
 }
 

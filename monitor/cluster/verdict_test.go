@@ -11,10 +11,10 @@ import (
 var nan = float32(math.NaN())
 
 func TestVerdict(t *testing.T) {
-	seconds := func(requests, errors float32) Responses {
+	minuteOf := func(requests, errors float32) Responses {
 		return Responses{From: t0, Requests: slices.Repeat([]float32{requests}, 60), Errors: slices.Repeat([]float32{errors}, 60)}
 	}
-	down := func(s *State) {
+	allBackendsDown := func(s *State) {
 		for i := range s.Proxies[0].Backends {
 			b := &s.Proxies[0].Backends[i]
 			b.State, b.Check, b.LastChange = "DOWN", "L4CON connection refused", t0.Add(time.Duration(i)*time.Minute)
@@ -24,20 +24,20 @@ func TestVerdict(t *testing.T) {
 		s.Stores[0].Refuses = "MISCONF writes that may grow the data are refused: the disk of node s1 has 9 MiB free; make room there"
 	}
 	for _, tc := range []struct {
-		name     string
-		change   func(*State)
-		answers  Responses
-		word     Word
-		headline string
-		why      string
+		name      string
+		change    func(*State)
+		responses Responses
+		word      Word
+		headline  string
+		why       string
 	}{
 		{"nothing", func(*State) {}, Responses{}, OK, "Healthy", "leader s1, term 3, 3 stores, 2 backends"},
-		{"traffic", func(*State) {}, seconds(500, 0), OK, "Healthy", ""},
+		{"traffic", func(*State) {}, minuteOf(500, 0), OK, "Healthy", ""},
 		{"no state", func(s *State) { *s = State{} }, Responses{}, Unknown, "No data yet", ""},
 		{"no leader", func(s *State) { s.Leader = "" }, Responses{}, Down, "Writes are unavailable", "no leader: 3 of 3 stores are responding"},
-		{"no leader, and visitors feel it", func(s *State) { s.Leader = "" }, seconds(5, 5), Down, "Requests are failing", "no leader"},
+		{"no leader, and requests fail", func(s *State) { s.Leader = "" }, minuteOf(5, 5), Down, "Requests are failing", "no leader"},
 		{"a disk is full", refuses, Responses{}, Down, "Writes are refused", "the disk of node s1 has 9 MiB free; make room there"},
-		{"a disk is full, and visitors feel it", refuses, seconds(5, 5), Down, "Requests are failing", "the disk of node s1"},
+		{"a disk is full, and requests fail", refuses, minuteOf(5, 5), Down, "Requests are failing", "the disk of node s1"},
 		{"a store is lost", func(s *State) { s.Quorum, s.Stores[0].Alive = 2, false }, Responses{}, Degraded, "s1 is down, visits go on", "writes stop if one more store fails; start pingd there"},
 		{"one of five stores is lost", func(s *State) {
 			s.Quorum = 3
@@ -58,32 +58,32 @@ func TestVerdict(t *testing.T) {
 				s.Nodes = append(s.Nodes, Node{Name: string(rune('t' + i))})
 			}
 		}, Responses{}, Degraded, "t, u, v, w and 3 more are down, visits go on", ""},
-		{"a server is lost", func(s *State) { s.Proxies[0].Backends[0].State = "DOWN" }, Responses{}, Degraded, "c1 is down, visits go on", "1 of 2 backends are up"},
-		{"all servers are lost", down, Responses{}, Down, "Requests are failing", "no backend is up: c1 and c2 (refuses connections)"},
-		{"no servers", func(s *State) { s.Proxies[0].Backends = nil }, Responses{}, Down, "Requests are failing", "respond with 503"},
-		{"no servers yet", func(s *State) {
+		{"a backend is lost", func(s *State) { s.Proxies[0].Backends[0].State = "DOWN" }, Responses{}, Degraded, "c1 is down, visits go on", "1 of 2 backends are up"},
+		{"all backends are lost", allBackendsDown, Responses{}, Down, "Requests are failing", "no backend is up: c1 and c2 (refuses connections)"},
+		{"no backends", func(s *State) { s.Proxies[0].Backends = nil }, Responses{}, Down, "Requests are failing", "respond with 503"},
+		{"no backends yet", func(s *State) {
 			s.Proxies[0].Backends = nil
 			s.Nodes[2].Roles, s.Nodes[2].Started = []string{"proxy"}, s.Time.Add(-time.Second)
 		}, Responses{}, Unknown, "Starting", ""},
-		{"no servers for long", func(s *State) {
+		{"no backends for a minute", func(s *State) {
 			s.Proxies[0].Backends = nil
 			s.Nodes[2].Roles, s.Nodes[2].Started = []string{"proxy"}, s.Time.Add(-time.Minute)
 		}, Responses{}, Down, "Requests are failing", "respond with 503"},
-		{"4 % of the answers are errors", func(*State) {}, seconds(50, 2), Degraded, "Some requests are failing", "120 of the last 3000 responses were errors (4.0 %)"},
-		{"most answers are errors", func(*State) {}, seconds(50, 30), Down, "Most requests are failing", "60 %"},
-		{"every answer is an error", func(*State) {}, Responses{From: t0, Requests: seconds(5, 0).Requests, Errors: seconds(5, 5).Errors, Worst: "c1", Share: 1}, Down, "Requests are failing", "(100 %), all from c1"},
-		{"a server is lost, and some visitors feel it", func(s *State) { s.Proxies[0].Backends[0].State = "DOWN" }, seconds(50, 2), Degraded, "Some requests are failing", ""},
+		{"4 % of the responses are errors", func(*State) {}, minuteOf(50, 2), Degraded, "Some requests are failing", "120 of the last 3000 responses were errors (4.0 %)"},
+		{"most responses are errors", func(*State) {}, minuteOf(50, 30), Down, "Most requests are failing", "60 %"},
+		{"every response is an error", func(*State) {}, Responses{From: t0, Requests: minuteOf(5, 0).Requests, Errors: minuteOf(5, 5).Errors, Worst: "c1", Share: 1}, Down, "Requests are failing", "(100 %), all from c1"},
+		{"a backend is lost, and some requests fail", func(s *State) { s.Proxies[0].Backends[0].State = "DOWN" }, minuteOf(50, 2), Degraded, "Some requests are failing", ""},
 	} {
 		s := healthy(0)
 		tc.change(&s)
-		if v := VerdictOf(s, tc.answers); v.Word != tc.word || v.Headline != tc.headline || !strings.Contains(v.Why, tc.why) {
+		if v := VerdictOf(s, tc.responses); v.Word != tc.word || v.Headline != tc.headline || !strings.Contains(v.Why, tc.why) {
 			t.Errorf("%s: %+v, want %s, %s (%s)", tc.name, v, tc.word, tc.headline, tc.why)
 		}
 	}
 	s := healthy(0)
-	down(&s)
+	allBackendsDown(&s)
 	if v := VerdictOf(s, Responses{}); !v.Since.Equal(t0.Add(time.Minute)) {
-		t.Errorf("no server since %v, want the time when the last went down", v.Since)
+		t.Errorf("down since %v, want the time when the last backend went down", v.Since)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestResponsesVerdict(t *testing.T) {
 	}
 }
 
-func TestCheckText(t *testing.T) {
+func TestDescribeCheck(t *testing.T) {
 	for check, want := range map[string]string{
 		"L4CON connection refused": "refuses connections", "L4CON": "refuses connections", "L4CON name not found": "cannot be reached: name not found",
 		"L7STS 500": "responds 500", "L7OK/200": "responds 200", "L4TOUT": "connect timeout", "": "", "new in a later version": "new in a later version",

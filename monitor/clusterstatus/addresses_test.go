@@ -30,7 +30,7 @@ func TestPendingMoveHasNoHolder(t *testing.T) {
 // The view of a process that can reach the store decides who holds an address, regardless of the
 // clocks.
 func TestAddressesOfCluster(t *testing.T) {
-	known := func(holder string, since int64, alive bool, rival string) *vip.Statuses {
+	view := func(holder string, since int64, alive bool, rival string) *vip.Statuses {
 		return &vip.Statuses{Addresses: []vip.Status{{
 			Address: "10.0.0.100", Alive: alive, Lease: vip.Lease{Holder: holder, Since: time.Unix(since, 0), Why: "it moved", Rival: rival},
 		}}}
@@ -40,12 +40,12 @@ func TestAddressesOfCluster(t *testing.T) {
 		all         []*vip.Statuses
 		holder, why string
 	}{
-		{"all agree", []*vip.Statuses{known("h1", 5, true, ""), known("h1", 5, true, "")}, "h1", "it moved"},
-		{"one is cut off", []*vip.Statuses{known("h1", 9, false, ""), known("h2", 5, true, "")}, "h2", "it moved"},
-		{"one has just lost it", []*vip.Statuses{known("h2", 9, true, ""), known("h1", 5, true, "")}, "h2", "it moved"},
-		{"nobody", []*vip.Statuses{known("h1", 5, false, ""), known("", 7, false, "")}, "", "it moved"},
-		{"its holder has gone", []*vip.Statuses{known("h1", 5, false, "")}, "", "h1 is not renewing its lease"},
-		{"a foreign machine has it", []*vip.Statuses{known("h1", 5, false, "02:00:00:00:00:01")}, "", "another machine uses it, with the hardware address 02:00:00:00:00:01"},
+		{"all agree", []*vip.Statuses{view("h1", 5, true, ""), view("h1", 5, true, "")}, "h1", "it moved"},
+		{"one process is cut off", []*vip.Statuses{view("h1", 9, false, ""), view("h2", 5, true, "")}, "h2", "it moved"},
+		{"one process has just lost the lease", []*vip.Statuses{view("h2", 9, true, ""), view("h1", 5, true, "")}, "h2", "it moved"},
+		{"no holder", []*vip.Statuses{view("h1", 5, false, ""), view("", 7, false, "")}, "", "it moved"},
+		{"the holder is gone", []*vip.Statuses{view("h1", 5, false, "")}, "", "h1 is not renewing its lease"},
+		{"a foreign machine uses the address", []*vip.Statuses{view("h1", 5, false, "02:00:00:00:00:01")}, "", "another machine uses it, with the hardware address 02:00:00:00:00:01"},
 	} {
 		var list []cluster.Address
 		for _, k := range c.all {

@@ -34,14 +34,16 @@ type fakeStore map[string]string
 
 func (k fakeStore) Watch(ctx context.Context, prefix string, fn func(map[string]string)) error {
 	if prefix != Prefix {
-		return errors.New("another prefix")
+		return errors.New("unexpected prefix")
 	}
 	fn(k)
 	<-ctx.Done()
 	return ctx.Err()
 }
 
-// startProcess starts the admin listener of a process.
+// startProcess starts the admin listener of a process. The listener serves status, or responds with
+// 503 if status is nil, and it serves past as the process's history. It requires the secret unless
+// that is empty.
 func startProcess(t *testing.T, name string, status *ProcessStatus, past string, secret string) Announcement {
 	t.Helper()
 	mux := http.NewServeMux()
@@ -71,29 +73,29 @@ func startProcess(t *testing.T, name string, status *ProcessStatus, past string,
 // newCollector returns a collector that has the list of processes.
 func newCollector(t *testing.T, secret string, list ...Announcement) *Collector {
 	t.Helper()
-	k := fakeStore{Prefix + "broken": "{"}
+	store := fakeStore{Prefix + "broken": "{"}
 	for _, a := range list {
 		text, err := json.Marshal(a)
 		if err != nil {
 			t.Fatal(err)
 		}
-		k[Prefix+a.Name] = string(text)
+		store[Prefix+a.Name] = string(text)
 	}
-	s := New(k, strings.Fields(secret), nil, slog.New(slog.DiscardHandler))
-	if _, err := s.State(t.Context()); !errors.Is(err, ErrNoList) {
-		t.Errorf("before the store answered: %v", err)
+	collector := New(store, strings.Fields(secret), nil, slog.New(slog.DiscardHandler))
+	if _, err := collector.State(t.Context()); !errors.Is(err, ErrNoList) {
+		t.Errorf("before the store responded: %v", err)
 	}
-	follow(t, s)
-	return s
+	follow(t, collector)
+	return collector
 }
 
 // follow connects s to the simulated network, and lets it watch its store until the test ends.
-func follow(t *testing.T, s *Collector) {
+func follow(t *testing.T, collector *Collector) {
 	t.Helper()
-	s.transport.DialContext = testkit.Dialer(t).DialContext
+	collector.transport.DialContext = testkit.Dialer(t).DialContext
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- s.Follow(ctx) }()
+	go func() { done <- collector.Follow(ctx) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -101,35 +103,36 @@ func follow(t *testing.T, s *Collector) {
 		}
 	})
 	synctest.Wait()
-	if _, err := s.Nodes(); err != nil {
+	if _, err := collector.Nodes(); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func newStatus(now time.Time) *ProcessStatus {
-	a := &ProcessStatus{Now: now}
-	a.Roles.Store = &kv.Status{Raft: replica.Status{
+	status := &ProcessStatus{Now: now}
+	status.Roles.Store = &kv.Status{Raft: replica.Status{
 		Name: "s1", Leader: "s1", State: "leader", Term: 3, Voters: 1, LeaderGap: 0.25,
 		Members: []replica.Member{{Name: "s1", Alive: true, Voter: true}},
 	}}
-	a.Roles.Store.Raft.Fsync.Bounds, a.Roles.Store.Raft.Fsync.Counts = []float64{1}, []uint64{5, 0}
-	a.Roles.Monitor = &monitor.Status{
+	status.Roles.Store.Raft.Fsync.Bounds, status.Roles.Store.Raft.Fsync.Counts = []float64{1}, []uint64{5, 0}
+	status.Roles.Monitor = &monitor.Status{
 		Host:   cluster.Host{Name: "own", CPU: 0.5},
 		Alerts: []cluster.Alert{{Alert: alert.Alert{Rule: "disk"}, Node: "own"}},
 	}
-	return a
+	return status
 }
 
 func TestState(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := newCollector(t, "hush", // takes requestTimeout
+		// newCollector takes requestTimeout of fake time, which the clock of s1 must allow for.
+		collector := newCollector(t, "hush",
 			startProcess(t, "s1", newStatus(time.Now().Add(time.Hour+requestTimeout)), "", "hush"),
 			startProcess(t, "s2", nil, "", "hush"),
 			Announcement{Name: "s3"},
 			Announcement{Name: "s4", Admin: "127.0.0.1:1"},
 			startProcess(t, "s5", newStatus(time.Now()), "", "another"),
 		)
-		c, err := s.State(t.Context())
+		c, err := collector.State(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -163,9 +166,9 @@ func TestProcessesThatHang(t *testing.T) {
 		for i := range 100 {
 			list = append(list, Announcement{Name: fmt.Sprint("h", i), Admin: strings.TrimPrefix(srv.URL, "http://")})
 		}
-		s := newCollector(t, "", list...)
+		collector := newCollector(t, "", list...)
 		began := time.Now()
-		c, err := s.State(t.Context())
+		c, err := collector.State(t.Context())
 		if err != nil || c.Nodes[0].Alive || len(c.Nodes) != 101 || c.Leader != "s1" {
 			t.Fatalf("leader %q, nodes %+v, %v", c.Leader, c.Nodes, err)
 		}
@@ -179,15 +182,15 @@ func TestProcessesThatHang(t *testing.T) {
 // is in the format of older versions, which have no brief form.
 func TestManyBackends(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		a := newStatus(time.Now())
-		a.Roles.Proxy = &proxy.Status{Latency: proxy.Latency{Bounds: []float64{1}, Counts: []uint64{0, 0}}}
+		status := newStatus(time.Now())
+		status.Roles.Proxy = &proxy.Status{Latency: proxy.Latency{Bounds: []float64{1}, Counts: []uint64{0, 0}}}
 		for i := range 12_000 {
-			a.Roles.Proxy.Backends = append(a.Roles.Proxy.Backends, proxy.BackendStatus{
+			status.Roles.Proxy.Backends = append(status.Roles.Proxy.Backends, proxy.BackendStatus{
 				Name: fmt.Sprint("server-", i), State: "UP", Check: strings.Repeat("L7OK", 20), Latency: proxy.Latency{Bounds: []float64{1}, Counts: []uint64{1, 0}},
 			})
 		}
-		s := newCollector(t, "", startProcess(t, "s1", a, "", ""))
-		c, err := s.State(t.Context())
+		collector := newCollector(t, "", startProcess(t, "s1", status, "", ""))
+		c, err := collector.State(t.Context())
 		if err != nil || c.Leader != "s1" || !c.Nodes[0].Alive || len(c.Proxies[0].Backends) != 12_000 {
 			t.Fatalf("leader %q, nodes %+v, %v", c.Leader, c.Nodes, err)
 		}
@@ -198,7 +201,7 @@ func TestManyBackends(t *testing.T) {
 }
 
 // Polling every second must not open a new connection, with a TLS handshake, each time.
-func TestConnectionsAreKept(t *testing.T) {
+func TestConnectionsAreReused(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		text, err := json.Marshal(newStatus(time.Now()))
 		if err != nil {
@@ -216,25 +219,25 @@ func TestConnectionsAreKept(t *testing.T) {
 			}
 		}
 		srv.Start()
-		s := newCollector(t, "", Announcement{Name: "s1", Admin: strings.TrimPrefix(srv.URL, "http://")})
+		collector := newCollector(t, "", Announcement{Name: "s1", Admin: strings.TrimPrefix(srv.URL, "http://")})
 		for range 5 {
-			if c, err := s.State(t.Context()); err != nil || !c.Nodes[0].Alive {
+			if c, err := collector.State(t.Context()); err != nil || !c.Nodes[0].Alive {
 				t.Fatalf("%+v, %v", c.Nodes, err)
 			}
 			time.Sleep(time.Second)
 		}
 		if n := connected.Load(); n != 1 {
-			t.Errorf("%d connections for 5 looks", n)
+			t.Errorf("%d connections for 5 polls", n)
 		}
 	})
 }
 
 // Rates are based on when a process read its values, not on when it was polled.
-func TestAge(t *testing.T) {
-	a := newStatus(time.Now())
-	a.Age = 0.75
-	a.Roles.Counter = &counter.Status{Visits: 1}
-	c := merge(mergeTime, []Announcement{{Name: "s1"}}, []*ProcessStatus{a}, []error{nil})
+func TestStatusAge(t *testing.T) {
+	status := newStatus(time.Now())
+	status.Age = 0.75
+	status.Roles.Counter = &counter.Status{Visits: 1}
+	c := merge(mergeTime, []Announcement{{Name: "s1"}}, []*ProcessStatus{status}, []error{nil})
 	if seen := c.Counters[0].LastSeen; !seen.Equal(mergeTime.Add(-750 * time.Millisecond)) {
 		t.Errorf("seen at %v", seen)
 	}
@@ -254,21 +257,21 @@ func TestLongHistory(t *testing.T) {
 func TestHistory(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		line := func(second, term int) string {
-			a := newStatus(time.Time{})
-			a.Roles.Store.Raft.Term = uint64(term)
-			a.Roles.Monitor = nil
-			text, err := json.Marshal(a)
+			status := newStatus(time.Time{})
+			status.Roles.Store.Raft.Term = uint64(term)
+			status.Roles.Monitor = nil
+			text, err := json.Marshal(status)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return fmt.Sprintf("%d %s\n", second, text)
 		}
-		s := newCollector(t, "",
+		collector := newCollector(t, "",
 			startProcess(t, "s1", nil, line(100, 1)+line(102, 2), ""),
 			startProcess(t, "s2", nil, line(102, 3)+"torn", ""),
 			Announcement{Name: "s3", Admin: "127.0.0.1:1"},
 		)
-		got, err := s.History(t.Context(), time.Unix(100, 0), time.Unix(103, 0))
+		got, err := collector.History(t.Context(), time.Unix(100, 0), time.Unix(103, 0))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -310,17 +313,17 @@ func TestBackendThatNeverResponded(t *testing.T) {
 
 func TestPeer(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		s := newCollector(t, "hush", Announcement{Name: "m", Admin: "h:1", Roles: []string{"monitor"}}, Announcement{Name: "p", Admin: "h:2", Roles: []string{"proxy"}})
-		if p, ok := s.Peer("m"); !ok || p.Base != "http://h:1" || p.Header.Get("Authorization") != "Bearer hush" {
+		collector := newCollector(t, "hush", Announcement{Name: "m", Admin: "h:1", Roles: []string{"monitor"}}, Announcement{Name: "p", Admin: "h:2", Roles: []string{"proxy"}})
+		if p, ok := collector.Peer("m"); !ok || p.Base != "http://h:1" || p.Header.Get("Authorization") != "Bearer hush" {
 			t.Errorf("peer %+v, %v", p, ok)
 		}
 		for _, name := range []string{"p", "none", ""} {
-			if _, ok := s.Peer(name); ok {
-				t.Errorf("%q has no monitor", name)
+			if _, ok := collector.Peer(name); ok {
+				t.Errorf("got a peer for %q, which has no monitor", name)
 			}
 		}
 		if _, ok := New(fakeStore{}, nil, nil, nil).Peer("m"); ok {
-			t.Error("a peer before the store has answered")
+			t.Error("a peer before the store has responded")
 		}
 	})
 }
@@ -330,17 +333,17 @@ func TestSelf(t *testing.T) {
 		var announced atomic.Pointer[Announcement]
 		a := startProcess(t, "me", newStatus(time.Now()), "", "")
 		announced.Store(&a)
-		s := New(Self(&announced), nil, nil, slog.New(slog.DiscardHandler))
-		follow(t, s)
-		if c, err := s.State(t.Context()); err != nil || len(c.Nodes) != 1 || !c.Nodes[0].Alive {
+		collector := New(Self(&announced), nil, nil, slog.New(slog.DiscardHandler))
+		follow(t, collector)
+		if c, err := collector.State(t.Context()); err != nil || len(c.Nodes) != 1 || !c.Nodes[0].Alive {
 			t.Errorf("state %+v, %v", c.Nodes, err)
 		}
 	})
 }
 
 func TestFollowFails(t *testing.T) {
-	s := New(failingStore{}, nil, nil, slog.New(slog.DiscardHandler))
-	if err := s.Follow(t.Context()); err == nil || !strings.Contains(err.Error(), "watch the list of processes") {
+	collector := New(failingStore{}, nil, nil, slog.New(slog.DiscardHandler))
+	if err := collector.Follow(t.Context()); err == nil || !strings.Contains(err.Error(), "watch the list of processes") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -16,16 +16,16 @@ import (
 // fakeKeyStore returns string keys in batches, and one large hash. If broken is set, it fails at
 // the end.
 type fakeKeyStore struct {
-	steps  int
-	broken bool
+	batches int
+	broken  bool
 }
 
 func (s fakeKeyStore) Sizes(context.Context) ([]int64, error) {
-	return []int64{int64(100 * s.steps), 1}, nil
+	return []int64{int64(100 * s.batches), 1}, nil
 }
 
 func (s fakeKeyStore) KeySizes(_ context.Context, visit func([]client.KeySize) bool) error {
-	for i := range s.steps {
+	for i := range s.batches {
 		keys := make([]client.KeySize, 100)
 		for j := range keys {
 			keys[j] = client.KeySize{Key: fmt.Sprintf("k%d", 100*i+j), Type: "string", Bytes: int64(100*i + j)}
@@ -65,7 +65,7 @@ func TestLargestKeys(t *testing.T) {
 			t.Cleanup(func() { cancel(); <-done })
 			return k
 		}
-		k := run(fakeKeyStore{steps: 5})
+		k := run(fakeKeyStore{batches: 5})
 		found := awaitSearch(t, k)
 		if found.Seen != 501 || found.Total != 501 || found.Error != "" || len(found.Types) != 2 {
 			t.Fatalf("%+v", found)
@@ -73,25 +73,25 @@ func TestLargestKeys(t *testing.T) {
 		if h := found.Types[0]; h.Type != "hash" || h.Keys != 1 || h.Largest[0] != (api.Key{DB: 1, Name: `"a\nb"`, Bytes: 1e9}) {
 			t.Errorf("hashes %+v", h)
 		}
-		texts := found.Types[1]
-		if texts.Keys != 500 || texts.Bytes != 499*500/2 || len(texts.Largest) != largestKept || texts.Largest[0].Name != "k499" || texts.Largest[largestKept-1].Name != "k480" {
-			t.Errorf("strings %+v", texts)
+		strs := found.Types[1]
+		if strs.Keys != 500 || strs.Bytes != 499*500/2 || len(strs.Largest) != largestKept || strs.Largest[0].Name != "k499" || strs.Largest[largestKept-1].Name != "k480" {
+			t.Errorf("strings %+v", strs)
 		}
 		if again := awaitSearch(t, k); again.Since != found.Since {
 			t.Error("a search that has just ended was repeated")
 		}
-		if found := awaitSearch(t, run(fakeKeyStore{steps: 1, broken: true})); found.Error != "cut off" || found.Seen != 100 {
+		if found := awaitSearch(t, run(fakeKeyStore{batches: 1, broken: true})); found.Error != "cut off" || found.Seen != 100 {
 			t.Errorf("a broken search: %+v", found)
 		}
 		k = NewKeySizes(fakeKeyStore{})
 		k.lastGet = time.Now().Add(-time.Minute)
 		if k.add(nil) {
-			t.Error("it searches on although nobody looks")
+			t.Error("the search continues although Get is no longer called")
 		}
 	})
 }
 
-func TestQuoted(t *testing.T) {
+func TestQuoteArgument(t *testing.T) {
 	for word, want := range map[string]string{
 		"user:7": "user:7", "": `""`, "a b": `"a b"`, "\x00\xff": `"\x00\xff"`, "größe": "größe", "\u202egnp": `"\u202egnp"`, "<b>": "<b>",
 		strings.Repeat("é", 150): strings.Repeat("é", 100) + "…", "x" + strings.Repeat("é", 150): "x" + strings.Repeat("é", 99) + "…",

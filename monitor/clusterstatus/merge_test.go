@@ -66,7 +66,7 @@ func TestMerge(t *testing.T) {
 		t.Fatalf("stores %v", names)
 	}
 	if s := c.Stores[0]; s.Addr != "h1:6379" || s.State != "leader" {
-		t.Errorf("store that answered: %+v", s)
+		t.Errorf("store that responded: %+v", s)
 	}
 	// A follower without a vote is a learner.
 	if s := c.Stores[1]; s.State != "learner" || !s.Alive {
@@ -93,7 +93,7 @@ func TestMergeNothing(t *testing.T) {
 	}
 }
 
-func TestNewer(t *testing.T) {
+func TestIsNewerView(t *testing.T) {
 	for _, c := range []struct {
 		a, b replica.Status
 		want bool
@@ -169,7 +169,7 @@ func TestUnchangedBackendsAreDecodedOnce(t *testing.T) {
 	for _, c := range []struct {
 		st, last *ProcessStatus
 		requests uint64
-		reads    bool
+		decodes  bool
 	}{{first, nil, 3, true}, {same, first, 3, false}, {other, same, 4, true}} {
 		if err := c.st.unpackBackends(c.last); err != nil {
 			t.Fatal(err)
@@ -178,13 +178,13 @@ func TestUnchangedBackendsAreDecodedOnce(t *testing.T) {
 		if len(b) != 2 || b[0].Name != "a" || b[0].Requests != c.requests || b[1].Name != "b" || b[1].Requests != 0 {
 			t.Errorf("%+v", b)
 		}
-		if c.last != nil && (&b[0] != &c.last.backends[0]) != c.reads {
-			t.Errorf("%d requests: read again %v", c.requests, !c.reads)
+		if c.last != nil && (&b[0] != &c.last.backends[0]) != c.decodes {
+			t.Errorf("%d requests: decoded again %v", c.requests, !c.decodes)
 		}
 	}
 	damaged := status(3)
 	damaged.Roles.Proxy.Packed = damaged.Roles.Proxy.Packed[:9]
 	if damaged.unpackBackends(nil) == nil {
-		t.Error("a damaged status is taken")
+		t.Error("a damaged status was accepted")
 	}
 }

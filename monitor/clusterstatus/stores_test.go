@@ -12,8 +12,8 @@ import (
 	"pingd/monitor/cluster"
 )
 
-// h1 leads, h2 follows, and the leader does not hear from h3. Whatever else responds, there are three
-// stores and none to spare.
+// h1 is the leader, h2 follows, and the leader cannot reach h3. Whatever else responds, there are
+// three stores, and no further store may fail.
 func TestOnlyMembersCountAsStores(t *testing.T) {
 	members := []replica.Member{{Name: "h1", Voter: true, Alive: true}, {Name: "h2", Voter: true, Alive: true}, {Name: "h3", Voter: true}}
 	member := func(name, state string) replica.Status {
@@ -54,7 +54,8 @@ func TestOnlyMembersCountAsStores(t *testing.T) {
 	}
 }
 
-// A process that announces the address of another process is not healthy, and the other one counts once.
+// If a process announces the address of another process, it counts as dead, and the other process
+// is counted once.
 func TestAddressOfAnotherProcess(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		status := newStatus(time.Now())
@@ -70,7 +71,8 @@ func TestAddressOfAnotherProcess(t *testing.T) {
 	})
 }
 
-// The leader takes a second to notice that a member is lost. The monitor does not promise a spare store meanwhile.
+// The leader takes a second to notice that a member is lost. In the meantime, the verdict must not
+// claim that another store may fail.
 func TestLostStoreThatTheLeaderStillCounts(t *testing.T) {
 	members := []replica.Member{{Name: "h1", Voter: true, Alive: true}, {Name: "h2", Voter: true, Alive: true}, {Name: "h3", Voter: true, Alive: true}}
 	leader := storeStatus(replica.Status{Name: "h1", State: "leader", Leader: "h1", Voters: 3, Members: members})

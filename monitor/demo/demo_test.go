@@ -27,13 +27,13 @@ func play(c *Cluster, seconds int) (all []cluster.State) {
 
 func TestTimeline(t *testing.T) {
 	all := play(New(begin), 260)
-	counter := func(i int) bool { return all[i].Counters[2].Alive }
-	if !counter(99) || counter(101) || counter(144) || !counter(146) {
-		t.Errorf("the counter of h3 lives at 99, 101, 144, 146 s: %v %v %v %v", counter(99), counter(101), counter(144), counter(146))
+	counterAlive := func(i int) bool { return all[i].Counters[2].Alive }
+	if !counterAlive(99) || counterAlive(101) || counterAlive(144) || !counterAlive(146) {
+		t.Errorf("whether the counter of h3 is alive at 99, 101, 144, 146 s: %v %v %v %v", counterAlive(99), counterAlive(101), counterAlive(144), counterAlive(146))
 	}
 	for at, want := range map[int]string{0: "h2", 199: "h2", 201: "", 203: "h1", 259: "h1"} {
 		if all[at].Leader != want {
-			t.Errorf("at %d s %q leads, want %q", at, all[at].Leader, want)
+			t.Errorf("at %d s the leader is %q, want %q", at, all[at].Leader, want)
 		}
 	}
 	if all[259].Term != all[0].Term+1 {
@@ -41,7 +41,7 @@ func TestTimeline(t *testing.T) {
 	}
 	for at, want := range map[int]bool{199: true, 201: false, 213: false, 215: true} {
 		if all[at].Stores[1].Alive != want {
-			t.Errorf("at %d s the store h2 lives: %v", at, all[at].Stores[1].Alive)
+			t.Errorf("at %d s the store h2 is alive: %v", at, all[at].Stores[1].Alive)
 		}
 	}
 	if v := cluster.VerdictOf(all[50], cluster.Responses{}); v.Word != cluster.OK {
@@ -52,7 +52,7 @@ func TestTimeline(t *testing.T) {
 	}
 }
 
-// TestCountersOnlyGrow checks what a monitor relies on.
+// A monitor computes rates from the counters, so they must never decrease.
 func TestCountersOnlyGrow(t *testing.T) {
 	all := play(New(begin), 260)
 	for i := 1; i < len(all); i++ {
@@ -69,19 +69,19 @@ func TestCountersOnlyGrow(t *testing.T) {
 			}
 			for k, n := range q.Latency.Counts {
 				if n < p.Latency.Counts[k] {
-					t.Fatalf("second %d: bucket %d falls", i, k)
+					t.Fatalf("second %d: bucket %d decreased", i, k)
 				}
 			}
 		}
 		for j := range b.Stores {
 			s := &b.Stores[j]
-			if s.Commit < a.Stores[j].Commit || s.Applied > s.Commit || s.Last < s.Commit || s.Alive && s.Lag != s.Commit-s.Applied {
+			if s.Commit < a.Stores[j].Commit || s.Applied > s.Commit || s.Last < s.Commit || (s.Alive && s.Lag != s.Commit-s.Applied) {
 				t.Fatalf("second %d: store %+v", i, s)
 			}
 		}
 	}
 	if first, last := all[0], all[259]; last.Counters[0].Visits == first.Counters[0].Visits || last.Stores[0].Commands == first.Stores[0].Commands {
-		t.Error("nothing happens")
+		t.Error("visits or commands did not increase")
 	}
 }
 
@@ -102,7 +102,7 @@ func TestStatesAreCopies(t *testing.T) {
 	}
 }
 
-func TestBreakAndLead(t *testing.T) {
+func TestSetDeadAndSetLeader(t *testing.T) {
 	c := New(begin)
 	term := c.AdvanceTo(second(1)).Term
 	c.SetDead("h1", true)
@@ -112,7 +112,7 @@ func TestBreakAndLead(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	if b := s.Proxies[1].Backends[0]; b.State != "DOWN" || b.ChecksFail == 0 || !b.LastChange.Equal(second(2)) {
-		t.Errorf("its server at the other proxy: %+v", b)
+		t.Errorf("the dead node's backend, as the other proxy sees it: %+v", b)
 	}
 	c.SetDead("h1", false)
 	c.Change(func(s *cluster.State) { s.Name = "other" })
@@ -135,7 +135,7 @@ func TestClockJumps(t *testing.T) {
 	}
 }
 
-func TestPast(t *testing.T) {
+func TestRecordPast(t *testing.T) {
 	ring := history.NewRing(400)
 	state, events := New(begin).RecordPast(ring, second(260))
 	if state.Leader != "h1" || len(events) < 4 {

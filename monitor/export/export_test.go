@@ -174,7 +174,7 @@ func TestEveryFamily(t *testing.T) {
 		}
 		found := false
 		for name := range all {
-			found = found || f.Metrics != "" && strings.HasPrefix(name, f.Metrics)
+			found = found || (f.Metrics != "" && strings.HasPrefix(name, f.Metrics))
 		}
 		if !found {
 			t.Errorf("no metric %s* for the series %s.*", f.Metrics, f.Name)
@@ -242,7 +242,7 @@ func FuzzNames(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, name string) {
 		if strings.HasPrefix(name, "s") {
-			t.Skip("full has such names already")
+			t.Skip("fullCollector uses such names already")
 		}
 		c := fullCollector()
 		c.sample.Disks[0].Name, c.sample.Nets[0].Name = name, name

@@ -22,7 +22,7 @@ func pointsOf(values ...float32) []chunk.Point {
 	out := make([]chunk.Point, len(values))
 	for i, v := range values {
 		out[i] = chunk.Point{Min: v - 1, Avg: v, Max: v + 1}
-		if v != v {
+		if isGap(v) {
 			out[i] = chunk.Gap
 		}
 	}
@@ -41,10 +41,10 @@ func must(t testing.TB, err error) {
 }
 
 // readPoints returns the points of a series as "second:average ...".
-func readPoints(t *testing.T, a *archive, l resolution, name string, from, to int64) string {
+func readPoints(t *testing.T, a *archive, res resolution, name string, from, to int64) string {
 	t.Helper()
 	out := ""
-	must(t, a.read(l, []string{"other", name}, from, to, func(i int, s int64, p chunk.Point) {
+	must(t, a.read(res, []string{"other", name}, from, to, func(i int, s int64, p chunk.Point) {
 		if i != 1 || p.Min != p.Avg-1 || p.Max != p.Avg+1 {
 			t.Errorf("series %d has %v", i, p)
 		}
@@ -69,7 +69,7 @@ func TestMergePoints(t *testing.T) {
 		t.Errorf("a part of them %s", got)
 	}
 	if got := readPoints(t, a, tenSeconds, "x", weekStart, weekStart+week); got != "" {
-		t.Errorf("another level has %s", got)
+		t.Errorf("another resolution has %s", got)
 	}
 	names, err := a.names(minutes, weekStart, weekStart+2*week)
 	if err != nil || !slices.Equal(names, []string{"x"}) {
@@ -82,12 +82,12 @@ func TestMergePoints(t *testing.T) {
 		t.Errorf("oldest %+d", got-weekStart)
 	}
 	if got := a.oldest(tenSeconds); got != 0 {
-		t.Errorf("oldest of nothing %d", got)
+		t.Errorf("oldest point of an empty resolution: %d", got)
 	}
 }
 
 // oldest returns the unix second of the first point of a resolution, or 0 if there is none.
-func (a *archive) oldest(l resolution) int64 {
+func (a *archive) oldest(res resolution) int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	files, err := a.files()
@@ -95,7 +95,7 @@ func (a *archive) oldest(l resolution) int64 {
 		return 0
 	}
 	for _, f := range files {
-		if f.resolution == l {
+		if f.resolution == res {
 			return f.start
 		}
 	}
@@ -104,11 +104,11 @@ func (a *archive) oldest(l resolution) int64 {
 
 func TestEvents(t *testing.T) {
 	a := openArchive(t.TempDir())
-	one := func(n uint64) event { return event{n, fmt.Appendf(nil, "n%d", n)} }
+	newEvent := func(n uint64) event { return event{n, fmt.Appendf(nil, "n%d", n)} }
 	none := func(func(string, []chunk.Point) bool) {}
-	must(t, a.merge(minutes, weekStart, none, one(1), one(2)))
-	must(t, a.merge(minutes, weekStart, none, one(2), one(3)))
-	must(t, a.merge(minutes, weekStart+week, none, one(300)))
+	must(t, a.merge(minutes, weekStart, none, newEvent(1), newEvent(2)))
+	must(t, a.merge(minutes, weekStart, none, newEvent(2), newEvent(3)))
+	must(t, a.merge(minutes, weekStart+week, none, newEvent(300)))
 	text := func(limit int) (s string) {
 		list, err := a.newestEvents(limit)
 		must(t, err)
@@ -128,8 +128,8 @@ func TestEvents(t *testing.T) {
 func TestPrune(t *testing.T) {
 	dir := t.TempDir()
 	now := weekStart + 3*week + 100
-	file := func(l resolution, s int64) string { return l.fileName(s) }
-	plant := func() {
+	file := func(res resolution, s int64) string { return res.fileName(s) }
+	createFiles := func() {
 		for _, name := range []string{
 			file(minutes, now), file(minutes, now-week), file(minutes, now-2*week), file(minutes, now-3*week),
 			file(tenSeconds, now), file(tenSeconds, now-86400), file(tenSeconds, now-2*86400), "lock", "1m-x.db", "1m-5.db.damaged",
@@ -137,7 +137,7 @@ func TestPrune(t *testing.T) {
 			must(t, os.WriteFile(filepath.Join(dir, name), make([]byte, 100), 0o640))
 		}
 	}
-	left := func() (names []string) {
+	remaining := func() (names []string) {
 		all, err := openArchive(dir).files()
 		must(t, err)
 		for _, f := range all {
@@ -148,22 +148,22 @@ func TestPrune(t *testing.T) {
 	}
 	sorted := func(names ...string) []string { slices.Sort(names); return names }
 
-	plant()
+	createFiles()
 	size, gone, err := openArchive(dir).prune(now, 2*week, 1<<20)
 	must(t, err)
-	if want := sorted(file(minutes, now), file(minutes, now-week), file(minutes, now-2*week), file(tenSeconds, now), file(tenSeconds, now-86400)); !slices.Equal(left(), want) || size != 500 || gone != 2 {
-		t.Errorf("left %q (%d bytes, %d gone), want %q", left(), size, gone, want)
+	if want := sorted(file(minutes, now), file(minutes, now-week), file(minutes, now-2*week), file(tenSeconds, now), file(tenSeconds, now-86400)); !slices.Equal(remaining(), want) || size != 500 || gone != 2 {
+		t.Errorf("left %q (%d bytes, %d gone), want %q", remaining(), size, gone, want)
 	}
-	plant()
+	createFiles()
 	size, _, err = openArchive(dir).prune(now, 10*week, 350)
 	must(t, err)
-	if want := sorted(file(minutes, now), file(tenSeconds, now), file(tenSeconds, now-86400)); !slices.Equal(left(), want) || size != 300 {
-		t.Errorf("beyond the limit: left %q (%d bytes), want %q", left(), size, want)
+	if want := sorted(file(minutes, now), file(tenSeconds, now), file(tenSeconds, now-86400)); !slices.Equal(remaining(), want) || size != 300 {
+		t.Errorf("beyond the limit: left %q (%d bytes), want %q", remaining(), size, want)
 	}
 	size, _, err = openArchive(dir).prune(now, 10*week, 0)
 	must(t, err)
-	if want := sorted(file(minutes, now), file(tenSeconds, now)); !slices.Equal(left(), want) || size != 200 {
-		t.Errorf("files in use must stay: left %q (%d bytes), want %q", left(), size, want)
+	if want := sorted(file(minutes, now), file(tenSeconds, now)); !slices.Equal(remaining(), want) || size != 200 {
+		t.Errorf("files in use must stay: left %q (%d bytes), want %q", remaining(), size, want)
 	}
 }
 
@@ -192,10 +192,11 @@ func dayOfMinutes(series, day int, p []chunk.Point) []chunk.Point {
 	return p
 }
 
-// maxMonth is the limit for a month of 500 series.
-const maxMonth = 90 << 20
+// maxMonthBytes is the limit for a month of 500 series.
+const maxMonthBytes = 90 << 20
 
-// TestMonthOf500Series writes a week of every fifth series as a monitor does and checks the size on disk.
+// TestMonthOf500Series writes a week of 100 series as a monitor does, and extrapolates the size on
+// disk to a month of 500 series.
 func TestMonthOf500Series(t *testing.T) {
 	if testing.Short() {
 		t.Skip("writes a month")
@@ -203,9 +204,9 @@ func TestMonthOf500Series(t *testing.T) {
 	dir := t.TempDir()
 	a := openArchive(dir)
 	var day []chunk.Point
-	const days, part = 7, 100 // one file
+	const days, seriesCount = 7, 100 // one file
 	for d := range days {
-		all := make([][]chunk.Point, part)
+		all := make([][]chunk.Point, seriesCount)
 		for s := range all {
 			all[s] = dayOfMinutes(s, d, nil)
 		}
@@ -223,9 +224,9 @@ func TestMonthOf500Series(t *testing.T) {
 	}
 	size, _, err := a.prune(weekStart, 1<<40, 1<<40)
 	must(t, err)
-	whole := size * 30 / days * 500 / part
-	t.Logf("500 series, 30 days of minutes: %.1f MiB, %.2f bytes a point of three values", float64(whole)/(1<<20), float64(size)/(part*1440*days))
-	if whole > maxMonth {
-		t.Errorf("a month takes %d MiB, at most %d are promised", whole>>20, maxMonth>>20)
+	monthBytes := size * 30 / days * 500 / seriesCount
+	t.Logf("500 series, 30 days of minutes: %.1f MiB, %.2f bytes a point of three values", float64(monthBytes)/(1<<20), float64(size)/(seriesCount*1440*days))
+	if monthBytes > maxMonthBytes {
+		t.Errorf("a month takes %d MiB, at most %d are promised", monthBytes>>20, maxMonthBytes>>20)
 	}
 }

@@ -35,7 +35,7 @@ func TestRange(t *testing.T) {
 	if v, ok := r.Value("a"); !ok || v != 9 {
 		t.Errorf("value %v %v", v, ok)
 	}
-	if p := r.Range("nothing", 1000, 1001, 1); len(p) != 2 || p[0].Avg == p[0].Avg {
+	if p := r.Range("nothing", 1000, 1001, 1); len(p) != 2 || !p[0].Empty() {
 		t.Errorf("points of an unknown series: %v", p)
 	}
 	if p := r.Range("a", 5, 4, 1); p != nil {
@@ -48,12 +48,12 @@ func TestGaps(t *testing.T) {
 	put(r, 1000, "a", 1)
 	put(r, 1003, "a", 4)
 	p := r.Range("a", 1000, 1003, 1)
-	if p[0].Avg != 1 || p[1].Avg == p[1].Avg || p[3].Avg != 4 {
+	if p[0].Avg != 1 || !p[1].Empty() || p[3].Avg != 4 {
 		t.Errorf("points %v", p)
 	}
 	// The values from the previous pass through the ring must not reappear.
 	put(r, 1000+r.Span()+1, "b", 1)
-	if p := r.Range("a", 1000, 1001, 1); p[0].Avg == p[0].Avg || p[1].Avg == p[1].Avg {
+	if p := r.Range("a", 1000, 1001, 1); !p[0].Empty() || !p[1].Empty() {
 		t.Errorf("values of the previous round: %v", p)
 	}
 	put(r, 1003+2*r.Span(), "b", 1)
@@ -141,7 +141,7 @@ func TestRingAgainstModel(t *testing.T) {
 		}
 		for i, p := range r.Range("a", now-r.Span()+1, now, 1) {
 			want, ok := model[now-r.Span()+1+int64(i)]
-			if has := p.Avg == p.Avg; has != ok || ok && p.Avg != want {
+			if hasValue := !p.Empty(); hasValue != ok || (ok && p.Avg != want) {
 				t.Fatalf("second %d: %v, want %v %v", i, p, want, ok)
 			}
 		}
@@ -166,7 +166,7 @@ func TestLargeValues(t *testing.T) {
 		w.Put([]byte("x"), v)
 		w.Close()
 		got, ok := r.Value("x")
-		if kept := v == math.MaxFloat32; ok != kept || kept && got != v {
+		if kept := v == math.MaxFloat32; ok != kept || (kept && got != v) {
 			t.Errorf("%g became %g, %t", v, got, ok)
 		}
 	}
@@ -183,7 +183,7 @@ func TestClockSetBack(t *testing.T) {
 		now := 1399 - back
 		r.Rewind(now + 500) // a time in the future changes nothing
 		r.Rewind(now)
-		if v, ok := r.Value("a"); ok != (back < 299) || ok && v != float64(now-1001) {
+		if v, ok := r.Value("a"); ok != (back < 299) || (ok && v != float64(now-1001)) {
 			t.Errorf("%d back: %v, %v", back, v, ok)
 		}
 		put(r, now, "a", 7)

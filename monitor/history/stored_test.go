@@ -21,29 +21,29 @@ func unpack(t *testing.T, path string) string {
 	must(t, err)
 	dir := t.TempDir()
 	for in := tar.NewReader(z); ; {
-		head, err := in.Next()
+		header, err := in.Next()
 		if errors.Is(err, io.EOF) {
 			return dir
 		}
 		must(t, err)
 		b, err := io.ReadAll(in)
 		must(t, err)
-		must(t, os.WriteFile(filepath.Join(dir, filepath.Base(head.Name)), b, 0o640))
+		must(t, os.WriteFile(filepath.Join(dir, filepath.Base(header.Name)), b, 0o640))
 	}
 }
 
-// TestStoredHistory opens files of an earlier version: 70 minutes from epoch
-// on, the first hour archived, the rest in the write-ahead log.
+// TestStoredHistory opens files that an earlier version wrote. They hold 70 minutes from epoch on:
+// the first hour is in the archive, and the rest is in the write-ahead log.
 func TestStoredHistory(t *testing.T) {
-	l := startHistory(t, Config{Dir: unpack(t, "testdata/stored.tar.gz")}, epoch+4205)
-	l.expect(l.Fit(Query{epoch + 1, epoch + 4200, 1}), epoch+1, epoch+4200, 0.001)
-	l.advance(3 * 3600) // beyond the hour in memory
-	l.expect(l.Fit(Query{epoch, epoch + 4200, 10}), epoch+1, epoch+4200, 0.001)
-	l.expect(Query{epoch, epoch + 4140, 60}, epoch+1, epoch+4200, 0.001)
-	if got := fmt.Sprintf("%s", l.Events()); got != "[first note second note]" {
+	h := startHistory(t, Config{Dir: unpack(t, "testdata/stored.tar.gz")}, epoch+4205)
+	h.expect(h.Fit(Query{epoch + 1, epoch + 4200, 1}), epoch+1, epoch+4200, 0.001)
+	h.advance(3 * 3600) // beyond the hour in memory
+	h.expect(h.Fit(Query{epoch, epoch + 4200, 10}), epoch+1, epoch+4200, 0.001)
+	h.expect(Query{epoch, epoch + 4140, 60}, epoch+1, epoch+4200, 0.001)
+	if got := fmt.Sprintf("%s", h.Events()); got != "[first note second note]" {
 		t.Errorf("events %s", got)
 	}
-	if got := string(l.State('a')); got != "kept value" {
+	if got := string(h.State('a')); got != "kept value" {
 		t.Errorf("state %q", got)
 	}
 }

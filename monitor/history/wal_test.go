@@ -27,7 +27,8 @@ func sameBlock(a, b *block) bool {
 	}
 	return slices.EqualFunc(a.values, b.values, func(x, y []float32) bool {
 		return slices.EqualFunc(x, y, func(p, q float32) bool {
-			return p == q || p != p && q != q || math.Abs(float64(p-q)) < 3e-4*math.Abs(float64(p))
+			bothGaps := isGap(p) && isGap(q)
+			return p == q || bothGaps || math.Abs(float64(p-q)) < 3e-4*math.Abs(float64(p))
 		})
 	})
 }
@@ -102,7 +103,7 @@ func TestLog(t *testing.T) {
 		t.Errorf("hours %v, %v", hours, err)
 	}
 	if !l.hasFileFor(5) || !l.hasFileFor(3700) || l.hasFileFor(7200) {
-		t.Error("has reports the wrong hours")
+		t.Error("hasFileFor reports the wrong hours")
 	}
 	must(t, l.append(20, 2, []byte("late"))) // as after the clock was set back
 	if got := framesOf(t, l, 0); got != "2:a 3: 2:late" {
@@ -152,17 +153,17 @@ func TestTornAtEveryByte(t *testing.T) {
 	}
 	must(t, l.close())
 	path := filepath.Join(dir, "head-0.log")
-	whole, err := os.ReadFile(path)
+	content, err := os.ReadFile(path)
 	must(t, err)
-	ends := []int{0, 12, 24, 38}
-	if len(whole) != ends[3] {
-		t.Fatalf("%d bytes", len(whole))
+	frameEnds := []int{0, 12, 24, 38}
+	if len(content) != frameEnds[3] {
+		t.Fatalf("%d bytes", len(content))
 	}
 	want := []string{"", "2:one", "2:one 2:two", "2:one 2:two 2:three"}
-	for cut := range len(whole) + 1 {
-		must(t, os.WriteFile(path, whole[:cut], 0o640))
+	for cut := range len(content) + 1 {
+		must(t, os.WriteFile(path, content[:cut], 0o640))
 		n := 0
-		for n < 3 && ends[n+1] <= cut {
+		for n < 3 && frameEnds[n+1] <= cut {
 			n++
 		}
 		if got := framesOf(t, l, 0); got != want[n] {
@@ -187,11 +188,11 @@ func FuzzReadLog(f *testing.F) {
 	if err := l.close(); err != nil {
 		f.Fatal(err)
 	}
-	whole, err := os.ReadFile(filepath.Join(dir, "head-0.log"))
+	content, err := os.ReadFile(filepath.Join(dir, "head-0.log"))
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(whole)
+	f.Add(content)
 	f.Add([]byte{255, 255, 255, 0, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		total := 0

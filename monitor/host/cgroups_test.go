@@ -19,17 +19,17 @@ func TestCgroupLayouts(t *testing.T) {
 	unlimited := full
 	unlimited.Path = "/docker/" + dockerID
 	unlimited.MemoryLimit = 0
-	pressed := func(c Container, s Stall) Container { c.Pressure.CPU = s; return c }
+	withCPUPressure := func(c Container, s Stall) Container { c.Pressure.CPU = s; return c }
 	for _, tc := range []struct {
 		name string
 		tree tree
 		mode CgroupMode
 		want []Container
 	}{
-		{"v2", machineV2, CgroupV2, []Container{pressed(full, Stall{Some: 55, Full: 5, Known: true}), {ID: podID, Path: "/kubepods.slice/kubepods-besteffort.slice/pod1.slice/cri-containerd-" + podID + ".scope", Engine: "containerd", CPUNanos: 1000}}},
+		{"v2", machineV2, CgroupV2, []Container{withCPUPressure(full, Stall{Some: 55, Full: 5, Known: true}), {ID: podID, Path: "/kubepods.slice/kubepods-besteffort.slice/pod1.slice/cri-containerd-" + podID + ".scope", Engine: "containerd", CPUNanos: 1000}}},
 		{"v1", machineV1, CgroupV1, []Container{unlimited}},
 		{"v1 combined", machineWithCombinedCPU(), CgroupV1, []Container{unlimited}},
-		{"hybrid", machineHybrid, CgroupHybrid, []Container{pressed(unlimited, Stall{Some: 55, Known: true})}},
+		{"hybrid", machineHybrid, CgroupHybrid, []Container{withCPUPressure(unlimited, Stall{Some: 55, Known: true})}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := newCgroupReader(tc.tree.write(t))
@@ -51,46 +51,38 @@ func TestCgroupLayouts(t *testing.T) {
 	}
 }
 
-func TestContainersComeAndGo(t *testing.T) {
+func TestContainersStartAndExit(t *testing.T) {
 	proc, sys := machineV2.write(t)
 	g := newCgroupReader(proc, sys)
 	defer g.close()
 	buf := make([]byte, 4096)
 	var all []Container
-	next := func() int {
+	readAndCount := func() int {
 		buf, all = g.read(buf, all)
 		return len(all)
 	}
-	if n := next(); n != 2 {
+	if n := readAndCount(); n != 2 {
 		t.Fatalf("%d containers, want 2", n)
 	}
 	if err := os.RemoveAll(filepath.Join(sys, "fs/cgroup/kubepods.slice")); err != nil {
 		t.Fatal(err)
 	}
-	if n := next(); n != 1 {
+	if n := readAndCount(); n != 1 {
 		t.Errorf("%d containers after one is gone, want 1", n)
 	}
 	dir := filepath.Join(sys, "fs/cgroup/docker", podID)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	plant := func(path, content string) {
-		t.Helper()
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	plant(filepath.Join(dir, "cpu.stat"), "usage_usec 7\n")
-	if n := next(); n != 2 || all[1].Engine != "docker" || all[1].CPUNanos != 7000 || all[1].NetKnown {
-		t.Fatalf("%d containers after one came, want 2: %+v", n, all)
+	mustWrite(t, filepath.Join(dir, "cpu.stat"), "usage_usec 7\n")
+	if n := readAndCount(); n != 2 || all[1].Engine != "docker" || all[1].CPUNanos != 7000 || all[1].NetKnown {
+		t.Fatalf("%d containers after one started, want 2: %+v", n, all)
 	}
 	// The first process starts after its group is created.
-	plant(filepath.Join(dir, "cgroup.procs"), "77\n")
-	plant(filepath.Join(proc, "77/net/dev"), "h\nh\n  eth0: 5 1 0 0 0 0 0 0 6 1 0 0 0 0 0 0\n")
-	if next(); !all[1].NetKnown || all[1].RxBytes != 5 || all[1].TxBytes != 6 {
+	mustWrite(t, filepath.Join(dir, "cgroup.procs"), "77\n")
+	mustWrite(t, filepath.Join(proc, "77/net/dev"), "h\nh\n  eth0: 5 1 0 0 0 0 0 0 6 1 0 0 0 0 0 0\n")
+	readAndCount()
+	if !all[1].NetKnown || all[1].RxBytes != 5 || all[1].TxBytes != 6 {
 		t.Errorf("no network: %+v", all[1])
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestContainerID(t *testing.T) {
+func TestParseCgroupName(t *testing.T) {
 	for _, tc := range []struct{ parent, name, id, engine string }{
 		{"docker", dockerID, dockerID, "docker"},
 		{"system.slice", "docker-" + dockerID + ".scope", dockerID, "docker"},
@@ -25,8 +25,8 @@ func TestContainerID(t *testing.T) {
 		{"", "lxc.payload.", "", ""},
 	} {
 		id, engine, ok := parseCgroupName(tc.parent, tc.name)
-		if ok != (tc.id != "") || ok && (id != tc.id || engine != tc.engine) {
-			t.Errorf("ContainerID(%q, %q) = %q, %q, %v; want %q, %q", tc.parent, tc.name, id, engine, ok, tc.id, tc.engine)
+		if ok != (tc.id != "") || (ok && (id != tc.id || engine != tc.engine)) {
+			t.Errorf("parseCgroupName(%q, %q) = %q, %q, %v; want %q, %q", tc.parent, tc.name, id, engine, ok, tc.id, tc.engine)
 		}
 	}
 }
@@ -51,7 +51,7 @@ func FuzzCgroupFiles(f *testing.F) {
 
 func TestOwnContainer(t *testing.T) {
 	id := dockerID
-	plant := func(mountinfo, group string) string {
+	writeProcessDir := func(mountinfo, group string) string {
 		dir := t.TempDir()
 		for name, text := range map[string]string{"mountinfo": mountinfo, "cgroup": group} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
@@ -62,13 +62,13 @@ func TestOwnContainer(t *testing.T) {
 	}
 	other := podID
 	for name, tc := range map[string]struct{ mountinfo, group, want string }{
-		"docker, own cgroup namespace": {"1 2 3:4 / / rw - overlay overlay rw\n5 6 254:1 /var/lib/docker/containers/" + id + "/hostname /etc/hostname rw - ext4 /dev/vda rw\n", "0::/\n", id},
-		"cgroupfs driver":              {"", "12:memory:/docker/" + id + "\n0::/\n", id},
-		"systemd driver":               {"", "0::/system.slice/docker-" + id + ".scope\n", id},
-		"no container":                 {"1 2 3:4 / / rw - ext4 /dev/vda rw\n", "0::/user.slice/session-1.scope\n", ""},
-		"another's directory mounted":  {"5 6 254:1 /var/lib/docker/containers/" + other + "/x /logs rw - ext4 /dev/vda rw\n", "0::/\n", ""},
+		"docker, own cgroup namespace":                {"1 2 3:4 / / rw - overlay overlay rw\n5 6 254:1 /var/lib/docker/containers/" + id + "/hostname /etc/hostname rw - ext4 /dev/vda rw\n", "0::/\n", id},
+		"cgroupfs driver":                             {"", "12:memory:/docker/" + id + "\n0::/\n", id},
+		"systemd driver":                              {"", "0::/system.slice/docker-" + id + ".scope\n", id},
+		"no container":                                {"1 2 3:4 / / rw - ext4 /dev/vda rw\n", "0::/user.slice/session-1.scope\n", ""},
+		"a directory of another container is mounted": {"5 6 254:1 /var/lib/docker/containers/" + other + "/x /logs rw - ext4 /dev/vda rw\n", "0::/\n", ""},
 	} {
-		if got := OwnContainerID(plant(tc.mountinfo, tc.group)); got != tc.want {
+		if got := OwnContainerID(writeProcessDir(tc.mountinfo, tc.group)); got != tc.want {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
 		}
 	}

@@ -51,7 +51,7 @@ func TestSpaceUsed(t *testing.T) {
 		t.Errorf("used %v", u)
 	}
 	if u := (&Space{}).Used(); u != 0 {
-		t.Errorf("used %v of nothing", u)
+		t.Errorf("used %v of an empty file system", u)
 	}
 }
 

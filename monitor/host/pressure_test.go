@@ -14,7 +14,7 @@ func TestParseStall(t *testing.T) {
 		"some avg300=0.00 total=12 more=1": {Some: 12, Known: true},
 	} {
 		if got := ParseStall([]byte(in)); got != want {
-			t.Errorf("Parse(%q) = %+v, want %+v", in, got, want)
+			t.Errorf("ParseStall(%q) = %+v, want %+v", in, got, want)
 		}
 	}
 }

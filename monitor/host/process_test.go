@@ -17,14 +17,14 @@ func TestParseProcess(t *testing.T) {
 	} {
 		var p Process
 		if ok := parseProcess([]byte(tc.in), &p); ok != tc.ok {
-			t.Errorf("Parse(%q) = %v", tc.in, ok)
+			t.Errorf("parseProcess(%q) = %v", tc.in, ok)
 			continue
 		}
 		if !tc.ok {
 			continue
 		}
 		if p.Name != tc.name || p.PID != 77 || p.State != "S" || p.Parent != 1 || p.ticks != 200 || p.Threads != 4 || p.startTicks != 9000 || p.RSS != 25*pageSize {
-			t.Errorf("Parse(%q) = %+v", tc.in, p)
+			t.Errorf("parseProcess(%q) = %+v", tc.in, p)
 		}
 	}
 }

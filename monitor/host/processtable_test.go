@@ -8,6 +8,7 @@ import (
 	"testing"
 )
 
+// procStat returns the content of /proc/<pid>/stat.
 func procStat(pid int, name string, ticks, start, pages int) string {
 	return fmt.Sprintf("%d (%s) R 1 1 1 0 -1 0 0 0 0 0 %d 0 0 0 20 0 2 0 %d 1000 %d 0 0", pid, name, ticks, start, pages)
 }
@@ -27,14 +28,14 @@ func TestProcessTable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	set := func(pid, ticks, start int) {
+	writeStat := func(pid, ticks, start int) {
 		must(os.WriteFile(filepath.Join(proc, fmt.Sprint(pid), "stat"), []byte(procStat(pid, fmt.Sprintf("p%d", pid), ticks, start, pid)), 0o644))
 	}
 	must(table.Scan(100))
 	if table.Count() != 50 || len(table.busy) != busyCount {
-		t.Fatalf("%d processes, %d hot", table.Count(), len(table.busy))
+		t.Fatalf("%d processes, %d busy", table.Count(), len(table.busy))
 	}
-	set(12, 100, 12) // 1 s of CPU within 2 s
+	writeStat(12, 100, 12) // 1 s of CPU within 2 s
 	must(table.Scan(102))
 	top := table.Top(3)
 	if top[0].PID != 12 || top[0].CPU != 0.5 {
@@ -43,12 +44,12 @@ func TestProcessTable(t *testing.T) {
 	if top[1].PID != 59 || top[1].RSS != 59*pageSize || top[1].Command != "/bin/p59 --flag …" {
 		t.Errorf("largest %+v, want pid 59 with the start of its command line", top[1])
 	}
-	set(12, 300, 12)
+	writeStat(12, 300, 12)
 	table.Refresh(103)
 	if top = table.Top(1); top[0].CPU != 2 {
 		t.Errorf("refreshed share %v, want 2", top[0].CPU)
 	}
-	set(12, 9000, 777) // another process with the same PID
+	writeStat(12, 9000, 777) // another process with the same PID
 	table.Refresh(104)
 	for _, p := range table.Top(50) {
 		if p.PID == 12 && p.CPU != 0 {
@@ -58,7 +59,7 @@ func TestProcessTable(t *testing.T) {
 	must(os.RemoveAll(filepath.Join(proc, "12")))
 	must(table.Scan(105))
 	if table.Count() != 49 {
-		t.Errorf("%d processes after one ended, want 49", table.Count())
+		t.Errorf("%d processes after one exited, want 49", table.Count())
 	}
 	if err := NewProcessTable(proc + "/none").Scan(1); err == nil {
 		t.Error("no error for a missing tree")

@@ -67,14 +67,14 @@ func TestSampleOfMachine(t *testing.T) {
 	if w := s.Warnings(); len(w) != 1 || !strings.Contains(w[0], "no cgroup tree") {
 		t.Errorf("warnings %q, want only the missing cgroup tree", w)
 	}
-	var whole []string
+	var physical []string
 	for i := range got.Disks {
 		if got.Disks[i].IsPhysical(got.Disks) {
-			whole = append(whole, got.Disks[i].Name)
+			physical = append(physical, got.Disks[i].Name)
 		}
 	}
-	if want := []string{"vda", "nvme0n1"}; !reflect.DeepEqual(whole, want) {
-		t.Errorf("whole disks %q, want %q", whole, want)
+	if want := []string{"vda", "nvme0n1"}; !reflect.DeepEqual(physical, want) {
+		t.Errorf("physical disks %q, want %q", physical, want)
 	}
 	for i, local := range []bool{true, false, true} {
 		if got.Nets[i].IsLocal() != local {
@@ -102,7 +102,7 @@ func TestMissingFiles(t *testing.T) {
 	}
 }
 
-func TestLateFile(t *testing.T) {
+func TestFileThatAppearsLater(t *testing.T) {
 	proc, sys := tree{"proc/stat": machine["proc/stat"]}.write(t)
 	s := NewSampler(proc, sys)
 	defer s.Close()

@@ -7,13 +7,14 @@ import (
 	"testing"
 )
 
-// newTestTable returns a table of n processes, from PID 100 on, and the path of its tree.
-func newTestTable(t *testing.T, n int, io bool) (*ProcessTable, string) {
+// newTestTable returns a table of n processes, from PID 100 on, and the path of its /proc. If
+// withIO is set, the processes have I/O counters.
+func newTestTable(t *testing.T, n int, withIO bool) (*ProcessTable, string) {
 	t.Helper()
 	f := tree{}
 	for pid := 100; pid < 100+n; pid++ {
 		f[fmt.Sprintf("proc/%d/stat", pid)] = procStat(pid, "p", 0, pid, 1)
-		if io {
+		if withIO {
 			f[fmt.Sprintf("proc/%d/io", pid)] = "rchar: 9\nread_bytes: 100\nwrite_bytes: 0\n"
 		}
 	}
@@ -139,7 +140,7 @@ func TestReusedPID(t *testing.T) {
 	mustScan(t, table, 15)
 	for _, p := range table.Top(5) {
 		if p.PID == 100 && (p.CPU != 0 || p.Command != "new" || p.Read != 0) {
-			t.Errorf("it inherits values of the previous process: %+v", p)
+			t.Errorf("the new process inherits values of the previous process: %+v", p)
 		}
 	}
 }

@@ -47,7 +47,7 @@ asyncio.run(main(sys.argv[1] if len(sys.argv) > 1 else "", sys.argv[2] if len(sy
 
 // startAiosmtpd is a mailServer that runs aiosmtpd, an independent implementation, in a separate
 // process.
-func startAiosmtpd(t *testing.T, certAndKey ...string) (addr string, next func() received) {
+func startAiosmtpd(t *testing.T, certAndKey ...string) (addr string, next func() receivedMail) {
 	t.Helper()
 	python := testkit.Need(t, "/usr/bin/python3", "python3") // Debian's Python, which has Debian's packages
 	cmd := exec.Command(python, append([]string{"-c", aiosmtpdScript}, certAndKey...)...)
@@ -69,7 +69,7 @@ func startAiosmtpd(t *testing.T, certAndKey ...string) (addr string, next func()
 		t.Fatal("the mail server did not start: install python3-aiosmtpd, or run .ci/setup")
 	}
 	addr = net.JoinHostPort("localhost", lines.Text())
-	return addr, func() (r received) {
+	return addr, func() (r receivedMail) {
 		t.Helper()
 		if !lines.Scan() {
 			t.Fatal("no mail came")

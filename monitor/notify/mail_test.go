@@ -29,7 +29,7 @@ import (
 	"pingd/monitor/alert"
 )
 
-type received struct {
+type receivedMail struct {
 	From, Data, User string
 	To               []string
 	TLS              bool
@@ -39,20 +39,20 @@ type received struct {
 // key file. It knows the user pingd with the password hush. It permanently rejects recipients that
 // start with "nobody", and defers recipients that start with "later". The function next returns the
 // next accepted mail.
-type mailServer func(t *testing.T, certAndKey ...string) (addr string, next func() received)
+type mailServer func(t *testing.T, certAndKey ...string) (addr string, next func() receivedMail)
 
-// startMail is a mailServer on the simulated network.
-func startMail(t *testing.T, certAndKey ...string) (addr string, next func() received) {
+// startFakeMailServer is a mailServer on the simulated network.
+func startFakeMailServer(t *testing.T, certAndKey ...string) (addr string, next func() receivedMail) {
 	t.Helper()
 	ln := testkit.Listen(t)
-	mails := make(chan received, 1)
+	mails := make(chan receivedMail, 1)
 	var startTLS *tls.Config
 	if certAndKey != nil {
 		startTLS = serverTLS(t, certAndKey[0], certAndKey[1])
 	}
 	go serveMail(ln, startTLS, mails)
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
-	return "localhost:" + port, func() received { return <-mails }
+	return "localhost:" + port, func() receivedMail { return <-mails }
 }
 
 func serverTLS(t *testing.T, cert, key string) *tls.Config {
@@ -65,7 +65,7 @@ func serverTLS(t *testing.T, cert, key string) *tls.Config {
 }
 
 // serveMail serves one connection after the other until ln is closed.
-func serveMail(ln net.Listener, startTLS *tls.Config, mails chan<- received) {
+func serveMail(ln net.Listener, startTLS *tls.Config, mails chan<- receivedMail) {
 	for {
 		conn, err := ln.Accept()
 		if err != nil {
@@ -77,8 +77,8 @@ func serveMail(ln net.Listener, startTLS *tls.Config, mails chan<- received) {
 }
 
 // speakSMTP serves one connection until the client quits or hangs up.
-func speakSMTP(conn net.Conn, startTLS *tls.Config, mails chan<- received) {
-	var mail received
+func speakSMTP(conn net.Conn, startTLS *tls.Config, mails chan<- receivedMail) {
+	var mail receivedMail
 	_, mail.TLS = conn.(*tls.Conn)
 	text := textproto.NewConn(conn)
 	reply := "220 ready"
@@ -128,17 +128,17 @@ func speakSMTP(conn net.Conn, startTLS *tls.Config, mails chan<- received) {
 	}
 }
 
-// mailTo returns the channels of cfg, on the network of the test.
-func mailTo(t *testing.T, cfg MailConfig) []Channel {
+// mailChannels returns the channels of cfg, on the network of the test.
+func mailChannels(t *testing.T, cfg MailConfig) []Channel {
 	if testkit.Simulated(t) {
 		cfg.Dial = testkit.Dialer(t).DialContext
 	}
 	return Mail(cfg)
 }
 
-// certificate writes a certificate for localhost. It returns its files and a client
+// writeCertificate writes a certificate for localhost. It returns its files and a client
 // configuration that trusts it.
-func certificate(t *testing.T) (cert, key string, trust *tls.Config) {
+func writeCertificate(t *testing.T) (cert, key string, trust *tls.Config) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -174,14 +174,14 @@ func certificate(t *testing.T) (cert, key string, trust *tls.Config) {
 }
 
 func TestMail(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) { checkMail(t, startMail) })
+	testkit.Simulate(t, func(t *testing.T) { checkMail(t, startFakeMailServer) })
 }
 
 func checkMail(t *testing.T, start mailServer) {
 	addr, next := start(t)
-	all := mailTo(t, MailConfig{Server: addr, From: "pingd <pingd@example.org>", To: []string{"ops@example.org", "on call <b@example.org>"}})
+	all := mailChannels(t, MailConfig{Server: addr, From: "pingd <pingd@example.org>", To: []string{"ops@example.org", "on call <b@example.org>"}})
 	m := all[1]
-	msg := message()
+	msg := sampleMessage()
 	msg.Notices[0].Subject = "/srv\r\nBcc: everybody@example.org\r\n\r\nünïcode " + strings.Repeat("long ", 60)
 	msg.Notices = msg.Notices[:1]
 	if err := m.Send(t.Context(), msg); err != nil {
@@ -209,31 +209,31 @@ func checkMail(t *testing.T, start mailServer) {
 }
 
 func TestMailTLS(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) { checkMailTLS(t, startMail) })
+	testkit.Simulate(t, func(t *testing.T) { checkMailTLS(t, startFakeMailServer) })
 }
 
 func checkMailTLS(t *testing.T, start mailServer) {
-	cert, key, trust := certificate(t)
+	cert, key, trust := writeCertificate(t)
 	addr, next := start(t, cert, key)
 	cfg := MailConfig{Server: addr, From: "pingd@example.org", To: []string{"ops@example.org"}, User: "pingd", Password: "hush", TLS: trust}
-	if err := mailTo(t, cfg)[0].Send(t.Context(), message()); err != nil {
+	if err := mailChannels(t, cfg)[0].Send(t.Context(), sampleMessage()); err != nil {
 		t.Fatal(err)
 	}
 	if got := next(); !got.TLS || got.User != "pingd" {
 		t.Errorf("envelope %+v", got)
 	}
 	cfg.Password = "wrong"
-	if err := mailTo(t, cfg)[0].Send(t.Context(), message()); !errors.Is(err, ErrRefused) {
+	if err := mailChannels(t, cfg)[0].Send(t.Context(), sampleMessage()); !errors.Is(err, ErrRefused) {
 		t.Errorf("a wrong password: %v", err)
 	}
 	cfg.TLS = nil
-	if err := mailTo(t, cfg)[0].Send(t.Context(), message()); err == nil || !strings.Contains(err.Error(), "certificate") {
+	if err := mailChannels(t, cfg)[0].Send(t.Context(), sampleMessage()); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("an untrusted certificate: %v", err)
 	}
 }
 
-// hangUp listens at addr and closes each connection at once. It returns the address.
-func hangUp(t *testing.T, addr string) string {
+// startHangingUpServer listens at addr and closes each connection at once. It returns the address.
+func startHangingUpServer(t *testing.T, addr string) string {
 	t.Helper()
 	ln := testkit.ListenOn(t, addr)
 	done := make(chan struct{})
@@ -252,37 +252,37 @@ func hangUp(t *testing.T, addr string) string {
 }
 
 func TestRejectedMail(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) { checkRejectedMail(t, startMail) })
+	testkit.Simulate(t, func(t *testing.T) { checkRejectedMail(t, startFakeMailServer) })
 }
 
 func checkRejectedMail(t *testing.T, start mailServer) {
 	addr, _ := start(t)
 	send := func(to string) error {
-		return mailTo(t, MailConfig{Server: addr, From: "a@example.org", To: []string{to}})[0].Send(t.Context(), message())
+		return mailChannels(t, MailConfig{Server: addr, From: "a@example.org", To: []string{to}})[0].Send(t.Context(), sampleMessage())
 	}
 	if err := send("nobody@example.org"); !errors.Is(err, ErrRefused) {
-		t.Errorf("550 is final: %v", err)
+		t.Errorf("550 must be a permanent failure: %v", err)
 	}
 	if err := send("later@example.org"); err == nil || errors.Is(err, ErrRefused) {
-		t.Errorf("450 is not: %v", err)
+		t.Errorf("450 must be a temporary failure: %v", err)
 	}
 }
 
 // Port 465 has TLS from the start, without STARTTLS.
 func TestMailOnPort465(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		cert, key, trust := certificate(t)
-		mails := make(chan received, 1)
+		cert, key, trust := writeCertificate(t)
+		mails := make(chan receivedMail, 1)
 		go serveMail(tls.NewListener(testkit.ListenOn(t, "localhost:465"), serverTLS(t, cert, key)), nil, mails)
 		cfg := MailConfig{Server: "localhost:465", From: "pingd@example.org", To: []string{"ops@example.org"}, User: "pingd", Password: "hush", TLS: trust}
-		if err := mailTo(t, cfg)[0].Send(t.Context(), message()); err != nil {
+		if err := mailChannels(t, cfg)[0].Send(t.Context(), sampleMessage()); err != nil {
 			t.Fatal(err)
 		}
 		if got := <-mails; !got.TLS || got.User != "pingd" {
 			t.Errorf("envelope %+v", got)
 		}
 		cfg.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
-		if err := mailTo(t, cfg)[0].Send(t.Context(), message()); err == nil || !strings.Contains(err.Error(), "certificate") {
+		if err := mailChannels(t, cfg)[0].Send(t.Context(), sampleMessage()); err == nil || !strings.Contains(err.Error(), "certificate") {
 			t.Errorf("an untrusted certificate: %v", err)
 		}
 	})
@@ -290,8 +290,8 @@ func TestMailOnPort465(t *testing.T) {
 
 func TestUnreachableMailServer(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		for _, server := range []string{"no port", testkit.Addr(t), hangUp(t, "127.0.0.1:0"), hangUp(t, "127.0.0.1:465")} {
-			err := mailTo(t, MailConfig{Server: server, From: "a@example.org", To: []string{"b@example.org"}})[0].Send(t.Context(), message())
+		for _, server := range []string{"no port", testkit.Addr(t), startHangingUpServer(t, "127.0.0.1:0"), startHangingUpServer(t, "127.0.0.1:465")} {
+			err := mailChannels(t, MailConfig{Server: server, From: "a@example.org", To: []string{"b@example.org"}})[0].Send(t.Context(), sampleMessage())
 			if err == nil || errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), server) {
 				t.Errorf("%s: %v", server, err)
 			}
@@ -300,7 +300,7 @@ func TestUnreachableMailServer(t *testing.T) {
 }
 
 func TestCompose(t *testing.T) {
-	text := string(mailer{cfg: MailConfig{From: "a@b", To: []string{"c@d"}}}.compose(Message{Node: "h", Notices: []Notice{change("a", alert.Clear, alert.Warn)}}, time.Unix(0, 0).UTC()))
+	text := string(mailer{cfg: MailConfig{From: "a@b", To: []string{"c@d"}}}.compose(Message{Node: "h", Notices: []Notice{newNotice("a", alert.Clear, alert.Warn)}}, time.Unix(0, 0).UTC()))
 	for line := range strings.Lines(text) {
 		if !strings.HasSuffix(line, "\r\n") || len(line) > 998 {
 			t.Errorf("line %q", line)
@@ -312,7 +312,7 @@ func TestCompose(t *testing.T) {
 }
 
 // A mail is not sent again if the server accepts it and then closes the connection before QUIT.
-func TestMailWithoutGoodbye(t *testing.T) {
+func TestMailWithoutReplyToQuit(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ln := testkit.Listen(t)
 		served := make(chan error, 1)
@@ -341,9 +341,9 @@ func TestMailWithoutGoodbye(t *testing.T) {
 			}
 			served <- errors.New("no mail came")
 		}()
-		way := mailTo(t, MailConfig{Server: ln.Addr().String(), From: "pingd@example.org", To: []string{"ops@example.org"}})[0]
+		channel := mailChannels(t, MailConfig{Server: ln.Addr().String(), From: "pingd@example.org", To: []string{"ops@example.org"}})[0]
 		m := Message{Node: "h1", Notices: []Notice{{Change: alert.Change{Alert: alert.Alert{Rule: "r", Series: "cpu.busy"}}}}}
-		if err := way.Send(t.Context(), m); err != nil {
+		if err := channel.Send(t.Context(), m); err != nil {
 			t.Errorf("the mail would be sent again: %v", err)
 		}
 		if err := <-served; err != nil {
@@ -354,7 +354,7 @@ func TestMailWithoutGoodbye(t *testing.T) {
 
 // startScriptedServer starts an SMTP server whose replies come from a function. It returns the
 // address and a function that returns what the client sent.
-func startScriptedServer(t *testing.T, answer func(line string) string) (addr string, said func() string) {
+func startScriptedServer(t *testing.T, replyTo func(line string) string) (addr string, sent func() string) {
 	t.Helper()
 	ln := testkit.Listen(t)
 	lines := make(chan string, 1)
@@ -369,8 +369,9 @@ func startScriptedServer(t *testing.T, answer func(line string) string) (addr st
 		all := ""
 		for in := bufio.NewScanner(conn); in.Scan(); {
 			all += in.Text() + "\n"
-			reply := answer(in.Text())
-			if fmt.Fprint(conn, reply); strings.HasPrefix(reply, "421") || strings.HasPrefix(reply, "221") {
+			reply := replyTo(in.Text())
+			fmt.Fprint(conn, reply)
+			if strings.HasPrefix(reply, "421") || strings.HasPrefix(reply, "221") {
 				break
 			}
 		}
@@ -383,12 +384,12 @@ func startScriptedServer(t *testing.T, answer func(line string) string) (addr st
 func TestHello(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		for from, want := range map[string]string{"pingd@example.org": "EHLO example.org\n", "pingd <p@h1.example.org>": "EHLO h1.example.org\n"} {
-			addr, said := startScriptedServer(t, func(string) string { return "421 4.7.0 Try again later, closing connection. (EHLO)\r\n" })
-			err := mailTo(t, MailConfig{Server: addr, From: from, To: []string{"b@example.org"}})[0].Send(t.Context(), message())
+			addr, sent := startScriptedServer(t, func(string) string { return "421 4.7.0 Try again later, closing connection. (EHLO)\r\n" })
+			err := mailChannels(t, MailConfig{Server: addr, From: from, To: []string{"b@example.org"}})[0].Send(t.Context(), sampleMessage())
 			if err == nil || errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), strings.TrimSpace(want)) {
 				t.Errorf("%s: %v", from, err)
 			}
-			if got := said(); !strings.HasPrefix(got, want) {
+			if got := sent(); !strings.HasPrefix(got, want) {
 				t.Errorf("%s: said %q, want %q", from, got, want)
 			}
 		}
@@ -403,7 +404,7 @@ func TestHello(t *testing.T) {
 // Microsoft's servers offer LOGIN, and not PLAIN.
 func TestLogin(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		addr, said := startScriptedServer(t, func(line string) string {
+		addr, sent := startScriptedServer(t, func(line string) string {
 			switch word, _, _ := strings.Cut(line, " "); word {
 			case "EHLO":
 				return "250-there\r\n250 AUTH LOGIN XOAUTH2\r\n"
@@ -418,12 +419,12 @@ func TestLogin(t *testing.T) {
 			}
 			return "500 what?\r\n"
 		})
-		_ = mailTo(t, MailConfig{Server: addr, From: "a@example.org", To: []string{"b@example.org"}, User: "pingd", Password: "hush"})[0].Send(t.Context(), message())
-		if got := said(); !strings.HasPrefix(got, "EHLO example.org\nAUTH LOGIN\ncGluZ2Q=\naHVzaA==\nMAIL ") {
+		_ = mailChannels(t, MailConfig{Server: addr, From: "a@example.org", To: []string{"b@example.org"}, User: "pingd", Password: "hush"})[0].Send(t.Context(), sampleMessage())
+		if got := sent(); !strings.HasPrefix(got, "EHLO example.org\nAUTH LOGIN\ncGluZ2Q=\naHVzaA==\nMAIL ") {
 			t.Errorf("the client said %q", got)
 		}
 		if _, err := (&loginAuth{}).Next([]byte("Your shoe size?"), true); err == nil {
-			t.Error("answers anything")
+			t.Error("no error for an unknown challenge")
 		}
 		a := &loginAuth{plain: smtp.PlainAuth("", "u", "p", "mail.example.org")}
 		if _, _, err := a.Start(&smtp.ServerInfo{Name: "mail.example.org"}); err == nil {

@@ -19,8 +19,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// change returns a change of an alert with that rule.
-func change(rule string, before, now alert.Severity) Notice {
+// newNotice returns the notice that the alert of a rule has changed its severity.
+func newNotice(rule string, before, now alert.Severity) Notice {
 	return Notice{Change: alert.Change{
 		Alert: alert.Alert{
 			Rule: rule, Series: "space./.used", Subject: "/", Severity: now, Since: 1_800_000_000, Changed: 1_800_000_060,
@@ -32,11 +32,11 @@ func change(rule string, before, now alert.Severity) Notice {
 
 // fakeChannel is a channel that returns the given errors and keeps the messages.
 type fakeChannel struct {
-	mu      sync.Mutex
-	results []error // errors of the next attempts, then nil
-	got     []string
-	at      []time.Duration // since the start
-	start   time.Time
+	mu       sync.Mutex
+	results  []error // errors of the next attempts, then nil
+	got      []string
+	attempts []time.Duration // the times of the attempts, since start
+	start    time.Time
 }
 
 func (f *fakeChannel) Name() string { return "fake" }
@@ -44,7 +44,7 @@ func (f *fakeChannel) Name() string { return "fake" }
 func (f *fakeChannel) Send(_ context.Context, m Message) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.at = append(f.at, time.Since(f.start))
+	f.attempts = append(f.attempts, time.Since(f.start))
 	if len(f.results) > 0 {
 		err := f.results[0]
 		f.results = f.results[1:]
@@ -85,12 +85,12 @@ func TestGrouping(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := &fakeChannel{}
 		runNotifier(t, f, time.Minute, func(n *Notifier) {
-			n.Notify([]Notice{change("a", alert.Clear, alert.Warn)})
+			n.Notify([]Notice{newNotice("a", alert.Clear, alert.Warn)})
 			advance(300 * time.Millisecond)
-			n.Notify([]Notice{change("b", alert.Clear, alert.Crit)})
+			n.Notify([]Notice{newNotice("b", alert.Clear, alert.Crit)})
 			n.Notify(nil)
 			advance(5 * time.Second)
-			n.Notify([]Notice{change("a", alert.Warn, alert.Clear)})
+			n.Notify([]Notice{newNotice("a", alert.Warn, alert.Clear)})
 		})
 		if got := strings.Join(f.got, "|"); got != "a=warn b=crit|a=clear" {
 			t.Errorf("messages %q", got)
@@ -103,15 +103,15 @@ func TestRetries(t *testing.T) {
 		down := errors.New("down")
 		f := &fakeChannel{results: []error{down, down, down}}
 		n := runNotifier(t, f, time.Minute, func(n *Notifier) {
-			n.Notify([]Notice{change("a", alert.Clear, alert.Warn)})
+			n.Notify([]Notice{newNotice("a", alert.Clear, alert.Warn)})
 			advance(4 * time.Second)
-			n.Notify([]Notice{change("b", alert.Clear, alert.Warn)}) // while the channel fails
+			n.Notify([]Notice{newNotice("b", alert.Clear, alert.Warn)}) // while the channel fails
 			advance(time.Second)
 			if s := n.Status()[0]; s.Problem != "down" || s.Waiting != 2 || s.Failed != 2 {
 				t.Errorf("status %+v", s)
 			}
 		})
-		if got := fmt.Sprint(f.at); got != "[1s 3s 7s 15s]" {
+		if got := fmt.Sprint(f.attempts); got != "[1s 3s 7s 15s]" {
 			t.Errorf("attempts at %s", got)
 		}
 		if got := strings.Join(f.got, "|"); got != "a=warn b=warn" {
@@ -127,9 +127,9 @@ func TestGivesUp(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := &fakeChannel{results: []error{fmt.Errorf("%w: no such channel", ErrRefused)}}
 		runNotifier(t, f, time.Hour, func(n *Notifier) {
-			n.Notify([]Notice{change("a", alert.Clear, alert.Warn)})
+			n.Notify([]Notice{newNotice("a", alert.Clear, alert.Warn)})
 			advance(10 * time.Second)
-			n.Notify([]Notice{change("b", alert.Clear, alert.Warn)})
+			n.Notify([]Notice{newNotice("b", alert.Clear, alert.Warn)})
 		})
 		if got := strings.Join(f.got, "|"); got != "b=warn" {
 			t.Errorf("messages %q: a rejected message must not block the next", got)
@@ -140,7 +140,7 @@ func TestGivesUp(t *testing.T) {
 		for range 1000 {
 			f.results = append(f.results, errors.New("down"))
 		}
-		n := runNotifier(t, f, 26*time.Hour, func(n *Notifier) { n.Notify([]Notice{change("a", alert.Clear, alert.Warn)}) })
+		n := runNotifier(t, f, 26*time.Hour, func(n *Notifier) { n.Notify([]Notice{newNotice("a", alert.Clear, alert.Warn)}) })
 		if s := n.Status()[0]; s.Waiting != 0 || s.Failed > 320 {
 			t.Errorf("still trying after a day: %+v", s)
 		}
@@ -150,8 +150,8 @@ func TestGivesUp(t *testing.T) {
 func TestRetryAfter(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := &fakeChannel{results: []error{&RetryAfterError{2 * time.Minute, errors.New("slow down")}}}
-		runNotifier(t, f, 10*time.Minute, func(n *Notifier) { n.Notify([]Notice{change("a", alert.Clear, alert.Warn)}) })
-		if got := fmt.Sprint(f.at); got != "[1s 2m1s]" {
+		runNotifier(t, f, 10*time.Minute, func(n *Notifier) { n.Notify([]Notice{newNotice("a", alert.Clear, alert.Warn)}) })
+		if got := fmt.Sprint(f.attempts); got != "[1s 2m1s]" {
 			t.Errorf("attempts at %s", got)
 		}
 	})
@@ -162,7 +162,7 @@ func TestQueueLimit(t *testing.T) {
 		f := &fakeChannel{results: []error{errors.New("down")}}
 		runNotifier(t, f, time.Hour, func(n *Notifier) {
 			for i := range maxQueue + 100 {
-				n.Notify([]Notice{change(fmt.Sprint(i), alert.Clear, alert.Warn)})
+				n.Notify([]Notice{newNotice(fmt.Sprint(i), alert.Clear, alert.Warn)})
 			}
 		})
 		if len(f.got) != maxQueue/maxNoticesPerMessage || !strings.HasPrefix(f.got[0], "100=warn ") {
@@ -172,7 +172,7 @@ func TestQueueLimit(t *testing.T) {
 }
 
 func TestHeadlines(t *testing.T) {
-	raised, worse, better, cleared := change("a", alert.Clear, alert.Warn), change("a", alert.Warn, alert.Crit), change("a", alert.Crit, alert.Warn), change("a", alert.Warn, alert.Clear)
+	raised, worse, better, cleared := newNotice("a", alert.Clear, alert.Warn), newNotice("a", alert.Warn, alert.Crit), newNotice("a", alert.Crit, alert.Warn), newNotice("a", alert.Warn, alert.Clear)
 	gone := cleared
 	gone.Gone = true
 	for want, changes := range map[string][]Notice{
@@ -217,13 +217,13 @@ func TestDropWhileSending(t *testing.T) {
 		go func() { n.Run(ctx); close(done) }()
 		numbered := func(from, to int) (all []Notice) {
 			for i := from; i < to; i++ {
-				all = append(all, change(fmt.Sprintf("r%d", i), alert.Clear, alert.Warn))
+				all = append(all, newNotice(fmt.Sprintf("r%d", i), alert.Clear, alert.Warn))
 			}
 			return all
 		}
 		n.Notify(numbered(0, maxQueue))
 		<-began
-		n.Notify(numbered(maxQueue, maxQueue+maxNoticesPerMessage)) // drops those that are being sent
+		n.Notify(numbered(maxQueue, maxQueue+maxNoticesPerMessage)) // drops the notices that are being sent
 		close(s.release)
 		advance(time.Hour)
 		cancel()

@@ -29,12 +29,12 @@ var templates = map[string]struct {
 
 func TestPost(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		var kinds, bodies []string
+		var contentTypes, bodies []string
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			b, _ := io.ReadAll(r.Body)
-			kinds, bodies = append(kinds, r.Header.Get("Content-Type")), append(bodies, string(b))
+			contentTypes, bodies = append(contentTypes, r.Header.Get("Content-Type")), append(bodies, string(b))
 		}))
-		n := change("a", alert.Clear, alert.Crit)
+		n := newNotice("a", alert.Clear, alert.Crit)
 		n.ID, n.Title, n.Do = "disk/1", `disk "a"`+"\nfull", "df -h"
 		m := Message{Node: "h1", Page: "http://h1:19999/", Notices: []Notice{n}}
 		for name, tc := range templates {
@@ -45,8 +45,8 @@ func TestPost(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got map[string]any
-			if err := json.Unmarshal([]byte(bodies[len(bodies)-1]), &got); err != nil || kinds[len(kinds)-1] != "application/json" {
-				t.Errorf("%s: %v, %s %s", name, err, kinds[len(kinds)-1], bodies[len(bodies)-1])
+			if err := json.Unmarshal([]byte(bodies[len(bodies)-1]), &got); err != nil || contentTypes[len(contentTypes)-1] != "application/json" {
+				t.Errorf("%s: %v, %s %s", name, err, contentTypes[len(contentTypes)-1], bodies[len(bodies)-1])
 			}
 			for key, want := range tc.has {
 				if got[key] != want {
@@ -57,15 +57,15 @@ func TestPost(t *testing.T) {
 		if err := postTo(t, Post(srv.URL, ""), m); err != nil {
 			t.Fatal(err)
 		}
-		if got := bodies[len(bodies)-1]; !strings.HasPrefix(got, "CRITICAL: disk") || !strings.HasSuffix(got, "\nDo: df -h\nhttp://h1:19999/") || !strings.HasPrefix(kinds[len(kinds)-1], "text/plain") {
+		if got := bodies[len(bodies)-1]; !strings.HasPrefix(got, "CRITICAL: disk") || !strings.HasSuffix(got, "\nDo: df -h\nhttp://h1:19999/") || !strings.HasPrefix(contentTypes[len(contentTypes)-1], "text/plain") {
 			t.Errorf("without a template: %q", got)
 		}
 		if err := CheckTemplate(`{"text": {text}}`); err == nil {
 			t.Error("an invalid template is accepted")
 		}
-		over := change("a", alert.Crit, alert.Clear)
-		if got := expandTemplate("{action} {severity}", Message{Notices: []Notice{over}}); got != "resolve info" {
-			t.Errorf("over: %q", got)
+		resolved := newNotice("a", alert.Crit, alert.Clear)
+		if got := expandTemplate("{action} {severity}", Message{Notices: []Notice{resolved}}); got != "resolve info" {
+			t.Errorf("for a resolved problem: %q", got)
 		}
 		if got := expandTemplate("{title}", Message{Notices: []Notice{{Title: strings.Repeat("ü", 5000)}}}); len([]rune(got)) != maxTitle {
 			t.Errorf("%d characters", len([]rune(got)))
@@ -73,24 +73,24 @@ func TestPost(t *testing.T) {
 	})
 }
 
-// singleNoticeChannel is a channel that wants one notice per message. The field all says whether it
-// also wants joined notices.
+// singleNoticeChannel is a channel that wants one notice per message. The field joined says whether
+// it also wants joined notices.
 type singleNoticeChannel struct {
 	fakeChannel
-	all bool
+	joined bool
 }
 
-func (s *singleNoticeChannel) Wants() (all, single bool) { return s.all, true }
+func (s *singleNoticeChannel) Wants() (joined, single bool) { return s.joined, true }
 
 func TestSelection(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		program, people := &singleNoticeChannel{all: true}, &singleNoticeChannel{}
+		program, people := &singleNoticeChannel{joined: true}, &singleNoticeChannel{}
 		n := New("h1", "", slog.New(slog.DiscardHandler), program, people)
 		done := make(chan struct{})
 		go func() { n.Run(t.Context()); close(done) }()
-		joined := change("b", alert.Clear, alert.Warn)
+		joined := newNotice("b", alert.Clear, alert.Warn)
 		joined.Joined = true
-		n.Notify([]Notice{change("a", alert.Clear, alert.Warn), joined})
+		n.Notify([]Notice{newNotice("a", alert.Clear, alert.Warn), joined})
 		advance(time.Minute)
 		if a, b := strings.Join(program.got, "|"), strings.Join(people.got, "|"); a != "a=warn|b=warn" || b != "a=warn" {
 			t.Errorf("programs get %q, people %q", a, b)
@@ -100,7 +100,7 @@ func TestSelection(t *testing.T) {
 
 func TestHeartbeat(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		client := simulate(t, newClient())
+		client := useSimulatedNetwork(t, newClient())
 		status := 200
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
 		if err := sendHeartbeat(t.Context(), client, srv.URL+"/KEY"); err != nil {

@@ -14,8 +14,8 @@ import (
 	"pingd/monitor/alert"
 )
 
-// receiver starts a server that responds with the given status and records the request bodies.
-func receiver(t *testing.T, status int, head ...string) (address string, bodies *[]string) {
+// startReceiver starts a server that responds with the given status and records the request bodies.
+func startReceiver(t *testing.T, status int, headers ...string) (address string, bodies *[]string) {
 	t.Helper()
 	bodies = &[]string{}
 	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -24,8 +24,8 @@ func receiver(t *testing.T, status int, head ...string) (address string, bodies 
 			t.Errorf("%s %v: %v", r.Method, r.Header, err)
 		}
 		*bodies = append(*bodies, string(b))
-		for i := 0; i+1 < len(head); i += 2 {
-			w.Header().Set(head[i], head[i+1])
+		for i := 0; i+1 < len(headers); i += 2 {
+			w.Header().Set(headers[i], headers[i+1])
 		}
 		w.WriteHeader(status)
 		_, _ = io.WriteString(w, "said so")
@@ -33,28 +33,30 @@ func receiver(t *testing.T, status int, head ...string) (address string, bodies 
 	return srv.URL + "/services/SECRET", bodies
 }
 
-// simulate connects a client from newClient to the simulated network.
-func simulate(t *testing.T, client *http.Client) *http.Client {
+// useSimulatedNetwork connects a client from newClient to the simulated network.
+func useSimulatedNetwork(t *testing.T, client *http.Client) *http.Client {
 	client.Transport.(*http.Transport).DialContext = testkit.Dialer(t).DialContext
 	return client
 }
 
 // postTo sends a message through a channel that uses HTTP, on the simulated network.
 func postTo(t *testing.T, c Channel, m Message) error {
-	simulate(t, c.(*httpChannel).client)
+	useSimulatedNetwork(t, c.(*httpChannel).client)
 	return c.Send(t.Context(), m)
 }
 
-func message() Message {
-	cleared := change("b", alert.Warn, alert.Clear)
+// sampleMessage returns a message with a raised alert, and a cleared alert whose texts need
+// escaping.
+func sampleMessage() Message {
+	cleared := newNotice("b", alert.Warn, alert.Clear)
 	cleared.Subject, cleared.About = "<!channel>", "evil & co"
-	return Message{Node: "h1", Page: "http://h1:19999/", Notices: []Notice{change("a", alert.Clear, alert.Crit), cleared}}
+	return Message{Node: "h1", Page: "http://h1:19999/", Notices: []Notice{newNotice("a", alert.Clear, alert.Crit), cleared}}
 }
 
 func TestWebhook(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		url, bodies := receiver(t, 200)
-		if err := postTo(t, Webhook(url), message()); err != nil {
+		url, bodies := startReceiver(t, 200)
+		if err := postTo(t, Webhook(url), sampleMessage()); err != nil {
 			t.Fatal(err)
 		}
 		var got struct {
@@ -81,7 +83,7 @@ func TestWebhook(t *testing.T) {
 		if b.Status != "resolved" || b.Labels["severity"] != "warning" || b.EndsAt.Unix() != 1_800_000_060 || b.Fingerprint == a.Fingerprint {
 			t.Errorf("cleared %+v", b)
 		}
-		resolved := Message{Node: "h1", Notices: message().Notices[1:]}
+		resolved := Message{Node: "h1", Notices: sampleMessage().Notices[1:]}
 		if err := postTo(t, Webhook(url), resolved); err != nil || !strings.Contains((*bodies)[1], `"status":"resolved","receiver"`) {
 			t.Errorf("%v, body %s", err, (*bodies)[1])
 		}
@@ -90,8 +92,8 @@ func TestWebhook(t *testing.T) {
 
 func TestSlack(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		url, bodies := receiver(t, 200)
-		if err := postTo(t, Slack(url), message()); err != nil {
+		url, bodies := startReceiver(t, 200)
+		if err := postTo(t, Slack(url), sampleMessage()); err != nil {
 			t.Fatal(err)
 		}
 		var got struct {
@@ -119,8 +121,8 @@ func TestResponseStatuses(t *testing.T) {
 		}{
 			{404, true, "404"}, {400, true, "said so"}, {302, true, "302"}, {500, false, "500"}, {408, false, "408"}, {503, false, "503"}, {429, false, "429"},
 		} {
-			url, _ := receiver(t, tc.status, "Retry-After", "7", "Location", "/elsewhere")
-			err := postTo(t, Webhook(url), message())
+			url, _ := startReceiver(t, tc.status, "Retry-After", "7", "Location", "/elsewhere")
+			err := postTo(t, Webhook(url), sampleMessage())
 			if err == nil || errors.Is(err, ErrRefused) != tc.refused || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("%d: %v", tc.status, err)
 			}
@@ -128,18 +130,19 @@ func TestResponseStatuses(t *testing.T) {
 				t.Errorf("%d: the error contains the URL: %v", tc.status, err)
 			}
 			var retry *RetryAfterError
-			if wantRetry := tc.status == 429 || tc.status == 503; errors.As(err, &retry) != wantRetry || wantRetry && retry.Wait != 7*time.Second {
+			wantRetry := tc.status == 429 || tc.status == 503
+			if errors.As(err, &retry) != wantRetry || (wantRetry && retry.Wait != 7*time.Second) {
 				t.Errorf("%d: %v", tc.status, err)
 			}
 		}
-		err := postTo(t, Slack("http://"+hangUp(t, "127.0.0.1:0")+"/SECRET"), message())
+		err := postTo(t, Slack("http://"+startHangingUpServer(t, "127.0.0.1:0")+"/SECRET"), sampleMessage())
 		if err == nil || errors.Is(err, ErrRefused) || strings.Contains(err.Error(), "SECRET") {
 			t.Errorf("a server that hangs up: %v", err)
 		}
 		if name := Slack("https://hooks.example.org/services/SECRET").Name(); name != "slack hooks.example.org" {
 			t.Errorf("name %q", name)
 		}
-		if err := postTo(t, Webhook("://"), message()); !errors.Is(err, ErrRefused) {
+		if err := postTo(t, Webhook("://"), sampleMessage()); !errors.Is(err, ErrRefused) {
 			t.Errorf("an invalid URL: %v", err)
 		}
 	})

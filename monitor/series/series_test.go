@@ -25,7 +25,7 @@ func TestFamilies(t *testing.T) {
 			}
 		}
 		if f.Cluster && f.Metrics != "" {
-			t.Errorf("%s: package export has the host's figures only", f.Name)
+			t.Errorf("%s: a family of the cluster has Metrics, but package export covers only the host", f.Name)
 		}
 	}
 	for name, want := range map[string]string{"cpu.busy": "cpu", "disk.*.util": "disk", "node.h1.skew": "node", "nodes.dead": "nodes", "cpu": "", "cpus.x": "", "": ""} {
@@ -59,14 +59,14 @@ func TestUnitOf(t *testing.T) {
 
 func TestArithmetic(t *testing.T) {
 	if Rate(10, 30, 2) != 10 || Rate(30, 10, 2) != 0 || Rate(10, 30, 0) != 0 {
-		t.Error("rates of a counter that grows, was reset, and of no time")
+		t.Error("Rate is wrong for a growing counter, a reset counter or an interval of zero")
 	}
 	if Percent(1, 4) != 25 || Percent(1, 0) != 0 || Ratio(1, 4) != 0.25 || Bool(true) != 1 || Bool(false) != 0 {
-		t.Error("percent, ratio or bool")
+		t.Error("Percent, Ratio or Bool is wrong")
 	}
 	list := []string{"a", "b", "c"}
 	same := func(s *string) string { return *s }
 	if Find(list, 1, "b", same) != &list[1] || Find(list, 0, "c", same) != &list[2] || Find(list, 9, "x", same) != nil {
-		t.Error("find by index, by name, or nothing")
+		t.Error("Find is wrong for a matching index, a wrong index or a missing name")
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// seal appends a valid checksum to b.
-func seal(b []byte) []byte {
+// appendChecksum appends a valid checksum to b.
+func appendChecksum(b []byte) []byte {
 	return binary.LittleEndian.AppendUint32(slices.Clone(b), crc32.Checksum(b, crcTable))
 }

@@ -50,7 +50,7 @@ func TestRoundTrip(t *testing.T) {
 		t.Fatalf("%d points, want %d", len(got), len(points))
 	}
 	for i, p := range points {
-		if p.Empty() || p.Min != p.Min {
+		if p.Empty() || isNaN(p.Min) {
 			if !got[i].Empty() {
 				t.Errorf("point %d: %v, want a gap", i, got[i])
 			}
@@ -61,17 +61,17 @@ func TestRoundTrip(t *testing.T) {
 		}
 	}
 	if got := decode(t, new(Encoder).Append(nil, []Point{{-inf, inf, inf}})); math.IsInf(float64(got[0].Avg), 0) || got[0].Avg < 3e38 {
-		t.Errorf("infinity is kept as %v", got[0])
+		t.Errorf("infinity is decoded as %v", got[0])
 	}
 	if got := decode(t, new(Encoder).Append(nil, nil)); len(got) != 0 {
-		t.Errorf("nothing is kept as %v", got)
+		t.Errorf("an empty chunk is decoded as %v", got)
 	}
 }
 
 func TestWholeNumbers(t *testing.T) {
 	for i := -4095; i < 4096; i++ {
 		if v := float32(i); decodeValue(encodeValue(v)) != v {
-			t.Fatalf("%v is kept as %v", v, decodeValue(encodeValue(v)))
+			t.Fatalf("%v is decoded as %v", v, decodeValue(encodeValue(v)))
 		}
 	}
 }
@@ -129,7 +129,7 @@ func TestCorruptChunks(t *testing.T) {
 	}
 	kept := []Point{{7, 7, 7}}
 	if got, err := new(Decoder).Append(kept, good[:3]); err == nil || len(got) != 1 {
-		t.Errorf("what was there before is lost: %v, %v", got, err)
+		t.Errorf("an error must leave the existing points unchanged: %v, %v", got, err)
 	}
 }
 
@@ -149,10 +149,10 @@ func day(busy bool) []Point {
 
 func TestSizes(t *testing.T) {
 	var e Encoder
-	still, busy := len(e.Append(nil, day(false))), len(e.Append(nil, day(true)))
-	t.Logf("a day of minutes: %d bytes still, %d busy (%.2f a point)", still, busy, float64(busy)/1440)
-	if still > 40 || busy > 6000 {
-		t.Errorf("a day of minutes takes %d bytes still and %d busy", still, busy)
+	constant, busy := len(e.Append(nil, day(false))), len(e.Append(nil, day(true)))
+	t.Logf("a day of minutes: %d bytes if constant, %d if busy (%.2f a point)", constant, busy, float64(busy)/1440)
+	if constant > 40 || busy > 6000 {
+		t.Errorf("a day of minutes takes %d bytes if constant and %d if busy", constant, busy)
 	}
 }
 
@@ -165,7 +165,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		// Try the input both unchanged and with a valid checksum, to reach the code after that
 		// check.
-		for _, in := range [][]byte{b, seal(b)} {
+		for _, in := range [][]byte{b, appendChecksum(b)} {
 			points, err := d.Append(nil, in)
 			if err != nil {
 				continue

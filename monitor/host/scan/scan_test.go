@@ -54,7 +54,7 @@ func TestLinesAndFields(t *testing.T) {
 		t.Error("found a colon in text without one")
 	}
 	if !HasPrefix([]byte("total=1"), "total=") || HasPrefix([]byte("t"), "total=") {
-		t.Error("prefix")
+		t.Error("HasPrefix is wrong")
 	}
 }
 
@@ -82,7 +82,7 @@ func TestFileGrowsTheBuffer(t *testing.T) {
 	(File{}).Close() // does nothing
 }
 
-func TestNumbersOfADirectory(t *testing.T) {
+func TestNumericEntries(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"1", "42", "x", "7x", "1234567890123", "self", "999999"} {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
