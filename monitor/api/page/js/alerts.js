@@ -6,16 +6,16 @@ const SILENCE_DURATIONS = [
 ];
 const MAX_PROBLEMS = 5; // further problems are collapsed into one row
 
-const silenceAlert = (a, s) =>
+const silenceAlert = (a, seconds) =>
   postAction("POST", "silences", {
     rule: a.rule,
     subject: a.subject || "",
     node: a.cluster ? "" : a.node,
-    until: new Date(Date.now() + s * 1000).toISOString(),
+    until: new Date(Date.now() + seconds * 1000).toISOString(),
   });
 
 // syncChildren makes the children of ul correspond to items. Elements whose key is unchanged are kept, so that they
-// storeTick the focus. The function make creates an element, and fill updates it. If the focused element is removed,
+// keep the focus. The function make creates an element, and fill updates it. If the focused element is removed,
 // the focus moves to the last child.
 function syncChildren(ul, items, key, make, fill = () => {}) {
   const old = new Map([...ul.children].map((e) => [e.dataset.key, e]));
@@ -30,25 +30,27 @@ function syncChildren(ul, items, key, make, fill = () => {}) {
     if (ul.children[i] !== e) ul.insertBefore(e, ul.children[i] || null);
     fill(e, it);
   });
-  let lost = false;
+  let lostFocus = false;
   for (const e of old.values()) {
-    lost ||= e.contains(document.activeElement);
+    lostFocus ||= e.contains(document.activeElement);
     e.remove();
   }
-  if (lost) ul.lastElementChild?.querySelector("button,summary")?.focus({ preventScroll: true });
+  if (lostFocus) ul.lastElementChild?.querySelector("button,summary")?.focus({ preventScroll: true });
 }
 
+// drawAlerts lists the problems and the silences. A row holds one problem or, if it has a title function, a
+// collapsed group of problems.
 function drawAlerts() {
-  const loud = state.problems.filter((p) => !p.quiet),
-    notes = state.problems.filter((p) => p.quiet);
+  const urgent = state.problems.filter((p) => !p.quiet),
+    quiet = state.problems.filter((p) => p.quiet);
   $("alerts").hidden = !state.problems.length && !state.silences.length;
-  const rows = loud.slice(0, MAX_PROBLEMS).map((p) => ({ id: p.id, list: [p] }));
-  if (loud.length > MAX_PROBLEMS) rows.push({ id: "+more", list: loud.slice(MAX_PROBLEMS), title: (n) => `${n} more` });
-  if (notes.length)
+  const rows = urgent.slice(0, MAX_PROBLEMS).map((p) => ({ id: p.id, list: [p] }));
+  if (urgent.length > MAX_PROBLEMS) rows.push({ id: "+more", list: urgent.slice(MAX_PROBLEMS), title: (n) => `${n} more` });
+  if (quiet.length)
     rows.push({
       id: "+notes",
-      list: notes,
-      title: (n) => `${n} quiet ${n > 1 ? "alerts" : "alert"} (no notification): ${summarizeQuiet(notes)}`,
+      list: quiet,
+      title: (n) => `${n} quiet ${n > 1 ? "alerts" : "alert"} (no notification): ${summarizeQuiet(quiet)}`,
     });
   const byKey = new Map(state.alerts.map((a) => [[a.node, a.rule, a.subject || ""].join("/"), a]));
   syncChildren(
@@ -62,57 +64,65 @@ function drawAlerts() {
 }
 
 // summarizeQuiet summarizes quiet problems by listing each cause once, with its hosts.
-function summarizeQuiet(notes) {
+function summarizeQuiet(problems) {
   const causes = new Map();
-  for (const p of notes) {
-    const c = p.id.split("/")[0];
-    causes.set(c, [...(causes.get(c) || []), p]);
+  for (const p of problems) {
+    const cause = p.id.split("/")[0];
+    causes.set(cause, [...(causes.get(cause) || []), p]);
   }
   return [...causes.values()]
     .map((all) => all[0].title + (hasCluster() && all[0].node ? ` (${all.map((p) => p.node).join(", ")})` : ""))
     .join("; ");
 }
 
+// makeProblem creates an empty row. Its property "parts" holds the elements that fillProblem updates.
 function makeProblem() {
-  const li = el("li"),
-    p = (li.parts = {
-      sign: el("b", "s"),
-      title: el("span", "grow"),
-      since: el("span", "dim"),
-      works: el("p", "d"),
-      does: el("span"),
-      list: el("ul", "events"),
-    });
-  li.append(
-    el("details", "", el("summary", "", p.sign, p.title, p.since), p.list),
-    p.works,
-    (p.step = el("p", "do", "Do: ", p.does)),
-  );
+  const parts = {
+    sign: el("b", "s"),
+    title: el("span", "grow"),
+    since: el("span", "dim"),
+    works: el("p", "d"),
+    stepText: el("span"),
+    list: el("ul", "events"),
+  };
+  parts.step = el("p", "do", "Do: ", parts.stepText);
+  const summary = el("summary", "", parts.sign, parts.title, parts.since);
+  const li = el("li", "", el("details", "", summary, parts.list), parts.works, parts.step);
+  li.parts = parts;
   return li;
 }
 
+// problemStyle returns the CSS class, the symbol and the tooltip for the severity of a problem.
+function problemStyle(p) {
+  if (p.silenced) return ["off", "◌", "silenced"];
+  if (p.quiet) return ["off", "·", "quiet"];
+  return p.severity === "crit" ? ["bad", "✕", "critical"] : ["warn", "!", "warning"];
+}
+
+// fillProblem updates a row. byKey holds all alerts, by their keys.
 function fillProblem(li, row, byKey) {
-  const [p] = row.list,
-    e = li.parts,
-    one = !row.title,
-    off = p.silenced || p.quiet,
-    crit = p.severity === "crit";
-  li.className = off ? "off" : crit ? "bad" : "warn";
-  setText(e.sign, p.silenced ? "◌" : p.quiet ? "·" : crit ? "✕" : "!");
-  e.sign.title = p.silenced ? "silenced" : p.quiet ? "quiet" : crit ? "critical" : "warning";
-  setText(e.title, one ? p.title : row.title(row.list.length));
-  setText(e.since, one ? (p.node ? p.node + " · " : "") + "for " + formatDuration(nowSeconds() - p.since) : "");
-  setText(e.works, one && !off ? p.works : "");
-  e.works.hidden = !one || off || !p.works;
-  if (e.does.textContent !== sanitize(p.do || "")) e.does.replaceChildren(...highlightCommands(p.do || "", p.commands || []));
-  e.step.hidden = !one || off || !p.do;
+  const [p] = row.list;
+  const parts = li.parts;
+  const single = !row.title;
+  const needsAction = single && !p.silenced && !p.quiet;
+  const [cls, sign, tooltip] = problemStyle(p);
+  li.className = cls;
+  setText(parts.sign, sign);
+  parts.sign.title = tooltip;
+  setText(parts.title, single ? p.title : row.title(row.list.length));
+  setText(parts.since, single ? (p.node ? p.node + " · " : "") + "for " + formatDuration(nowSeconds() - p.since) : "");
+  setText(parts.works, needsAction ? p.works : "");
+  parts.works.hidden = !needsAction || !p.works;
+  if (parts.stepText.textContent !== sanitize(p.do || ""))
+    parts.stepText.replaceChildren(...highlightCommands(p.do || "", p.commands || []));
+  parts.step.hidden = !needsAction || !p.do;
   const alerts = row.list
     .flatMap((p) => p.alerts)
     .map((k) => byKey.get(k))
     .filter(Boolean)
     .slice(0, 100);
   syncChildren(
-    e.list,
+    parts.list,
     alerts,
     (a) => [a.node, a.rule, a.subject, a.silenced].join("/"),
     makeAlert,

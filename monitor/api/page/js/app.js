@@ -8,7 +8,8 @@ const firstRequestHint = () => {
   return all[0]?.addr && all.every((p) => !p.requests) ? "no requests yet: curl " + all[0].addr : "";
 };
 // tileDefs lists the tiles. Each has a label, a series with its unit, a colour, and a function for the detail
-// line. The function open handles a click, and "when" says whether to show the tile.
+// line. The function "open" handles a click, "when" says whether to show the tile, and "level" returns the colour
+// of an alarming value. The fields top and topOf are the same as in chartDefs.
 const tileDefs = [
   {
     label: "Requests",
@@ -89,12 +90,12 @@ const tileDefs = [
 function buildTiles() {
   for (const t of tileDefs) {
     t.canvas = el("canvas");
-    t.num = document.createTextNode("–");
+    t.number = document.createTextNode("–");
     t.unitNode = el("small");
-    t.v = el("span", "v", t.num, t.unitNode);
-    t.sub = el("span", "d");
+    t.valueNode = el("span", "v", t.number, t.unitNode);
+    t.detailNode = el("span", "d");
     t.node = t.open ? button("", "", t.open, "panel tile") : el("div", "panel tile");
-    t.node.append(t.canvas, el("span", "k", t.label), t.v, t.sub);
+    t.node.append(t.canvas, el("span", "k", t.label), t.valueNode, t.detailNode);
     $("tiles").append(t.node);
   }
 }
@@ -105,69 +106,91 @@ function drawTiles() {
     if (t.node.hidden) continue;
     const v = shownValue(t.series),
       [n, u] = isNum(v) ? units[t.unit](v) : ["–", ""];
-    t.num.data = n;
+    t.number.data = n;
     setText(t.unitNode, u);
-    setText(t.sub, t.detail());
-    t.v.style.color = t.level && t.level(v) ? css[t.level(v)] : "";
+    setText(t.detailNode, t.detail());
+    t.valueNode.style.color = t.level && t.level(v) ? css[t.level(v)] : "";
     drawSparkline(t.canvas, t.series, css[t.color || "c0"], t.topOf ? latest(t.topOf) : t.top);
   }
 }
 
-const WORDS = {
+// VERDICT_STYLES holds the CSS class, the symbol and the default headline of each verdict.
+const VERDICT_STYLES = {
   OK: ["good", "✓", "Healthy"],
   DEGRADED: ["warn", "!", "Degraded"],
   DOWN: ["bad", "✕", "Down"],
   UNKNOWN: ["off", "…", "No data yet"],
 };
 
-// drawHeader shows the verdict, the leader and the latest event.
+// drawHeader shows the verdict, the leader, the latest event and the time controls.
 function drawHeader() {
-  const gone = isStale(),
-    v = state.verdict,
-    [cls, sign, words] = gone
-      ? ["off", "…", "No data since " + formatClock(state.newest)]
-      : v && state.newest
-        ? WORDS[v.word]
-        : ["info", "…", "Waiting for the first sample"];
-  const title = (!gone && v && state.newest && v.headline) || words;
-  const raised = state.problems.filter((p) => !p.silenced && !p.quiet),
-    c = state.cluster;
-  document.body.classList.toggle("lost", gone);
+  const stale = isStale();
+  document.body.classList.toggle("lost", stale);
+  drawVerdict(stale);
+  drawLeader(stale);
+  drawLatestEvent();
+  drawTimeControls(stale);
+}
+
+// drawVerdict shows the verdict and the number of alerts, also in the title and the icon of the browser's tab.
+function drawVerdict(stale) {
+  const v = state.verdict;
+  const current = !stale && v && state.newest;
+  let style = ["info", "…", "Waiting for the first sample"];
+  if (stale) style = ["off", "…", "No data since " + formatClock(state.newest)];
+  else if (current) style = VERDICT_STYLES[v.word];
+  const [cls, sign, defaultHeadline] = style;
+  const headline = (current && v.headline) || defaultHeadline;
   $("hero").className = cls;
   setText($("sign"), sign);
-  setText($("word"), title);
-  if (gone) linkOtherMonitors();
+  setText($("word"), headline);
+  if (stale) linkOtherMonitors();
   else setText($("why"), verdictLine(v));
-  const led = hasCluster() && storeNames().length;
-  setText($("lead-k"), led ? "Leader" : "Host");
-  setText($("lead"), gone ? "?" : led ? (c.leader ? "★ " + c.leader : "none") : state.details?.name || "–");
-  $("lead").className = "v" + (led && !c.leader ? " s bad" : "");
-  setText($("lead-d"), gone ? "" : led ? leaderLine(c) : hostLine());
+
+  const raised = state.problems.filter((p) => !p.silenced && !p.quiet);
+  const bell = $("bell");
+  bell.hidden = !raised.length;
+  bell.className = "pill " + (raised.some((a) => a.severity === "crit") ? "bad" : "warn");
+  setText(bell, raised.length === 1 ? "1 alert" : raised.length + " alerts");
+
+  setFavicon(cls);
+  let prefix = "";
+  if (stale) prefix = "? ";
+  else if (v && v.word !== "OK") prefix = headline + " · ";
+  else if (raised.length) prefix = `(${raised.length}) `;
+  document.title = prefix + "pingd" + (state.details ? " · " + state.details.name : "");
+}
+
+// drawLeader shows the leader or, if there are no stores, the host.
+function drawLeader(stale) {
+  const c = state.cluster;
+  const hasStores = hasCluster() && storeNames().length;
+  const name = hasStores ? (c.leader ? "★ " + c.leader : "none") : state.details?.name || "–";
+  setText($("lead-k"), hasStores ? "Leader" : "Host");
+  setText($("lead"), stale ? "?" : name);
+  $("lead").className = "v" + (hasStores && !c.leader ? " s bad" : "");
+  setText($("lead-d"), stale ? "" : hasStores ? leaderLine(c) : hostLine());
+}
+
+function drawLatestEvent() {
   const e = latestEvent();
   $("news").className = "v ev " + (e ? e.severity : "");
   setText($("news-m"), e ? MARKS[e.severity] : "");
   setText($("news-t"), e ? e.text : "no events yet");
   const before = e && headlineEvents().at(-2);
   setText($("news-d"), e ? formatAgo(e.time) + (before ? ` · before: ${MARKS[before.severity]} ${before.text}` : "") : "");
-  const live = $("live"),
-    off = gone || !state.connected;
-  live.className = off ? "off" : view.end ? "" : "on";
-  setText(live, off ? "offline" : view.end ? "paused" : "live");
+}
+
+function drawTimeControls(stale) {
+  const offline = stale || !state.connected;
+  $("live").className = offline ? "off" : view.end ? "" : "on";
+  setText($("live"), offline ? "offline" : view.end ? "paused" : "live");
   for (const b of $("ranges").children) {
     b.setAttribute("aria-pressed", String(+b.dataset.s === view.span));
     b.hidden = +b.dataset.s > Math.max(state.reach, MEMORY_SECONDS);
   }
   $("past").hidden = !view.end;
   if (view.end) setText($("past"), `Charts and numbers show ${formatTime(viewStart())} to ${formatTime(viewEnd())}. Back to now`);
-  const bell = $("bell");
-  bell.hidden = !raised.length;
-  bell.className = "pill " + (raised.some((a) => a.severity === "crit") ? "bad" : "warn");
-  setText(bell, raised.length === 1 ? "1 alert" : raised.length + " alerts");
-  setFavicon(cls);
-  document.title =
-    (gone ? "? " : v && v.word !== "OK" ? title + " · " : raised.length ? `(${raised.length}) ` : "") +
-    "pingd" +
-    (state.details ? " · " + state.details.name : "");
 }
 
 // verdictLine returns the explanation of the verdict. It omits the leader, which is shown next to it.
@@ -223,14 +246,13 @@ function leaderLine(c) {
 const headlineEvents = () => state.events.filter((e) => e.severity !== "info" && e.kind !== "alert");
 const latestEvent = () => headlineEvents().at(-1) || state.events.at(-1);
 
-const hostLine = () => {
-  const i = state.details?.inventory;
-  return !i
-    ? ""
-    : [i.os, i.cores && i.cores + " cores", unix(i.boot) ? "up " + formatDuration(state.newest - unix(i.boot)) : ""]
-        .filter(Boolean)
-        .join(" · ");
-};
+// hostLine describes the operating system, the cores and the uptime of the host.
+function hostLine() {
+  const host = state.details?.inventory;
+  if (!host) return "";
+  const uptime = unix(host.boot) ? "up " + formatDuration(state.newest - unix(host.boot)) : "";
+  return [host.os, host.cores && host.cores + " cores", uptime].filter(Boolean).join(" · ");
+}
 
 let iconState = "";
 function setFavicon(cls) {
@@ -253,7 +275,7 @@ function drawTimeline() {
   const events = shownEvents().sort((a, b) => SEVERITY_ORDER[a.severity] - SEVERITY_ORDER[b.severity]); // the worst on top
   for (const e of events) {
     const x = xOf(unix(e.time), w, TIMELINE_LEFT);
-    g.fillStyle = sevColor(e.severity) + "99";
+    g.fillStyle = severityColor(e.severity) + "99";
     g.fillRect(x - 0.5, 10, 1, mid - 8);
     drawEventMark(g, e.severity, x, 8, 6);
   }
@@ -273,7 +295,7 @@ function drawTimeline() {
 
 // drawLeaderBand draws a bar below the events: green with a leader, red without.
 function drawLeaderBand(g, w, y) {
-  const step = Math.max(1, Math.ceil(viewSpan() / Math.max(60, w)), inMemory() || !longRange ? 1 : longRange.step);
+  const step = Math.max(1, Math.ceil(viewSpan() / Math.max(60, w)), finestStep());
   const v = downsample("raft.has_leader", step).min,
     start = viewStart();
   let last = NaN,
@@ -296,25 +318,26 @@ function drawLeaderNames(g, w, y) {
   g.font = "600 " + FONT;
   g.textAlign = "left";
   g.textBaseline = "alphabetic";
-  let free = Infinity; // start of the label to the right
+  let rightEdge = Infinity; // labels are drawn from right to left, and must end before this position
   for (const e of shownEvents()
     .filter((e) => e.kind === "leader" || e.kind === "note")
     .sort((a, b) => unix(b.time) - unix(a.time))) {
     const x = xOf(unix(e.time), w, TIMELINE_LEFT) + 9,
       text = e.kind === "note" ? "✎ " + e.text.slice(0, 30) : e.severity === "bad" ? "no leader" : "★ " + e.subject.slice(0, 24);
-    if (x + g.measureText(text).width > Math.min(free, w)) continue;
+    if (x + g.measureText(text).width > Math.min(rightEdge, w)) continue;
     g.fillStyle = e.severity === "bad" ? css.bad : css.dim;
     g.fillText(text, x, y - 5);
-    free = x - 14;
+    rightEdge = x - 14;
   }
   g.font = FONT;
 }
 
+// drawLatest lists the last few events. In a cluster it omits alerts, because they repeat other events.
 function drawLatest() {
   const list = state.events
     .filter((e) => e.kind !== "alert" || !hasCluster())
     .slice(-6)
-    .reverse(); // alerts repeat other events
+    .reverse();
   drawEvents($("latest"), list, "no events yet");
 }
 
@@ -354,12 +377,13 @@ function updateSoon() {
   }, 300);
 }
 
+// redraw draws the canvases in the next animation frame.
 function redraw() {
   cancelAnimationFrame(redraw.id);
   redraw.id = requestAnimationFrame(() => draw());
 }
 
-// draw fills the canvases: those on the screen, or all.
+// draw draws the canvases that are on the screen or, if all is set, every canvas.
 function draw(all) {
   if (!state.newest) return;
   for (const d of chartDefs) d.node.hidden = !!d.when && !d.when();
@@ -372,6 +396,7 @@ function draw(all) {
   }
 }
 
+// update refreshes the whole page from the state.
 function update() {
   document.body.classList.toggle("single", !hasCluster());
   drawHeader();
@@ -402,7 +427,7 @@ function hostPicker() {
 function drawPicker() {
   const box = $("picker"),
     me = state.details?.name;
-  const names = uniq([...(state.cluster?.hosts || []).filter((h) => h.alive).map((h) => h.name), ...(me ? [me] : [])]);
+  const names = sortedUnique([...(state.cluster?.hosts || []).filter((h) => h.alive).map((h) => h.name), ...(me ? [me] : [])]);
   syncChildren(
     box,
     names.length > 20 || names.length < 2 ? [] : names,
@@ -412,11 +437,12 @@ function drawPicker() {
   );
 }
 
-function setTheme(set) {
+// setTheme applies a theme. Without an argument, it switches between light and dark and remembers the choice.
+function setTheme(theme) {
   const root = document.documentElement;
-  const next = set || (root.dataset.theme === "light" ? "dark" : "light");
+  const next = theme || (root.dataset.theme === "light" ? "dark" : "light");
   root.dataset.theme = next;
-  if (!set) localStorage.setItem("pingd-theme", next);
+  if (!theme) localStorage.setItem("pingd-theme", next);
   readColors();
   iconState = "";
   if (state.newest) update();

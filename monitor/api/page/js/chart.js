@@ -2,7 +2,7 @@
 // canvas context, w and h are its size, ts holds the times of the points, and y converts a value to a pixel
 // position.
 
-const css = {};
+const css = {}; // the colours of the current theme, by the names of their CSS variables
 function readColors() {
   const s = getComputedStyle(document.documentElement);
   for (const k of [
@@ -27,7 +27,7 @@ function readColors() {
     css[k] = s.getPropertyValue("--" + k).trim();
 }
 const color = (i) => css["c" + (i % 8)];
-const sevColor = (s) => css[s] || css.info;
+const severityColor = (s) => css[s] || css.info;
 const FONT = "11px system-ui, sans-serif";
 
 // prepareCanvas fits a canvas to its size on screen and returns its context and size.
@@ -48,35 +48,38 @@ function prepareCanvas(canvas) {
 
 const seriesPerName = (prefix, suffix, names) => names.map((n) => ({ name: prefix + "." + n + "." + suffix, label: n }));
 const labelledSeries = (...pairs) => pairs.map(([name, label]) => ({ name, label }));
-const uniq = (a) => [...new Set(a)].sort(byName);
+const sortedUnique = (a) => [...new Set(a)].sort(byName);
 
+const backendCache = { membership: -1, names: [], rank: new Map() };
 // backendNames returns the sorted names of all backends. Sorting thousands of names is slow, so the result is
 // cached until backends are added or removed.
-const backendCache = { of: -1, names: [], rank: new Map() };
 function backendNames() {
-  if (backendCache.of !== state.membership) {
-    backendCache.of = state.membership;
-    backendCache.names = uniq((state.cluster?.proxies || []).flatMap((p) => (p.backends || []).map((b) => b.name)));
+  if (backendCache.membership !== state.membership) {
+    backendCache.membership = state.membership;
+    backendCache.names = sortedUnique((state.cluster?.proxies || []).flatMap((p) => (p.backends || []).map((b) => b.name)));
     backendCache.rank = new Map(backendCache.names.map((n, i) => [n, i]));
     for (const n of backendValues.keys()) if (!backendCache.rank.has(n)) backendValues.delete(n);
   }
   return backendCache.names;
 }
+
+let chartOrderCache = { membership: -1, seriesNames: null, names: [] };
 // chartedBackends returns the backend names in chart order: first the backends whose request rate is in every
 // tick, then the others.
-let chartOrderCache = { of: -1, among: null, names: [] };
 function chartedBackends() {
-  if (chartOrderCache.of !== state.membership || chartOrderCache.among !== state.names)
-    chartOrderCache = { of: state.membership, among: state.names, names: orderBackends() };
+  if (chartOrderCache.membership !== state.membership || chartOrderCache.seriesNames !== state.names)
+    chartOrderCache = { membership: state.membership, seriesNames: state.names, names: orderBackends() };
   return chartOrderCache.names;
 }
 
 function orderBackends() {
-  const ticked = new Set(
-    state.names.filter((n) => n.startsWith("backend.") && n.endsWith(".requests")).map((n) => n.slice(8, -9)),
+  const inTicks = new Set(
+    state.names
+      .filter((n) => n.startsWith("backend.") && n.endsWith(".requests"))
+      .map((n) => n.slice("backend.".length, -".requests".length)),
   );
   const all = backendNames();
-  return ticked.size < all.length ? [...all.filter((n) => ticked.has(n)), ...all.filter((n) => !ticked.has(n))] : all;
+  return inTicks.size < all.length ? [...all.filter((n) => inTicks.has(n)), ...all.filter((n) => !inTicks.has(n))] : all;
 }
 const storeNames = () => (state.cluster?.stores || []).map((s) => s.name);
 const hasCluster = () =>
@@ -89,7 +92,7 @@ const anyContainer = () => (state.details?.containers || []).length;
 
 // chartDefs lists the charts and the section headings (band). The function "of" returns a chart's series, and "when"
 // says whether to show the chart. The y axis reaches at least floor, or exactly top or the value of the series
-// topOf.
+// topOf. If a stacked chart has too many series, the remainder is computed from the series "total".
 const chartDefs = [
   { band: "Service", when: hasCluster },
   {
@@ -168,7 +171,7 @@ const chartDefs = [
     of: () =>
       state.names
         .filter((n) => n.startsWith("cpu.core."))
-        .map((n) => ({ name: n, label: n.slice(9) }))
+        .map((n) => ({ name: n, label: n.slice("cpu.core.".length) }))
         .sort((a, b) => a.label - b.label),
   },
   {
@@ -281,13 +284,14 @@ function niceTop(v, unit) {
   return v * scale;
 }
 
-const PAD = { l: 54, r: 2, t: 12, b: 18 };
+const PAD = { l: 54, r: 2, t: 12, b: 18 }; // the margins of a chart in pixels
+// xOf converts a time to a horizontal position on a canvas of width w, and tOf converts a position to a time.
 const xOf = (t, w, l = PAD.l) => l + ((t - viewStart()) / viewSpan()) * (w - l - PAD.r);
 const tOf = (x, w, l = PAD.l) => Math.round(viewStart() + ((x - l) / (w - l - PAD.r)) * viewSpan());
 
 // chartRows downsamples the series of a chart to about one point per pixel.
 function chartRows(c, w) {
-  const step = Math.max(1, Math.ceil(viewSpan() / Math.max(40, w - PAD.l)), inMemory() || !longRange ? 1 : longRange.step),
+  const step = Math.max(1, Math.ceil(viewSpan() / Math.max(40, w - PAD.l)), finestStep()),
     start = viewStart();
   const ts = [];
   for (let t = start - (start % step); t <= viewEnd(); t += step) ts.push(t + (step - 1) / 2);
@@ -402,7 +406,10 @@ function splitAtGaps(v) {
       gap++;
       return;
     }
-    if (gap > 2) out.push((run = []));
+    if (gap > 2) {
+      run = [];
+      out.push(run);
+    }
     run.push(i);
     gap = 0;
   });
@@ -467,7 +474,7 @@ const shownEvents = () =>
 
 // drawEventMark draws the symbol of an event. Both shape and colour show the severity.
 function drawEventMark(g, severity, x, y, r) {
-  g.fillStyle = sevColor(severity);
+  g.fillStyle = severityColor(severity);
   g.beginPath();
   if (severity === "bad") {
     g.moveTo(x, y - r);
@@ -484,7 +491,7 @@ function drawEventLines(g, w, h) {
   for (const e of shownEvents()) {
     if (e.severity === "info") continue;
     const x = Math.round(xOf(unix(e.time), w)) + 0.5;
-    g.strokeStyle = sevColor(e.severity) + "80";
+    g.strokeStyle = severityColor(e.severity) + "80";
     g.beginPath();
     g.moveTo(x, PAD.t - 2);
     g.lineTo(x, h - PAD.b);
@@ -525,12 +532,13 @@ function drawCrosshair(g, w, h, data, ts, y) {
 function drawLegend(c, data) {
   const body = c.legend.tBodies[0];
   while (body.children.length > c.items.length) body.lastChild.remove();
-  const spoken = c.items.map((it, i) => {
+  const descriptions = c.items.map((it, i) => {
     let tr = body.children[i];
     if (!tr) {
       const th = el("th", "", el("i"), el("span"));
       th.scope = "row";
-      body.append((tr = el("tr", "", th, el("td"), el("td", "x"), el("td", "x"), el("td", "x"))));
+      tr = el("tr", "", th, el("td"), el("td", "x"), el("td", "x"), el("td", "x"));
+      body.append(tr);
     }
     const [th, val, lo, mean, hi] = tr.children;
     th.children[0].className = c.dash ? "d" + (i % 3) : "";
@@ -548,13 +556,14 @@ function drawLegend(c, data) {
     }
     return it.label + " " + text;
   });
-  c.canvas.setAttribute("aria-label", `${c.title}, ${formatTime(viewStart())} to ${formatTime(viewEnd())}: ${spoken.join(", ")}`);
+  const period = `${formatTime(viewStart())} to ${formatTime(viewEnd())}`;
+  c.canvas.setAttribute("aria-label", `${c.title}, ${period}: ${descriptions.join(", ")}`);
 }
 
 function drawSparkline(canvas, name, col, top) {
   const [g, w, h] = prepareCanvas(canvas);
   if (w < 8) return;
-  const step = Math.max(1, Math.ceil((viewSpan() / w) * 2), inMemory() || !longRange ? 1 : longRange.step);
+  const step = Math.max(1, Math.ceil((viewSpan() / w) * 2), finestStep());
   const v = downsample(name, step).avg;
   let max = top || 0;
   for (const x of v) if (x > max) max = x;

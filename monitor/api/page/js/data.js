@@ -1,10 +1,12 @@
 // The page's data: the series and the state that arrive on the stream, and older series, which are requested
-// formatTime the view needs them.
+// when the view needs them.
 
 // MEMORY_SECONDS is how many seconds of each series the page keeps at full resolution.
 const MEMORY_SECONDS = 3600;
 const MAX_LINES = 12; // series in a chart
 const MAX_EVENTS = 2000;
+const GREETING_SECONDS = 900; // the most history that the page requests with its stream
+// PAST_SERIES lists the series whose history the charts need.
 const PAST_SERIES = [
   "requests.*",
   "latency.*",
@@ -49,17 +51,16 @@ const PAST_SERIES = [
 const series = new Map(); // name -> values, one a second, at t % MEMORY_SECONDS
 const recentTicks = []; // the last few ticks, which hold the only values of backends that are not charted
 const backendValues = new Map(); // backend name -> newest values, in the order of BACKEND_SERIES
-// state is the newest state of the monitor. Its field membership increases whenever a component is added or
-// removed, which invalidates the caches of backend names.
+// state is the newest state of the monitor.
 const state = {
-  names: [],
-  count: 0,
-  membership: 0,
-  newest: 0,
-  first: 0,
-  reach: MEMORY_SECONDS,
+  names: [], // the series in each tick
+  count: 0, // how many series the monitor has
+  membership: 0, // increases whenever a component is added or removed, which invalidates caches of names
+  newest: 0, // the unix second of the newest tick
+  first: 0, // the unix second at which a short history begins, or 0
+  reach: MEMORY_SECONDS, // how many seconds the monitor's history covers
   connected: false,
-  heard: performance.now(),
+  heard: performance.now(), // when the last message arrived
   details: null,
   rules: [],
   events: [],
@@ -75,10 +76,10 @@ const state = {
 const view = { span: 300, end: 0, cursor: 0, node: "", ago: 0 };
 let longRange = null; // {from, step, n, avg, min, max} of a view that starts before the last hour
 
+// seriesBuffer returns the values of a series, and creates them if necessary.
 function seriesBuffer(name) {
-  let a = series.get(name);
-  if (!a) series.set(name, (a = new Float32Array(MEMORY_SECONDS).fill(NaN)));
-  return a;
+  if (!series.has(name)) series.set(name, new Float32Array(MEMORY_SECONDS).fill(NaN));
+  return series.get(name);
 }
 
 const valueInMemory = (name, t) => {
@@ -97,8 +98,9 @@ const latest = (name) => {
     if (isNum(v)) return v;
   }
   if (name.startsWith("backend.")) {
-    const end = name.lastIndexOf("."),
-      v = backendValues.get(name.slice(8, end))?.[BACKEND_SERIES.indexOf(name.slice(end + 1))];
+    const dot = name.lastIndexOf(".");
+    const backend = name.slice("backend.".length, dot);
+    const v = backendValues.get(backend)?.[BACKEND_SERIES.indexOf(name.slice(dot + 1))];
     if (isNum(v)) return v;
   }
   return NaN;
@@ -126,7 +128,8 @@ function storeTick(t, v) {
 function setNames(names) {
   state.names = names;
   seriesIndex = new Map(names.map((n, i) => [n, i]));
-  for (const n of series.keys()) if (!seriesIndex.has(n)) series.delete(n); // containers come and go while a page is open for weeks
+  // Containers come and go while a page is open for weeks.
+  for (const n of series.keys()) if (!seriesIndex.has(n)) series.delete(n);
 }
 
 const viewEnd = () => view.end || state.newest;
@@ -135,6 +138,8 @@ const viewEnd = () => view.end || state.newest;
 const viewStart = () => Math.max(viewEnd() - view.span, view.end ? 0 : Math.min(state.first, state.newest - 60));
 const viewSpan = () => viewEnd() - viewStart();
 const inMemory = () => viewStart() >= state.newest - MEMORY_SECONDS;
+// finestStep returns the number of seconds that one stored value of the view covers.
+const finestStep = () => (inMemory() || !longRange ? 1 : longRange.step);
 
 // shownValue returns the value at the cursor or, without a cursor, at the end of the view.
 function shownValue(name) {
@@ -155,35 +160,33 @@ function downsample(name, step) {
   const out = { avg: [], min: [], max: [] },
     start = viewStart(),
     end = viewEnd();
-  const live = inMemory() || !longRange,
-    a = live ? series.get(name) : longRange.avg[name];
-  const lo = (!live && longRange.min && longRange.min[name]) || a,
-    hi = (!live && longRange.max && longRange.max[name]) || a;
+  const live = inMemory() || !longRange;
+  const values = live ? series.get(name) : longRange.avg[name];
+  const minima = (!live && longRange.min?.[name]) || values;
+  const maxima = (!live && longRange.max?.[name]) || values;
   for (let t = start - (start % step); t <= end; t += step) {
+    // The comparisons with min and max are negated, so that the first value replaces NaN.
     let n = 0,
       sum = 0,
       min = NaN,
       max = NaN;
-    if (a && live) {
+    if (values && live) {
       for (let s = Math.max(t, state.newest - MEMORY_SECONDS + 1); s < t + step && s <= state.newest; s++) {
-        const v = a[s % MEMORY_SECONDS];
-        if (v !== v) continue;
+        const v = values[s % MEMORY_SECONDS];
+        if (Number.isNaN(v)) continue;
         n++;
         sum += v;
         if (!(v >= min)) min = v;
         if (!(v <= max)) max = v;
       }
-    } else if (a) {
-      for (
-        let i = Math.max(0, Math.floor((t - longRange.from) / longRange.step));
-        i < longRange.n && longRange.from + i * longRange.step < t + step;
-        i++
-      ) {
-        if (!isNum(a[i])) continue;
+    } else if (values) {
+      const first = Math.max(0, Math.floor((t - longRange.from) / longRange.step));
+      for (let i = first; i < longRange.n && longRange.from + i * longRange.step < t + step; i++) {
+        if (!isNum(values[i])) continue;
         n++;
-        sum += a[i];
-        if (!(lo[i] >= min)) min = lo[i];
-        if (!(hi[i] <= max)) max = hi[i];
+        sum += values[i];
+        if (!(minima[i] >= min)) min = minima[i];
+        if (!(maxima[i] <= max)) max = maxima[i];
       }
     }
     out.avg.push(n ? sum / n : NaN);
@@ -201,28 +204,29 @@ function advance(t) {
   state.newest = t;
 }
 
-// addHistory stores a range of history. A point that covers several seconds fills all of them.
-function addHistory(f) {
-  if (!f || !f.points) return;
-  for (const [name, vals] of Object.entries(f.avg)) {
-    const a = seriesBuffer(name);
-    vals.forEach((v, i) => {
-      for (let k = 0; k < f.step; k++) {
-        const t = f.from + i * f.step + k;
-        if (t <= state.newest && t > state.newest - MEMORY_SECONDS && v !== null) a[t % MEMORY_SECONDS] = v;
+// addHistory stores a range, which has the form of a response of /api/v1/series. A point that covers several seconds
+// fills all of them.
+function addHistory(range) {
+  if (!range || !range.points) return;
+  for (const [name, values] of Object.entries(range.avg)) {
+    const buffer = seriesBuffer(name);
+    values.forEach((v, i) => {
+      for (let k = 0; k < range.step; k++) {
+        const t = range.from + i * range.step + k;
+        if (t <= state.newest && t > state.newest - MEMORY_SECONDS && v !== null) buffer[t % MEMORY_SECONDS] = v;
       }
     });
   }
 }
 
 // firstValueTime returns the second of the first value in a range, or 0 if the range has values from its start.
-function firstValueTime(f) {
-  const at = Math.min(
-    ...Object.values(f?.avg || {})
-      .map((vals) => vals.findIndex((v) => v !== null))
+function firstValueTime(range) {
+  const first = Math.min(
+    ...Object.values(range?.avg || {})
+      .map((values) => values.findIndex((v) => v !== null))
       .filter((i) => i >= 0),
   );
-  return at > 2 && at < Infinity ? f.from + at * f.step : 0;
+  return first > 2 && first < Infinity ? range.from + first * range.step : 0;
 }
 
 const apiURL = (path, q) => "api/v1/" + path + "?" + new URLSearchParams(view.node ? { ...q, node: view.node } : q);
@@ -257,7 +261,7 @@ async function loadView() {
     memory = inMemory();
   loadComparison();
   if (memory) longRange = null;
-  if (!state.newest || (memory && view.span <= 900 && !view.end)) return;
+  if (!state.newest || (memory && view.span <= GREETING_SECONDS && !view.end)) return;
   const r = await fetch(
     apiURL("series", {
       name: [...PAST_SERIES, ...drawnBackendSeries()].join(","),
@@ -268,20 +272,20 @@ async function loadView() {
     }),
   );
   if (!r.ok || turn !== loadCount) return;
-  const f = await r.json();
-  if (memory) addHistory(f);
-  else longRange = { ...f, n: f.points };
+  const range = await r.json();
+  if (memory) addHistory(range);
+  else longRange = { ...range, n: range.points };
   redraw();
 }
 
-function applyHistory(f) {
-  addHistory(f);
-  state.first = firstValueTime(f);
+function applyHistory(range) {
+  addHistory(range);
+  state.first = firstValueTime(range);
 }
 
 // loadRemaining requests the history that the opening messages of the stream do not include.
 function loadRemaining() {
-  if (view.span > 900 || view.end) loadView();
+  if (view.span > GREETING_SECONDS || view.end) loadView();
   else {
     loadBackendHistory();
     loadComparison();
@@ -293,9 +297,8 @@ function loadRemaining() {
 async function loadBackendHistory() {
   const names = drawnBackendSeries();
   if (names.every((n) => series.has(n))) return;
-  const r = await fetch(
-    apiURL("series", { name: names.join(","), from: state.newest - Math.min(view.span, 900) + 1, to: state.newest, points: 300 }),
-  );
+  const from = state.newest - Math.min(view.span, GREETING_SECONDS) + 1;
+  const r = await fetch(apiURL("series", { name: names.join(","), from, to: state.newest, points: 300 }));
   if (!r.ok) return;
   addHistory(await r.json());
   redraw();
@@ -364,9 +367,9 @@ const BACKEND_COLUMNS = [
   "max",
   "limit",
   "queue",
-  "ok",
-  "refused",
-  "failed",
+  "status_2xx",
+  "status_4xx",
+  "status_5xx",
   "conn_errors",
   "resp_errors",
   "retries",
@@ -378,49 +381,52 @@ const BACKEND_COLUMNS = [
 ];
 const BACKEND_SERIES = ["requests", "error_share", "p50", "p99"];
 
+// parseBackendRow returns a backend in the form that /api/v1/cluster uses, and stores the values of its series.
 function parseBackendRow(row) {
-  const b = { codes: [0, row[10], 0, row[11], row[12]] };
-  BACKEND_COLUMNS.forEach((k, i) => {
-    b[k] = row[i];
+  const b = {};
+  BACKEND_COLUMNS.forEach((column, i) => {
+    b[column] = row[i];
   });
+  b.codes = [0, b.status_2xx, 0, b.status_4xx, b.status_5xx];
   backendValues.set(b.name, row.slice(BACKEND_COLUMNS.length));
   return b;
 }
 
 // applyDelta applies a delta to the state of the cluster.
-function applyDelta(u) {
-  const old = state.cluster,
-    c = (state.cluster = { ...u.top });
-  for (const list of ["stores", "proxies", "nodes", "hosts", "counters"]) c[list] = mergeList(old?.[list], u, list);
-  for (const p of c.proxies) {
+function applyDelta(delta) {
+  const old = state.cluster;
+  const next = { ...delta.top };
+  state.cluster = next;
+  for (const list of ["stores", "proxies", "nodes", "hosts", "counters"]) next[list] = mergeList(old?.[list], delta, list);
+  for (const p of next.proxies) {
     const before = (old?.proxies || []).find((o) => o.name === p.name);
-    p.backends = mergeList(p.backends || before?.backends, u, "servers/" + p.name, parseBackendRow);
+    p.backends = mergeList(p.backends || before?.backends, delta, "servers/" + p.name, parseBackendRow);
   }
 }
 
 // mergeList returns the list with the delta's additions, changes and removals applied. It returns the same array if
 // nothing has changed.
-function mergeList(list, u, name, read = (x) => x) {
-  const news = u.set[name],
-    gone = (u.gone || []).filter((g) => g[0] === name);
-  if (!news && !gone.length) return list || [];
-  const all = new Map((list || []).map((x) => [x.name, x])),
-    before = all.size;
-  for (const x of (news || []).map(read)) all.set(x.name, x);
-  for (const [, n] of gone) all.delete(n);
+function mergeList(list, delta, listName, parse = (x) => x) {
+  const changed = delta.set[listName];
+  const gone = (delta.gone || []).filter(([from]) => from === listName);
+  if (!changed && !gone.length) return list || [];
+  const all = new Map((list || []).map((x) => [x.name, x]));
+  const sizeBefore = all.size;
+  for (const x of (changed || []).map(parse)) all.set(x.name, x);
+  for (const [, name] of gone) all.delete(name);
   const out = [...all.values()];
-  if (all.size === before && !gone.length) return out;
+  if (all.size === sizeBefore && !gone.length) return out;
   state.membership++;
   return out.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 let stream;
+// connect opens the stream. The messages are described in delta.go and, for older monitors, in stream.go.
 function connect() {
   if (stream) stream.close();
   connect.at = performance.now();
-  stream = new EventSource(
-    apiURL("stream", { parts: 1, range: Math.min(view.span, 900), fill: [...PAST_SERIES, "backend.*.requests"].join(",") }),
-  );
+  const fill = [...PAST_SERIES, "backend.*.requests"].join(",");
+  stream = new EventSource(apiURL("stream", { parts: 1, range: Math.min(view.span, GREETING_SECONDS), fill }));
   const on = (name, fn) => stream.addEventListener(name, (e) => fn(JSON.parse(e.data)));
   on("hello", (h) => {
     reconnectAfterMillis = 2 * STALE_AFTER_MS;
@@ -492,7 +498,12 @@ async function sendAction(method, path, body) {
     headers: { "Content-Type": "application/json" },
     body: body && JSON.stringify(body),
   }).catch(() => null);
-  return !r ? "the monitor is not responding" : r.ok ? "" : (await r.text()).split("\n")[0];
+  if (!r) return "the monitor is not responding";
+  return r.ok ? "" : errorText(r);
 }
 
+// errorText returns the first line of an error response, which omits the hint.
+const errorText = async (response) => (await response.text()).split("\n")[0];
+
+// postAction performs an action and shows its error, if any.
 const postAction = async (method, path, body) => showError(await sendAction(method, path, body));

@@ -1,5 +1,6 @@
 // The detail views that open when the user clicks a tile or a card.
 
+// scrollToSection returns a function that scrolls to an element.
 const scrollToSection = (id) => () =>
   $(id).scrollIntoView({ behavior: matchMedia("(prefers-reduced-motion: reduce)").matches ? "auto" : "smooth" });
 
@@ -23,9 +24,9 @@ function buildLists() {
   for (const [name, l] of Object.entries(detailLists)) $("lists").append((l.button = button(l.title, "", () => openList(name))));
   $("past-alerts").addEventListener("click", () => openList("alerts"));
   $("find").addEventListener("input", filterList);
-  $("behind-x").addEventListener("click", () => {
+  $("list-close").addEventListener("click", () => {
     openListName = "";
-    $("behind").hidden = true;
+    $("list-panel").hidden = true;
     previousFocus?.focus();
   });
 }
@@ -33,25 +34,24 @@ function buildLists() {
 // openList loads and shows a list. The list of keys is reloaded every second until its search is done.
 async function openList(name) {
   const l = detailLists[name],
-    fresh = openListName !== name;
+    justOpened = openListName !== name;
   if (!openListName) previousFocus = document.activeElement;
   openListName = name;
-  $("behind").hidden = false;
+  $("list-panel").hidden = false;
   for (const [k, x] of Object.entries(detailLists)) {
     x.button.hidden = !!x.when && !x.when();
     x.button.setAttribute("aria-pressed", String(k === name));
   }
-  if (fresh) {
-    setText($("behind-note"), l.note || "");
+  if (justOpened) {
+    setText($("list-note"), l.note || "");
     $("found").replaceChildren(el("li", "empty", "…"));
-    $("behind").scrollIntoView({ block: "nearest" });
+    $("list-panel").scrollIntoView({ block: "nearest" });
   }
   const r = await fetch("api/v1/" + name).catch(() => null);
   if (openListName !== name) return;
-  const rows =
-    r && r.ok
-      ? l.rows(await r.json())
-      : [el("li", "empty", r ? (await r.text()).split("\n")[0] : "the monitor is not responding")];
+  let rows;
+  if (r && r.ok) rows = l.rows(await r.json());
+  else rows = [el("li", "empty", r ? await errorText(r) : "the monitor is not responding")];
   if (openListName === name) $("found").replaceChildren(...(rows.length ? rows : [el("li", "empty", "none recently")]));
   filterList();
 }
@@ -89,15 +89,10 @@ function requestItem(q) {
 function slowItems(all) {
   const others = all.filter((c) => !c.own),
     own = all.length - others.length;
-  setText(
-    $("behind-note"),
-    "from all stores" +
-      (own && others.length
-        ? `, excluding ${own} sent by pingd itself`
-        : own
-          ? ": only pingd's own commands, which suggests a busy disk or CPU"
-          : ""),
-  );
+  let note = "from all stores";
+  if (own && others.length) note += `, excluding ${own} sent by pingd itself`;
+  else if (own) note += ": only pingd's own commands, which suggests a busy disk or CPU";
+  setText($("list-note"), note);
   return (others.length ? others : all).map((c) =>
     el(
       "li",
@@ -110,17 +105,14 @@ function slowItems(all) {
   );
 }
 
-function keyItems(k) {
-  detailLists.keys.busy = !k.done;
-  setText(
-    $("behind-note"),
-    k.error
-      ? "the search failed: " + k.error
-      : k.done
-        ? `of ${formatInteger(k.seen)} keys`
-        : `${formatInteger(k.seen)} of ${formatInteger(k.total)} keys seen so far`,
-  );
-  return k.types.flatMap((t) => [
+// keyItems lists the largest keys, grouped by type.
+function keyItems(search) {
+  detailLists.keys.busy = !search.done;
+  let note = `${formatInteger(search.seen)} of ${formatInteger(search.total)} keys seen so far`;
+  if (search.error) note = "the search failed: " + search.error;
+  else if (search.done) note = `of ${formatInteger(search.seen)} keys`;
+  setText($("list-note"), note);
+  return search.types.flatMap((t) => [
     el("li", "kind", el("b", "grow", t.type), el("span", "dim", `${formatInteger(t.keys)} keys · ${fmt(t.bytes, "bytes")}`)),
     ...t.largest.map((x) =>
       el(
@@ -144,6 +136,18 @@ const pastItem = (p) =>
     el("span", "dim", (p.node ? p.node + " · " : "") + "lasted " + formatDuration(p.until - p.since)),
   );
 
+// suggestCommands returns the commands that are useful for a component, each with a remark that follows it.
+function suggestCommands(kind, name, status) {
+  const quoted = /^[\w.:@%+/][\w.:@%+/-]*$/.test(name) ? name : "'" + name.replaceAll("'", "'\\''") + "'"; // for a shell
+  if (status.endsWith("DEAD")) {
+    const commands = [["systemctl start pingd", ", on " + name]];
+    if (kind === "store") commands.push([`pingd replace ${quoted} NEW`, ", if it is permanently lost"]);
+    return commands;
+  }
+  const subcommands = { server: ["drain", "ready"], store: ["transfer", "top"], proxy: ["top"] }[kind];
+  return subcommands.map((c) => [`pingd ${c} ${quoted}`, ""]);
+}
+
 // openCard opens a dialog with a component's state, health checks, alerts, events, useful commands and log.
 function openCard(kind, name, status, text) {
   const about = (s) => s === name || s.startsWith(name + "/") || s.endsWith("/" + name);
@@ -159,16 +163,12 @@ function openCard(kind, name, status, text) {
       : (state.cluster.proxies || []).flatMap((p) =>
           (p.backends || []).filter((b) => b.name === name && b.check).map((b) => [p, b]),
         );
-  const word = /^[\w.:@%+/][\w.:@%+/-]*$/.test(name) ? name : "'" + name.replaceAll("'", "'\\''") + "'"; // quoted for a shell
-  const commands = status.endsWith("DEAD")
-    ? [
-        ["systemctl start pingd", ", on " + name],
-        ...(kind === "store" ? [[`pingd replace ${word} NEW`, ", if it is permanently lost"]] : []),
-      ]
-    : (kind === "server" ? ["drain", "ready"] : kind === "store" ? ["transfer", "top"] : ["top"]).map((c) => [
-        `pingd ${c} ${word}`,
-        "",
-      ]);
+  const commands = suggestCommands(kind, name, status);
+  const hasMonitor = (state.cluster.hosts || []).some((h) => h.name === name && h.alive);
+  const showCharts = () => {
+    $("card").close();
+    showNode(name);
+  };
   const list = (title, items) => (items.length ? [el("h3", "", title), el("ul", "events", ...items)] : []);
   const log = el("pre", "log", "…"),
     others = el("p", "tools");
@@ -207,19 +207,7 @@ function openCard(kind, name, status, text) {
     el(
       "p",
       "tools",
-      ...((state.cluster.hosts || []).some((h) => h.name === name && h.alive)
-        ? [
-            button(
-              "show charts",
-              "",
-              () => {
-                $("card").close();
-                showNode(name);
-              },
-              "act",
-            ),
-          ]
-        : []),
+      ...(hasMonitor ? [button("show charts", "", showCharts, "act")] : []),
       button("close", "", () => $("card").close(), "act"),
     ),
   );
@@ -227,25 +215,27 @@ function openCard(kind, name, status, text) {
   showLog(name, log, others);
 }
 
-// showLog shows the last output of a process in the dialog, and refreshes it while the dialog is open.
+// showLog shows the last output of the process "of" in the element log, and refreshes it while the dialog is open.
+// The element "others" gets buttons for the related programs, and for the process that the card is about (home).
 async function showLog(of, log, others, home = of) {
   log.dataset.of = of;
-  const r = await fetch("api/v1/log?" + new URLSearchParams({ of })).catch(() => null),
-    l = r && r.ok && (await r.json());
-  if (!log.isConnected || log.dataset.of !== of) return;
-  const end = log.scrollTop + log.clientHeight >= log.scrollHeight - 4;
-  setText(log, l ? l.lines.join("\n") || "nothing yet" : r ? (await r.text()).split("\n")[0] : "no response");
-  if (end) log.scrollTop = log.scrollHeight;
-  const names = ((l && l.programs) || []).concat(home).filter((p, i, all) => p !== of && all.indexOf(p) === i);
+  const r = await fetch("api/v1/log?" + new URLSearchParams({ of })).catch(() => null);
+  const output = r && r.ok && (await r.json());
+  const stillShown = () => log.isConnected && log.dataset.of === of;
+  if (!stillShown()) return;
+  const scrolledToEnd = log.scrollTop + log.clientHeight >= log.scrollHeight - 4;
+  if (output) setText(log, output.lines.join("\n") || "nothing yet");
+  else setText(log, r ? await errorText(r) : "no response");
+  if (scrolledToEnd) log.scrollTop = log.scrollHeight;
+  const names = ((output && output.programs) || []).concat(home).filter((p, i, all) => p !== of && all.indexOf(p) === i);
   if (others.dataset.key !== names.join("|")) {
     others.dataset.key = names.join("|");
     others.replaceChildren(...names.map((p) => button(p, "Show its latest output", () => showLog(p, log, others, home), "act")));
   }
-  const again = () => {
-    if ($("card").open && log.isConnected && log.dataset.of === of) {
-      if (document.hidden) setTimeout(again, 2000);
-      else showLog(of, log, others, home);
-    }
+  const refresh = () => {
+    if (!$("card").open || !stillShown()) return;
+    if (document.hidden) setTimeout(refresh, 2000);
+    else showLog(of, log, others, home);
   };
-  if (l) setTimeout(again, 2000);
+  if (output) setTimeout(refresh, 2000);
 }

@@ -7,19 +7,19 @@ const isNum = (v) => typeof v === "number" && !Number.isNaN(v);
 const sanitize = (s) => String(s).replace(/[\u202a-\u202e\u2066-\u2069]/g, "·");
 
 // el creates an element. Strings become text, never markup.
-function el(tag, cls, ...kids) {
+function el(tag, cls, ...children) {
   const e = document.createElement(tag);
   if (cls) e.className = cls;
-  e.append(...kids.map((k) => (k instanceof Node ? k : sanitize(k))));
+  e.append(...children.map((child) => (child instanceof Node ? child : sanitize(child))));
   return e;
 }
 
-// button creates a button.
-function button(text, title, fn, cls) {
+// button creates a button. The title and the CSS class may be empty.
+function button(text, title, onClick, cls) {
   const b = el("button", cls || "", text);
   b.type = "button";
   if (title) b.title = title;
-  b.addEventListener("click", fn);
+  b.addEventListener("click", onClick);
   return b;
 }
 
@@ -34,8 +34,10 @@ const byName = new Intl.Collator("en", { numeric: true }).compare;
 
 // threeDigits formats v with about three significant digits.
 function threeDigits(v) {
-  const a = Math.abs(v);
-  return a >= 100 || a === 0 ? v.toFixed(0) : a >= 10 ? v.toFixed(1).replace(/\.0$/, "") : v.toFixed(a >= 1 ? 1 : 2);
+  const size = Math.abs(v);
+  if (size >= 100 || size === 0) return v.toFixed(0);
+  if (size >= 10) return v.toFixed(1).replace(/\.0$/, "");
+  return v.toFixed(size >= 1 ? 1 : 2);
 }
 
 // scaleUnit divides v by base until it is small, and returns the number and the matching unit.
@@ -48,11 +50,14 @@ function scaleUnit(v, base, units) {
   return [threeDigits(v), units[i]];
 }
 
-const scaleWithPrefix = (v, base, list, tail) => {
-  const [n, u] = scaleUnit(v, base, list);
-  return [n + u, tail];
+// scaleWithPrefix is like scaleUnit, but attaches the prefix to the number, as in ["1.2k", "/s"].
+const scaleWithPrefix = (v, base, prefixes, unit) => {
+  const [number, prefix] = scaleUnit(v, base, prefixes);
+  return [number + prefix, unit];
 };
-// units maps each kind of value to a function that returns the formatted number and its unit.
+
+// units maps each kind of value to a function that returns the formatted number and its unit. A flow is in bytes
+// per second.
 const units = {
   pct: (v) => [threeDigits(v), "%"],
   rate: (v) => scaleWithPrefix(v, 1000, ["", "k", "M", "G"], "/s"),
@@ -75,14 +80,16 @@ function fmt(v, unit) {
 
 const formatInteger = (v) => (isNum(v) ? String(Math.round(v)).replace(/\B(?=(\d{3})+$)/g, "\u202f") : "–");
 
-// unix converts an RFC 3339 time to unix seconds. Results are cached, because the same times recur.
 const parsedTimes = new Map();
+// unix converts an RFC 3339 time to unix seconds, and Go's zero time to 0. Results are cached, because the same
+// times recur.
 function unix(iso) {
   if (!iso || typeof iso === "number") return iso || 0;
   let t = parsedTimes.get(iso);
   if (t === undefined) {
     if (parsedTimes.size > 5000) parsedTimes.clear();
-    parsedTimes.set(iso, (t = iso.startsWith("0001") ? 0 : Date.parse(iso) / 1000));
+    t = iso.startsWith("0001") ? 0 : Date.parse(iso) / 1000;
+    parsedTimes.set(iso, t);
   }
   return t;
 }
@@ -92,7 +99,7 @@ const formatDate = (t) => new Date(t * 1000).toLocaleDateString("en-GB", { day: 
 
 // formatTime formats a unix time. It includes the date unless the time is within 18 hours.
 const formatTime = (t, sec = true) =>
-  Math.abs(Date.now() / 1000 - t) < 64800 ? formatClock(t, sec) : formatDate(t) + " " + formatClock(t, false);
+  Math.abs(Date.now() / 1000 - t) < 18 * 3600 ? formatClock(t, sec) : formatDate(t) + " " + formatClock(t, false);
 
 // formatDuration formats a duration in its two largest units.
 function formatDuration(s) {

@@ -83,8 +83,8 @@ const COMPARISONS = [
   [604800, "with last week"],
 ];
 
-// compare adds the same time a day or a week before to the charts, as grey lines.
-function compare(ago) {
+// compareWith adds the period that lies "ago" seconds earlier to the charts, as grey lines. 0 removes it.
+function compareWith(ago) {
   view.ago = ago;
   writeURL();
   drawCompareButton();
@@ -92,7 +92,11 @@ function compare(ago) {
   redraw();
 }
 
-const nextComparison = () => compare(COMPARISONS[(COMPARISONS.findIndex(([s]) => s === view.ago) + 1) % COMPARISONS.length][0]);
+function nextComparison() {
+  const current = COMPARISONS.findIndex(([ago]) => ago === view.ago);
+  const [ago] = COMPARISONS[(current + 1) % COMPARISONS.length];
+  compareWith(ago);
+}
 
 function drawCompareButton() {
   setText($("compare"), COMPARISONS.find(([s]) => s === view.ago)[1]);
@@ -126,11 +130,12 @@ addEventListener("hashchange", () => {
   loadView();
 });
 
-function zoom(f) {
+// zoom multiplies the span of the view by factor. A live view without a cursor stays live.
+function zoom(factor) {
   const middle = view.cursor || (view.end ? viewEnd() - view.span / 2 : viewEnd()),
-    s = view.span * f;
-  const end = Math.round(view.cursor || view.end ? middle + s / 2 : 0);
-  setView(s, end >= state.newest ? 0 : end);
+    span = view.span * factor;
+  const end = Math.round(view.cursor || view.end ? middle + span / 2 : 0);
+  setView(span, end >= state.newest ? 0 : end);
 }
 
 addEventListener("keydown", (e) => {

@@ -1,7 +1,7 @@
 // The tables at the bottom of the page, and the event log.
 
 // A table cell is a plain value or an object with the text t, the CSS class c, and optionally a title, a bar, a
-// sparkline (spark), buttons (acts) or a checkbox (pick).
+// sparkline (spark), buttons (acts) or a checkbox (pick). Each button is [label, click handler, CSS class].
 const dimCell = (t) => ({ t, c: "dim" });
 const statusCell = (c, t) => ({ t, c: c ? "s " + c : "" });
 const barCell = (pct, t) => ({
@@ -232,52 +232,64 @@ const selectedBackends = new Set();
 let byProxy = false;
 let rowPositions = new Map(); // rows keep their position while the table has the pointer or the focus
 
+// backendRows returns the first rows that match the filter, unhealthy backends first. The result's property "all"
+// is the number of matching rows. Each row is made from a group of [backend, proxy] pairs.
 function backendRows() {
-  const q = $("t-backends").find.value.toLowerCase(),
-    groups = new Map();
+  const filter = $("t-backends").find.value.toLowerCase();
+  const groups = new Map();
   for (const p of state.cluster.proxies || [])
     for (const b of p.backends || []) {
       const key = byProxy ? b.name + "\n" + p.name : b.name;
       if (!groups.has(key)) groups.set(key, Object.assign([], { key }));
       groups.get(key).push([b, p]);
     }
-  const sick = new Set([...groups.values()].filter((g) => g.some(([b, p]) => p.alive && b.state !== "UP"))); // listed first
-  backendNames();
-  const place = (g) => backendCache.rank.get(g[0][0].name);
+  const unhealthy = new Set([...groups.values()].filter((g) => g.some(([b, p]) => p.alive && b.state !== "UP")));
+  backendNames(); // updates backendCache.rank
+  const rankOf = ([[backend]]) => backendCache.rank.get(backend.name);
+  const proxyOf = ([[, proxy]]) => proxy.name;
+  const matches = ([b, p]) => `${b.name} ${p.name} ${b.addr} ${b.state} ${b.check}`.toLowerCase().includes(filter);
   const all = [...groups.values()]
-    .sort((a, b) => sick.has(b) - sick.has(a) || place(a) - place(b) || byName(a[0][1].name, b[0][1].name))
-    .filter((g) => !q || g.some(([b, p]) => `${b.name} ${p.name} ${b.addr} ${b.state} ${b.check}`.toLowerCase().includes(q)));
+    .sort((a, b) => unhealthy.has(b) - unhealthy.has(a) || rankOf(a) - rankOf(b) || byName(proxyOf(a), proxyOf(b)))
+    .filter((g) => !filter || g.some(matches));
   if ($("t-backends").querySelector("tbody:is(:hover,:focus-within)"))
     all.sort((a, b) => (rowPositions.get(a.key) ?? all.length) - (rowPositions.get(b.key) ?? all.length));
   rowPositions = new Map(all.map((g, i) => [g.key, i]));
-  const out = all.slice(0, MAX_ROWS).map(backendRow);
-  out.all = all.length;
-  out.names = uniq(all.map(([[b]]) => b.name));
-  const there = new Set(selectedBackends.size ? backendNames() : []);
-  for (const n of selectedBackends) if (!there.has(n)) selectedBackends.delete(n);
-  drawSelection(out.names);
-  return out;
+  const rows = all.slice(0, MAX_ROWS).map(backendRow);
+  rows.all = all.length;
+  const existing = new Set(selectedBackends.size ? backendNames() : []);
+  for (const name of selectedBackends) if (!existing.has(name)) selectedBackends.delete(name);
+  drawSelection(sortedUnique(all.map(([[b]]) => b.name)));
+  return rows;
+}
+
+// askForWeight lets the user change the weight of a backend.
+function askForWeight(b) {
+  const answer = prompt(`Weight of ${b.name}, 0 to 256; leave empty to restore the configured weight`, b.weight);
+  if (answer !== null && /^\d*$/.test(answer.trim()))
+    postAction("POST", "backends/weight", { backend: b.name, weight: answer.trim() ? +answer : -1 });
 }
 
 // backendRow sums the proxies' counters for one backend. If any proxy does not see the backend as up, the row
 // shows that proxy's state.
 function backendRow(group) {
-  const live = group.filter(([, p]) => p.alive),
-    seen = live.length ? live : group,
-    odd = seen.filter(([b]) => b.state !== "UP");
-  const [b] = odd[0] || seen[0],
-    sum = (f) => seen.reduce((n, [x]) => n + f(x), 0);
-  const [cls, label] = stateOf(b.state),
-    drained = b.state === "DRAIN" || b.state === "MAINT";
-  const errors = [sum((x) => x.conn_errors), sum((x) => x.resp_errors)],
-    since = Math.max(...seen.map(([x]) => unix(x.last_change))),
-    down = Math.max(...seen.map(([x]) => x.downtime_sec));
-  const proxies =
-    seen.length === 1
-      ? seen[0][1].name
-      : odd.length && odd.length < seen.length
-        ? `${odd.length} of ${seen.length}: ${odd.map(([, p]) => p.name).join(" ")}`
-        : `all ${seen.length}`;
+  const live = group.filter(([, p]) => p.alive);
+  const views = live.length ? live : group;
+  const notUp = views.filter(([b]) => b.state !== "UP");
+  const [b] = notUp[0] || views[0];
+  const sum = (field) => views.reduce((n, [x]) => n + x[field], 0);
+  const responses = (firstDigit) => views.reduce((n, [x]) => n + x.codes[firstDigit - 1], 0);
+  const [cls, label] = stateOf(b.state);
+  const drained = b.state === "DRAIN" || b.state === "MAINT";
+  const toggleDrain = () => postAction("POST", "backends/drain", { backend: b.name, drain: !drained });
+  const errors = [sum("conn_errors"), sum("resp_errors")];
+  const lastChange = Math.max(...views.map(([x]) => unix(x.last_change)));
+  const downtime = Math.max(...views.map(([x]) => x.downtime_sec));
+  // The request rate is known only for all proxies together.
+  const rowsPerBackend = byProxy ? Math.max(1, state.cluster.proxies.filter((p) => p.alive).length) : 1;
+  let proxies = `all ${views.length}`;
+  if (views.length === 1) proxies = views[0][1].name;
+  else if (notUp.length && notUp.length < views.length)
+    proxies = `${notUp.length} of ${views.length}: ${notUp.map(([, p]) => p.name).join(" ")}`;
   return [
     { t: b.name, pick: isAllowed("drain") && b.name },
     { t: proxies, c: "dim cut l" },
@@ -285,90 +297,64 @@ function backendRow(group) {
     statusCell(live.length ? cls : "bad", live.length ? label : "proxy dead"),
     { t: checkText(b.check), c: "dim", title: b.check ? `${b.check}, took ${fmt(b.check_ms, "ms")}` : "" },
     actionsCell(
-      isAllowed("drain") && [
-        drained ? "ready" : "drain",
-        () => postAction("POST", "backends/drain", { backend: b.name, drain: !drained }),
-      ],
-      isAllowed("weight") && [
-        "weight",
-        () => {
-          const w = prompt(`Weight of ${b.name}, 0 to 256; leave empty to restore the configured weight`, b.weight);
-          if (w !== null && /^\d*$/.test(w.trim()))
-            postAction("POST", "backends/weight", { backend: b.name, weight: w.trim() ? +w : -1 });
-        },
-      ],
+      isAllowed("drain") && [drained ? "ready" : "drain", toggleDrain],
+      isAllowed("weight") && ["weight", () => askForWeight(b)],
     ),
     b.weight,
-    fmt(
-      latest(`backend.${b.name}.requests`) / (byProxy ? Math.max(1, state.cluster.proxies.filter((p) => p.alive).length) : 1),
-      "count",
-    ),
+    fmt(latest(`backend.${b.name}.requests`) / rowsPerBackend, "count"),
     fmt(latest(`backend.${b.name}.p50`), "ms"),
     fmt(latest(`backend.${b.name}.p99`), "ms"),
-    `${sum((x) => x.current)} / ${sum((x) => x.max)} / ${sum((x) => x.limit) || "–"}`,
-    sum((x) => x.queue),
+    `${sum("current")} / ${sum("max")} / ${sum("limit") || "–"}`,
+    sum("queue"),
     statusCell(errors[0] + errors[1] ? "warn" : "", errors.map(formatInteger).join(" / ")),
-    `${formatInteger(sum((x) => x.retries))} / ${formatInteger(sum((x) => x.redispatches))}`,
-    since ? formatDuration(state.newest - since) : "–",
-    formatInteger(sum((x) => x.codes[1])),
-    statusCell(
-      sum((x) => x.codes[4]) ? "warn" : "",
-      `${formatInteger(sum((x) => x.codes[3]))} / ${formatInteger(sum((x) => x.codes[4]))}`,
-    ),
-    down ? formatDuration(down) : "–",
-    `${fmt(
-      sum((x) => x.bytes_in),
-      "bytes",
-    )} / ${fmt(
-      sum((x) => x.bytes_out),
-      "bytes",
-    )}`,
+    `${formatInteger(sum("retries"))} / ${formatInteger(sum("redispatches"))}`,
+    lastChange ? formatDuration(state.newest - lastChange) : "–",
+    formatInteger(responses(2)),
+    statusCell(responses(5) ? "warn" : "", `${formatInteger(responses(4))} / ${formatInteger(responses(5))}`),
+    downtime ? formatDuration(downtime) : "–",
+    `${fmt(sum("bytes_in"), "bytes")} / ${fmt(sum("bytes_out"), "bytes")}`,
   ];
 }
 
-function backendTools(s) {
-  const find = (s.node.find = searchBox("Filter backends", drawTables)),
-    each = button(
-      "by proxy",
-      "A row for each proxy",
-      () => {
-        byProxy = !byProxy;
-        each.setAttribute("aria-pressed", String(byProxy));
-        drawTables();
-      },
-      "act",
-    );
-  each.setAttribute("aria-pressed", "false");
-  const p = (s.node.picks = el(
+// backendTools creates the controls above the table of backends.
+function backendTools(table) {
+  const toggleByProxy = () => {
+    byProxy = !byProxy;
+    byProxyButton.setAttribute("aria-pressed", String(byProxy));
+    drawTables();
+  };
+  const byProxyButton = button("by proxy", "A row for each proxy", toggleByProxy, "act");
+  byProxyButton.setAttribute("aria-pressed", "false");
+  const selectAllOrNone = () => {
+    const hadSelection = selectedBackends.size > 0;
+    selectedBackends.clear();
+    if (!hadSelection) for (const name of selection.names) selectedBackends.add(name);
+    drawTables();
+  };
+  const selection = el(
     "span",
     "",
     el("span"),
     button("drain", "Stop sending new requests to the selected backends", () => drainSelected(true), "act"),
     button("ready", "Resume sending requests", () => drainSelected(false), "act"),
-    button(
-      "",
-      "",
-      () => {
-        const some = selectedBackends.size > 0;
-        selectedBackends.clear();
-        if (!some) for (const n of p.names) selectedBackends.add(n);
-        drawTables();
-      },
-      "act",
-    ),
-  ));
-  return [p, each, find];
+    button("", "", selectAllOrNone, "act"),
+  );
+  table.node.selection = selection;
+  table.node.find = searchBox("Filter backends", drawTables);
+  return [selection, byProxyButton, table.node.find];
 }
 
+// drawSelection updates the controls for the selected backends. names holds the backends that match the filter.
 function drawSelection(names) {
-  const p = $("t-backends").picks,
-    n = selectedBackends.size;
-  p.names = names;
-  p.hidden = !isAllowed("drain");
-  setText(p.children[0], n ? n + " selected " : "");
-  if (!n && [p.children[1], p.children[2]].includes(document.activeElement)) p.children[3].focus({ preventScroll: true });
-  p.children[1].hidden = p.children[2].hidden = !n;
-  setText(p.children[3], n ? "none" : `select ${names.length === backendNames().length ? "all" : names.length}`);
+  const selection = $("t-backends").selection;
+  const [label, drain, ready, allOrNone] = selection.children;
+  const count = selectedBackends.size;
+  selection.names = names;
+  selection.hidden = !isAllowed("drain");
+  setText(label, count ? count + " selected " : "");
+  if (!count && [drain, ready].includes(document.activeElement)) allOrNone.focus({ preventScroll: true });
+  drain.hidden = ready.hidden = !count;
+  setText(allOrNone, count ? "none" : `select ${names.length === backendNames().length ? "all" : names.length}`);
 }
 
 // drainSelected drains the selected backends or makes them ready again, four at a time.
@@ -393,6 +379,7 @@ async function drainSelected(drain) {
   showError(failed.length ? (failed.length > 1 ? `${failed.length} backends were not changed. ` : "") + failed[0] : "");
 }
 
+// hostRows returns a row for each host. The values of this monitor's own host come from its series.
 function hostRows() {
   const me = state.details?.name || "this host";
   const own = {
@@ -621,7 +608,8 @@ function drawCheckbox(td, name) {
   td.box.checked = selectedBackends.has(name);
 }
 
-// nodeLogs holds the warnings and errors from the logs of all nodes, as events. Only operators may see them.
+// nodeLogs holds the warnings and errors from the logs of all nodes, as events. Only operators may see them. A
+// refusal is shown only if the user has asked for the logs. The field "at" is the time of the last request.
 const nodeLogs = { on: true, list: [], asked: false, at: -Infinity };
 async function loadLogs() {
   nodeLogs.at = performance.now();
@@ -630,7 +618,7 @@ async function loadLogs() {
     if (r && r.ok) nodeLogs.list = await r.json();
     else if (r && r.status < 500) {
       nodeLogs.on = false;
-      if (nodeLogs.asked) showError((await r.text()).split("\n")[0]);
+      if (nodeLogs.asked) showError(await errorText(r));
     }
   }
   nodeLogs.button.setAttribute("aria-pressed", String(nodeLogs.on));
@@ -648,7 +636,8 @@ setInterval(() => {
 }, 1000);
 
 const MARKS = { good: "✓", info: "·", warn: "!", bad: "✕" };
-let logKey = "";
+let logKey = ""; // identifies the list that is shown
+// drawLog updates the event log. Unless force is set, it does nothing if the events have not changed.
 function drawLog(force) {
   const last = state.events.length + "|" + state.events.at(-1)?.id;
   if (last === drawLog.last && !force) return;
