@@ -347,7 +347,7 @@ func (s *redisSession) runInteractive(e *env) error {
 		scanner.Buffer(nil, 512<<20)
 		next = func() (string, error) {
 			if !scanner.Scan() {
-				return "", errors.Join(scanner.Err(), io.EOF)
+				return "", cmp.Or(scanner.Err(), io.EOF)
 			}
 			return scanner.Text(), nil
 		}

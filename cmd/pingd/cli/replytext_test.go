@@ -4,9 +4,11 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"pingd/cmd/pingd/config"
@@ -39,4 +41,13 @@ func FuzzReadReply(f *testing.F) {
 			_, _ = appendRaw(nil, v), appendFormatted(nil, v, "")
 		}
 	})
+}
+
+// A script that pipes commands into redis-cli must not succeed if only part of them could be read.
+func TestRedisCLIReportsAFailedReadOfItsInput(t *testing.T) {
+	broken := errors.New("input/output error")
+	err := new(redisSession).runInteractive(&env{in: iotest.ErrReader(broken), raw: io.Discard})
+	if !errors.Is(err, broken) {
+		t.Errorf("got %v, want %v", err, broken)
+	}
 }
