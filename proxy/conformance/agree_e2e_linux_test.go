@@ -45,48 +45,48 @@ func (i *inbox) all() (text string, ended error) {
 type backendEnd struct {
 	inbox
 	socket
-	x    *conversation
-	over chan struct{}
-	once sync.Once
+	x        *conversation
+	testDone chan struct{}
+	once     sync.Once
 }
 
 // conversation is a client and a backend with an engine between them. The test controls both ends,
 // so the order of events is the same for every engine.
 type conversation struct {
-	t      *testing.T
-	e      *env
-	client socket
-	heard  inbox
-	server string // its address
+	t           *testing.T
+	e           *env
+	client      socket
+	clientInbox inbox
+	backendAddr string // its address
 
-	mu    sync.Mutex
-	conns []*backendEnd
-	quits bool // the backend has closed a connection
+	mu            sync.Mutex
+	conns         []*backendEnd
+	backendClosed bool // the backend has closed a connection
 }
 
 func newConversation(t *testing.T, k engine, options string) *conversation {
 	t.Helper()
 	x := &conversation{t: t}
-	x.server = backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		end := &backendEnd{socket: c.(socket), x: x, over: make(chan struct{})}
+	x.backendAddr = startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+		end := &backendEnd{socket: c.(socket), x: x, testDone: make(chan struct{})}
 		x.mu.Lock()
 		x.conns = append(x.conns, end)
 		x.mu.Unlock()
 		end.fill(r)
-		<-end.over
+		<-end.testDone
 	})
-	x.e = k.start(t, nil, x.server+options)
-	x.e.allUp(1)
+	x.e = k.start(t, nil, x.backendAddr+options)
+	x.e.awaitBackendsUp(1)
 	t.Cleanup(func() {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		for _, end := range x.conns {
-			end.once.Do(func() { close(end.over) })
+			end.once.Do(func() { close(end.testDone) })
 		}
 	})
 	p := x.e.dial()
 	x.client = p.socket
-	go x.heard.fill(p.r)
+	go x.clientInbox.fill(p.r)
 	return x
 }
 
@@ -94,7 +94,7 @@ func newConversation(t *testing.T, k engine, options string) *conversation {
 func (x *conversation) clientSends(text string) {
 	x.t.Helper()
 	if _, err := io.WriteString(x.client, text); err != nil {
-		x.t.Fatalf("say %q: %v", text, err)
+		x.t.Fatalf("client sends %q: %v", text, err)
 	}
 }
 
@@ -102,7 +102,7 @@ func (x *conversation) clientSends(text string) {
 func (x *conversation) awaitClientReceives(text string) {
 	x.t.Helper()
 	testkit.Eventually(x.t, fmt.Sprintf("%q at the client", text), func() bool {
-		got, _ := x.heard.all()
+		got, _ := x.clientInbox.all()
 		return strings.Contains(got, text)
 	})
 }
@@ -117,7 +117,7 @@ func (x *conversation) awaitEnd() {
 // conn waits for the backend's connection number i.
 func (x *conversation) conn(i int) (end *backendEnd) {
 	x.t.Helper()
-	testkit.Eventually(x.t, fmt.Sprintf("connection %d to the server", i), func() bool {
+	testkit.Eventually(x.t, fmt.Sprintf("connection %d to the backend", i), func() bool {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		if len(x.conns) > i {
@@ -131,7 +131,7 @@ func (x *conversation) conn(i int) (end *backendEnd) {
 // awaitReceives waits until the backend has received text on this connection.
 func (s *backendEnd) awaitReceives(text string) *backendEnd {
 	s.x.t.Helper()
-	testkit.Eventually(s.x.t, fmt.Sprintf("%q at the server", text), func() bool {
+	testkit.Eventually(s.x.t, fmt.Sprintf("%q at the backend", text), func() bool {
 		got, _ := s.all()
 		return strings.Contains(got, text)
 	})
@@ -142,14 +142,14 @@ func (s *backendEnd) awaitReceives(text string) *backendEnd {
 func (s *backendEnd) sends(text string) *backendEnd {
 	s.x.t.Helper()
 	if _, err := io.WriteString(s.socket, text); err != nil {
-		s.x.t.Fatalf("server says %q: %v", text, err)
+		s.x.t.Fatalf("backend sends %q: %v", text, err)
 	}
 	return s
 }
 
-// quit closes the backend's connection, with a reset if reset is true.
-func (s *backendEnd) quit(reset bool) {
-	s.x.quits = true
+// disconnect closes the backend's connection, with a reset if reset is true.
+func (s *backendEnd) disconnect(reset bool) {
+	s.x.backendClosed = true
 	if reset {
 		_ = s.SetLinger(0)
 		_ = s.Close()
@@ -169,9 +169,9 @@ func (x *conversation) transcript() string {
 	x.t.Helper()
 	x.awaitEnd()
 	_ = x.client.CloseWrite()
-	testkit.Eventually(x.t, "the end of the client's connection", func() bool { _, ended := x.heard.all(); return ended != nil })
+	testkit.Eventually(x.t, "the end of the client's connection", func() bool { _, ended := x.clientInbox.all(); return ended != nil })
 	testkit.Eventually(x.t, "the record", func() bool { return x.e.gate.Stats().Connections == 0 })
-	got, ended := x.heard.all()
+	got, ended := x.clientInbox.all()
 	var b strings.Builder
 	fmt.Fprintf(&b, "client: %q\nproper end: %v\n", got, ended == io.EOF)
 	x.mu.Lock()
@@ -179,16 +179,16 @@ func (x *conversation) transcript() string {
 	x.mu.Unlock()
 	for i, c := range conns {
 		got, _ := c.all()
-		fmt.Fprintf(&b, "server, connection %d: %q\n", i, got)
+		fmt.Fprintf(&b, "backend, connection %d: %q\n", i, got)
 	}
 	for len(x.e.records) > 0 {
 		r := <-x.e.records
 		fmt.Fprintf(&b, "record: %d %q, in %d, out %d, retries %d\n", r.Status, r.End, r.In, r.Out, r.Retries)
 	}
-	if !x.quits {
+	if !x.backendClosed {
 		fmt.Fprintf(&b, "kept: %d\n", x.e.set.Servers()[0].View().Idle)
 	}
-	text := strings.ReplaceAll(b.String(), x.server, "SERVER")
+	text := strings.ReplaceAll(b.String(), x.backendAddr, "SERVER")
 	text = strings.ReplaceAll(text, "X-Forwarded-Proto: https", "X-Forwarded-Proto: http")
 	return keys.ReplaceAllString(dates.ReplaceAllString(text, "Date: D"), "Idempotency-Key: K")
 }
@@ -233,7 +233,7 @@ func TestEnginesAgreeOnBodies(t *testing.T) {
 		x.clientSends(getOnce) // on the same connections
 		x.conn(0).awaitReceives("/g").sends(hello)
 	})
-	checkEnginesAgree(t, "in pieces, with the next request behind", "", func(x *conversation) {
+	checkEnginesAgree(t, "in pieces, followed by the next request", "", func(x *conversation) {
 		x.clientSends(headOnly + "a")
 		x.conn(0).awaitReceives(headEnd + "a")
 		x.clientSends("bcde")
@@ -258,11 +258,11 @@ func TestEnginesAgreeOnBodies(t *testing.T) {
 		x.conn(0).awaitReceives("abc")
 		x.clientSends("zz\r\n")
 	})
-	for name, answer := range map[string]string{"taken": "HTTP/1.1 100 Continue\r\n\r\n", "not waited for": ""} {
+	for name, interim := range map[string]string{"taken": "HTTP/1.1 100 Continue\r\n\r\n", "not waited for": ""} {
 		checkEnginesAgree(t, "100-continue "+name, "", func(x *conversation) {
 			x.clientSends("POST /p HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n")
-			x.conn(0).awaitReceives(headEnd).sends(answer)
-			x.awaitClientReceives(answer)
+			x.conn(0).awaitReceives(headEnd).sends(interim)
+			x.awaitClientReceives(interim)
 			x.clientSends("abc")
 			x.conn(0).awaitReceives("abc").sends(hello)
 		})
@@ -273,12 +273,12 @@ func TestEnginesAgreeOnBodies(t *testing.T) {
 		x.awaitClientReceives(headEnd)
 	})
 	for name, size := range map[string]int{"is held": 60 << 10, "is too large to hold": 200 << 10} {
-		checkEnginesAgree(t, "server dies after a body that "+name, "", func(x *conversation) {
+		checkEnginesAgree(t, "backend dies after a body that "+name, "", func(x *conversation) {
 			body := strings.Repeat("x", size)
 			x.clientSends(fmt.Sprintf("PUT /p HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n", size+1))
 			x.conn(0).awaitReceives(headEnd)
 			x.clientSends(body + "y")
-			x.conn(0).awaitReceives("xy").quit(false)
+			x.conn(0).awaitReceives("xy").disconnect(false)
 			if name == "is held" {
 				x.conn(1).awaitReceives("xy").sends(hello)
 			}
@@ -287,9 +287,9 @@ func TestEnginesAgreeOnBodies(t *testing.T) {
 	}
 }
 
-// TestEnginesAgreeOnEnds compares which connections are closed, for HTTP/1.0 and HTTP/1.1 and all
+// TestEnginesAgreeOnClosing compares which connections are closed, for HTTP/1.0 and HTTP/1.1 and all
 // kinds of response bodies.
-func TestEnginesAgreeOnEnds(t *testing.T) {
+func TestEnginesAgreeOnClosing(t *testing.T) {
 	t.Parallel()
 	requests := map[string]string{
 		"1.1":            getOnce,
@@ -308,17 +308,17 @@ func TestEnginesAgreeOnEnds(t *testing.T) {
 		"204":           "HTTP/1.1 204 No Content\r\n\r\n",
 		"304":           "HTTP/1.1 304 Not Modified\r\nContent-Length: 7\r\nETag: \"x\"\r\n\r\n",
 	}
-	for asked, request := range requests {
-		for answered, response := range responses {
-			checkEnginesAgree(t, asked+" and "+answered, "", func(x *conversation) {
+	for requestName, request := range requests {
+		for responseName, response := range responses {
+			checkEnginesAgree(t, requestName+" and "+responseName, "", func(x *conversation) {
 				if strings.HasPrefix(request, "HEAD") {
 					response, _, _ = strings.Cut(response, headEnd)
 					response += headEnd
 				}
 				x.clientSends(request)
 				x.conn(0).awaitReceives(headEnd).sends(response)
-				if answered == "until close" {
-					x.conn(0).quit(false)
+				if responseName == "until close" {
+					x.conn(0).disconnect(false)
 				}
 				x.awaitClientReceives(headEnd)
 			})
@@ -353,24 +353,24 @@ func TestEnginesAgreeOnEarlyResponses(t *testing.T) {
 	})
 }
 
-// TestEnginesAgreeOnDeaths closes or resets the backend's connection at each point of an exchange.
-func TestEnginesAgreeOnDeaths(t *testing.T) {
+// TestEnginesAgreeOnBackendFailures closes or resets the backend's connection at each point of an exchange.
+func TestEnginesAgreeOnBackendFailures(t *testing.T) {
 	t.Parallel()
 	points := []struct {
-		name, upload, says string
-		begins             bool // the client gets a part of the response
+		name, upload, response string
+		begins                 bool // the client gets a part of the response
 	}{
 		{"after the request", "abcdef", "", false},
 		{"within the request body", "abc", "", false},
 		{"before the request body", "", "", false},
 		{"within the status line", "abcdef", "HTTP/1.1 2", false},
-		{"within the head", "abcdef", ok + "A: b\r\n", false},
+		{"within the headers", "abcdef", ok + "A: b\r\n", false},
 		{"after a 103", "abcdef", "HTTP/1.1 103 E\r\n\r\n", true},
-		{"after the head", "abcdef", ok + "Content-Length: 9\r\n\r\n", true},
+		{"after the headers", "abcdef", ok + "Content-Length: 9\r\n\r\n", true},
 		{"within the body", "abcdef", ok + "Content-Length: 9\r\n\r\nabc", true},
 		{"within a chunk", "abcdef", ok + "Transfer-Encoding: chunked\r\n\r\n9\r\nabc", true},
 		{"within the trailers", "abcdef", ok + "Transfer-Encoding: chunked\r\n\r\n0\r\nT", true},
-		{"within an early answer", "abc", ok + "Content-Length: 9\r\n\r\nabc", true},
+		{"within an early response", "abc", ok + "Content-Length: 9\r\n\r\nabc", true},
 	}
 	for _, c := range []struct {
 		method, options string
@@ -388,22 +388,22 @@ func TestEnginesAgreeOnDeaths(t *testing.T) {
 				x.conn(0).awaitReceives(headEnd)
 				x.clientSends(p.upload)
 				x.conn(0).awaitReceives(headEnd + p.upload) // an Idempotency-Key in the headers may contain the same letters
-				x.conn(0).sends(p.says)
+				x.conn(0).sends(p.response)
 				if p.begins {
-					x.awaitClientReceives(p.says[:len("HTTP/1.1 ")])
-					x.awaitClientReceives(p.says[len(p.says)-2:])
+					x.awaitClientReceives(p.response[:len("HTTP/1.1 ")])
+					x.awaitClientReceives(p.response[len(p.response)-2:])
 				}
-				x.conn(0).quit(c.reset)
-				x.serveRetry(c.method, c.options, p.upload, p.says)
+				x.conn(0).disconnect(c.reset)
+				x.serveRetry(c.method, c.options, p.upload, p.response)
 			})
 		}
 	}
 }
 
 // serveRetry lets the second attempt succeed, if a retry is expected.
-func (x *conversation) serveRetry(method, options, upload, says string) {
-	again := says == "" && (method == "PUT" && options != " retry=connect" || options == " idempotency=key")
-	if again {
+func (x *conversation) serveRetry(method, options, upload, response string) {
+	mayRetry := (method == "PUT" && options != " retry=connect") || options == " idempotency=key"
+	if response == "" && mayRetry {
 		c := x.conn(1).awaitReceives(headEnd + upload)
 		if len(upload) < 6 {
 			x.clientSends("abcdef"[len(upload):])
@@ -414,10 +414,10 @@ func (x *conversation) serveRetry(method, options, upload, says string) {
 	x.awaitClientReceives(headEnd)
 }
 
-// TestEnginesAgreeOnTables plays the cases of the other tests.
+// TestEnginesAgreeOnTables plays the tables of requests and responses that the other tests define.
 func TestEnginesAgreeOnTables(t *testing.T) {
 	t.Parallel()
-	for _, c := range exchanges {
+	for _, c := range requestCases {
 		checkEnginesAgree(t, "request: "+c.name, "", func(x *conversation) {
 			x.clientSends(c.request)
 			if c.server != "" {
@@ -433,12 +433,12 @@ func TestEnginesAgreeOnTables(t *testing.T) {
 			continue
 		}
 		checkEnginesAgree(t, "response: "+c.name, once, func(x *conversation) {
-			version, field, _ := strings.Cut(c.version, "+")
+			version, header, _ := strings.Cut(c.version, "+")
 			if strings.HasSuffix(c.version, "+") {
-				field = "Connection: keep-alive\r\n"
+				header = "Connection: keep-alive\r\n"
 			}
-			x.clientSends(c.method + " / HTTP/" + version + "\r\nHost: h\r\n" + field + "\r\n")
-			x.conn(0).awaitReceives(headEnd).sends(c.server).quit(false)
+			x.clientSends(c.method + " / HTTP/" + version + "\r\nHost: h\r\n" + header + "\r\n")
+			x.conn(0).awaitReceives(headEnd).sends(c.server).disconnect(false)
 			x.awaitClientReceives(headEnd)
 		})
 	}
@@ -455,7 +455,7 @@ func TestEnginesAgreeOnTables(t *testing.T) {
 	for _, c := range rawResponses {
 		checkEnginesAgree(t, "raw response: "+c.name, once, func(x *conversation) {
 			x.clientSends(c.method + " / HTTP/" + c.version + "\r\nHost: a\r\n\r\n")
-			x.conn(0).awaitReceives(headEnd).sends(c.raw).quit(false)
+			x.conn(0).awaitReceives(headEnd).sends(c.raw).disconnect(false)
 			x.awaitClientReceives(headEnd)
 		})
 	}

@@ -16,7 +16,8 @@ import (
 	"pingd/proxy/upstream"
 )
 
-func (e *env) allUp(n int) {
+// awaitBackendsUp waits until exactly n backends are up.
+func (e *env) awaitBackendsUp(n int) {
 	e.t.Helper()
 	testkit.Eventually(e.t, "backends up", func() bool {
 		up := 0
@@ -38,6 +39,7 @@ func dying(seen *atomic.Int64) script {
 	}
 }
 
+// TestReplay checks which methods are retried after a backend has died with the request.
 func TestReplay(t *testing.T) { onEveryEngineWithCases(t, testReplay) }
 
 func testReplay(t *testing.T, k engine) {
@@ -56,8 +58,8 @@ func testReplay(t *testing.T, k engine) {
 	} {
 		runCase(t, c.method+c.options, func(t *testing.T) {
 			var seen atomic.Int64
-			bad := backend(t, dying(&seen))
-			e := k.start(t, nil, bad+" weight=256"+c.options, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+			bad := startBackend(t, dying(&seen))
+			e := k.start(t, nil, bad+" weight=256"+c.options, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 				for {
 					head, err := readHeaders(r)
 					if err != nil {
@@ -67,7 +69,7 @@ func testReplay(t *testing.T, k engine) {
 					_, _ = io.WriteString(c, hello)
 				}
 			}))
-			e.allUp(2)
+			e.awaitBackendsUp(2)
 			p := e.dial().send(fmt.Sprintf("%s / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", c.method, len(c.body), c.body))
 			if head := p.readHeaders(); status(head) != c.status || seen.Load() != c.attempts {
 				t.Errorf("%q after %d attempts", head, seen.Load())
@@ -83,7 +85,7 @@ func TestKeyedPostIsRetried(t *testing.T) { onEveryEngine(t, testKeyedPostIsRetr
 func testKeyedPostIsRetried(t *testing.T, k engine) {
 	for _, body := range [][]string{{"12345"}, {"", "12345"}, {"1", "23", "45"}} {
 		first := make(chan struct{})
-		e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, n int) {
+		e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, n int) {
 			if _, err := readHeaders(r); err != nil {
 				return
 			}
@@ -95,11 +97,11 @@ func testKeyedPostIsRetried(t *testing.T, k engine) {
 				return // the first connection ends without a response
 			}
 			if string(got[:]) != "12345" {
-				t.Errorf("repeated with the body %q", got)
+				t.Errorf("retried with the body %q", got)
 			}
 			_, _ = io.WriteString(c, hello)
 		})+" idempotency=key")
-		e.allUp(1)
+		e.awaitBackendsUp(1)
 		p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n" + body[0])
 		for _, piece := range body[1:] {
 			<-first // the headers have reached the backend
@@ -117,23 +119,23 @@ func TestReplayKeepsTheKey(t *testing.T) { onBothEngines(t, testReplayKeepsTheKe
 
 func testReplayKeepsTheKey(t *testing.T, k engine) {
 	keys := make(chan string, 10)
-	take := func(head string) {
+	recordKey := func(head string) {
 		_, after, _ := strings.Cut(head, "Idempotency-Key: ")
 		key, _, _ := strings.Cut(after, "\r\n")
 		keys <- key
 	}
-	bad := backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	bad := startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		head, _ := readHeaders(r)
-		take(head)
+		recordKey(head)
 	})
-	good := backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	good := startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		head, _ := readHeaders(r)
-		take(head)
+		recordKey(head)
 		_, _ = io.WriteString(c, hello)
 	})
-	plain := backend(t, replies(hello))
+	plain := startBackend(t, replies(hello))
 	e := k.start(t, nil, bad+" weight=256 idempotency=key", plain+" weight=100", good+" weight=1 idempotency=key")
-	e.allUp(3)
+	e.awaitBackendsUp(3)
 	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	if head := p.readHeaders(); status(head) != "200" {
 		t.Fatal(head)
@@ -165,41 +167,42 @@ func testNoBackend(t *testing.T, k engine) {
 	}
 }
 
+// TestQueue: a request waits for a backend's only slot, and gets 503 if the wait is too long.
 func TestQueue(t *testing.T) { onBothEngines(t, testQueue) }
 
 func testQueue(t *testing.T, k engine) {
 	release := make(chan struct{})
-	var now, most atomic.Int64
-	server := backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	var inFlight, peak atomic.Int64
+	server := startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			if _, err := readHeaders(r); err != nil {
 				return
 			}
-			most.Store(max(most.Load(), now.Add(1)))
+			peak.Store(max(peak.Load(), inFlight.Add(1)))
 			<-release
-			now.Add(-1)
+			inFlight.Add(-1)
 			_, _ = io.WriteString(c, hello)
 		}
 	}) + " maxconn=1"
 	const get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
 	e := k.start(t, nil, server)
 	t.Cleanup(func() { close(release) })
-	e.allUp(1)
+	e.awaitBackendsUp(1)
 	a := e.dial().send(get)
-	testkit.Eventually(t, "the first request", func() bool { return now.Load() == 1 })
+	testkit.Eventually(t, "the first request", func() bool { return inFlight.Load() == 1 })
 	b := e.dial().send(get)
 	testkit.Eventually(t, "a queue", func() bool { return e.set.Waiting() == 1 })
 	release <- struct{}{}
 	a.readHeaders()
 	release <- struct{}{}
-	if head := b.readHeaders(); status(head) != "200" || most.Load() != 1 {
-		t.Errorf("%q, %d at once", head, most.Load())
+	if head := b.readHeaders(); status(head) != "200" || peak.Load() != 1 {
+		t.Errorf("%q, %d at once", head, peak.Load())
 	}
 
 	short := k.startWith(t, func(c *upstream.Config) { c.Queue = 100 * time.Millisecond }, nil, server)
-	short.allUp(1)
+	short.awaitBackendsUp(1)
 	a = short.dial().send(get)
-	testkit.Eventually(t, "a request that takes long", func() bool { return now.Load() == 1 })
+	testkit.Eventually(t, "a request that takes long", func() bool { return inFlight.Load() == 1 })
 	began := time.Now()
 	if head := short.dial().send(get).readHeaders(); status(head) != "503" {
 		t.Errorf("after the queue time: %q", head)
@@ -214,7 +217,7 @@ func testQueue(t *testing.T, k engine) {
 func TestTunnel(t *testing.T) { onEveryEngine(t, testTunnel) }
 
 func testTunnel(t *testing.T, k engine) {
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		head, _ := readHeaders(r)
 		if !strings.Contains(head, "Upgrade: echo\r\n") || !strings.Contains(head, "Connection: Upgrade\r\n") {
 			t.Errorf("upgrade not forwarded: %q", head)
@@ -255,14 +258,14 @@ func testTunnelAfterABody(t *testing.T, k engine) {
 	for _, c := range []struct {
 		name, first, later, want string
 	}{
-		{"with the head", length + "body", "", "body"},
+		{"with the headers", length + "body", "", "body"},
 		{"chunked", chunked + "4\r\nbody\r\n0\r\n\r\n", "", "4\r\nbody\r\n0\r\n\r\n"},
 		{"with the new protocol", length + "bodynew", "", "bodynew"},
-		{"behind the switch", length + "bo", "dynew", "bodynew"},
-		{"all of it behind the switch", length, "bodynew", "bodynew"},
+		{"after the switch", length + "bo", "dynew", "bodynew"},
+		{"all of it after the switch", length, "bodynew", "bodynew"},
 	} {
 		runCase(t, c.name, func(t *testing.T) {
-			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+			e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				if got, _ := readHeaders(r); !strings.Contains(got, "Upgrade: tcp\r\n") {
 					t.Errorf("upgrade not forwarded: %q", got)
 				}
@@ -280,7 +283,7 @@ func testTunnelAfterABody(t *testing.T, k engine) {
 		})
 	}
 	runCase(t, "declined", func(t *testing.T) {
-		e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+		e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 			for {
 				got, err := readHeaders(r)
 				if err != nil {
@@ -299,12 +302,14 @@ func testTunnelAfterABody(t *testing.T, k engine) {
 	})
 }
 
+// TestDrain: a shutdown closes the listener and idle connections, and lets a request in progress
+// finish.
 func TestDrain(t *testing.T) { onBothEngines(t, testDrain) }
 
 func testDrain(t *testing.T, k engine) {
 	release := make(chan struct{})
 	started := make(chan struct{})
-	e := k.start(t, withLongGrace, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, withLongGrace, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			if err != nil {
@@ -339,11 +344,12 @@ func testDrain(t *testing.T, k engine) {
 // withLongGrace lets requests finish while the proxy stops.
 func withLongGrace(c *exchange.Config) { c.Timeouts.Grace = testkit.Patience }
 
+// TestGraceEnds: a shutdown aborts a request that outlasts the grace period.
 func TestGraceEnds(t *testing.T) { onEveryEngine(t, testGraceEnds) }
 
 func testGraceEnds(t *testing.T, k engine) {
 	hang := make(chan struct{})
-	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, backend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, startBackend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
 		<-hang
 	}))
@@ -361,8 +367,8 @@ func TestDeathWithinAShortResponse(t *testing.T) { onEveryEngine(t, testDeathWit
 
 func testDeathWithinAShortResponse(t *testing.T, k engine) {
 	head, _, _ := strings.Cut(hello, "hello")
-	e := k.start(t, nil, backend(t, respondOnce(head))+" weight=256", backend(t, replies(hello)))
-	e.allUp(2)
+	e := k.start(t, nil, startBackend(t, respondOnce(head))+" weight=256", startBackend(t, replies(hello)))
+	e.awaitBackendsUp(2)
 	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
 	p.readHeaders()
 	text, _ := p.readToEnd()

@@ -49,22 +49,22 @@ func largeBody(t *testing.T) int64 {
 	return 64 << 20
 }
 
-// TestSlowReaderSlowsTheServer: a client that does not read makes the proxy stop reading from the backend,
+// TestSlowReaderSlowsTheBackend: a client that does not read makes the proxy stop reading from the backend,
 // instead of buffering the response, and gets everything once it reads.
-func TestSlowReaderSlowsTheServer(t *testing.T) {
-	onBothEnginesSerially(t, testSlowReaderSlowsTheServer)
+func TestSlowReaderSlowsTheBackend(t *testing.T) {
+	onBothEnginesSerially(t, testSlowReaderSlowsTheBackend)
 }
 
-func testSlowReaderSlowsTheServer(t *testing.T, k engine) {
+func testSlowReaderSlowsTheBackend(t *testing.T, k engine) {
 	var sent atomic.Int64
-	e := k.start(t, nil, backend(t, flood(&sent)))
-	e.allUp(1)
+	e := k.start(t, nil, startBackend(t, flood(&sent)))
+	e.awaitBackendsUp(1)
 	size := largeBody(t)
 	p := e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", size))
 	p.readHeaders()
 	// The backend is stopped when the buffers of the sockets are full.
 	last := int64(-1)
-	testkit.Eventually(t, "the server to be stopped", func() bool {
+	testkit.Eventually(t, "the backend to be blocked", func() bool {
 		time.Sleep(50 * time.Millisecond)
 		now := sent.Load()
 		still := now == last
@@ -90,22 +90,22 @@ func testSlowReaderSlowsTheServer(t *testing.T, k engine) {
 	}
 }
 
-// TestServerStopsReading: if a backend neither reads the request body nor responds, the client gets
+// TestBackendStopsReading: if a backend neither reads the request body nor responds, the client gets
 // 504 after Timeouts.Body.
-func TestServerStopsReading(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) { testServerStopsReading(t, goroutines) })
+func TestBackendStopsReading(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) { testBackendStopsReading(t, goroutines) })
 }
 
-func testServerStopsReading(t *testing.T, k engine) {
+func testBackendStopsReading(t *testing.T, k engine) {
 	hang := make(chan struct{})
 	e := k.start(t, func(c *exchange.Config) {
 		c.Timeouts.Body, c.Timeouts.Response = time.Second, time.Second
-	}, backend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
+	}, startBackend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
 		<-hang
 	}))
 	t.Cleanup(func() { close(hang) })
-	e.allUp(1)
+	e.awaitBackendsUp(1)
 	p := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000000\r\n\r\n")
 	began := time.Now()
 	go func() { _, _ = io.Copy(p, zeros{}) }()
@@ -130,8 +130,8 @@ func TestClientStopsReading(t *testing.T) { onEveryEngine(t, testClientStopsRead
 
 func testClientStopsReading(t *testing.T, k engine) {
 	var sent atomic.Int64
-	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Body = 300 * time.Millisecond }, backend(t, flood(&sent)))
-	e.allUp(1)
+	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Body = 300 * time.Millisecond }, startBackend(t, flood(&sent)))
+	e.awaitBackendsUp(1)
 	began := time.Now()
 	p := e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", int64(1)<<40))
 	p.readHeaders()
@@ -148,7 +148,7 @@ func TestBothDirectionsAtOnce(t *testing.T) { onEveryEngine(t, testBothDirection
 
 func testBothDirectionsAtOnce(t *testing.T, k engine) {
 	const size = 8 << 20
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		head, err := readHeaders(r)
 		if err != nil {
 			return
@@ -157,7 +157,7 @@ func testBothDirectionsAtOnce(t *testing.T, k engine) {
 		fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n", n)
 		_, _ = io.CopyN(c, r, n)
 	}))
-	e.allUp(1)
+	e.awaitBackendsUp(1)
 	p := e.dial().send(fmt.Sprintf("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n", size))
 	go func() { _, _ = io.Copy(p, io.LimitReader(zeros{}, size)) }()
 	if head := p.readHeaders(); status(head) != "200" {
@@ -173,8 +173,8 @@ func TestClientGoneDuringDownload(t *testing.T) { onEveryEngine(t, testClientGon
 
 func testClientGoneDuringDownload(t *testing.T, k engine) {
 	var sent atomic.Int64
-	e := k.start(t, nil, backend(t, flood(&sent)))
-	e.allUp(1)
+	e := k.start(t, nil, startBackend(t, flood(&sent)))
+	e.awaitBackendsUp(1)
 	p := e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", int64(1)<<40))
 	p.readHeaders()
 	_ = p.SetLinger(0)
@@ -188,13 +188,13 @@ func testClientGoneDuringDownload(t *testing.T, k engine) {
 	}
 }
 
-// TestServerByName: a backend may have a host name in place of an address.
-func TestServerByName(t *testing.T) { onBothEngines(t, testServerByName) }
+// TestBackendByName: a backend may have a host name in place of an address.
+func TestBackendByName(t *testing.T) { onBothEngines(t, testBackendByName) }
 
-func testServerByName(t *testing.T, k engine) {
-	_, port, _ := net.SplitHostPort(backend(t, replies(hello)))
+func testBackendByName(t *testing.T, k engine) {
+	_, port, _ := net.SplitHostPort(startBackend(t, replies(hello)))
 	e := k.start(t, nil, "localhost:"+port)
-	e.allUp(1)
+	e.awaitBackendsUp(1)
 	if head := e.dial().send("GET / HTTP/1.1\r\nHost: h\r\n\r\n").readHeaders(); status(head) != "200" {
 		t.Error(head)
 	}
@@ -207,8 +207,8 @@ func TestConnectTimeout(t *testing.T) { testkit.Simulate(t, testConnectTimeout) 
 func testConnectTimeout(t *testing.T) {
 	const timeout = 100 * time.Millisecond
 	silent, _ := killableBackend(t, listenOn(t, "10.0.0.2:80"), replies(hello))
-	e := goroutines.start(t, func(c *exchange.Config) { c.Timeouts.Connect = timeout }, silent+" weight=256", backend(t, replies(hello)))
-	e.allUp(2)
+	e := goroutines.start(t, func(c *exchange.Config) { c.Timeouts.Connect = timeout }, silent+" weight=256", startBackend(t, replies(hello)))
+	e.awaitBackendsUp(2)
 	testkit.Network(t).Partition("127.0.0.1", "10.0.0.2")
 	began := time.Now()
 	head := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n").readHeaders()
@@ -227,7 +227,7 @@ func TestFairQueue(t *testing.T) { onBothEngines(t, testFairQueue) }
 func testFairQueue(t *testing.T, k engine) {
 	next := make(chan struct{})
 	served := make(chan string, 20)
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			if err != nil {
@@ -239,7 +239,7 @@ func testFairQueue(t *testing.T, k engine) {
 		}
 	})+" maxconn=1")
 	t.Cleanup(func() { close(next) })
-	e.allUp(1)
+	e.awaitBackendsUp(1)
 	var peers []*rawClient
 	for i := range 8 {
 		peers = append(peers, e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", i)))
@@ -261,7 +261,7 @@ func TestWaitingClientLeaves(t *testing.T) { onEveryEngine(t, testWaitingClientL
 
 func testWaitingClientLeaves(t *testing.T, k engine) {
 	next := make(chan struct{})
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			if _, err := readHeaders(r); err != nil {
 				return
@@ -270,9 +270,9 @@ func testWaitingClientLeaves(t *testing.T, k engine) {
 			_, _ = io.WriteString(c, hello)
 		}
 	})+" maxconn=1")
-	answer := sync.OnceFunc(func() { close(next) })
-	t.Cleanup(answer)
-	e.allUp(1)
+	respondToAll := sync.OnceFunc(func() { close(next) })
+	t.Cleanup(respondToAll)
+	e.awaitBackendsUp(1)
 	first := e.dial().send("GET /1 HTTP/1.1\r\nHost: h\r\n\r\n")
 	testkit.Eventually(t, "the first", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
 	gone := e.dial().send("GET /2 HTTP/1.1\r\nHost: h\r\n\r\n")
@@ -283,7 +283,7 @@ func testWaitingClientLeaves(t *testing.T, k engine) {
 	_ = gone.Close()
 	next <- struct{}{}
 	first.readHeaders()
-	answer() // the abandoned request too, if the engine did not notice that its client left
+	respondToAll() // the abandoned request too, if the engine did not notice that its client left
 	if head := last.readHeaders(); status(head) != "200" {
 		t.Error(head)
 	}
@@ -296,7 +296,7 @@ func TestEventsPassAtOnce(t *testing.T) { onEveryEngine(t, testEventsPassAtOnce)
 func testEventsPassAtOnce(t *testing.T, k engine) {
 	for _, framed := range []string{"Transfer-Encoding: chunked\r\n", "Content-Length: 50\r\n", ""} {
 		seen := make(chan struct{})
-		e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+		e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 			if _, err := readHeaders(r); err != nil {
 				return
 			}
@@ -310,7 +310,7 @@ func testEventsPassAtOnce(t *testing.T, k engine) {
 				<-seen
 			}
 		}))
-		e.allUp(1)
+		e.awaitBackendsUp(1)
 		p := e.dial().send("GET / HTTP/1.1\r\nHost: h\r\n\r\n")
 		if head := p.readHeaders(); status(head) != "200" {
 			t.Fatal(head)

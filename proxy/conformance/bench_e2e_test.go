@@ -21,17 +21,17 @@ func BenchmarkGet(b *testing.B) {
 }
 
 func benchmarkGet(b *testing.B, k engine) {
-	e := k.start(b, nil, backend(b, func(c net.Conn, _ *bufio.Reader, _ int) {
-		answer, buf := []byte(hello), make([]byte, 4096)
-		_, _ = c.Write(answer)
+	e := k.start(b, nil, startBackend(b, func(c net.Conn, _ *bufio.Reader, _ int) {
+		response, buf := []byte(hello), make([]byte, 4096)
+		_, _ = c.Write(response)
 		for {
 			if _, err := c.Read(buf); err != nil {
 				return
 			}
-			_, _ = c.Write(answer)
+			_, _ = c.Write(response)
 		}
 	}))
-	e.allUp(1)
+	e.awaitBackendsUp(1)
 	p := e.dial()
 	_ = p.SetDeadline(time.Time{})
 	request, buf := []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n"), make([]byte, 4096)

@@ -20,7 +20,7 @@ import (
 func TestContinue(t *testing.T) { onEveryEngine(t, testContinue) }
 
 func testContinue(t *testing.T, k engine) {
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for { // a closed connection could fail the next POST
 			head, err := readHeaders(r)
 			if err != nil {
@@ -54,7 +54,7 @@ func testContinue(t *testing.T, k engine) {
 func TestEarlyResponse(t *testing.T) { onEveryEngine(t, testEarlyResponse) }
 
 func testEarlyResponse(t *testing.T, k engine) {
-	e := k.start(t, nil, backend(t, respondEarly("HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\nConnection: close\r\n\r\nbig")))
+	e := k.start(t, nil, startBackend(t, respondEarly("HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\nConnection: close\r\n\r\nbig")))
 	p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100000000\r\n\r\n")
 	go func() { _, _ = io.Copy(p, io.LimitReader(zeros{}, 4<<20)) }()
 	if head := p.readHeaders(); status(head) != "413" || !strings.Contains(head, "Connection: close") || p.readBody(3) != "big" {
@@ -66,15 +66,15 @@ func testEarlyResponse(t *testing.T, k engine) {
 // The first writes succeed, later writes fail, and only then can the response be read.
 type earlyCloseConn struct {
 	net.Conn
-	answer *strings.Reader
-	broken chan struct{} // closed by the first failed write
-	writes atomic.Int64
-	after  int64 // writes that succeed
-	once   sync.Once
+	response   *strings.Reader
+	broken     chan struct{} // closed by the first failed write
+	writes     atomic.Int64
+	goodWrites int64 // writes that succeed
+	once       sync.Once
 }
 
 func (r *earlyCloseConn) Write(p []byte) (int, error) {
-	if r.writes.Add(1) <= r.after {
+	if r.writes.Add(1) <= r.goodWrites {
 		return len(p), nil
 	}
 	r.once.Do(func() { close(r.broken) })
@@ -83,8 +83,8 @@ func (r *earlyCloseConn) Write(p []byte) (int, error) {
 
 func (r *earlyCloseConn) Read(p []byte) (int, error) {
 	<-r.broken
-	if r.answer.Len() > 0 {
-		return r.answer.Read(p)
+	if r.response.Len() > 0 {
+		return r.response.Read(p)
 	}
 	return 0, &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET}
 }
@@ -97,28 +97,28 @@ func (r *earlyCloseConn) Close() error {
 // TestResponseBeforeFailedWrite: a response that has arrived reaches the client even if writing the
 // request headers or body has failed.
 func TestResponseBeforeFailedWrite(t *testing.T) {
-	const answer = "HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\n\r\nbig"
+	const response = "HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\n\r\nbig"
 	for _, c := range []struct {
-		name, answer, want string
-		after              int64
+		name, response, want string
+		goodWrites           int64
 	}{
-		{"head", answer, "413", 0},
-		{"body", answer, "413", 1},
-		{"no answer to the head", "", "502", 0},
-		{"no answer to the body", "", "502", 1},
-		{"half an answer", answer[:20], "502", 1},
+		{"head", response, "413", 0},
+		{"body", response, "413", 1},
+		{"no response to the headers", "", "502", 0},
+		{"no response to the body", "", "502", 1},
+		{"half a response", response[:20], "502", 1},
 	} {
 		runCase(t, c.name, func(t *testing.T) {
-			checks := backend(t, func(net.Conn, *bufio.Reader, int) {})
+			checks := startBackend(t, func(net.Conn, *bufio.Reader, int) {})
 			e := goroutines.startDialing(t, func(ctx context.Context, addr string) (net.Conn, error) {
 				conn, err := testkit.Dialer(t)(ctx, addr)
 				if err != nil {
 					return nil, err
 				}
-				return &earlyCloseConn{Conn: conn, answer: strings.NewReader(c.answer), broken: make(chan struct{}), after: c.after}, nil
+				return &earlyCloseConn{Conn: conn, response: strings.NewReader(c.response), broken: make(chan struct{}), goodWrites: c.goodWrites}, nil
 			}, checks)
 			p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n")
-			testkit.Eventually(t, "the head at the backend", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
+			testkit.Eventually(t, "the headers at the backend", func() bool { return e.set.Servers()[0].Requests.Load() == 1 })
 			_, _ = p.Write([]byte("more")) // may be refused already
 			head := p.readHeaders()
 			if status(head) != c.want || !strings.Contains(head, "Connection: close\r\n") {
@@ -142,8 +142,8 @@ func TestHalfSentRequestEndsTheConnection(t *testing.T) {
 			if err != nil {
 				return nil, err
 			}
-			return &earlyCloseConn{Conn: conn, answer: strings.NewReader(hello), broken: make(chan struct{})}, nil
-		}, backend(t, func(net.Conn, *bufio.Reader, int) {}))
+			return &earlyCloseConn{Conn: conn, response: strings.NewReader(hello), broken: make(chan struct{})}, nil
+		}, startBackend(t, func(net.Conn, *bufio.Reader, int) {}))
 		p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx")
 		if head := p.readHeaders(); status(head) != "200" || !strings.Contains(head, "Connection: close\r\n") || p.readBody(5) != "hello" {
 			t.Fatal(head)
@@ -169,7 +169,7 @@ func TestUploadStreamsInConstantMemory(t *testing.T) {
 
 func testUploadStreamsInConstantMemory(t *testing.T, k engine) {
 	var got atomic.Int64
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		head, _ := readHeaders(r)
 		buf := make([]byte, 32<<10)
 		for left := contentLength(head); left > 0; {
@@ -204,7 +204,7 @@ func TestClientGoneDuringUpload(t *testing.T) { onEveryEngine(t, testClientGoneD
 
 func testClientGoneDuringUpload(t *testing.T, k engine) {
 	ended := make(chan error, 1)
-	e := k.start(t, nil, backend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, nil, startBackend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
 		_, err := io.Copy(io.Discard, r)
 		ended <- err

@@ -30,19 +30,19 @@ func startCompressing(t *testing.T, o compress.Options, do script) *env {
 		if c.Compress, err = compress.New(o); err != nil {
 			t.Fatal(err)
 		}
-	}, backend(t, do))
+	}, startBackend(t, do))
 }
 
 const (
-	wantGzip = "GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\n\r\n"
-	htmlHead = "HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n"
+	gzipRequest = "GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\n\r\n"
+	htmlHead    = "HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n"
 )
 
 // eachCoding runs a test for each content coding, with a request that accepts only that coding.
 func eachCoding(t *testing.T, test func(t *testing.T, o compress.Options, request string)) {
 	for _, c := range []compress.Coding{compress.Gzip, compress.Brotli, compress.Zstd} {
 		t.Run(c.String(), func(t *testing.T) {
-			test(t, compress.Options{Codings: []compress.Coding{c}}, strings.Replace(wantGzip, "gzip", c.String(), 1))
+			test(t, compress.Options{Codings: []compress.Coding{c}}, strings.Replace(gzipRequest, "gzip", c.String(), 1))
 		})
 	}
 }
@@ -71,11 +71,11 @@ func (p *rawClient) readCompressed() (*http.Response, string, error) {
 		p.t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	packed, err := io.ReadAll(resp.Body)
+	compressed, err := io.ReadAll(resp.Body)
 	if resp.Header.Get("Content-Encoding") != "gzip" || resp.ContentLength != -1 || len(resp.TransferEncoding) != 1 {
 		p.t.Fatalf("not compressed in chunks: %+v", resp)
 	}
-	z, zerr := gzip.NewReader(bytes.NewReader(packed))
+	z, zerr := gzip.NewReader(bytes.NewReader(compressed))
 	if zerr != nil {
 		return resp, "", errors.Join(err, zerr)
 	}
@@ -87,7 +87,7 @@ func (p *rawClient) readCompressed() (*http.Response, string, error) {
 // right headers, and the connection is kept.
 func TestCompressed(t *testing.T) {
 	text := strings.Repeat("All work and no play makes Jack a dull boy. ", 5000)
-	half := len(text) / 3
+	split := len(text) / 3
 	var chunks strings.Builder
 	for i := 0; i < len(text); i += 999 {
 		chunks.WriteString(chunk(text[i:min(i+999, len(text))]))
@@ -97,7 +97,7 @@ func TestCompressed(t *testing.T) {
 		closes            bool
 	}{
 		"length":      {response: fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(text), text)},
-		"chunks":      {response: "Transfer-Encoding: chunked\r\n\r\n" + chunk(text[:half]) + chunk(text[half:]) + "0\r\n\r\n"},
+		"chunks":      {response: "Transfer-Encoding: chunked\r\n\r\n" + chunk(text[:split]) + chunk(text[split:]) + "0\r\n\r\n"},
 		"many chunks": {response: "Transfer-Encoding: chunked\r\n\r\n" + chunks.String() + "0\r\n\r\n"},
 		"trailers":    {response: "Trailer: X-Sum\r\nTransfer-Encoding: chunked\r\n\r\n" + chunk(text) + "0;last\r\nX-Sum: 7\r\nX-Other: 8\r\n\r\n", trailer: "7"},
 		"until close": {response: "\r\n" + text, closes: true},
@@ -115,7 +115,7 @@ func TestCompressed(t *testing.T) {
 			e := startCompressing(t, compress.Options{}, do)
 			p := e.dial()
 			for range 3 {
-				resp, got, err := p.send(wantGzip).readCompressed()
+				resp, got, err := p.send(gzipRequest).readCompressed()
 				h := resp.Header
 				if err != nil || got != text {
 					t.Fatalf("%d of %d bytes, %v", len(got), len(text), err)
@@ -157,7 +157,7 @@ func TestCompressedInPieces(t *testing.T) {
 		})
 		p := e.dial()
 		for range 3 {
-			resp, got, err := p.send(wantGzip).readCompressed()
+			resp, got, err := p.send(gzipRequest).readCompressed()
 			if err != nil || got != "hello world" || resp.Trailer.Get("X-Sum") != "7" {
 				t.Errorf("%q, %v, %v", got, resp.Trailer, err)
 			}
@@ -208,11 +208,11 @@ func testCompressedStream(t *testing.T, o compress.Options, request string) {
 	}
 }
 
-// TestCompressedAndCut: if the body is truncated, the client gets neither the last chunk nor the
+// TestCompressedAndTruncated: if the body is truncated, the client gets neither the last chunk nor the
 // end of the compressed stream.
-func TestCompressedAndCut(t *testing.T) { eachCoding(t, testCompressedAndCut) }
+func TestCompressedAndTruncated(t *testing.T) { eachCoding(t, testCompressedAndTruncated) }
 
-func testCompressedAndCut(t *testing.T, o compress.Options, request string) {
+func testCompressedAndTruncated(t *testing.T, o compress.Options, request string) {
 	noise := make([]byte, 50_000) // more than gzip buffers
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	text := hex.EncodeToString(noise)
@@ -264,7 +264,7 @@ func testCompressedAndCut(t *testing.T, o compress.Options, request string) {
 func TestInvalidFirstChunk(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		e := startCompressing(t, compress.Options{}, respondOnce(htmlHead+"Transfer-Encoding: chunked\r\n\r\nzz\r\n"))
-		if head := e.dial().send(wantGzip).readHeaders(); status(head) != "502" {
+		if head := e.dial().send(gzipRequest).readHeaders(); status(head) != "502" {
 			t.Error(head)
 		}
 	})
@@ -273,15 +273,15 @@ func TestInvalidFirstChunk(t *testing.T) {
 // TestNotCompressed: responses that must not be compressed.
 func TestNotCompressed(t *testing.T) {
 	text := strings.Repeat("x", 5000)
-	whole := htmlHead + "ETag: \"v1\"\r\nContent-Length: 5000\r\n"
+	headers := htmlHead + "ETag: \"v1\"\r\nContent-Length: 5000\r\n"
 	for name, c := range map[string]struct{ request, response string }{
-		"HTTP/1.0":    {"GET / HTTP/1.0\r\nAccept-Encoding: gzip\r\n\r\n", whole},
-		"range":       {"GET / HTTP/1.1\r\nHost: a\r\nRange: bytes=0-\r\nAccept-Encoding: gzip\r\n\r\n", strings.Replace(whole, "200 OK", "206 Partial Content", 1) + "Content-Range: bytes 0-4999/5000\r\n"},
-		"no-trans":    {wantGzip, whole + "Cache-Control: no-transform\r\n"},
-		"encoded":     {wantGzip, whole + "Content-Encoding: br\r\n"},
-		"image":       {wantGzip, strings.Replace(whole, "text/html", "image/png", 1)},
-		"not wanted":  {"GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip;q=0\r\n\r\n", whole},
-		"not grammar": {"GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip;q=9\r\n\r\n", whole},
+		"HTTP/1.0":        {"GET / HTTP/1.0\r\nAccept-Encoding: gzip\r\n\r\n", headers},
+		"range":           {"GET / HTTP/1.1\r\nHost: a\r\nRange: bytes=0-\r\nAccept-Encoding: gzip\r\n\r\n", strings.Replace(headers, "200 OK", "206 Partial Content", 1) + "Content-Range: bytes 0-4999/5000\r\n"},
+		"no-transform":    {gzipRequest, headers + "Cache-Control: no-transform\r\n"},
+		"encoded":         {gzipRequest, headers + "Content-Encoding: br\r\n"},
+		"image":           {gzipRequest, strings.Replace(headers, "text/html", "image/png", 1)},
+		"not wanted":      {"GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip;q=0\r\n\r\n", headers},
+		"invalid q-value": {"GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip;q=9\r\n\r\n", headers},
 	} {
 		runCase(t, name, func(t *testing.T) {
 			p := startCompressing(t, compress.Options{}, replies(c.response+"\r\n"+text)).dial()
@@ -294,9 +294,9 @@ func TestNotCompressed(t *testing.T) {
 		})
 	}
 	runCase(t, "HEAD", func(t *testing.T) {
-		p := startCompressing(t, compress.Options{}, replies(whole+"\r\n")).dial()
+		p := startCompressing(t, compress.Options{}, replies(headers+"\r\n")).dial()
 		for range 2 { // only headers: a body would be mistaken for the next response
-			if head := p.send(strings.Replace(wantGzip, "GET", "HEAD", 1)).readHeaders(); strings.Contains(head, "gzip") || !strings.Contains(head, "Content-Length: 5000\r\n") {
+			if head := p.send(strings.Replace(gzipRequest, "GET", "HEAD", 1)).readHeaders(); strings.Contains(head, "gzip") || !strings.Contains(head, "Content-Length: 5000\r\n") {
 				t.Fatal(head)
 			}
 		}
@@ -307,25 +307,25 @@ func TestNotCompressed(t *testing.T) {
 // responses are forwarded unchanged.
 func TestCompressionLimit(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		first, over := make(chan struct{}), make(chan struct{})
+		first, testDone := make(chan struct{}), make(chan struct{})
 		e := startCompressing(t, compress.Options{Streams: 1}, func(c net.Conn, r *bufio.Reader, _ int) {
 			head, _ := readHeaders(r)
 			if strings.HasPrefix(head, "GET /slow") {
 				_, _ = io.WriteString(c, htmlHead+"\r\nbegun")
 				close(first)
-				<-over
+				<-testDone
 				return
 			}
 			_, _ = io.WriteString(c, htmlHead+"ETag: \"v1\"\r\nContent-Length: 5000\r\n\r\n"+strings.Repeat("x", 5000))
 		})
-		t.Cleanup(func() { close(over) })
-		slow := e.dial().send(strings.Replace(wantGzip, "/ ", "/slow ", 1))
+		t.Cleanup(func() { close(testDone) })
+		slow := e.dial().send(strings.Replace(gzipRequest, "/ ", "/slow ", 1))
 		<-first
 		if head := slow.readHeaders(); !strings.Contains(head, "gzip") {
 			t.Fatal(head)
 		}
 		p := e.dial()
-		if head := p.send(wantGzip).readHeaders(); strings.Contains(head, "gzip") || !strings.Contains(head, "ETag: \"v1\"") || !strings.Contains(head, "Vary: Accept-Encoding") {
+		if head := p.send(gzipRequest).readHeaders(); strings.Contains(head, "gzip") || !strings.Contains(head, "ETag: \"v1\"") || !strings.Contains(head, "Vary: Accept-Encoding") {
 			t.Error(head)
 		}
 		p.readBody(5000)

@@ -48,9 +48,9 @@ func TestMain(m *testing.M) {
 // number of connections before it.
 type script func(c net.Conn, r *bufio.Reader, n int)
 
-// backend starts a backend that runs do for each connection, and returns its address. do is not
+// startBackend starts a backend that runs do for each connection, and returns its address. do is not
 // called for health checks, which are connections on which nothing is sent.
-func backend(t testing.TB, do script) string {
+func startBackend(t testing.TB, do script) string {
 	t.Helper()
 	addr, _ := killableBackend(t, listen(t), do)
 	return addr
@@ -148,14 +148,14 @@ type engine string
 
 const (
 	goroutines engine = "goroutines" // package perconn
-	loops      engine = "loops"      // package eventloop, which hands over to perconn
+	loops      engine = "loops"      // package eventloop, with perconn for engine switches
 	secure     engine = "secure"     // the same, for TLS clients
 )
 
 // eachEngine runs a subtest for each of the engines that is available. Event loops need real sockets.
 func eachEngine(t *testing.T, test func(*testing.T, engine), engines ...engine) {
 	for _, k := range engines {
-		if k == goroutines || testkit.E2E && eventloop.Supported {
+		if k == goroutines || (testkit.E2E && eventloop.Supported) {
 			t.Run(string(k), func(t *testing.T) { test(t, k) })
 		}
 	}
@@ -181,13 +181,13 @@ func onEveryEngine(t *testing.T, test func(*testing.T, engine)) {
 	onEveryEngineWithCases(t, inBothTiers(test))
 }
 
-// onBothEnginesWithCases is both for a test that does its work in calls of runCase.
+// onBothEnginesWithCases is onBothEngines for a test that does its work in calls of runCase.
 func onBothEnginesWithCases(t *testing.T, test func(*testing.T, engine)) {
 	t.Parallel()
 	eachEngine(t, test, goroutines, loops)
 }
 
-// onEveryEngineWithCases is every for a test that does its work in calls of runCase.
+// onEveryEngineWithCases is onEveryEngine for a test that does its work in calls of runCase.
 func onEveryEngineWithCases(t *testing.T, test func(*testing.T, engine)) {
 	t.Parallel()
 	eachEngine(t, test, goroutines, loops, secure)
@@ -217,7 +217,8 @@ func checkCase(t *testing.T, name string, check func()) {
 // Each deadline of package rawconn adds a nanosecond.
 func checkElapsed(t *testing.T, began time.Time, want time.Duration) {
 	t.Helper()
-	if took := time.Since(began).Round(time.Microsecond); took < want || took > want && testkit.Simulated(t) {
+	took := time.Since(began).Round(time.Microsecond)
+	if took < want || (took > want && testkit.Simulated(t)) {
 		t.Errorf("took %v, want %v", took, want)
 	}
 }
@@ -230,10 +231,10 @@ type env struct {
 	gate    *exchange.Gate
 	stop    func()
 	records chan exchange.Record
-	adopted atomic.Int64 // clients that loops handed over
+	adopted atomic.Int64 // clients that have switched engines
 	secure  bool         // clients use TLS
 
-	multiplexed []*http.Transport // HTTP/2 clients
+	http2Clients []*http.Transport // HTTP/2 clients
 }
 
 // start runs an engine with these backends, in the notation of upstream.Parse, and waits for their first
@@ -254,17 +255,17 @@ func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func
 	t.Helper()
 	ln := listenReserved(t)
 	e := &env{t: t, addr: ln.Addr().String(), records: make(chan exchange.Record, 1000)}
-	servers := upstream.Config{
+	setConfig := upstream.Config{
 		Health: health.Config{Interval: 200 * time.Millisecond, FastInterval: 20 * time.Millisecond, Timeout: testkit.Patience},
 		Queue:  testkit.Patience,
 	}
 	if testkit.Simulated(t) {
-		servers.Dial = dialer(t)
+		setConfig.Dial = dialer(t)
 		// Fake time begins before the start of the process, where a rawconn.Instant would be negative.
 		time.Sleep(time.Until(rawconn.Instant(0).Time()))
 	}
-	tune(&servers)
-	e.set = upstream.NewSet(servers)
+	tune(&setConfig)
+	e.set = upstream.NewSet(setConfig)
 	cfg := exchange.Config{
 		NoRequestID: true,
 		Router:      exchange.RouteTo(e.set), Retry: exchange.RetryPolicy{Connects: 2, Replays: 1}, Via: "pingd",
@@ -291,34 +292,34 @@ func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func
 	e.gate = cfg.Gate
 	e.update(values...)
 	ctx, cancel := context.WithCancel(t.Context())
-	behind, stop := context.WithCancel(context.Background())
+	checksCtx, stopChecks := context.WithCancel(context.Background())
 	var wg, serving sync.WaitGroup
-	wg.Go(func() { e.set.Run(behind) })
-	f := perconn.New(cfg)
+	wg.Go(func() { e.set.Run(checksCtx) })
+	general := perconn.New(cfg)
 	if k != goroutines {
 		adopt := func(c net.Conn, early []byte, on *exchange.Listener) bool {
 			e.adopted.Add(1)
-			return f.Adopt(c, early, on)
+			return general.Adopt(c, early, on)
 		}
-		l, err := eventloop.New(eventloop.Config{Exchange: cfg, Loops: 2, Sets: []*upstream.Set{e.set}, Adopt: adopt}, eventloop.Port{Listener: ln})
+		fast, err := eventloop.New(eventloop.Config{Exchange: cfg, Loops: 2, Sets: []*upstream.Set{e.set}, Adopt: adopt}, eventloop.Port{Listener: ln})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if ln = nil; k == secure {
-			f.Offload(l.Admit)
-			over := listenReserved(t)
-			e.addr, e.secure = over.Addr().String(), true
-			serving.Go(func() { _ = f.Listen(ctx, over, nil, serverTLS(t)) })
+		if k == secure {
+			general.Offload(fast.Admit)
+			tlsListener := listenReserved(t)
+			e.addr, e.secure = tlsListener.Addr().String(), true
+			serving.Go(func() { _ = general.Listen(ctx, tlsListener, nil, serverTLS(t)) })
 		}
 		serving.Go(func() {
-			if err := l.Serve(ctx); err != nil {
+			if err := fast.Serve(ctx); err != nil {
 				t.Error(err)
 			}
 		})
-		serving.Go(func() { _ = f.Serve(ctx, nil) })
+		serving.Go(func() { _ = general.Serve(ctx, nil) })
 	} else {
 		serving.Go(func() {
-			if err := f.Serve(ctx, ln); err != nil {
+			if err := general.Serve(ctx, ln); err != nil {
 				t.Error(err)
 			}
 		})
@@ -326,7 +327,7 @@ func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func
 	e.stop = sync.OnceFunc(func() {
 		cancel()
 		serving.Wait()
-		stop()
+		stopChecks()
 		wg.Wait()
 		e.set.Close()
 	})
@@ -337,6 +338,7 @@ func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func
 	return e
 }
 
+// update replaces the backends with values, in the notation of upstream.Parse.
 func (e *env) update(values ...string) {
 	e.t.Helper()
 	var list []upstream.Backend
@@ -406,18 +408,18 @@ func (s tlsSocket) SetLinger(seconds int) error { return s.tcp.SetLinger(seconds
 
 // serverTLS returns a server's TLS configuration.
 var serverTLS = func() func(testing.TB) *tls.Config {
-	made := sync.OnceValues(func() (*tls.Config, error) {
+	generate := sync.OnceValues(func() (*tls.Config, error) {
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 		if err != nil {
 			return nil, err
 		}
-		like := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"a"}, NotAfter: time.Now().Add(time.Hour)}
-		der, err := x509.CreateCertificate(rand.Reader, like, like, &key.PublicKey, key)
+		template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"a"}, NotAfter: time.Now().Add(time.Hour)}
+		der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 		return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, NextProtos: []string{"h2", "http/1.1"}}, err
 	})
 	return func(t testing.TB) *tls.Config {
 		t.Helper()
-		cfg, err := made()
+		cfg, err := generate()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -434,13 +436,13 @@ func (e *env) http2() *http.Transport {
 	tr.Protocols.SetUnencryptedHTTP2(!e.secure)
 	tr.Protocols.SetHTTP2(e.secure)
 	e.t.Cleanup(tr.CloseIdleConnections)
-	e.multiplexed = append(e.multiplexed, tr)
+	e.http2Clients = append(e.http2Clients, tr)
 	return tr
 }
 
-// closeIdle ends the connections of all HTTP/2 clients.
-func (e *env) closeIdle() {
-	for _, tr := range e.multiplexed {
+// closeHTTP2Clients ends the connections of all HTTP/2 clients.
+func (e *env) closeHTTP2Clients() {
+	for _, tr := range e.http2Clients {
 		tr.CloseIdleConnections()
 	}
 }
@@ -498,7 +500,7 @@ func (p *rawClient) readHeaders() string {
 	p.t.Helper()
 	h, err := readHeaders(p.r)
 	if err != nil {
-		p.t.Fatalf("head: %v after %q", err, h)
+		p.t.Fatalf("headers: %v after %q", err, h)
 	}
 	return h
 }

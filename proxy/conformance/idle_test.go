@@ -15,17 +15,17 @@ import (
 // been idle for so long that the backend may be about to close it.
 func TestLimitOfIdleConnections(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, k engine) {
-		asked := make(chan int, 3) // the connections of the requests
-		e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, n int) {
+		connNumbers := make(chan int, 3) // the connections of the requests
+		e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, n int) {
 			for {
 				if _, err := readHeaders(r); err != nil {
 					return
 				}
-				asked <- n
+				connNumbers <- n
 				_, _ = io.WriteString(conn, hello)
 			}
 		}))
-		e.allUp(1)
+		e.awaitBackendsUp(1)
 		p := e.dial()
 		last := -1
 		for i := range 3 {
@@ -37,7 +37,7 @@ func TestLimitOfIdleConnections(t *testing.T) {
 				t.Errorf("request %d got %q", i, head)
 			}
 			<-e.records // the connection is idle from now on at the latest
-			n := <-asked
+			n := <-connNumbers
 			if i == 1 && n != last && testkit.Simulated(t) {
 				t.Error("a connection that has just become idle is not used")
 			}

@@ -20,7 +20,7 @@ var leavingAt = []struct{ name, sent string }{
 	{"before the response", ""},
 	{"after an interim response", "HTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\n"},
 	{"between events", "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n3\r\none\r\n"},
-	{"between events of an old server", "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\none"},
+	{"between events without chunking", "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\none"},
 }
 
 // TestHalfClosedClient: a client that only closes its sending side still gets the complete
@@ -39,7 +39,7 @@ func testHalfClosedClient(t *testing.T, k engine) {
 		{"bad chunks", "", chunked + "x", "502 502 Bad Gateway: the backend sent an invalid response\n"},
 	} {
 		runCase(t, c.name, func(t *testing.T) {
-			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+			e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				_, _ = readHeaders(r)
 				_, _ = io.WriteString(conn, c.sent)
 				time.Sleep(400 * time.Millisecond) // long enough for either engine to notice
@@ -62,7 +62,8 @@ func testHalfClosedClient(t *testing.T, k engine) {
 					continue
 				}
 				body, err := io.ReadAll(r.Body)
-				if got += string(body); got != c.want || err != nil {
+				got += string(body)
+				if got != c.want || err != nil {
 					t.Errorf("got %q, %v", got, err)
 				}
 				break
@@ -87,10 +88,10 @@ func testCancelledStream(t *testing.T, k engine) {
 		{"within the response", "GET", "", false, leavingAt[2].sent},
 	} {
 		runCase(t, c.name, func(t *testing.T) {
-			asked, told, release := make(chan string, 9), make(chan error, 9), make(chan struct{})
-			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+			methods, backendReadErr, release := make(chan string, 9), make(chan error, 9), make(chan struct{})
+			e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				head, _ := readHeaders(r)
-				asked <- head[:strings.IndexByte(head, ' ')]
+				methods <- head[:strings.IndexByte(head, ' ')]
 				if strings.HasPrefix(head, "POST") {
 					<-release
 					_, _ = io.WriteString(conn, hello)
@@ -98,12 +99,12 @@ func testCancelledStream(t *testing.T, k engine) {
 				}
 				_, _ = io.WriteString(conn, c.sent)
 				_, err := r.ReadByte()
-				told <- err
-			})+c.options, backend(t, replies(hello))+" weight=0")
-			e.allUp(2)
+				backendReadErr <- err
+			})+c.options, startBackend(t, replies(hello))+" weight=0")
+			e.awaitBackendsUp(2)
 			if c.busy {
 				e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n")
-				<-asked
+				<-methods
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			tr := e.http2()
@@ -119,7 +120,7 @@ func testCancelledStream(t *testing.T, k engine) {
 			if c.busy {
 				testkit.Eventually(t, "the request to be queued", func() bool { return e.set.Waiting() == 1 })
 			} else {
-				<-asked
+				<-methods
 			}
 			cancel()
 			<-ended
@@ -128,11 +129,11 @@ func testCancelledStream(t *testing.T, k engine) {
 				t.Errorf("recorded %q after %d retries", r.End, r.Retries)
 			}
 			if !c.busy {
-				<-told
+				<-backendReadErr
 			}
 			close(release)
-			if len(asked) > 0 {
-				t.Errorf("the server got another %s", <-asked)
+			if len(methods) > 0 {
+				t.Errorf("the backend got another %s", <-methods)
 			}
 		})
 	}

@@ -101,16 +101,16 @@ func killable(t *testing.T) (addr string, kill func()) {
 	})
 }
 
-func TestKilledBackendCostsNothing(t *testing.T) {
-	onBothEnginesSerially(t, testKilledBackendCostsNothing)
+func TestKilledBackendFailsNoRequest(t *testing.T) {
+	onBothEnginesSerially(t, testKilledBackendFailsNoRequest)
 }
 
-func testKilledBackendCostsNothing(t *testing.T, k engine) {
+func testKilledBackendFailsNoRequest(t *testing.T, k engine) {
 	a, kill := killable(t)
 	b, _ := killable(t)
 	c, _ := killable(t)
 	e := k.start(t, nil, a, b, c)
-	e.allUp(3)
+	e.awaitBackendsUp(3)
 	load := startTraffic(e, 16)
 	victim := e.set.Servers()[0]
 	testkit.Eventually(t, "load on every backend", func() bool { return victim.Requests.Load() > 200 })
@@ -128,7 +128,7 @@ func testMembershipUnderLoad(t *testing.T, k engine) {
 	b, _ := killable(t)
 	c, killC := killable(t)
 	e := k.start(t, nil, a, b)
-	e.allUp(2)
+	e.awaitBackendsUp(2)
 	load := startTraffic(e, 8)
 	for range 5 {
 		began := time.Now()
@@ -158,11 +158,12 @@ func testMembershipUnderLoad(t *testing.T, k engine) {
 	load.stop()
 }
 
+// TestMaxConn: a client waits to be accepted while the Gate is full.
 func TestMaxConn(t *testing.T) { onBothEnginesSerially(t, testMaxConn) }
 
 func testMaxConn(t *testing.T, k engine) {
 	gate, open := closedGate(1)
-	e := k.start(t, func(c *exchange.Config) { c.Gate = gate }, backend(t, replies(hello)))
+	e := k.start(t, func(c *exchange.Config) { c.Gate = gate }, startBackend(t, replies(hello)))
 	first := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	second := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	open()

@@ -30,20 +30,20 @@ type erraticBackend struct {
 
 // The ways in which an erraticBackend handles a request.
 const (
-	moodLength = iota
-	moodChunked
-	moodUntilClose
-	moodHints  // sends 103 before the response
-	moodLast   // Connection: close
-	moodStale  // closes afterwards without Connection: close
-	moodDrops  // a byte at a time
-	moodEarly  // responds before reading the request body, and closes
-	moodReset  // resets before the response
-	moodClose  // closes before the response
-	moodShort  // closes within the body
-	moodBroken // resets within the body
-	moodNoise  // sends something other than HTTP
-	moods
+	respondWithLength = iota
+	respondChunked
+	respondUntilClose
+	respondAfterHints   // sends 103 before the response
+	respondWithClose    // Connection: close
+	respondThenClose    // closes afterwards without Connection: close
+	respondByteByByte   // a byte at a time
+	respondBeforeBody   // responds before reading the request body, and closes
+	resetBeforeResponse // resets before the response
+	closeBeforeResponse // closes before the response
+	closeInBody         // closes within the body
+	resetInBody         // resets within the body
+	sendGarbage         // sends something other than HTTP
+	behaviorCount
 )
 
 func (m *erraticBackend) serve(c net.Conn, in *bufio.Reader, n int) {
@@ -62,19 +62,20 @@ func (m *erraticBackend) serveOne(c socket, in *bufio.Reader, r *rand.Rand) bool
 	if err != nil {
 		return false
 	}
-	path, mood := req.URL.Path, r.IntN(moods)
+	path, behavior := req.URL.Path, r.IntN(behaviorCount)
 	if req.Method == "POST" {
 		m.mu.Lock()
 		m.seen[path]++
 		m.mu.Unlock()
 	}
-	if mood != moodEarly {
-		if b, err := io.ReadAll(req.Body); err != nil || len(b) > 0 && !isCompleteBody(b, path, len(b)) {
+	if behavior != respondBeforeBody {
+		b, err := io.ReadAll(req.Body)
+		if err != nil || (len(b) > 0 && !isCompleteBody(b, path, len(b))) {
 			return false
 		}
 	}
 	size := r.IntN(200)
-	if r.IntN(4) == 0 && mood != moodDrops {
+	if r.IntN(4) == 0 && behavior != respondByteByByte {
 		size = r.IntN(200 << 10)
 	}
 	body := strings.Repeat(path, size/len(path)+1)[:size]
@@ -84,38 +85,38 @@ func (m *erraticBackend) serveOne(c socket, in *bufio.Reader, r *rand.Rand) bool
 		body = ""
 	}
 	cut := body[:r.IntN(len(body)+1)]
-	switch mood {
-	case moodReset:
+	switch behavior {
+	case resetBeforeResponse:
 		_ = c.SetLinger(0)
 		return false
-	case moodClose:
+	case closeBeforeResponse:
 		return false
-	case moodNoise:
+	case sendGarbage:
 		_, _ = io.WriteString(c, "\x00\x01 "+framed)
 		return false
-	case moodUntilClose:
+	case respondUntilClose:
 		_, _ = io.WriteString(c, head+"\r\n"+body)
 		return false
-	case moodStale, moodEarly:
+	case respondThenClose, respondBeforeBody:
 		_, _ = io.WriteString(c, framed+body)
 		_ = c.CloseWrite()
 		_, _ = io.Copy(io.Discard, in)
 		return false
-	case moodLast:
+	case respondWithClose:
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nConnection: close\r\n"+framed[len("HTTP/1.1 200 OK\r\n"):]+body)
 		return false
-	case moodShort:
+	case closeInBody:
 		_, _ = io.WriteString(c, framed+cut)
 		return false
-	case moodBroken:
+	case resetInBody:
 		_, _ = io.WriteString(c, head+"\r\n"+cut)
 		_ = c.SetLinger(0)
 		return false
-	case moodChunked:
+	case respondChunked:
 		_, err = io.WriteString(c, head+"Transfer-Encoding: chunked\r\n\r\n"+chunks(body, req.Method == "HEAD", r))
-	case moodHints:
+	case respondAfterHints:
 		_, err = io.WriteString(c, "HTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\n"+framed+body)
-	case moodDrops:
+	case respondByteByByte:
 		for _, b := range []byte(framed + body) {
 			if _, err = c.Write([]byte{b}); err != nil {
 				break
@@ -162,7 +163,7 @@ func TestRandomStreams(t *testing.T) { onEveryEngine(t, testRandomStreams) }
 func testRandomStreams(t *testing.T, k engine) {
 	runRandomClients(t, k, func(e *env) func(*rand.Rand, string) error {
 		clients := []*http.Transport{e.http2(), e.http2(), e.http2()}
-		return func(r *rand.Rand, id string) error { return e.stream(clients[r.IntN(len(clients))], r, id) }
+		return func(r *rand.Rand, id string) error { return e.sendRandomStream(clients[r.IntN(len(clients))], r, id) }
 	})
 }
 
@@ -173,10 +174,10 @@ func runRandomClients(t *testing.T, k engine, prepare func(*env) func(r *rand.Ra
 	var values []string
 	for i, m := range servers {
 		m.seen = map[string]int{}
-		values = append(values, backend(t, m.serve)+[]string{"", " maxconn=2", " maxconn=3"}[i])
+		values = append(values, startBackend(t, m.serve)+[]string{"", " maxconn=2", " maxconn=3"}[i])
 	}
 	e := k.start(t, nil, values...)
-	e.allUp(len(servers))
+	e.awaitBackendsUp(len(servers))
 	call := prepare(e)
 	var wg sync.WaitGroup
 	for worker := range 12 {
@@ -191,7 +192,7 @@ func runRandomClients(t *testing.T, k engine, prepare func(*env) func(r *rand.Ra
 	}
 	wg.Wait()
 	testkit.Eventually(t, "all clients to be gone", func() bool {
-		e.closeIdle() // again: a canceled request may still keep its connection
+		e.closeHTTP2Clients() // again: a canceled request may still keep its connection
 		return e.gate.Stats().Connections == 0
 	})
 	testkit.Eventually(t, "all slots to be free", func() bool {
@@ -212,7 +213,7 @@ func runRandomClients(t *testing.T, k engine, prepare func(*env) func(r *rand.Ra
 	}
 	for path, n := range posts {
 		if n > 1 {
-			t.Errorf("POST %s reached servers %d times", path, n)
+			t.Errorf("POST %s reached backends %d times", path, n)
 		}
 	}
 	if len(posts) < 50 {
@@ -220,7 +221,7 @@ func runRandomClients(t *testing.T, k engine, prepare func(*env) func(r *rand.Ra
 	}
 }
 
-var errWrongResponse = errors.New("wrong answer")
+var errWrongResponse = errors.New("wrong response")
 
 // isHang reports whether err means that a client has waited until its deadline.
 func isHang(err error) bool {
@@ -237,7 +238,7 @@ func (e *env) runRandomClient(r *rand.Rand, id string) error {
 	defer writing.Wait()
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(testkit.Patience))
-	methods, raw := requests(r, id)
+	methods, raw := randomRequests(r, id)
 	piece := len(raw)
 	switch n := r.IntN(8); {
 	case n == 0: // the client disconnects within its requests
@@ -270,20 +271,21 @@ func (e *env) runRandomClient(r *rand.Rand, id string) error {
 			_ = c.SetLinger(0)
 			return nil // the client disconnects before or within the response
 		}
-		if on, err := readResponse(in, method, fmt.Sprintf("%s-%d", id, n)); err != nil || !on {
+		if keptAlive, err := readResponse(in, method, fmt.Sprintf("%s-%d", id, n)); err != nil || !keptAlive {
 			return err
 		}
 	}
 	return nil
 }
 
-// stream sends one request over HTTP/2.
-func (e *env) stream(c *http.Transport, r *rand.Rand, id string) error {
+// sendRandomStream sends one request over HTTP/2.
+func (e *env) sendRandomStream(c *http.Transport, r *rand.Rand, id string) error {
 	ctx, cancel := context.WithTimeout(e.t.Context(), testkit.Patience)
 	defer cancel()
 	method, size := []string{"GET", "GET", "HEAD", "POST", "PUT"}[r.IntN(5)], 0
 	if method == "POST" || method == "PUT" {
-		if size = 1 + r.IntN(100); r.IntN(4) == 0 {
+		size = 1 + r.IntN(100)
+		if r.IntN(4) == 0 {
 			size = 1 + r.IntN(300<<10)
 		}
 	}
@@ -314,16 +316,17 @@ func (e *env) stream(c *http.Transport, r *rand.Rand, id string) error {
 	return err
 }
 
-// requests returns a few pipelined requests. After an early response to one of them, the proxy
+// randomRequests returns a few pipelined requests. After an early response to one of them, the proxy
 // ignores the rest.
-func requests(r *rand.Rand, id string) (methods []string, raw string) {
+func randomRequests(r *rand.Rand, id string) (methods []string, raw string) {
 	for n := range 1 + r.IntN(5) {
 		path := fmt.Sprintf("%s-%d", id, n)
 		method := []string{"GET", "GET", "HEAD", "POST", "PUT"}[r.IntN(5)]
 		raw += method + " " + path + " HTTP/1.1\r\nHost: h\r\n"
 		size := 0
 		if method == "POST" || method == "PUT" {
-			if size = 1 + r.IntN(100); r.IntN(4) == 0 {
+			size = 1 + r.IntN(100)
+			if r.IntN(4) == 0 {
 				size = 1 + r.IntN(150<<10)
 			}
 		}
@@ -342,7 +345,7 @@ func requests(r *rand.Rand, id string) (methods []string, raw string) {
 }
 
 // readResponse reads the response to one request, and reports whether another one may follow.
-func readResponse(in *bufio.Reader, method, path string) (on bool, err error) {
+func readResponse(in *bufio.Reader, method, path string) (keptAlive bool, err error) {
 	if _, err := in.Peek(1); isHang(err) {
 		return false, fmt.Errorf("%s %s: %w", method, path, err)
 	}
@@ -356,7 +359,7 @@ func readResponse(in *bufio.Reader, method, path string) (on bool, err error) {
 	return checkResponse(resp, method, path)
 }
 
-func checkResponse(resp *http.Response, method, path string) (on bool, err error) {
+func checkResponse(resp *http.Response, method, path string) (keptAlive bool, err error) {
 	body, err := io.ReadAll(resp.Body)
 	_ = resp.Body.Close()
 	switch {

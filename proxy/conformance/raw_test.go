@@ -39,7 +39,7 @@ var rawRequests = []struct {
 	{"bad Host", "GET / HTTP/1.1\r\nHost: a/b\r\n\r\n", "400", false},
 	{"HTTP/9.9", "GET / HTTP/9.9\r\nHost: a\r\n\r\n", "505", false},
 	{"CONNECT", "CONNECT a:1 HTTP/1.1\r\nHost: a:1\r\n\r\n", "405", false},
-	{"large head", "GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 40<<10) + "\r\n\r\n", "431", false},
+	{"large headers", "GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 40<<10) + "\r\n\r\n", "431", false},
 	{"many lines", "GET / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("A: b\r\n", 300) + "\r\n", "431", false},
 	{"long target", "GET /" + strings.Repeat("x", 20<<10) + " HTTP/1.1\r\nHost: a\r\n\r\n", "414", false},
 	{"long target within the limit", "GET /" + strings.Repeat("x", 9000) + " HTTP/1.1\r\nHost: a\r\n\r\n", "200", true},
@@ -51,7 +51,7 @@ var rawRequests = []struct {
 func TestRawRequests(t *testing.T) { onEveryEngine(t, testRawRequests) }
 
 func testRawRequests(t *testing.T, k engine) {
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			if err != nil {
@@ -105,7 +105,7 @@ const plainOK = "HTTP/1.1 200 OK\r\n"
 var rawResponses = []struct {
 	name, method, version, raw string
 	status                     string
-	body                       string // what follows the headers, with its framing
+	body                       string // what follows the headers, with its framing; "*" for any body
 	keeps                      bool
 }{
 	{"length", "GET", "1.1", hello, "200", "hello", true},
@@ -128,14 +128,14 @@ var rawResponses = []struct {
 	{"truncated chunk", "GET", "1.1", plainOK + "Transfer-Encoding: chunked\r\n\r\n9\r\nabc", "200", "9\r\nabc", false},
 	{"truncated between chunks", "GET", "1.1", plainOK + "Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n", "200", "3\r\nabc\r\n", false},
 	{"garbage", "GET", "1.1", "hello\r\n", "502", "*", true},
-	{"half a head", "GET", "1.1", plainOK + "A: b", "502", "*", true},
+	{"partial headers", "GET", "1.1", plainOK + "A: b", "502", "*", true},
 	{"nothing", "POST", "1.1", "", "502", "*", true},
 	{"CL and TE", "GET", "1.1", plainOK + "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", "200", "0\r\n\r\n", true},
 	{"two lengths", "GET", "1.1", plainOK + "Content-Length: 3\r\nContent-Length: 5\r\n\r\nhello", "502", "*", true},
 	{"bad length", "GET", "1.1", plainOK + "Content-Length: 3x\r\n\r\nhello", "502", "*", true},
 	{"bad chunk", "GET", "1.1", plainOK + "Transfer-Encoding: chunked\r\n\r\nzz\r\n", "502", "*", true},
 	{"101 without a request for it", "GET", "1.1", "HTTP/1.1 101 S\r\nUpgrade: x\r\nConnection: upgrade\r\n\r\nxyz", "502", "*", true},
-	{"large head", "GET", "1.1", plainOK + "A: " + strings.Repeat("x", 40<<10) + "\r\n\r\n", "502", "*", true},
+	{"large headers", "GET", "1.1", plainOK + "A: " + strings.Repeat("x", 40<<10) + "\r\n\r\n", "502", "*", true},
 }
 
 // TestRawResponses sends raw responses from a backend and checks what the client gets: status, body, and
@@ -145,14 +145,15 @@ func TestRawResponses(t *testing.T) { onEveryEngineWithCases(t, testRawResponses
 func testRawResponses(t *testing.T, k engine) {
 	for _, c := range rawResponses {
 		runCase(t, c.name, func(t *testing.T) {
-			e := k.start(t, nil, backend(t, respondOnce(c.raw)))
+			e := k.start(t, nil, startBackend(t, respondOnce(c.raw)))
 			p := e.dial().send(c.method + " / HTTP/" + c.version + "\r\nHost: a\r\n\r\n")
 			head := p.readHeaders()
 			if status(head) != c.status {
 				t.Fatalf("got %q, want %s", head, c.status)
 			}
 			if c.status == "103" {
-				if head = p.readHeaders(); status(head) != "200" {
+				head = p.readHeaders()
+				if status(head) != "200" {
 					t.Fatalf("after the 103: %q", head)
 				}
 				c.body = "hello"
@@ -189,12 +190,12 @@ func contentLength(head string) (n int64) {
 	return n
 }
 
-// TestResetIsNotAnEnd: a body that ends with the connection must not look
+// TestBackendResetTruncatesBody: a body that ends with the connection must not look
 // complete when the backend's connection was reset.
-func TestResetIsNotAnEnd(t *testing.T) { onEveryEngine(t, testResetIsNotAnEnd) }
+func TestBackendResetTruncatesBody(t *testing.T) { onEveryEngine(t, testBackendResetTruncatesBody) }
 
-func testResetIsNotAnEnd(t *testing.T, k engine) {
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+func testBackendResetTruncatesBody(t *testing.T, k engine) {
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\nabc")
 		_, _ = r.ReadByte() // until the client has the first part
@@ -218,12 +219,13 @@ func testResetIsNotAnEnd(t *testing.T, k engine) {
 	}
 }
 
-// TestCutIsNotAnEnd is TestResetIsNotAnEnd for a proxy that stops before the response is complete.
-func TestCutIsNotAnEnd(t *testing.T) { onEveryEngine(t, testCutIsNotAnEnd) }
+// TestShutdownTruncatesBody is TestBackendResetTruncatesBody for a proxy that stops before the
+// response is complete.
+func TestShutdownTruncatesBody(t *testing.T) { onEveryEngine(t, testShutdownTruncatesBody) }
 
-func testCutIsNotAnEnd(t *testing.T, k engine) {
+func testShutdownTruncatesBody(t *testing.T, k engine) {
 	hang := make(chan struct{})
-	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\nabc")
 		<-hang
@@ -234,14 +236,14 @@ func testCutIsNotAnEnd(t *testing.T, k engine) {
 	p.readBody(3)
 	e.stop()
 	if _, err := p.readToEnd(); err == nil {
-		t.Error("the cut looks like the end of the body")
+		t.Error("the abort looks like the end of the body")
 	}
 }
 
 func TestPipeline(t *testing.T) { onEveryEngine(t, testPipeline) }
 
 func testPipeline(t *testing.T, k engine) {
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			if err != nil {
@@ -275,7 +277,7 @@ func testPipeline(t *testing.T, k engine) {
 func TestHalfClose(t *testing.T) { onEveryEngine(t, testHalfClose) }
 
 func testHalfClose(t *testing.T, k engine) {
-	e := k.start(t, nil, backend(t, replies(hello)))
+	e := k.start(t, nil, startBackend(t, replies(hello)))
 	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	if err := p.CloseWrite(); err != nil {
 		t.Fatal(err)
@@ -290,7 +292,7 @@ func TestForwardedRequest(t *testing.T) { onEveryEngine(t, testForwardedRequest)
 
 func testForwardedRequest(t *testing.T, k engine) {
 	seen := make(chan string, 10)
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			if err != nil {

@@ -18,16 +18,16 @@ import (
 // recorder is a backend that records what it receives on each connection, and sends the same
 // response to every complete request.
 type recorder struct {
-	mu     sync.Mutex
-	conns  []*bytes.Buffer
-	answer string
+	mu       sync.Mutex
+	conns    []*bytes.Buffer
+	response string
 }
 
 func (r *recorder) serve(c net.Conn, in *bufio.Reader, _ int) {
 	r.mu.Lock()
 	got := new(bytes.Buffer)
 	r.conns = append(r.conns, got)
-	answer := r.answer
+	response := r.response
 	r.mu.Unlock()
 	var pending []byte
 	buf := make([]byte, 4096)
@@ -43,7 +43,7 @@ func (r *recorder) serve(c net.Conn, in *bufio.Reader, _ int) {
 				break
 			}
 			pending = pending[size:]
-			if _, err := io.WriteString(c, answer); err != nil {
+			if _, err := io.WriteString(c, response); err != nil {
 				return
 			}
 		}
@@ -94,9 +94,9 @@ func (r *recorder) all() string { return strings.Join(r.byConnection(), "") }
 // addedHeaders holds the headers that the proxy adds to a request for the host h.
 const addedHeaders = "X-Forwarded-For: 127.0.0.1\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Host: h\r\nVia: 1.1 pingd\r\n\r\n"
 
-// exchanges are requests, what the backend gets (empty: the request is not forwarded), and the status
+// requestCases are requests, what the backend gets (empty: the request is not forwarded), and the status
 // that the client gets.
-var exchanges = []struct {
+var requestCases = []struct {
 	name, request, server, status string
 	keeps                         bool // the client's connection is kept
 }{
@@ -157,8 +157,8 @@ var exchanges = []struct {
 	{"empty name", "GET / HTTP/1.1\r\nHost: h\r\n: b\r\n\r\n", "", "400", false},
 	{"no colon", "GET / HTTP/1.1\r\nHost: h\r\nA\r\n\r\n", "", "400", false},
 	{"odd name", "GET / HTTP/1.1\r\nHost: h\r\nA[1]: b\r\n\r\n", "", "400", false},
-	{"large field", "GET / HTTP/1.1\r\nHost: h\r\nA: " + strings.Repeat("a", 33<<10) + "\r\n\r\n", "", "431", false},
-	{"many fields", "GET / HTTP/1.1\r\nHost: h\r\n" + strings.Repeat("A: b\r\n", 200) + "\r\n", "", "431", false},
+	{"large header", "GET / HTTP/1.1\r\nHost: h\r\nA: " + strings.Repeat("a", 33<<10) + "\r\n\r\n", "", "431", false},
+	{"many headers", "GET / HTTP/1.1\r\nHost: h\r\n" + strings.Repeat("A: b\r\n", 200) + "\r\n", "", "431", false},
 	// Section 6: bodies.
 	{"length", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc", "POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n" + addedHeaders + "abc", "200", true},
 	{"length of GET", "GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc", "GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n" + addedHeaders + "abc", "200", true},
@@ -209,16 +209,16 @@ var exchanges = []struct {
 	{"end to end", "GET / HTTP/1.1\r\nHost: h\r\nAccept-Encoding: br\r\nUser-Agent:\r\nCookie: a=b; c\r\nCookie: d\r\nAuthorization: x\r\nRange: bytes=0-1\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nAccept-Encoding: br\r\nUser-Agent:\r\nCookie: a=b; c\r\nCookie: d\r\nAuthorization: x\r\nRange: bytes=0-1\r\n" + addedHeaders, "200", true},
 	{"obs-text", "GET / HTTP/1.1\r\nHost: h\r\nA: \xff\r\n\r\n", "GET / HTTP/1.1\r\nHost: h\r\nA: \xff\r\n" + addedHeaders, "200", true},
 	// Data after a rejected request is not treated as another request.
-	{"refused, and a request behind", "GET / HTTP/9.9\r\nHost: h\r\n\r\nGET /smuggled HTTP/1.1\r\nHost: h\r\n\r\n", "", "505", false},
+	{"refused, followed by a request", "GET / HTTP/9.9\r\nHost: h\r\n\r\nGET /smuggled HTTP/1.1\r\nHost: h\r\n\r\n", "", "505", false},
 }
 
 func TestBothSidesOfARequest(t *testing.T) { onBothEngines(t, testBothSidesOfARequest) }
 
 func testBothSidesOfARequest(t *testing.T, k engine) {
-	r := &recorder{answer: hello}
-	e := k.start(t, nil, backend(t, r.serve))
-	e.allUp(1)
-	for _, c := range exchanges {
+	r := &recorder{response: hello}
+	e := k.start(t, nil, startBackend(t, r.serve))
+	e.awaitBackendsUp(1)
+	for _, c := range requestCases {
 		checkCase(t, c.name, func() {
 			p := e.dial()
 			p.send(c.request)
@@ -227,7 +227,7 @@ func testBothSidesOfARequest(t *testing.T, k engine) {
 				t.Fatalf("got %q, want %s", head, c.status)
 			}
 			if got, want := r.all(), e.forwarded(c.server); got != want {
-				t.Errorf("the server got %q\nwant           %q", got, want)
+				t.Errorf("the backend got %q\nwant           %q", got, want)
 			}
 			if closing := strings.Contains(head, "Connection: close\r\n"); closing == c.keeps {
 				t.Errorf("Connection: close announced: %v in %q", closing, head)
@@ -242,7 +242,7 @@ func testBothSidesOfARequest(t *testing.T, k engine) {
 				return
 			}
 			if rest, err := p.readToEnd(); err != nil || strings.Contains(rest, "HTTP/1.1 ") {
-				t.Errorf("after the answer: %q, %v", rest, err)
+				t.Errorf("after the response: %q, %v", rest, err)
 			}
 		})
 	}
@@ -254,10 +254,10 @@ func testBothSidesOfARequest(t *testing.T, k engine) {
 func TestSplitRequests(t *testing.T) { onBothEngines(t, testSplitRequests) }
 
 func testSplitRequests(t *testing.T, k engine) {
-	r := &recorder{answer: hello}
-	e := k.start(t, nil, backend(t, r.serve))
-	e.allUp(1)
-	for i, c := range exchanges {
+	r := &recorder{response: hello}
+	e := k.start(t, nil, startBackend(t, r.serve))
+	e.awaitBackendsUp(1)
+	for i, c := range requestCases {
 		if len(c.request) > 2000 {
 			continue
 		}
@@ -282,7 +282,8 @@ func testSplitRequests(t *testing.T, k engine) {
 			received = r.byConnection()
 		}
 		for _, got := range received {
-			if c.server == "" && strings.Count(got, " HTTP/1.1\r\n") > 1 || strings.Contains(got, "/smuggled") {
+			extraRequest := c.server == "" && strings.Count(got, " HTTP/1.1\r\n") > 1
+			if extraRequest || strings.Contains(got, "/smuggled") {
 				t.Errorf("%s, cut at %d: the server got %q", c.name, cut, got)
 			}
 		}

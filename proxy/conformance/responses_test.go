@@ -15,8 +15,8 @@ import (
 const ok = "HTTP/1.1 200 OK\r\nDate: d\r\n"
 
 // responseCases lists responses of a backend and what the client receives, byte for byte. "502"
-// stands for the proxy's own response. After its response the backend closes the connection, or
-// resets it if reset is true.
+// stands for the proxy's own response, and the version "1.0+" for HTTP/1.0 with keep-alive. After
+// its response the backend closes the connection, or resets it if reset is true.
 var responseCases = []struct {
 	name, method, version, server, client string
 	keeps                                 bool // the client's connection is kept
@@ -34,7 +34,7 @@ var responseCases = []struct {
 	{"two digits", "GET", "1.1", "HTTP/1.1 20 OK\r\n\r\n", "502", true, false},
 	{"four digits", "GET", "1.1", "HTTP/1.1 2000 OK\r\n\r\n", "502", true, false},
 	{"nothing", "POST", "1.1", "", "502", true, false},
-	{"half a head", "GET", "1.1", ok + "A: b\r\n", "502", true, false},
+	{"partial headers", "GET", "1.1", ok + "A: b\r\n", "502", true, false},
 	// Section 5: header lines.
 	{"order, case, repeats", "GET", "1.1", ok + "set-cookie: a=b\r\nZ:1\r\nSet-Cookie:  c=d \r\nContent-Length: 0\r\n\r\n", ok + "set-cookie: a=b\r\nZ:1\r\nSet-Cookie:  c=d \r\nContent-Length: 0\r\n\r\n", true, false},
 	{"space before colon", "GET", "1.1", ok + "A \t: b\r\nContent-Length: 0\r\n\r\n", ok + "A: b\r\nContent-Length: 0\r\n\r\n", true, false},
@@ -45,11 +45,11 @@ var responseCases = []struct {
 	{"NUL", "GET", "1.1", ok + "A: \x00\r\nContent-Length: 0\r\n\r\n", "502", true, false},
 	{"no colon", "GET", "1.1", ok + "A\r\nContent-Length: 0\r\n\r\n", "502", true, false},
 	{"space in name", "GET", "1.1", ok + "A b: c\r\nContent-Length: 0\r\n\r\n", "502", true, false},
-	{"large head", "GET", "1.1", ok + "A: " + strings.Repeat("x", 40<<10) + "\r\n\r\n", "502", true, false},
-	{"many fields", "GET", "1.1", ok + strings.Repeat("A: b\r\n", 201) + "\r\n", "502", true, false},
+	{"large headers", "GET", "1.1", ok + "A: " + strings.Repeat("x", 40<<10) + "\r\n\r\n", "502", true, false},
+	{"many headers", "GET", "1.1", ok + strings.Repeat("A: b\r\n", 201) + "\r\n", "502", true, false},
 	// Section 6: bodies.
 	{"surplus", "GET", "1.1", ok + "Content-Length: 2\r\n\r\nhi, there", ok + "Content-Length: 2\r\n\r\nhi", true, false},
-	{"another response behind", "GET", "1.1", ok + "Content-Length: 2\r\n\r\nhi" + ok + "Content-Length: 3\r\n\r\nbad", ok + "Content-Length: 2\r\n\r\nhi", true, false},
+	{"followed by another response", "GET", "1.1", ok + "Content-Length: 2\r\n\r\nhi" + ok + "Content-Length: 3\r\n\r\nbad", ok + "Content-Length: 2\r\n\r\nhi", true, false},
 	{"cut", "GET", "1.1", ok + "Content-Length: 9\r\n\r\nhi", ok + "Content-Length: 9\r\n\r\nhi", false, false},
 	{"reset", "GET", "1.1", ok + "Content-Length: 9\r\n\r\nhi", ok + "Content-Length: 9\r\n\r\nhi", false, true},
 	{"two lengths", "GET", "1.1", ok + "Content-Length: 2\r\nContent-Length: 3\r\n\r\nhi!", "502", true, false},
@@ -67,7 +67,7 @@ var responseCases = []struct {
 	{"until close, empty", "GET", "1.1", ok + "\r\n", ok + "Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n", true, false},
 	{"until close to 1.0", "GET", "1.0", ok + "\r\nhi", ok + "Connection: close\r\n\r\nhi", false, false},
 	{"keep-alive to 1.0", "GET", "1.0+", ok + "Content-Length: 2\r\n\r\nhi", ok + "Content-Length: 2\r\nConnection: keep-alive\r\n\r\nhi", true, false},
-	{"until close to 1.0 that would go on", "GET", "1.0+", ok + "\r\nhi", ok + "Connection: close\r\n\r\nhi", false, false},
+	{"until close to 1.0 with keep-alive", "GET", "1.0+", ok + "\r\nhi", ok + "Connection: close\r\n\r\nhi", false, false},
 	// Section 7.1: chunks.
 	{"chunks", "GET", "1.1", ok + "Transfer-Encoding: chunked\r\n\r\n2;a=b\r\nhi\r\n00\r\nT: v\r\n\r\n", ok + "Transfer-Encoding: chunked\r\n\r\n2;a=b\r\nhi\r\n00\r\nT: v\r\n\r\n", true, false},
 	{"chunks to 1.0", "GET", "1.0", ok + "Transfer-Encoding: chunked\r\nTrailer: T\r\n\r\n2;a=b\r\nhi\r\n1\r\n!\r\n0\r\nT: v\r\n\r\n", ok + "Connection: close\r\n\r\nhi!", false, false},
@@ -91,7 +91,7 @@ var responseCases = []struct {
 	{"103 to 1.0", "GET", "1.0", "HTTP/1.1 103 E\r\nLink: x\r\n\r\n" + ok + "Content-Length: 0\r\n\r\n", ok + "Content-Length: 0\r\nConnection: close\r\n\r\n", false, false},
 	{"103 and nothing", "POST", "1.1", "HTTP/1.1 103 E\r\nLink: x\r\n\r\n", "HTTP/1.1 103 E\r\nLink: x\r\n\r\n502", true, false},
 	{"103 and garbage", "GET", "1.1", "HTTP/1.1 103 E\r\nLink: x\r\n\r\ngarbage", "HTTP/1.1 103 E\r\nLink: x\r\n\r\n502", true, false},
-	{"101 unasked", "GET", "1.1", "HTTP/1.1 101 S\r\nUpgrade: x\r\nConnection: upgrade\r\n\r\nraw", "502", true, false},
+	{"unsolicited 101", "GET", "1.1", "HTTP/1.1 101 S\r\nUpgrade: x\r\nConnection: upgrade\r\n\r\nraw", "502", true, false},
 	// RFC 9110 section 7.6: hop-by-hop headers.
 	{"hop-by-hop", "GET", "1.1", ok + "Connection: close, X-Hop\r\nX-Hop: 1\r\nKeep-Alive: 1\r\nProxy-Connection: x\r\nUpgrade: h2c\r\nA: b\r\nContent-Length: 0\r\n\r\n", ok + "A: b\r\nContent-Length: 0\r\n\r\n", true, false},
 	{"nominated, but needed", "GET", "1.1", ok + "Connection: Content-Length, Date\r\nContent-Length: 0\r\n\r\n", ok + "Content-Length: 0\r\n\r\n", true, false},
@@ -102,7 +102,7 @@ var responseCases = []struct {
 // mistaken for the next response, and a body that ends with the connection would become one chunk
 // for each piece.
 var neverSplit = map[string]bool{
-	"surplus": true, "another response behind": true, "HEAD with a body": true, "204": true, "until close": true,
+	"surplus": true, "followed by another response": true, "HEAD with a body": true, "204": true, "until close": true,
 }
 
 func TestBothSidesOfAResponse(t *testing.T) { onBothEngines(t, testBothSidesOfAResponse) }
@@ -113,8 +113,8 @@ func testBothSidesOfAResponse(t *testing.T, k engine) {
 		r.pause = time.Microsecond
 	}
 	// Two backends that behave the same, so that a retry gets the same response.
-	e := k.start(t, nil, backend(t, r.serve), backend(t, r.serve))
-	e.allUp(2)
+	e := k.start(t, nil, startBackend(t, r.serve), startBackend(t, r.serve))
+	e.awaitBackendsUp(2)
 	for _, c := range responseCases {
 		for _, pieces := range []bool{false, true} {
 			if pieces && (len(c.server) > 300 || neverSplit[c.name]) {
@@ -128,16 +128,18 @@ func testBothSidesOfAResponse(t *testing.T, k engine) {
 				e.closeIdleBackendConns() // a POST is not retried if it gets a connection that the backend has closed
 				r.set(c.server, pieces, c.reset)
 				p := e.dial()
-				version, also := c.version, ""
+				version, keepAlive := c.version, ""
 				if strings.HasSuffix(version, "+") {
-					version, also = "1.0", "Connection: keep-alive\r\n"
+					version, keepAlive = "1.0", "Connection: keep-alive\r\n"
 				}
-				p.send(c.method + " / HTTP/" + version + "\r\nHost: h\r\n" + also + "\r\n")
+				p.send(c.method + " / HTTP/" + version + "\r\nHost: h\r\n" + keepAlive + "\r\n")
 				if truncated := r.compare(t, p, c.client, pieces); truncated {
 					return
 				}
 				if !c.keeps {
-					if rest, err := p.readToEnd(); rest != "" || err != nil && !c.reset && version != "1.0" {
+					rest, err := p.readToEnd()
+					mayBeReset := c.reset || version == "1.0"
+					if rest != "" || (err != nil && !mayBeReset) {
 						t.Errorf("then %q, %v", rest, err)
 					}
 					return
@@ -145,7 +147,7 @@ func testBothSidesOfAResponse(t *testing.T, k engine) {
 				r.set(hello, false, false)
 				p.send("GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 				if head := p.readHeaders(); status(head) != "200" || p.readBody(5) != "hello" {
-					t.Errorf("the next answer is %q", head)
+					t.Errorf("the next response is %q", head)
 				}
 			})
 		}

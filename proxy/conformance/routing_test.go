@@ -10,13 +10,13 @@ import (
 	"pingd/proxy/router"
 )
 
-// TestRouting: routes, sticky cookies and rate limits work in both engines, and a loop hands no client
-// over for them.
+// TestRouting: routes, sticky cookies and rate limits work in both engines, and cause no engine
+// switch.
 func TestRouting(t *testing.T) { onBothEngines(t, testRouting) }
 
 func testRouting(t *testing.T, k engine) {
 	named := func(name string) script { return replies(strings.Replace(hello, "hello", name, 1)) }
-	const often = 40
+	const burst = 40
 	e := k.start(t, func(c *exchange.Config) {
 		pattern, err := router.ParsePattern("shop.example/cart")
 		if err != nil {
@@ -29,14 +29,14 @@ func testRouting(t *testing.T, k engine) {
 		apps.Set = plan.Set
 		router, err := router.New(router.Config{
 			Routes: []router.Route[*router.Service]{{Pattern: pattern, To: apps}},
-			Limit:  ratelimit.NewLimiter(ratelimit.Rate{Every: time.Hour, Burst: often}, 1, time.Second, 1),
+			Limit:  ratelimit.NewLimiter(ratelimit.Rate{Every: time.Hour, Burst: burst}, 1, time.Second, 1),
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.Router = router
-	}, backend(t, named("serv1")), backend(t, named("serv2")))
-	e.allUp(2)
+	}, startBackend(t, named("serv1")), startBackend(t, named("serv2")))
+	e.awaitBackendsUp(2)
 	const cart = "GET /cart/1 HTTP/1.1\r\nHost: shop.example\r\n"
 	first := e.dial().send(cart + "\r\n")
 	head := first.readHeaders()
@@ -46,7 +46,7 @@ func testRouting(t *testing.T, k engine) {
 	if status(head) != "200" || !found {
 		t.Fatal(head)
 	}
-	for range often - 1 { // over new connections, and so over both loops
+	for range burst - 1 { // over new connections, and so over both loops
 		p := e.dial().send(cart + "Cookie: a=b; SERVER=" + cookie + "\r\nConnection: close\r\n\r\n")
 		head := p.readHeaders()
 		if status(head) != "200" || strings.Contains(head, "Set-Cookie") || p.readBody(5) != server {
@@ -60,9 +60,9 @@ func testRouting(t *testing.T, k engine) {
 		first.readBody(int(contentLength(head)))
 	}
 	if head := first.send(cart + "\r\n").readHeaders(); status(head) != "429" || !strings.Contains(head, "Retry-After: ") {
-		t.Errorf("request number %d in an hour: %q", often+1, head)
+		t.Errorf("request number %d in an hour: %q", burst+1, head)
 	}
 	if n := e.adopted.Load(); n != 0 {
-		t.Errorf("%d clients handed over", n)
+		t.Errorf("%d clients switched engines", n)
 	}
 }

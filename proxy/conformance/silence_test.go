@@ -23,7 +23,7 @@ func testSilenceWithinAResponse(t *testing.T, k engine) {
 	for _, c := range []struct {
 		name, fields string
 		silence      time.Duration
-		whole        bool
+		complete     bool
 	}{
 		{"report", "Content-Type: text/csv\r\n", 0, true},
 		{"report with a limit", "Content-Type: text/csv\r\n", limit, false},
@@ -31,11 +31,11 @@ func testSilenceWithinAResponse(t *testing.T, k engine) {
 	} {
 		runCase(t, c.name, func(t *testing.T) {
 			e := k.start(t, func(cfg *exchange.Config) { cfg.Timeouts.Body, cfg.Timeouts.Silence = limit, c.silence },
-				backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+				startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 					_, _ = readHeaders(r)
 					_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\n"+c.fields+"Transfer-Encoding: chunked\r\n\r\n3\r\none\r\n")
 					pause := testkit.Patience // the proxy ends it
-					if c.whole {
+					if c.complete {
 						pause = limit * 5 / 2
 					}
 					_ = conn.SetReadDeadline(time.Now().Add(pause))
@@ -50,7 +50,7 @@ func testSilenceWithinAResponse(t *testing.T, k engine) {
 			if head := p.readHeaders(); status(head) != "200" {
 				t.Fatal(head)
 			}
-			if rest, _ := p.readToEnd(); strings.HasSuffix(rest, "two\r\n0\r\n\r\n") != c.whole {
+			if rest, _ := p.readToEnd(); strings.HasSuffix(rest, "two\r\n0\r\n\r\n") != c.complete {
 				t.Errorf("got %q", rest)
 			}
 		})

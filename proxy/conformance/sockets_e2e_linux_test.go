@@ -57,7 +57,7 @@ func TestConnectTimeoutOfSockets(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, k engine) {
 		addr, full := listenWithoutAccepting(t)
 		e := k.start(t, func(c *exchange.Config) { c.Timeouts.Connect, c.Retry = shortTimeout, exchange.RetryPolicy{} }, addr)
-		e.allUp(1)
+		e.awaitBackendsUp(1)
 		testkit.Eventually(t, "the health check to fill the backlog", full)
 		began := time.Now()
 		if head := e.dial().send("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n").readHeaders(); status(head) != "503" {
@@ -78,7 +78,7 @@ func TestConnectTimeoutOfSockets(t *testing.T) {
 func TestStaleConnection(t *testing.T) { onEveryEngine(t, testStaleConnection) }
 
 func testStaleConnection(t *testing.T, k engine) {
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		head, _ := readHeaders(r)
 		_, _ = r.Discard(int(contentLength(head)))
 		_, _ = io.WriteString(c, hello)
@@ -110,14 +110,14 @@ func testStaleConnection(t *testing.T, k engine) {
 func TestTunnelWithoutAClient(t *testing.T) { onEveryEngine(t, testTunnelWithoutAClient) }
 
 func testTunnelWithoutAClient(t *testing.T, k engine) {
-	ended, over := make(chan struct{}), make(chan struct{})
-	defer close(over)
-	e := k.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	ended, testDone := make(chan struct{}), make(chan struct{})
+	defer close(testDone)
+	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
 		_, _ = io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: echo\r\nConnection: upgrade\r\n\r\n")
 		_, _ = io.Copy(io.Discard, r)
 		close(ended)
-		<-over
+		<-testDone
 	}))
 	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: echo\r\n\r\n")
 	if head := p.readHeaders(); status(head) != "101" {
@@ -137,7 +137,7 @@ func testTunnelWithoutAClient(t *testing.T, k engine) {
 // restart completes, even over a slow link.
 func TestSlowHandshakeWhileStopping(t *testing.T) {
 	t.Parallel()
-	e := secure.start(t, withLongGrace, backend(t, replies(hello)))
+	e := secure.start(t, withLongGrace, startBackend(t, replies(hello)))
 	stopped := make(chan struct{})
 	slow := clientTLS.Clone()
 	slow.VerifyConnection = func(tls.ConnectionState) error { // before the client's last message
@@ -147,7 +147,7 @@ func TestSlowHandshakeWhileStopping(t *testing.T) {
 	}
 	tcp := testkit.Dial(t, e.addr)
 	_ = tcp.SetDeadline(time.Now().Add(testkit.Patience))
-	c := tls.Client(&gatheringConn{Conn: tcp}, slow) // the request arrives with the end of the handshake
+	c := tls.Client(&bufferingConn{Conn: tcp}, slow) // the request arrives with the end of the handshake
 	p := &rawClient{t: t, socket: tlsSocket{c, tcp.(socket)}, r: bufio.NewReader(c)}
 	if head := p.send("GET / HTTP/1.1\r\nHost: h\r\n\r\n").readHeaders(); status(head) != "200" {
 		t.Error(head)
@@ -156,18 +156,18 @@ func TestSlowHandshakeWhileStopping(t *testing.T) {
 	<-stopped
 }
 
-// gatheringConn buffers writes until the next read.
-type gatheringConn struct {
+// bufferingConn buffers writes until the next read.
+type bufferingConn struct {
 	net.Conn
 	pending []byte
 }
 
-func (g *gatheringConn) Write(p []byte) (int, error) {
+func (g *bufferingConn) Write(p []byte) (int, error) {
 	g.pending = append(g.pending, p...)
 	return len(p), nil
 }
 
-func (g *gatheringConn) Read(p []byte) (int, error) {
+func (g *bufferingConn) Read(p []byte) (int, error) {
 	if len(g.pending) > 0 {
 		if _, err := g.Conn.Write(g.pending); err != nil {
 			return 0, err
@@ -184,40 +184,42 @@ func TestLeaving(t *testing.T) { onEveryEngineWithCases(t, testLeaving) }
 func testLeaving(t *testing.T, k engine) {
 	for _, c := range leavingAt {
 		runCase(t, c.name, func(t *testing.T) {
-			asked, told := make(chan struct{}, 9), make(chan error, 9)
-			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+			gotRequest, backendReadErr := make(chan struct{}, 9), make(chan error, 9)
+			e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				_, _ = readHeaders(r)
 				_, _ = io.WriteString(conn, c.sent)
-				asked <- struct{}{}
+				gotRequest <- struct{}{}
 				_, err := r.ReadByte()
-				told <- err
+				backendReadErr <- err
 			}))
 			p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-			if <-asked; c.sent != "" {
+			<-gotRequest
+			if c.sent != "" {
 				_, _ = p.r.ReadByte()
 			}
 			_ = p.Close()
 			select {
-			case err := <-told:
+			case err := <-backendReadErr:
 				if err == nil {
-					t.Error("the server got more")
+					t.Error("the backend got more")
 				}
 			case <-time.After(testkit.Patience / 2): // before the proxy's own timeouts
-				t.Fatal("the server is not told")
+				t.Fatal("the backend connection was not closed")
 			}
 			if r := <-e.records; r.End != exchange.EndClientGone || r.Retries > 0 || r.Server.Deaths.Load()+r.Server.Truncated.Load() > 0 {
 				t.Errorf("recorded %q after %d retries", r.End, r.Retries)
 			}
-			if len(asked) > 0 {
-				t.Error("sent again")
+			if len(gotRequest) > 0 {
+				t.Error("the request was retried")
 			}
 		})
 	}
 }
 
-// TestHandedOver: a loop hands over only clients that ask for another protocol.
-func TestHandedOver(t *testing.T) {
-	e := loops.start(t, nil, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+// TestOnlyUpgradesSwitchEngines: a client leaves its event loop only if it asks for another
+// protocol.
+func TestOnlyUpgradesSwitchEngines(t *testing.T) {
+	e := loops.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			if err != nil {
@@ -230,7 +232,7 @@ func TestHandedOver(t *testing.T) {
 			_, _ = io.WriteString(c, hello)
 		}
 	}))
-	e.allUp(1)
+	e.awaitBackendsUp(1)
 	for i, c := range []struct {
 		fields, body string
 		want         int64
@@ -248,7 +250,7 @@ func TestHandedOver(t *testing.T) {
 			head = p.readHeaders()
 		}
 		if status(head) != "200" || p.readBody(5) != "hello" || e.adopted.Load() != c.want {
-			t.Errorf("%d: %q, %d handed over", i, head, e.adopted.Load())
+			t.Errorf("%d: %q, %d engine switches", i, head, e.adopted.Load())
 		}
 	}
 }
@@ -259,29 +261,29 @@ func TestRequestDoesNotAllocate(t *testing.T) { onBothEnginesSerially(t, testReq
 
 func testRequestDoesNotAllocate(t *testing.T, k engine) {
 	rarely := func(c *upstream.Config) { c.Health.Interval = time.Hour } // a check allocates too
-	e := k.startWith(t, rarely, func(c *exchange.Config) { c.Record = nil }, backend(t, func(c net.Conn, _ *bufio.Reader, _ int) {
-		answer, buf := []byte(hello), make([]byte, 4096)
-		_, _ = c.Write(answer)
+	e := k.startWith(t, rarely, func(c *exchange.Config) { c.Record = nil }, startBackend(t, func(c net.Conn, _ *bufio.Reader, _ int) {
+		response, buf := []byte(hello), make([]byte, 4096)
+		_, _ = c.Write(response)
 		for {
 			if _, err := c.Read(buf); err != nil {
 				return
 			}
-			_, _ = c.Write(answer)
+			_, _ = c.Write(response)
 		}
 	}))
-	e.allUp(1)
+	e.awaitBackendsUp(1)
 	p := e.dial()
 	request, buf := []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n"), make([]byte, 4096)
-	one := func() {
+	sendRequest := func() {
 		_, _ = p.Write(request)
 		n, err := p.Read(buf)
 		if err != nil || !bytes.HasSuffix(buf[:n], []byte("hello")) {
 			t.Fatalf("%q %v", buf[:n], err)
 		}
 	}
-	one()
+	sendRequest()
 	// The race detector makes sync.Pool drop items at random, hence the margin.
-	if n := testing.AllocsPerRun(50, one); n > 8 {
+	if n := testing.AllocsPerRun(50, sendRequest); n > 8 {
 		t.Errorf("%v allocations per request", n)
 	}
 }

@@ -31,7 +31,7 @@ func testStrayBodies(t *testing.T, k engine) {
 		}
 		runCase(t, c.name, func(t *testing.T) {
 			next, sent := make(chan struct{}), make(chan struct{})
-			e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+			e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				for {
 					head, err := readHeaders(r)
 					if err != nil {
@@ -49,7 +49,7 @@ func testStrayBodies(t *testing.T, k engine) {
 					close(sent)
 				}
 			}))
-			e.allUp(1)
+			e.awaitBackendsUp(1)
 			p := e.dial().send(c.method + " / HTTP/1.1\r\nHost: a\r\n\r\n")
 			_ = p.readHeaders()
 			if !c.late {
@@ -74,22 +74,22 @@ func TestStrayBodyAfterTheNextRequest(t *testing.T) {
 }
 
 func testStrayBodyAfterTheNextRequest(t *testing.T, k engine) {
-	e := k.start(t, nil, backend(t, func(conn net.Conn, r *bufio.Reader, n int) {
+	e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, n int) {
 		for i := 0; ; i++ {
 			if _, err := readHeaders(r); err != nil {
 				return
 			}
-			answer := hello
+			response := hello
 			switch {
 			case n == 0 && i == 0:
-				answer = "HTTP/1.1 204 No Content\r\n\r\n"
+				response = "HTTP/1.1 204 No Content\r\n\r\n"
 			case n == 0:
-				answer = "stray" + hello
+				response = "stray" + hello
 			}
-			_, _ = io.WriteString(conn, answer)
+			_, _ = io.WriteString(conn, response)
 		}
 	}))
-	e.allUp(1)
+	e.awaitBackendsUp(1)
 	p := e.dial()
 	for _, want := range []string{"204", "200"} {
 		if head := p.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").readHeaders(); status(head) != want {

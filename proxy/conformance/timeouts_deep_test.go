@@ -8,4 +8,4 @@ import "testing"
 
 func TestSlowRequestBodyInRealTime(t *testing.T) { onBothEngines(t, testSlowRequestBody) }
 
-func TestServerStopsReadingInRealTime(t *testing.T) { onEveryEngine(t, testServerStopsReading) }
+func TestBackendStopsReadingInRealTime(t *testing.T) { onEveryEngine(t, testBackendStopsReading) }

@@ -24,7 +24,7 @@ func requestWithTimeouts(t *testing.T, k engine, shorten func(*exchange.Timeouts
 	e := k.start(t, func(c *exchange.Config) {
 		c.Gate = gate
 		shorten(&c.Timeouts)
-	}, backend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	}, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			switch {

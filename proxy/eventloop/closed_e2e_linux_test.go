@@ -12,10 +12,10 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// TestNothingIsWrittenAfterTheEnd: changes of the backends and notifications of the Gate may arrive
+// TestNoWriteToClosedMailbox: changes of the backends and notifications of the Gate may arrive
 // after the loops have exited, when their descriptor numbers may belong to other connections or
 // files.
-func TestNothingIsWrittenAfterTheEnd(t *testing.T) {
+func TestNoWriteToClosedMailbox(t *testing.T) {
 	ln := testkit.Listen(t)
 	set := upstream.NewSet(upstream.Config{})
 	gate := exchange.NewGate(1)

@@ -34,8 +34,8 @@ type testEngine struct {
 	stop    func()
 }
 
-// echo starts a backend that responds to each request with its path.
-func echo(t *testing.T) string {
+// echoBackend starts a backend that responds to each request with its path.
+func echoBackend(t *testing.T) string {
 	t.Helper()
 	ln := testkit.Listen(t)
 	var wg sync.WaitGroup
@@ -123,14 +123,14 @@ func newTestEngine(t *testing.T, loops int, change func(*exchange.Config), backe
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	behind, end := context.WithCancel(context.Background())
+	checksCtx, stopChecks := context.WithCancel(context.Background())
 	var wg, serving sync.WaitGroup
-	wg.Go(func() { l.set.Run(behind) })
+	wg.Go(func() { l.set.Run(checksCtx) })
 	serving.Go(func() { _ = l.e.Serve(ctx) })
 	l.stop = sync.OnceFunc(func() {
 		cancel()
 		serving.Wait()
-		end()
+		stopChecks()
 		wg.Wait()
 	})
 	t.Cleanup(l.stop)
@@ -149,8 +149,8 @@ func (l *testEngine) onLoops(do func(*loop)) {
 	}
 }
 
-// adopt stands in for package perconn. It echoes the bytes that were handed over and closes the
-// connection.
+// adopt stands in for package perconn. It writes "adopted" to the client, closes the connection,
+// and reports the bytes that the loop had already read.
 func (l *testEngine) adopt(c net.Conn, early []byte, _ *exchange.Listener) bool {
 	_, _ = io.WriteString(c, "adopted")
 	_ = c.Close()
@@ -182,7 +182,9 @@ func (l *testEngine) dial() net.Conn {
 
 // TestChurn concurrently opens, uses, resets and closes connections, so that descriptors are reused all the
 // time. No client may get the response to another request, and in the end all slots must be free.
-func TestChurn(t *testing.T) { churn(t, echo(t), echo(t)+" maxconn=3", echo(t)+" maxconn=1") }
+func TestChurn(t *testing.T) {
+	churn(t, echoBackend(t), echoBackend(t)+" maxconn=3", echoBackend(t)+" maxconn=1")
+}
 
 func churn(t *testing.T, backends ...string) {
 	t.Helper()
@@ -207,7 +209,7 @@ func churn(t *testing.T, backends ...string) {
 	l.awaitIdle()
 }
 
-var errWrongResponse = errors.New("wrong answer")
+var errWrongResponse = errors.New("wrong response")
 
 // runRandomClient uses one connection in a random way.
 func runRandomClient(addr string, r *rand.Rand, id string, served *atomic.Int64) error {
@@ -241,14 +243,15 @@ func runRandomClient(addr string, r *rand.Rand, id string, served *atomic.Int64)
 		var body string
 		for head := ""; head != "\r\n"; {
 			if head, err = in.ReadString('\n'); err != nil {
-				return fmt.Errorf("answer to %s: %w", path, err)
+				return fmt.Errorf("response to %s: %w", path, err)
 			}
 		}
 		b := make([]byte, len(path))
 		if _, err := io.ReadFull(in, b); err != nil {
 			return err
 		}
-		if body = string(b); body != path {
+		body = string(b)
+		if body != path {
 			return fmt.Errorf("%w: %q to %q", errWrongResponse, body, path)
 		}
 		served.Add(1)
@@ -258,16 +261,16 @@ func runRandomClient(addr string, r *rand.Rand, id string, served *atomic.Int64)
 
 // TestClientsAreSpreadEvenly: clients are spread evenly over the loops, whichever loop accepts them.
 func TestClientsAreSpreadEvenly(t *testing.T) {
-	l := newTestEngine(t, 4, nil, echo(t))
+	l := newTestEngine(t, 4, nil, echoBackend(t))
 	for i := range int64(40) {
 		l.dial()
 		// Loops that accept at the same time may choose the same loop.
 		testkit.Eventually(t, "the client to get a loop", func() bool {
-			var dealt int64
+			var assigned int64
 			for _, loop := range l.e.loops {
-				dealt += loop.clients.Load()
+				assigned += loop.clients.Load()
 			}
-			return dealt == i+1
+			return assigned == i+1
 		})
 	}
 	for i, loop := range l.e.loops {
@@ -277,8 +280,8 @@ func TestClientsAreSpreadEvenly(t *testing.T) {
 	}
 }
 
-func TestHandOver(t *testing.T) {
-	l := newTestEngine(t, 1, nil, echo(t))
+func TestEngineSwitch(t *testing.T) {
+	l := newTestEngine(t, 1, nil, echoBackend(t))
 	c := l.dial()
 	const upgrade = "GET / HTTP/1.1\r\nHost: h\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\nmore"
 	_, _ = io.WriteString(c, upgrade)
@@ -291,8 +294,8 @@ func TestHandOver(t *testing.T) {
 	l.awaitIdle()
 }
 
-func TestManyIdle(t *testing.T) {
-	l := newTestEngine(t, 2, nil, echo(t))
+func TestManyIdleClients(t *testing.T) {
+	l := newTestEngine(t, 2, nil, echoBackend(t))
 	var conns []net.Conn
 	for range 1500 {
 		conns = append(conns, l.dial())
@@ -311,7 +314,7 @@ func TestManyIdle(t *testing.T) {
 
 // TestStop: idle clients and kept connections are closed at once.
 func TestStop(t *testing.T) {
-	l := newTestEngine(t, 2, nil, echo(t))
+	l := newTestEngine(t, 2, nil, echoBackend(t))
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\n\r\n")
 	in := bufio.NewReader(c)

@@ -12,9 +12,9 @@ import (
 	"pingd/proxy/http2"
 )
 
-// upload returns the frames with which a client opens a connection and sends the first n bytes of
+// uploadFrames returns the frames with which a client opens a connection and sends the first n bytes of
 // an upload.
-func upload(n int) []byte {
+func uploadFrames(n int) []byte {
 	var b, block bytes.Buffer
 	b.WriteString(xhttp2.ClientPreface)
 	f, e := xhttp2.NewFramer(&b, nil), hpack.NewEncoder(&block)
@@ -33,19 +33,20 @@ func upload(n int) []byte {
 // WINDOW_UPDATE, even though it sends nothing that would make the loop write.
 func TestWindowIsReturned(t *testing.T) {
 	x := &h2Conn{Session: http2.NewSession(nil, http2.ServerConfig{}, func() {}), c: &client{l: new(loop)}}
-	if err := x.Receive(upload(100 << 10)); err != nil {
+	if err := x.Receive(uploadFrames(100 << 10)); err != nil {
 		t.Fatal(err)
 	}
 	p := &h2Request{conn: x, stream: x.NextReady()}
 	x.Output()
 	x.Sent()
 	for _, c := range []struct {
-		took int
-		told bool
+		consumed   int
+		wantUpdate bool
 	}{{1000, false}, {99 << 10, true}} {
-		p.inputInUse = c.took
-		if p.consumeUsedInput(); x.flushQueued != c.told || (len(x.Output()) > 0) != c.told {
-			t.Errorf("after %d bytes: to be written: %v", c.took, x.flushQueued)
+		p.inputInUse = c.consumed
+		p.consumeUsedInput()
+		if x.flushQueued != c.wantUpdate || (len(x.Output()) > 0) != c.wantUpdate {
+			t.Errorf("after %d bytes: flushQueued is %v", c.consumed, x.flushQueued)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 )
 
+// TestOnlyTCP checks that New rejects a listener that is not a TCP listener.
 func TestOnlyTCP(t *testing.T) {
 	if _, err := New(Config{Loops: 1}, Port{Listener: pipeListener{}}); !errors.Is(err, errNotTCP) {
 		t.Error(err)

@@ -21,12 +21,12 @@ import (
 // pipeliningBackend is a backend that asks for pipelined requests and responds to each with its
 // path.
 type pipeliningBackend struct {
-	addr    string
-	hold    atomic.Int64 // it sends no response until this many requests have arrived on a connection
-	cut     atomic.Bool  // it then closes the connection instead of responding
-	close   atomic.Bool  // it then responds to the first request only, with Connection: close
-	most    atomic.Int64 // the most requests that one read has brought
-	arrived atomic.Int64 // requests other than health checks; counted after most is updated
+	addr            string
+	waitFor         atomic.Int64 // it sends no response until this many requests have arrived on a connection
+	dropConn        atomic.Bool  // it then closes the connection instead of responding
+	closeAfterFirst atomic.Bool  // it then responds to the first request only, with Connection: close
+	maxPending      atomic.Int64 // the most requests that have been pending on one connection
+	arrived         atomic.Int64 // requests other than health checks; counted after most is updated
 }
 
 func newPipeliningBackend(t *testing.T) *pipeliningBackend {
@@ -66,30 +66,30 @@ func (g *pipeliningBackend) serve(c net.Conn) {
 		text += string(buf[:n])
 		earlier := len(paths)
 		for {
-			head, rest, whole := strings.Cut(text, "\r\n\r\n")
-			if !whole {
+			head, rest, complete := strings.Cut(text, "\r\n\r\n")
+			if !complete {
 				break
 			}
 			paths, text = append(paths, strings.Fields(head)[1]), rest
 		}
-		for most := g.most.Load(); most < int64(len(paths)); most = g.most.Load() {
-			g.most.CompareAndSwap(most, int64(len(paths)))
+		for most := g.maxPending.Load(); most < int64(len(paths)); most = g.maxPending.Load() {
+			g.maxPending.CompareAndSwap(most, int64(len(paths)))
 		}
 		held := len(paths) > 0 && paths[0] != "/check"
 		if held {
 			g.arrived.Add(int64(len(paths) - earlier))
 		}
-		if held && int64(len(paths)) < g.hold.Load() {
+		if held && int64(len(paths)) < g.waitFor.Load() {
 			continue
 		}
-		if held && g.cut.Swap(false) {
-			g.hold.Store(0)
+		if held && g.dropConn.Swap(false) {
+			g.waitFor.Store(0)
 			return
 		}
 		var out strings.Builder
 		for _, p := range paths {
-			if held && g.close.Swap(false) {
-				g.hold.Store(0)
+			if held && g.closeAfterFirst.Swap(false) {
+				g.waitFor.Store(0)
 				fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(p), p)
 				return
 			}
@@ -110,7 +110,7 @@ func newPipelined(t *testing.T, loops int) (*testEngine, *pipeliningBackend) {
 	t.Helper()
 	g := newPipeliningBackend(t)
 	l := newTestEngine(t, loops, nil, g.addr+" check=/check")
-	testkit.Eventually(t, "the server to ask for it", func() bool { return l.set.Servers()[0].Pipelines() })
+	testkit.Eventually(t, "the backend to ask for pipelining", func() bool { return l.set.Servers()[0].Pipelines() })
 	if got := l.get("/first"); !strings.HasSuffix(got, "/first") {
 		t.Fatalf("%q", got)
 	}
@@ -120,7 +120,7 @@ func newPipelined(t *testing.T, loops int) (*testEngine, *pipeliningBackend) {
 }
 
 // startRequest sends a request, and returns a function that checks the path in the response.
-func (l *testEngine) startRequest(path string) (c net.Conn, answered func()) {
+func (l *testEngine) startRequest(path string) (c net.Conn, checkResponse func()) {
 	l.t.Helper()
 	c = l.dial()
 	_, _ = io.WriteString(c, "GET "+path+" HTTP/1.1\r\nHost: h\r\n\r\n")
@@ -131,7 +131,7 @@ func (l *testEngine) startRequest(path string) (c net.Conn, answered func()) {
 		for head := status; head != "\r\n"; {
 			var err error
 			if head, err = in.ReadString('\n'); err != nil {
-				l.t.Errorf("answer to %s after %q: %v", path, status, err)
+				l.t.Errorf("response to %s after %q: %v", path, status, err)
 				return
 			}
 		}
@@ -142,28 +142,28 @@ func (l *testEngine) startRequest(path string) (c net.Conn, answered func()) {
 	}
 }
 
-// Requests of many clients share a connection, and each client gets the response to its own, whatever happens to the
-// others and to the connection.
+// Requests of many clients share a connection. Each client gets the response to its own request,
+// even if the backend closes the connection.
 func TestPipelined(t *testing.T) {
 	const clients = 20
 	for name, prepare := range map[string]func(g *pipeliningBackend){
 		"answered": func(*pipeliningBackend) {},
-		"cut":      func(g *pipeliningBackend) { g.cut.Store(true) },
-		"closing":  func(g *pipeliningBackend) { g.close.Store(true) },
+		"cut":      func(g *pipeliningBackend) { g.dropConn.Store(true) },
+		"closing":  func(g *pipeliningBackend) { g.closeAfterFirst.Store(true) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, g := newPipelined(t, 1)
 			prepare(g)
-			g.hold.Store(clients)
+			g.waitFor.Store(clients)
 			var all []func()
 			for i := range clients {
-				c, answered := l.startRequest(fmt.Sprintf("/%d", i))
-				all = append(all, func() { answered(); _ = c.Close() })
+				c, checkResponse := l.startRequest(fmt.Sprintf("/%d", i))
+				all = append(all, func() { checkResponse(); _ = c.Close() })
 			}
-			for _, answered := range all {
-				answered()
+			for _, checkResponse := range all {
+				checkResponse()
 			}
-			if n := g.most.Load(); n != clients {
+			if n := g.maxPending.Load(); n != clients {
 				t.Errorf("%d requests on one connection", n)
 			}
 			l.awaitIdle()
@@ -171,23 +171,23 @@ func TestPipelined(t *testing.T) {
 	}
 }
 
-// The response to a client that has left does not go to another one. Later requests take another connection, and the
-// shared one ends with the last client on it.
+// The response for a client that has left must not go to another client. Later requests use another
+// connection, and the shared connection is closed after its last response.
 func TestPipelinedClientLeaves(t *testing.T) {
 	l, g := newPipelined(t, 1)
 	server := l.set.Servers()[0]
-	g.hold.Store(3)
+	g.waitFor.Store(3)
 	gone, _ := l.startRequest("/gone")
 	_, second := l.startRequest("/second")
-	testkit.Eventually(t, "both to arrive", func() bool { return g.most.Load() == 2 })
+	testkit.Eventually(t, "both to arrive", func() bool { return g.maxPending.Load() == 2 })
 	_ = gone.Close()
-	testkit.Eventually(t, "it to be noticed", func() bool { return server.View().Active == 1 })
+	testkit.Eventually(t, "the proxy to notice that the client has left", func() bool { return server.View().Active == 1 })
 	_, third := l.startRequest("/third")
 	testkit.Eventually(t, "the third to arrive", func() bool { return g.arrived.Load() == 3 })
-	if g.most.Load() != 2 {
-		t.Error("the third request is on a connection that ends")
+	if g.maxPending.Load() != 2 {
+		t.Error("the third request joined the retired connection")
 	}
-	g.hold.Store(0)
+	g.waitFor.Store(0)
 	second()
 	third()
 }
@@ -200,7 +200,7 @@ func TestPipelinedChurn(t *testing.T) {
 // Requests that may not be retried, or that have a body, get their own connection.
 func TestNotPipelined(t *testing.T) {
 	l, g := newPipelined(t, 1)
-	g.hold.Store(2)
+	g.waitFor.Store(2)
 	_, _ = l.startRequest("/waits")
 	testkit.Eventually(t, "it to arrive", func() bool { return g.arrived.Load() == 1 })
 	for _, request := range []string{
@@ -214,7 +214,7 @@ func TestNotPipelined(t *testing.T) {
 		_, _ = io.WriteString(c, request)
 	}
 	testkit.Eventually(t, "all to arrive", func() bool { return g.arrived.Load() == 6 })
-	if n := g.most.Load(); n != 1 {
+	if n := g.maxPending.Load(); n != 1 {
 		t.Errorf("%d requests on one connection", n)
 	}
 }

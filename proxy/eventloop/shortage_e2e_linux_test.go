@@ -34,8 +34,9 @@ func (s *logBuffer) String() string {
 	return s.b.String()
 }
 
-// TestOutOfDescriptors: a connection that cannot be accepted stays in the backlog, and epoll reports it
-// again and again. The loops must not spin, must log the cause, and continue once there are descriptors.
+// TestOutOfDescriptors: a connection that cannot be accepted stays in the backlog, and epoll
+// reports it again and again. The loops must not spin. They must log the cause, and continue once
+// descriptors are available.
 func TestOutOfDescriptors(t *testing.T) {
 	var log logBuffer
 	gate := exchange.NewGate(100)
@@ -44,7 +45,7 @@ func TestOutOfDescriptors(t *testing.T) {
 	}
 	l := newTestEngine(t, 2, func(c *exchange.Config) {
 		c.Gate, c.Logger = gate, slog.New(slog.NewTextHandler(&log, nil))
-	}, echo(t))
+	}, echoBackend(t))
 	waiting := []io.ReadWriter{l.dial(), l.dial()}
 	var old syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old); err != nil {
@@ -83,9 +84,9 @@ func TestOutOfDescriptors(t *testing.T) {
 	}
 }
 
-// TestNoDescriptorForAServer: the client gets a 503, and it does not count as an error of the backend.
-func TestNoDescriptorForAServer(t *testing.T) {
-	l := newTestEngine(t, 1, nil, echo(t))
+// TestNoDescriptorForABackend: the client gets a 503, and it does not count as an error of the backend.
+func TestNoDescriptorForABackend(t *testing.T) {
+	l := newTestEngine(t, 1, nil, echoBackend(t))
 	l.onLoops(func(l *loop) { l.e.firstReservedFD = 3 })
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
@@ -93,6 +94,6 @@ func TestNoDescriptorForAServer(t *testing.T) {
 		t.Errorf("got %q", b)
 	}
 	if s := l.set.Servers()[0]; s.ConnectErrors.Load() != 0 {
-		t.Error("it counts as an error of the server")
+		t.Error("the shortage counts as an error of the backend")
 	}
 }

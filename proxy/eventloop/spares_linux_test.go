@@ -23,15 +23,15 @@ func TestSparesAreShared(t *testing.T) {
 		return n
 	}
 	if n := keep(a); n != 3*reserveBatch+2 {
-		t.Errorf("a loop keeps %d", n)
+		t.Errorf("the first loop keeps %d connections", n)
 	}
 	if n := keep(b); n != 0 {
-		t.Errorf("another one %d more", n)
+		t.Errorf("the second loop keeps %d connections beyond the limit", n)
 	}
 	for range a.idleConns {
 		(&pool{l: a, backend: srv}).countIdle(-1)
 	}
 	if n := keep(b); n < 2*reserveBatch {
-		t.Errorf("the other one keeps %d then", n)
+		t.Errorf("after the first loop has released its connections, the second keeps only %d", n)
 	}
 }

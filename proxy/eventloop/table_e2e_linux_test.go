@@ -58,17 +58,18 @@ func TestReusedDescriptor(t *testing.T) {
 	tab.gen = ^uint32(0)
 	tab.add(a, second, nil)
 	if tab.fds[a].gen == 0 {
-		t.Error("generation 0 has a slot")
+		t.Error("the generation wrapped around to 0, which means unused")
 	}
 }
 
+// TestInterest checks which events epoll reports after each kind of call of setInterest.
 func TestInterest(t *testing.T) {
 	tab := newTable(t)
 	r, w := newPipe(t)
 	defer closeFD(r, false)
 	tab.add(r, nil, nil)
 	events := make([]event, 8)
-	heard := func() int { n, _ := epollWait(tab.ep, events, 0, false); return n }
+	countEvents := func() int { n, _ := epollWait(tab.ep, events, 0, false); return n }
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -79,25 +80,25 @@ func TestInterest(t *testing.T) {
 	must(tab.setInterest(r, readable, true)) // nothing to do
 	_, _ = syscall.Write(int(w), []byte("x"))
 	for range 2 {
-		if heard() != 1 {
+		if countEvents() != 1 {
 			t.Error("not level-triggered")
 		}
 	}
 	must(tab.setInterest(r, 0, false))
-	if heard() != 0 {
+	if countEvents() != 0 {
 		t.Error("an event without interest")
 	}
 	closeFD(w, false)
-	if heard() != 1 || events[0].Events&broken == 0 {
+	if countEvents() != 1 || events[0].Events&broken == 0 {
 		t.Error("the end of the peer goes unnoticed")
 	}
 	must(tab.setInterest(r, 0, true))
 	must(tab.setInterest(r, 0, true))
-	if heard() != 0 {
+	if countEvents() != 0 {
 		t.Error("an event of an unregistered descriptor")
 	}
 	must(tab.setInterest(r, readable, true))
-	if heard() != 1 {
+	if countEvents() != 1 {
 		t.Error("not registered again")
 	}
 }

@@ -18,8 +18,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// TestIdleClientIsSmall: an idle connection needs a struct, a slot and a deadline, together much less than the
-// documented 1 KiB.
+// TestIdleClientIsSmall: an idle connection needs a client struct, a table entry and a deadline.
+// Together they must stay well below the documented 1 KiB.
 func TestIdleClientIsSmall(t *testing.T) {
 	size := unsafe.Sizeof(client{}) + unsafe.Sizeof(fdEntry{}) + unsafe.Sizeof(rawconn.Instant(0))
 	if size > 256 {
@@ -56,7 +56,8 @@ func TestDeadlines(t *testing.T) {
 	}
 	tab.setDeadline(3, 10)
 	tab.forget(3)
-	if tab.sweep(1000, expire); len(got) != 3 {
+	tab.sweep(1000, expire)
+	if len(got) != 3 {
 		t.Error("a forgotten descriptor expires")
 	}
 }

@@ -25,14 +25,14 @@ import (
 )
 
 // tlsPair returns both ends of a TLS connection after the handshake.
-func tlsPair(t *testing.T) (server *tls.Conn, by *rawconn.Carrier, client *tls.Conn, tcp *net.TCPConn) {
+func tlsPair(t *testing.T) (server *tls.Conn, carrier *rawconn.Carrier, client *tls.Conn, tcp *net.TCPConn) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	like := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"a"}, NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, like, like, &key.PublicKey, key)
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"a"}, NotAfter: time.Now().Add(time.Hour)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,8 +44,8 @@ func tlsPair(t *testing.T) (server *tls.Conn, by *rawconn.Carrier, client *tls.C
 	if err != nil {
 		t.Fatal(err)
 	}
-	by = rawconn.NewCarrier(rawconn.New(b))
-	server = tls.Server(by, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}})
+	carrier = rawconn.NewCarrier(rawconn.New(b))
+	server = tls.Server(carrier, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}})
 	client = tls.Client(a, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // made for this test
 	failed := make(chan error, 1)
 	go func() { failed <- client.Handshake() }()
@@ -55,18 +55,18 @@ func tlsPair(t *testing.T) (server *tls.Conn, by *rawconn.Carrier, client *tls.C
 	if err := <-failed; err != nil {
 		t.Fatal(err)
 	}
-	return server, by, client, a.(*net.TCPConn)
+	return server, carrier, client, a.(*net.TCPConn)
 }
 
 // dialTLS is dial with TLS.
 func (l *testEngine) dialTLS() (*tls.Conn, *net.TCPConn) {
 	l.t.Helper()
-	server, by, client, tcp := tlsPair(l.t)
+	server, carrier, client, tcp := tlsPair(l.t)
 	if !l.gate.TryEnter() {
 		l.t.Fatal("no room")
 	}
 	l.gate.Accepted()
-	if !l.e.Admit(server, by, netip.MustParseAddr("192.0.2.7"), nil, nil) {
+	if !l.e.Admit(server, carrier, netip.MustParseAddr("192.0.2.7"), nil, nil) {
 		l.t.Fatal("not admitted")
 	}
 	return client, tcp
@@ -105,9 +105,9 @@ func pattern(size int) []byte {
 	return p
 }
 
-// TestSecureSlowReader: a client that reads late and little at a time gets all bytes in order, although the
+// TestTLSSlowReader: a client that reads late and little at a time gets all bytes in order, although the
 // socket takes only parts of the encrypted data.
-func TestSecureSlowReader(t *testing.T) {
+func TestTLSSlowReader(t *testing.T) {
 	const size = 6 << 20
 	l := newTestEngine(t, 1, nil, patternBackend(t, size))
 	c, tcp := l.dialTLS()
@@ -125,10 +125,10 @@ func TestSecureSlowReader(t *testing.T) {
 	l.awaitIdle()
 }
 
-// TestSecureGarbage: invalid TLS records end only their own connection, both between requests and
+// TestTLSInvalidRecords: invalid TLS records end only their own connection, both between requests and
 // in the middle of the headers.
-func TestSecureGarbage(t *testing.T) {
-	l := newTestEngine(t, 1, nil, echo(t))
+func TestTLSInvalidRecords(t *testing.T) {
+	l := newTestEngine(t, 1, nil, echoBackend(t))
 	other, _ := l.dialTLS()
 	for _, before := range []string{"", "GET /x HT", "POST /x HTTP/1.1\r\nHost: h\r\nConte"} {
 		c, tcp := l.dialTLS()
@@ -137,7 +137,7 @@ func TestSecureGarbage(t *testing.T) {
 		}
 		_, _ = tcp.Write([]byte("\x17\x03\x03\x00\x1fthis is not what they agreed on"))
 		if _, err := io.ReadAll(c); err == nil {
-			t.Errorf("after %q: a proper end", before)
+			t.Errorf("after %q: the connection ended without an error", before)
 		}
 		_ = c.Close()
 	}
@@ -149,9 +149,10 @@ func TestSecureGarbage(t *testing.T) {
 	l.awaitIdle()
 }
 
-// TestSecureEnds: a TLS record in pieces, several requests in one record, and close_notify from both sides.
-func TestSecureEnds(t *testing.T) {
-	l := newTestEngine(t, 2, nil, echo(t))
+// TestTLSCloseNotify: several requests in one record are all served, and both sides end with
+// close_notify. After the shutdown, Admit accepts no client.
+func TestTLSCloseNotify(t *testing.T) {
+	l := newTestEngine(t, 2, nil, echoBackend(t))
 	c, _ := l.dialTLS()
 	var three string
 	for _, path := range []string{"/a", "/b", "/c"} {
@@ -167,27 +168,28 @@ func TestSecureEnds(t *testing.T) {
 	l.awaitIdle()
 
 	idle, _ := l.dialTLS()
-	late, by, _, _ := tlsPair(t)
+	late, carrier, _, _ := tlsPair(t)
 	l.stop()
 	if b, err := io.ReadAll(idle); len(b) != 0 || err != nil {
 		t.Errorf("%q, %v at the end", b, err)
 	}
-	if l.e.Admit(late, by, netip.Addr{}, nil, nil) {
+	if l.e.Admit(late, carrier, netip.Addr{}, nil, nil) {
 		t.Error("admitted after the end")
 	}
 	_ = late.Close()
 }
 
-// TestSecureHandOver: the other engine gets the TLS connection and the part of the request that was read.
-func TestSecureHandOver(t *testing.T) {
-	l := newTestEngine(t, 1, nil, echo(t))
+// TestTLSEngineSwitch: the other engine gets the TLS connection and the part of the request that was read.
+func TestTLSEngineSwitch(t *testing.T) {
+	l := newTestEngine(t, 1, nil, echoBackend(t))
 	c, _ := l.dialTLS()
 	request := "GET /ws HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nand more"
 	_, _ = io.WriteString(c, request)
-	if got, err := io.ReadAll(c); string(got) != "adopted" || err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+	got, err := io.ReadAll(c)
+	if string(got) != "adopted" || (err != nil && !errors.Is(err, io.ErrUnexpectedEOF)) {
 		t.Errorf("%q, %v", got, err)
 	}
 	if got := <-l.adopted; got != request {
-		t.Errorf("handed over with %q", got)
+		t.Errorf("adopted with %q", got)
 	}
 }

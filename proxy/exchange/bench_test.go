@@ -8,33 +8,33 @@ import (
 func BenchmarkGet(b *testing.B) {
 	w := newFakeEngine(b, func(c *Config) { c.NoRequestID = false })
 	request := []byte("GET /x HTTP/1.1\r\nHost: 127.0.0.1:8080\r\n\r\n")
-	answer := []byte("HTTP/1.1 200 OK\r\nServer: nginx/1.22.1\r\nDate: Sat, 28 Nov 2026 18:52:17 GMT\r\nContent-Type: text/plain\r\nContent-Length: 5\r\nConnection: keep-alive\r\n\r\nxxxxx")
+	response := []byte("HTTP/1.1 200 OK\r\nServer: nginx/1.22.1\r\nDate: Sat, 28 Nov 2026 18:52:17 GMT\r\nContent-Type: text/plain\r\nContent-Length: 5\r\nConnection: keep-alive\r\n\r\nxxxxx")
 	buf := make([]byte, 4096)
-	server := w.servers[0]
+	backend := w.backends[0]
 	m := w.m
 	ip := []byte("192.0.2.1")
 	b.ReportAllocs()
 	for b.Loop() {
 		m.Begin(w.env, ip, false)
 		m.ClientData(buf[:copy(buf, request)])
-		for o := m.TakeActions(); o != 0; o = m.TakeActions() {
+		for actions := m.TakeActions(); actions != 0; actions = m.TakeActions() {
 			switch {
-			case o&Pick != 0:
-				m.Picked(server)
-			case o&Connect != 0:
+			case actions&Pick != 0:
+				m.Picked(backend)
+			case actions&Connect != 0:
 				m.Connected(true)
-			case o&SendBackend != 0:
+			case actions&SendBackend != 0:
 				a, c := m.BackendOutput()
 				m.BackendSent(len(a) + len(c))
 			}
 		}
-		m.BackendData(buf[:copy(buf, answer)])
-		for o := m.TakeActions(); o != 0; o = m.TakeActions() {
-			if o&SendClient != 0 {
+		m.BackendData(buf[:copy(buf, response)])
+		for actions := m.TakeActions(); actions != 0; actions = m.TakeActions() {
+			if actions&SendClient != 0 {
 				a, c := m.ClientOutput()
 				m.ClientSent(len(a) + len(c))
 			}
-			if o&Finish != 0 {
+			if actions&Finish != 0 {
 				m.Finished()
 			}
 		}

@@ -9,13 +9,13 @@ import (
 )
 
 // newRequestBody returns the body state of a request with these headers.
-func newRequestBody(t *testing.T, fields string) *requestBody {
+func newRequestBody(t *testing.T, headers string) *requestBody {
 	t.Helper()
 	var req http1.Request
-	head := []byte("POST / HTTP/1.1\r\nHost: h\r\n" + fields + "\r\n")
+	head := []byte("POST / HTTP/1.1\r\nHost: h\r\n" + headers + "\r\n")
 	req.Reset(http1.Limits{})
 	if n, err := req.Parse(head); n != len(head) || err != nil {
-		t.Fatalf("%q: %d, %v", fields, n, err)
+		t.Fatalf("%q: %d, %v", headers, n, err)
 	}
 	b := &requestBody{}
 	b.begin(&req)
@@ -34,21 +34,21 @@ func TestConsumeBody(t *testing.T) {
 	} {
 		for n := 1; n <= len(test.body)+len(next); n++ {
 			b := newRequestBody(t, test.fields)
-			rest, took := []byte(test.body+next), 0
+			rest, consumed := []byte(test.body+next), 0
 			for len(rest) > 0 && !b.done {
 				piece := rest[:min(n, len(rest))]
 				used, err := b.consume(piece)
 				if err != nil || used > len(piece) {
 					t.Fatalf("%q in pieces of %d: %d of %d, %v", test.body, n, used, len(piece), err)
 				}
-				took += used
+				consumed += used
 				if used < len(piece) && !b.done {
 					t.Fatalf("%q in pieces of %d: no progress", test.body, n)
 				}
 				rest = rest[used:]
 			}
-			if took != len(test.body) || !b.done || string(rest) != next {
-				t.Errorf("%q in pieces of %d: took %d, done %v, left %q", test.body, n, took, b.done, rest)
+			if consumed != len(test.body) || !b.done || string(rest) != next {
+				t.Errorf("%q in pieces of %d: took %d, done %v, left %q", test.body, n, consumed, b.done, rest)
 			}
 			if used, err := b.consume([]byte(next)); used != 0 || err != nil {
 				t.Errorf("%q: after its end it took %d, %v", test.body, used, err)
@@ -75,15 +75,15 @@ func TestSaveBody(t *testing.T) {
 	b.save(part)
 	b.save(part)
 	if b.dropped || len(b.saved) != maxReplayBody {
-		t.Errorf("to the last byte: over %v, %d held", b.dropped, len(b.saved))
+		t.Errorf("at the limit: dropped %v, %d bytes saved", b.dropped, len(b.saved))
 	}
 	b.save(part[:1])
 	if !b.dropped || len(b.saved) != 0 {
-		t.Errorf("one more: over %v, %d held", b.dropped, len(b.saved))
+		t.Errorf("one byte over the limit: dropped %v, %d bytes saved", b.dropped, len(b.saved))
 	}
 	b.save(part[:1])
 	if !b.dropped || len(b.saved) != 0 {
-		t.Errorf("and another: over %v, %d held", b.dropped, len(b.saved))
+		t.Errorf("two bytes over the limit: dropped %v, %d bytes saved", b.dropped, len(b.saved))
 	}
 	used := newRequestBody(t, "Content-Length: 1\r\n")
 	used.saved, used.dropped, used.replayable = []byte(strings.Repeat("old", 9)), true, true
@@ -102,13 +102,13 @@ func TestSaveBody(t *testing.T) {
 // size, and other clients get it unchanged.
 func TestScanChunks(t *testing.T) {
 	const text, data = "5;ext\r\nhello\r\nA\r\n, you all!\r\n0\r\nT: t\r\n\r\n", "hello, you all!"
-	for _, raw := range []bool{false, true} {
+	for _, unframed := range []bool{false, true} {
 		want := text
-		if raw {
+		if unframed {
 			want = data
 		}
 		for n := 1; n <= len(text); n++ {
-			r := &responseBody{unframed: raw, kind: http1.ChunkedBody}
+			r := &responseBody{unframed: unframed, kind: http1.ChunkedBody}
 			r.chunked.Reset(true)
 			var got []byte
 			for rest := []byte(text); len(rest) > 0; {
@@ -116,19 +116,19 @@ func TestScanChunks(t *testing.T) {
 				rest = rest[len(piece):]
 				part, err := r.scanChunks(piece)
 				if err != nil {
-					t.Fatalf("raw %v, pieces of %d: %v", raw, n, err)
+					t.Fatalf("unframed %v, pieces of %d: %v", unframed, n, err)
 				}
 				got = append(got, part...)
 			}
 			if string(got) != want || !r.chunked.Done() || !r.noExcess {
-				t.Errorf("raw %v, pieces of %d: %q, done %v, clean %v", raw, n, got, r.chunked.Done(), r.noExcess)
+				t.Errorf("unframed %v, pieces of %d: %q, done %v, noExcess %v", unframed, n, got, r.chunked.Done(), r.noExcess)
 			}
 		}
 		// After surplus data the backend's connection must not be kept.
-		r := &responseBody{unframed: raw, kind: http1.ChunkedBody}
+		r := &responseBody{unframed: unframed, kind: http1.ChunkedBody}
 		r.chunked.Reset(true)
 		if got, err := r.scanChunks([]byte("0\r\n\r\nHTTP/1.1 200")); err != nil || r.noExcess || len(got) > len("0\r\n\r\n") {
-			t.Errorf("raw %v, surplus: %q, %v, clean %v", raw, got, err, r.noExcess)
+			t.Errorf("unframed %v, surplus: %q, %v, noExcess %v", unframed, got, err, r.noExcess)
 		}
 	}
 }

@@ -62,14 +62,14 @@ func TestOwnResponses(t *testing.T) {
 	}
 }
 
-func TestReasons(t *testing.T) {
+func TestStatusForFailure(t *testing.T) {
 	for f, status := range map[Failure]int{FailedConnect: 503, FailedDied: 502, FailedTimeout: 504, FailedInvalid: 502} {
 		if e := responseForFailure(f); e.Status != status || e.Reason == "" {
 			t.Errorf("failure %d: %+v", f, e)
 		}
 	}
 	if maxForwardsResponse(http1.OPTIONS).Status != 200 || maxForwardsResponse(http1.TRACE).Status != 501 {
-		t.Error("wrong answers to Max-Forwards: 0")
+		t.Error("wrong responses to Max-Forwards: 0")
 	}
 }
 
@@ -83,7 +83,7 @@ func TestDateCache(t *testing.T) {
 	}
 }
 
-func TestKeys(t *testing.T) {
+func TestGeneratedKeysAreUnique(t *testing.T) {
 	a, b := NewKeyGenerator(), NewKeyGenerator()
 	seen := map[string]bool{}
 	for range 100 {
@@ -116,7 +116,7 @@ func TestGate(t *testing.T) {
 					}
 					g.Accepted()
 					if s := g.Stats(); s.Connections > 3 {
-						t.Errorf("%d inside", s.Connections)
+						t.Errorf("%d connections, want at most 3", s.Connections)
 					}
 					g.Leave()
 				}
@@ -134,7 +134,7 @@ func TestGate(t *testing.T) {
 		}
 		close(done)
 		if g.Enter(done) || g.TryEnter() {
-			t.Error("more than fit")
+			t.Error("a full Gate gave out a slot")
 		}
 		g.Cancel()
 		if !g.TryEnter() {
@@ -148,7 +148,7 @@ func TestGate(t *testing.T) {
 	})
 }
 
-func TestDefaults(t *testing.T) {
+func TestConfigDefaults(t *testing.T) {
 	c := Config{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}.WithDefaults()
 	if c.Gate == nil || c.Logger == nil || c.Timeouts.Connect != 5*time.Second || c.Timeouts.KeepAlive != time.Minute {
 		t.Errorf("%+v", c.Timeouts)

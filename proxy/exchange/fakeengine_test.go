@@ -13,35 +13,35 @@ import (
 // fakeEngine is an engine without sockets for one machine. It performs the machine's actions, and
 // checks that they are possible.
 type fakeEngine struct {
-	t       testing.TB
-	m       *Machine
-	env     *Env
-	set     *upstream.Set
-	servers []*upstream.Server
+	t        testing.TB
+	m        *Machine
+	env      *Env
+	set      *upstream.Set
+	backends []*upstream.Server
 
-	client     bytes.Buffer // what the client got
-	conns      []*conn      // all connections to backends
-	cur        *conn        // the connection of the current request
-	slot       bool
+	client     bytes.Buffer       // what the client got
+	conns      []*fakeBackendConn // all connections to backends
+	current    *fakeBackendConn   // the connection of the current request
+	holdsSlot  bool
 	picked     int // backends handed out
 	records    []Record
 	ended      Actions // Idle, SwitchEngine, Close or Abort
 	halfClosed bool
 	tunnel     bool
 
-	// How actions turn out.
-	clientRoom int  // bytes that the client accepts; -1 for no limit
-	serverRoom int  // bytes that a backend accepts; -1 for no limit
-	queue      bool // there is no slot
-	none       bool // there is no backend
-	pending    bool // connections are neither made nor refused yet
-	refuse     int  // connections to be refused
-	broken     bool // writes to a backend fail
-	clientGone bool // writes to the client fail
+	// These fields decide the outcome of actions.
+	clientRoom        int  // bytes that the client accepts; -1 for no limit
+	backendRoom       int  // bytes that a backend accepts; -1 for no limit
+	mustQueue         bool // there is no slot
+	noBackend         bool // there is no backend
+	connectPending    bool // connections are neither made nor refused yet
+	refusals          int  // connections to be refused
+	backendWritesFail bool // writes to a backend fail
+	clientGone        bool // writes to the client fail
 }
 
-// conn is a connection to a backend.
-type conn struct {
+// fakeBackendConn is a connection to a backend.
+type fakeBackendConn struct {
 	server *upstream.Server
 	got    bytes.Buffer
 	uses   int
@@ -50,7 +50,7 @@ type conn struct {
 }
 
 func newFakeEngine(t testing.TB, change func(*Config), backends ...string) *fakeEngine {
-	w := &fakeEngine{t: t, clientRoom: -1, serverRoom: -1}
+	w := &fakeEngine{t: t, clientRoom: -1, backendRoom: -1}
 	w.set = upstream.NewSet(upstream.Config{})
 	if len(backends) == 0 {
 		backends = []string{"10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"}
@@ -64,7 +64,7 @@ func newFakeEngine(t testing.TB, change func(*Config), backends ...string) *fake
 		list = append(list, b)
 	}
 	w.set.Update(list)
-	w.servers = w.set.Servers()
+	w.backends = w.set.Servers()
 	cfg := Config{NoRequestID: true, Router: RouteTo(w.set), Retry: RetryPolicy{Connects: 2, Replays: 1}, Via: "p"}
 	if change != nil {
 		change(&cfg)
@@ -82,58 +82,58 @@ func (w *fakeEngine) do(event func()) {
 	for o := w.m.TakeActions(); o != 0; o = w.m.TakeActions() {
 		w.perform(o)
 	}
-	w.check()
+	w.checkInvariants()
 }
 
-func (w *fakeEngine) perform(o Actions) {
+func (w *fakeEngine) perform(actions Actions) {
 	if w.ended&^Idle != 0 {
-		w.t.Fatalf("actions %b after the end", o)
+		w.t.Fatalf("actions %b after the end", actions)
 	}
-	if o&SendBackend != 0 {
+	if actions&SendBackend != 0 {
 		w.writeBackend()
 	}
-	if o&SendClient != 0 && !w.writeClient() {
-		o &= KeepBackend | DropBackend
+	if actions&SendClient != 0 && !w.writeClient() {
+		actions &= KeepBackend | DropBackend
 	}
-	if o&(KeepBackend|DropBackend) != 0 {
-		w.detach(o&KeepBackend != 0)
+	if actions&(KeepBackend|DropBackend) != 0 {
+		w.releaseBackend(actions&KeepBackend != 0)
 	}
-	if o&Finish != 0 {
-		if w.slot {
+	if actions&Finish != 0 {
+		if w.holdsSlot {
 			w.t.Fatal("finished with a slot held")
 		}
-		w.take()
+		w.storeRecord()
 		return
 	}
-	if o&Pick != 0 {
+	if actions&Pick != 0 {
 		w.pick()
 	}
-	if o&Connect != 0 {
+	if actions&Connect != 0 {
 		w.connect()
 	}
-	if o&Tunnel != 0 {
+	if actions&Tunnel != 0 {
 		w.tunnel = true
 	}
-	if o&HalfClose != 0 {
+	if actions&HalfClose != 0 {
 		w.halfClosed = true
 	}
-	if end := o & (Idle | SwitchEngine | Close | Abort); end != 0 {
-		if w.slot || w.cur != nil {
-			w.t.Fatal("ended with a server in hand")
+	if end := actions & (Idle | SwitchEngine | Close | Abort); end != 0 {
+		if w.holdsSlot || w.current != nil {
+			w.t.Fatal("ended while holding a backend slot or connection")
 		}
 		w.ended = end
 	}
 }
 
-func (w *fakeEngine) take() {
+func (w *fakeEngine) storeRecord() {
 	r := w.m.Record
 	r.Method, r.Target, r.Host = bytes.Clone(r.Method), bytes.Clone(r.Target), bytes.Clone(r.Host)
 	w.records = append(w.records, r)
 	w.m.Finished()
 }
 
-// check checks the invariants that must hold whenever the machine waits.
-func (w *fakeEngine) check() {
+// checkInvariants checks the invariants that must hold whenever the machine waits.
+func (w *fakeEngine) checkInvariants() {
 	m := w.m
 	if w.ended != 0 || w.tunnel {
 		return
@@ -142,35 +142,37 @@ func (w *fakeEngine) check() {
 		w.t.Fatalf("waits without a deadline in stage %d", m.stage)
 	}
 	if m.toClient.size() > 0 && m.WantBackend() {
-		w.t.Fatal("reads from the server while the client takes nothing")
+		w.t.Fatal("reads from the backend while output for the client is pending")
 	}
 	if m.toBackend.size() > 0 && m.WantClient() {
-		w.t.Fatal("reads from the client while the server takes nothing")
+		w.t.Fatal("reads from the client while output for the backend is pending")
 	}
-	if m.toClient.size() > 0 && !m.toClient.isPrivate || m.toBackend.size() > 0 && !m.toBackend.isPrivate {
-		w.t.Fatal("what waits lies in shared memory")
+	clientOutputShared := m.toClient.size() > 0 && !m.toClient.isPrivate
+	backendOutputShared := m.toBackend.size() > 0 && !m.toBackend.isPrivate
+	if clientOutputShared || backendOutputShared {
+		w.t.Fatal("pending output is still in the shared buffer")
 	}
-	if (w.cur != nil) && !w.slot {
+	if (w.current != nil) && !w.holdsSlot {
 		w.t.Fatal("a connection without a slot")
 	}
 }
 
 func (w *fakeEngine) writeBackend() {
-	if w.cur == nil {
-		w.t.Fatal("nothing to write to")
+	if w.current == nil {
+		w.t.Fatal("SendBackend without a backend connection")
 	}
-	if w.broken {
+	if w.backendWritesFail {
 		w.m.BackendSendFailed()
 		return
 	}
 	a, b := w.m.BackendOutput()
 	all := append(bytes.Clone(a), b...)
 	n := len(all)
-	if w.serverRoom >= 0 {
-		n = min(n, w.serverRoom)
-		w.serverRoom -= n
+	if w.backendRoom >= 0 {
+		n = min(n, w.backendRoom)
+		w.backendRoom -= n
 	}
-	w.cur.got.Write(all[:n])
+	w.current.got.Write(all[:n])
 	w.m.BackendSent(n)
 }
 
@@ -182,7 +184,7 @@ func (w *fakeEngine) writeClient() bool {
 	a, b := w.m.ClientOutput()
 	all := append(bytes.Clone(a), b...)
 	if len(all) == 0 {
-		w.t.Fatal("nothing to write")
+		w.t.Fatal("SendClient without output")
 	}
 	n := len(all)
 	if w.clientRoom >= 0 {
@@ -194,23 +196,23 @@ func (w *fakeEngine) writeClient() bool {
 	return true
 }
 
-func (w *fakeEngine) detach(keep bool) {
-	if c := w.cur; c != nil {
+func (w *fakeEngine) releaseBackend(keep bool) {
+	if c := w.current; c != nil {
 		c.kept, c.closed = keep, !keep
-		w.cur = nil
+		w.current = nil
 	} else if keep {
 		w.t.Fatal("no connection to keep")
 	}
-	w.slot = false
+	w.holdsSlot = false
 }
 
 func (w *fakeEngine) pick() {
 	switch {
-	case w.slot:
-		w.t.Fatal("two slots")
-	case w.none:
+	case w.holdsSlot:
+		w.t.Fatal("Pick while holding a slot")
+	case w.noBackend:
 		w.m.NoBackend()
-	case w.queue:
+	case w.mustQueue:
 		w.m.Queued(5 * time.Second)
 	default:
 		w.pickUntried()
@@ -219,24 +221,24 @@ func (w *fakeEngine) pick() {
 
 // pickUntried picks a backend that has not failed, if there is one.
 func (w *fakeEngine) pickUntried() {
-	w.slot = true
-	for range w.servers {
-		s := w.servers[w.picked%len(w.servers)]
+	w.holdsSlot = true
+	for range w.backends {
+		s := w.backends[w.picked%len(w.backends)]
 		w.picked++
 		if !w.m.Want.Tried.Has(s) && (!w.m.Want.Keyed || s.Backend().Keyed) {
 			w.m.Picked(s)
 			return
 		}
 	}
-	w.m.Picked(w.servers[0])
+	w.m.Picked(w.backends[0])
 }
 
 func (w *fakeEngine) connect() {
 	s := w.m.Record.Server
 	switch {
-	case w.pending:
-	case w.refuse > 0:
-		w.refuse--
+	case w.connectPending:
+	case w.refusals > 0:
+		w.refusals--
 		w.m.ConnectFailed()
 	default:
 		w.connected(s)
@@ -248,14 +250,14 @@ func (w *fakeEngine) connected(s *upstream.Server) {
 		for _, c := range w.conns {
 			if c.kept && !c.closed && c.server == s {
 				c.kept, c.uses = false, c.uses+1
-				w.cur = c
+				w.current = c
 				w.m.Connected(true)
 				return
 			}
 		}
 	}
-	w.cur = &conn{server: s, uses: 1}
-	w.conns = append(w.conns, w.cur)
+	w.current = &fakeBackendConn{server: s, uses: 1}
+	w.conns = append(w.conns, w.current)
 	w.m.Connected(false)
 }
 
@@ -310,6 +312,7 @@ func statusOf(raw string) string {
 	return raw[i+9 : i+12]
 }
 
+// Two requests and a response that many tests use.
 const (
 	get   = "GET /x HTTP/1.1\r\nHost: h\r\n\r\n"
 	post  = "POST /x HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc"

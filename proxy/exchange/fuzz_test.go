@@ -18,7 +18,16 @@ import (
 // previous request. Only its last request may be truncated.
 func FuzzMachine(f *testing.F) {
 	const chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n"
-	for _, in := range []string{get, post, get + post + get, "PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n" + get, "GET / HTTP/1.0\r\n\r\n", "GET /o HTTP/1.1\r\nHost: h\r\n\r\n" + "POST /t HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc" + get, get + "GET /h HTTP/1.1\r\nHost: h\r\n\r\n"} {
+	requests := []string{
+		get,
+		post,
+		get + post + get,
+		"PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n" + get,
+		"GET / HTTP/1.0\r\n\r\n",
+		"GET /o HTTP/1.1\r\nHost: h\r\n\r\n" + "POST /t HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc" + get,
+		get + "GET /h HTTP/1.1\r\nHost: h\r\n\r\n",
+	}
+	for _, in := range requests {
 		for _, out := range []string{hello, chunked, hello + chunked, "HTTP/1.1 103 E\r\n\r\n" + hello, "HTTP/1.1 200 OK\r\n\r\nx", "HTTP/1.0 204\r\n\r\n", "nonsense"} {
 			f.Add([]byte(in), []byte(out), []byte{0x0f, 0x1f, 0x0f, 0x1f, 0x0f, 0x1f, 0x62, 0x71, 0x1f})
 			f.Add([]byte(in), []byte(out), []byte{0x01, 0x11, 0x81, 0x92, 0xa3, 0x21, 0x31, 0x41, 0x51, 0x0f, 0x1f, 0xc0, 0xd0, 0x1f})
@@ -28,23 +37,24 @@ func FuzzMachine(f *testing.F) {
 	switched := []byte("HTTP/1.1 101 Switching Protocols\r\nUpgrade: chat\r\nConnection: Upgrade\r\n\r\nsecond")
 	f.Add(upgrade, switched, []byte{0x0f, 0x0f, 0x0f, 0x1f, 0x1f, 0x1f})
 	f.Add(upgrade, switched, []byte{0x0f, 0x0f, 0x0f, 0x1f, 0x1f, 0x1f, 0x1f})
-	packed := []byte("GET / HTTP/1.1\r\nHost: h\r\nAccept-Encoding: gzip\r\n\r\n")
+	acceptsGzip := []byte("GET / HTTP/1.1\r\nHost: h\r\nAccept-Encoding: gzip\r\n\r\n")
 	html := "HTTP/1.1 200 OK\r\nContent-Type: text/html\r\n"
 	for _, out := range []string{html + "Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\nT: x\r\n\r\n", html + "\r\nabc", html + "Transfer-Encoding: chunked\r\n\r\nzz"} {
-		f.Add(packed, []byte(out), []byte{0x0f, 0x0f, 0x1f, 0x1f, 0x1f, 0x1f, 0x60})
-		f.Add(packed, []byte(out), []byte{0x0f, 0x0f, 0x1f, 0x1a, 0x13, 0x1f, 0x70})
+		f.Add(acceptsGzip, []byte(out), []byte{0x0f, 0x0f, 0x1f, 0x1f, 0x1f, 0x1f, 0x60})
+		f.Add(acceptsGzip, []byte(out), []byte{0x0f, 0x0f, 0x1f, 0x1a, 0x13, 0x1f, 0x70})
 	}
 	gzip, err := compress.New(compress.Options{})
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Fuzz(func(t *testing.T, client, server, program []byte) {
-		if len(client) > 4096 || len(server) > 4096 || len(program) > 256 {
+	f.Fuzz(func(t *testing.T, client, backend, program []byte) {
+		if len(client) > 4096 || len(backend) > 4096 || len(program) > 256 {
 			return
 		}
 		w := newFakeEngine(t, enableRouting, "10.0.0.1:1", "10.0.0.2:1 idempotency=key", "10.0.0.3:1 retry=connect")
-		p := player{fakeEngine: w, in: client, out: server}
-		if w.env.AllFeatures = len(program)%2 == 1; w.env.AllFeatures {
+		p := player{fakeEngine: w, in: client, out: backend}
+		w.env.AllFeatures = len(program)%2 == 1
+		if w.env.AllFeatures {
 			w.env.Config.Compress = gzip
 			w.env.BackendHasMore = func() bool { return len(p.out) > 0 }
 		}
@@ -58,12 +68,12 @@ func FuzzMachine(f *testing.F) {
 				w.do(func() { w.m.TunnelEnded(1, 2) })
 			}
 		}
-		w.queue, w.pending, w.none, w.broken = false, false, false, false
+		w.mustQueue, w.connectPending, w.noBackend, w.backendWritesFail = false, false, false, false
 		if w.ended == 0 {
-			w.clientRoom, w.serverRoom = -1, -1
+			w.clientRoom, w.backendRoom = -1, -1
 			w.do(w.m.Cut)
 			if w.ended == 0 {
-				t.Fatalf("not cut in stage %d", w.m.stage)
+				t.Fatalf("Cut did not end the connection in stage %d", w.m.stage)
 			}
 		}
 		p.checkRequests(t)
@@ -83,7 +93,7 @@ func enableRouting(c *Config) {
 // firstLetterRouter is a Router that also generates its own responses and sets a cookie.
 type firstLetterRouter struct{ to Router }
 
-var tooOften = &http1.Error{Status: 429, Reason: "too often"}
+var errRateLimited = &http1.Error{Status: 429, Reason: "too often"}
 
 // Route implements Router.
 func (b firstLetterRouter) Route(q *Query, p *Plan) {
@@ -93,9 +103,9 @@ func (b firstLetterRouter) Route(q *Query, p *Plan) {
 	}
 	switch letter {
 	case 'o':
-		p.Own, p.RetryAfter = tooOften, 3
+		p.Own, p.RetryAfter = errRateLimited, 3
 	case 't':
-		p.Own, p.Text, p.Location = tooOften, "text", "/elsewhere"
+		p.Own, p.Text, p.Location = errRateLimited, "text", "/elsewhere"
 	case 'h':
 		p.SwitchEngine = true
 	case 'n':
@@ -111,54 +121,58 @@ type player struct {
 	in, out []byte // not sent yet
 }
 
+// step plays one byte of the program. Its upper four bits select the event, and its lower four bits
+// are a size or a set of flags.
 func (p *player) step(b byte) {
 	w, m, n := p.fakeEngine, p.m, int(b&15)
 	idle := w.ended == Idle
 	switch b >> 4 {
 	case 0, 8: // the client sends
-		if n = min(n*n+1, len(p.in)); n > 0 && (idle || m.WantClient()) {
+		n = min(n*n+1, len(p.in))
+		if n > 0 && (idle || m.WantClient()) {
 			part := string(p.in[:n])
 			p.in = p.in[n:]
 			w.clientSends(part)
 		}
 	case 1, 9: // the backend sends
-		if n = min(n*n+1, len(p.out)); n > 0 && w.cur != nil && m.WantBackend() {
+		n = min(n*n+1, len(p.out))
+		if n > 0 && w.current != nil && m.WantBackend() {
 			part := string(p.out[:n])
 			p.out = p.out[n:]
 			w.backendSends(part)
 		}
-	case 2:
+	case 2: // the client accepts only a limited number of bytes
 		w.clientRoom = n - 1
-	case 3:
+	case 3: // the client reads more
 		if m.toClient.size() > 0 && !idle {
 			w.clientRoom = 3 * n
 			w.do(func() { w.writeClient() })
 		}
-	case 4:
-		w.serverRoom = n - 1
-	case 5:
-		if m.toBackend.size() > 0 && w.cur != nil {
-			w.serverRoom = 3 * n
+	case 4: // the backend accepts only a limited number of bytes
+		w.backendRoom = n - 1
+	case 5: // the backend reads more
+		if m.toBackend.size() > 0 && w.current != nil {
+			w.backendRoom = 3 * n
 			w.do(func() { w.writeBackend() })
 		}
 	case 6:
-		if w.cur != nil && m.WantBackend() {
+		if w.current != nil && m.WantBackend() {
 			w.do(m.BackendEnded)
 		}
 	case 7:
-		if w.cur != nil {
+		if w.current != nil {
 			w.do(m.BackendFailed)
 		}
 	case 10:
 		w.advance(time.Duration(n) * 4 * time.Second)
 	case 11:
-		w.refuse, w.broken = n&3, n&4 != 0
+		w.refusals, w.backendWritesFail = n&3, n&4 != 0
 	case 12:
 		if !idle && m.WantClient() {
 			w.do(m.ClientEnded)
 		}
 	case 13:
-		p.wait(n)
+		p.setWaiting(n)
 	case 14:
 		switch {
 		case idle:
@@ -172,13 +186,13 @@ func (p *player) step(b byte) {
 	}
 }
 
-// wait makes requests wait for a slot or a connection, or ends such a wait.
-func (p *player) wait(n int) {
+// setWaiting makes requests wait for a slot or a connection, or ends such a wait.
+func (p *player) setWaiting(n int) {
 	w := p.fakeEngine
-	w.queue, w.pending, w.none = n&1 != 0, n&2 != 0, n&4 != 0
+	w.mustQueue, w.connectPending, w.noBackend = n&1 != 0, n&2 != 0, n&4 != 0
 	switch {
 	case w.m.stage == stageQueued && n&8 != 0:
-		w.queue = false
+		w.mustQueue = false
 		w.do(w.pickUntried)
 	case w.m.stage == stageConnecting && n&8 != 0:
 		w.do(func() { w.connected(w.m.Record.Server) })
@@ -211,7 +225,7 @@ func (p *player) checkRequests(t *testing.T) {
 			var b requestBody
 			b.begin(&req)
 			used, err := b.consume(raw[n:])
-			if err != nil || !b.done && c.kept {
+			if err != nil || (!b.done && c.kept) {
 				t.Fatalf("kept: %v, body %v in %q", c.kept, err, raw)
 			}
 			raw = raw[n+used:]

@@ -11,51 +11,51 @@ import (
 func TestGateIsFair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := NewGate(2)
-		heard := 0
-		g.Notify(func() { heard++ })
+		notifications := 0
+		g.Notify(func() { notifications++ })
 		for range 2 {
 			if !g.TryEnter() {
-				t.Fatal("not a gate for two")
+				t.Fatal("the Gate has fewer than two slots")
 			}
 		}
 		if g.TryEnter() {
-			t.Fatal("a gate for three")
+			t.Fatal("the Gate has more than two slots")
 		}
 		stop := make(chan struct{})
-		var waited [2]int
-		for i := range waited {
+		var byListeners [2]int
+		for i := range byListeners {
 			go func() {
 				for g.Enter(stop) {
-					waited[i]++
+					byListeners[i]++
 				}
 			}()
 		}
-		tried := 0
+		byLoops := 0
 		for range 300 {
 			synctest.Wait() // both listeners wait
-			heard = 0
+			notifications = 0
 			g.Cancel() // one leaves
 			synctest.Wait()
-			for heard > 0 && g.TryEnter() {
-				tried++
+			for notifications > 0 && g.TryEnter() {
+				byLoops++
 			}
 		}
-		if tried != 100 || waited != [2]int{100, 100} {
-			t.Errorf("%d for listeners that wait, %d for loops", waited, tried)
+		if byLoops != 100 || byListeners != [2]int{100, 100} {
+			t.Errorf("%d for listeners that wait, %d for loops", byListeners, byLoops)
 		}
 		close(stop)
 		synctest.Wait()
 	})
 }
 
-// TestGateGivesUp: a caller that stops waiting takes no slot, even if it was just given one.
-func TestGateGivesUp(t *testing.T) {
+// TestCanceledWaiterTakesNoSlot: a caller that stops waiting takes no slot, even if it was just given one.
+func TestCanceledWaiterTakesNoSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := NewGate(1)
 		g.TryEnter()
-		stop, answered := make(chan struct{}), make(chan bool, 2)
+		stop, entered := make(chan struct{}), make(chan bool, 2)
 		for range 2 {
-			go func() { answered <- g.Enter(stop) }()
+			go func() { entered <- g.Enter(stop) }()
 		}
 		synctest.Wait()
 		if !g.Crowded() {
@@ -64,7 +64,7 @@ func TestGateGivesUp(t *testing.T) {
 		g.Cancel()
 		close(stop)
 		for range 2 {
-			if <-answered { // both outcomes are valid
+			if <-entered { // both outcomes are valid
 				g.Cancel()
 			}
 		}
@@ -83,15 +83,15 @@ func TestGateEvictsForAnOldQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := NewGate(1)
 		if !g.TryEnter() || g.TryEnter() {
-			t.Fatal("not a gate for one")
+			t.Fatal("the Gate does not have exactly one slot")
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		eased := 0
-		go g.RunEvictions(ctx, func() { eased++; g.Cancel() })
+		evictions := 0
+		go g.RunEvictions(ctx, func() { evictions++; g.Cancel() })
 		synctest.Wait()
-		if eased != 1 || !g.TryEnter() {
-			t.Errorf("made room %d times", eased)
+		if evictions != 1 || !g.TryEnter() {
+			t.Errorf("evict was called %d times", evictions)
 		}
 	})
 }

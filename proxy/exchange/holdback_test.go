@@ -16,7 +16,7 @@ func TestShortResponseIsHeldBack(t *testing.T) {
 	const early = "HTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\n"
 	head, _, _ := strings.Cut(hello, "hello")
 	for name, pieces := range map[string][]string{
-		"head": {head}, "half a body": {unfinished}, "pieces": {head[:20], head[20:], "he", "ll"}, "behind hints": {early + head, "hell"},
+		"head": {head}, "half a body": {unfinished}, "pieces": {head[:20], head[20:], "he", "ll"}, "after early hints": {early + head, "hell"},
 	} {
 		w := newFakeEngine(t, nil).clientSends(get)
 		for _, p := range pieces {
@@ -50,7 +50,7 @@ func TestHeldBackResponseIsPassedOn(t *testing.T) {
 		t.Errorf("early: %q", got)
 	}
 	if got := w.backendSends("o").received(); got != hello || w.ended != Idle || !w.conns[0].kept {
-		t.Errorf("whole: %q", got)
+		t.Errorf("complete: %q", got)
 	}
 	w = newFakeEngine(t, nil).clientSends(get).backendSends(unfinished).advance(maxHoldBackTime)
 	if got := w.received(); got != unfinished {
@@ -84,10 +84,12 @@ func TestResponseIsNotHeldBack(t *testing.T) {
 		{"to HTTP/1.0", "GET / HTTP/1.0\r\n\r\n", ok + "\r\nabc"},
 		{"event stream", get, ok + "Content-Type: text/event-stream\r\nContent-Length: 900\r\n\r\nabc"},
 		{"HEAD", "HEAD / HTTP/1.1\r\nHost: h\r\n\r\n", ok + "Content-Length: 9\r\n\r\n"},
-		{"before the whole request", strings.Replace(post[:len(post)-1], "POST", "PUT", 1), ok + "Content-Length: 9\r\n\r\nabc"},
+		{"before the request is complete", strings.Replace(post[:len(post)-1], "POST", "PUT", 1), ok + "Content-Length: 9\r\n\r\nabc"},
 	} {
 		w := newFakeEngine(t, nil).clientSends(c.request).backendSends(c.response)
-		if got := w.received(); statusOf(got) != "200" || strings.HasSuffix(c.response, "abc") != strings.Contains(got, "abc") && c.name != "chunked" {
+		got := w.received()
+		bodyDiffers := strings.HasSuffix(c.response, "abc") != strings.Contains(got, "abc")
+		if statusOf(got) != "200" || (bodyDiffers && c.name != "chunked") {
 			t.Errorf("%s: %q", c.name, got)
 		}
 		w.forceClose()

@@ -15,14 +15,14 @@ var moments = []struct {
 	reach func(w *fakeEngine)
 }{
 	{"reading", func(w *fakeEngine) { w.clientSends(get[:10]) }},
-	{"queued", func(w *fakeEngine) { w.queue = true; w.clientSends(post) }},
-	{"connecting", func(w *fakeEngine) { w.pending = true; w.clientSends(post) }},
-	{"pausing", func(w *fakeEngine) { w.servers = w.servers[:1]; w.refuse = 2; w.clientSends(post) }},
+	{"queued", func(w *fakeEngine) { w.mustQueue = true; w.clientSends(post) }},
+	{"connecting", func(w *fakeEngine) { w.connectPending = true; w.clientSends(post) }},
+	{"pausing", func(w *fakeEngine) { w.backends = w.backends[:1]; w.refusals = 2; w.clientSends(post) }},
 	{"uploading", func(w *fakeEngine) { w.clientSends(post[:len(post)-1]) }},
-	{"uploading to a slow server", func(w *fakeEngine) { w.serverRoom = 20; w.clientSends(post[:len(post)-1]) }},
+	{"uploading to a slow backend", func(w *fakeEngine) { w.backendRoom = 20; w.clientSends(post[:len(post)-1]) }},
 	{"waiting", func(w *fakeEngine) { w.clientSends(get) }},
 	{"waiting with a POST", func(w *fakeEngine) { w.clientSends(post) }},
-	{"half a response head", func(w *fakeEngine) { w.clientSends(get).backendSends(hello[:20]) }},
+	{"partial response headers", func(w *fakeEngine) { w.clientSends(get).backendSends(hello[:20]) }},
 	{"after a 103", func(w *fakeEngine) { w.clientSends(get).backendSends("HTTP/1.1 103 E\r\n\r\n") }},
 	{"response held back", func(w *fakeEngine) { w.clientSends(get).backendSends(unfinished) }},
 	{"response body", func(w *fakeEngine) { w.clientSends(get).backendSends(unfinished).advance(maxHoldBackTime) }},
@@ -39,7 +39,7 @@ var moments = []struct {
 		w.clientRoom = 20
 		w.backendSends(unfinished).advance(maxHoldBackTime)
 	}},
-	{"whole response to a slow client", func(w *fakeEngine) { w.clientSends(get); w.clientRoom = 20; w.backendSends(hello) }},
+	{"full response to a slow client", func(w *fakeEngine) { w.clientSends(get); w.clientRoom = 20; w.backendSends(hello) }},
 	{"lingering", func(w *fakeEngine) { w.clientSends("bad\r\n\r\n") }},
 }
 
@@ -50,28 +50,28 @@ var interruptions = []struct {
 }{
 	{"client ends", func(w *fakeEngine) { w.do(w.m.ClientEnded) }},
 	{"client gone", func(w *fakeEngine) { w.do(w.m.ClientFailed) }},
-	{"server ends", func(w *fakeEngine) {
-		if w.cur != nil {
+	{"backend ends", func(w *fakeEngine) {
+		if w.current != nil {
 			w.do(w.m.BackendEnded)
 		}
 	}},
-	{"server gone", func(w *fakeEngine) {
-		if w.cur != nil {
+	{"backend gone", func(w *fakeEngine) {
+		if w.current != nil {
 			w.do(w.m.BackendFailed)
 		}
 	}},
-	{"server gone, then client", func(w *fakeEngine) {
-		w.pending = true // a second attempt gets no connection
-		if w.cur != nil {
+	{"backend gone, then client", func(w *fakeEngine) {
+		w.connectPending = true // a second attempt gets no connection
+		if w.current != nil {
 			w.do(w.m.BackendFailed)
 		}
 		w.do(w.m.ClientFailed)
 	}},
-	{"client gone, then server", func(w *fakeEngine) {
+	{"client gone, then backend", func(w *fakeEngine) {
 		w.do(w.m.ClientFailed)
 		w.do(w.m.BackendFailed) // must have no effect
 	}},
-	{"time is over", func(w *fakeEngine) { w.advance(w.m.Deadline().Sub(w.env.Now)) }},
+	{"timeout", func(w *fakeEngine) { w.advance(w.m.Deadline().Sub(w.env.Now)) }},
 	{"cut", func(w *fakeEngine) { w.do(w.m.Cut) }},
 }
 
@@ -81,15 +81,15 @@ var interruptions = []struct {
 func TestInterruptions(t *testing.T) {
 	var got strings.Builder
 	for _, moment := range moments {
-		for _, what := range interruptions {
+		for _, interruption := range interruptions {
 			w := newFakeEngine(t, nil)
 			moment.reach(w)
-			what.happen(w)
-			fmt.Fprintf(&got, "%-32s %-25s %s\n", moment.name, what.name, w.outcome())
+			interruption.happen(w)
+			fmt.Fprintf(&got, "%-32s %-25s %s\n", moment.name, interruption.name, w.outcome())
 			w.forceClose()
 		}
 	}
-	if diff := difference(outcomes, got.String()); diff != "" {
+	if diff := diffLines(outcomes, got.String()); diff != "" {
 		t.Errorf("outcomes differ:\n%s", diff)
 	}
 }
@@ -108,16 +108,16 @@ func (w *fakeEngine) outcome() string {
 
 // forceClose ends a connection in any state, as an engine that stops does.
 func (w *fakeEngine) forceClose() {
-	w.clientRoom, w.queue = -1, false
+	w.clientRoom, w.mustQueue = -1, false
 	if w.ended == 0 {
 		w.do(w.m.Cut)
 	}
-	if w.ended == 0 || w.slot || w.cur != nil {
-		w.t.Errorf("not let go in stage %d: %+v", w.m.stage, w)
+	if w.ended == 0 || w.holdsSlot || w.current != nil {
+		w.t.Errorf("the connection or the slot is still held in stage %d: %+v", w.m.stage, w)
 	}
 }
 
-func difference(want, got string) string {
+func diffLines(want, got string) string {
 	a, b := strings.Split(strings.TrimSpace(want), "\n"), strings.Split(strings.TrimSpace(got), "\n")
 	var d strings.Builder
 	for i := range max(len(a), len(b)) {
@@ -141,7 +141,7 @@ func TestClientGoneWhileWriting(t *testing.T) {
 		w := newFakeEngine(t, nil)
 		w.clientGone = true
 		w.clientSends(request)
-		if w.cur != nil {
+		if w.current != nil {
 			w.backendSends(hello)
 		}
 		if w.ended != Close || len(w.records) != 1 {
@@ -155,18 +155,18 @@ func TestClientGoneWhileWriting(t *testing.T) {
 func TestResponseAfterFailedWrite(t *testing.T) {
 	const refusal = "HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\nDate: d\r\n\r\nbig"
 	for _, c := range []struct {
-		name, answer, status string
-	}{{"answer", refusal, "413"}, {"none", "", "502"}, {"half", refusal[:20], "502"}} {
+		name, response, status string
+	}{{"complete response", refusal, "413"}, {"none", "", "502"}, {"half", refusal[:20], "502"}} {
 		w := newFakeEngine(t, nil)
-		w.broken = true
+		w.backendWritesFail = true
 		w.clientSends(post[:len(post)-1])
 		if w.m.WantClient() {
-			t.Error("reads on for a server that takes nothing")
+			t.Error("still reads from the client after a failed write to the backend")
 		}
-		if c.answer != "" {
-			w.backendSends(c.answer)
+		if c.response != "" {
+			w.backendSends(c.response)
 		}
-		if w.cur != nil {
+		if w.current != nil {
 			w.do(w.m.BackendFailed)
 		}
 		got := w.received()
@@ -197,7 +197,8 @@ func TestLingering(t *testing.T) {
 		if !w.halfClosed || w.ended != 0 || !w.m.WantClient() {
 			t.Fatalf("%s: does not linger", c.name)
 		}
-		if c.until(w); w.ended != Close {
+		c.until(w)
+		if w.ended != Close {
 			t.Errorf("%s: ended %b", c.name, w.ended)
 		}
 	}
@@ -212,7 +213,7 @@ func TestLingering(t *testing.T) {
 func TestClientTooSlow(t *testing.T) {
 	want := map[string]time.Duration{
 		"reading": CrowdedIdleTimeout, "lingering": CrowdedIdleTimeout, "uploading": crowdedBodyGrace, "response body to a slow client": crowdedBodyGrace,
-		"whole response to a slow client": crowdedBodyGrace,
+		"full response to a slow client": crowdedBodyGrace,
 	}
 	for _, moment := range moments {
 		w := newFakeEngine(t, nil)
@@ -220,8 +221,8 @@ func TestClientTooSlow(t *testing.T) {
 		for _, d := range []time.Duration{0, CrowdedIdleTimeout, 100 * time.Millisecond, crowdedBodyGrace, time.Second} {
 			w.env.Now = w.env.Now.After(d)
 			after := w.env.Now.Sub(w.m.Record.Start)
-			limit, some := want[moment.name]
-			if got := w.m.ClientTooSlow(); w.ended == 0 && got != (some && after > limit) {
+			limit, evictable := want[moment.name]
+			if got := w.m.ClientTooSlow(); w.ended == 0 && got != (evictable && after > limit) {
 				t.Errorf("%s: %v after %v", moment.name, got, after)
 			}
 		}
@@ -230,8 +231,9 @@ func TestClientTooSlow(t *testing.T) {
 	// A client on a slow link is not evicted.
 	w := newFakeEngine(t, nil).clientSends("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 100000\r\n\r\n")
 	for range 20 {
-		if w.advance(time.Second).clientSends(strings.Repeat("x", 1000)); w.m.ClientTooSlow() {
-			t.Fatal("a slow upload counts as none")
+		w.advance(time.Second).clientSends(strings.Repeat("x", 1000))
+		if w.m.ClientTooSlow() {
+			t.Fatal("a slow but steady upload is evicted")
 		}
 	}
 	w.forceClose()
@@ -263,7 +265,7 @@ func TestTimeouts(t *testing.T) {
 	}
 	w = newFakeEngine(t, nil).clientSends(get[:5]).advance(9 * time.Second).clientSends(get[5:6])
 	if got := w.m.Deadline().Sub(w.env.Now); got != time.Second {
-		t.Errorf("after a piece of the head: %v", got)
+		t.Errorf("after a piece of the headers: %v", got)
 	}
 	// The response timeout starts when the backend has the complete request, and a 103 does not end
 	// it.

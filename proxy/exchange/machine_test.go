@@ -22,12 +22,12 @@ func TestGet(t *testing.T) {
 	}
 	want := "GET /x HTTP/1.1\r\nHost: h\r\nX-Forwarded-For: 192.0.2.1\r\nX-Forwarded-Proto: http\r\nX-Forwarded-Host: h\r\nVia: 1.1 p\r\n\r\n"
 	if got := w.sentToBackend(0); got != want {
-		t.Errorf("asked %q", got)
+		t.Errorf("the backend received %q", got)
 	}
 }
 
-// TestPieces sends everything byte by byte: the result must not depend on how the network splits the data.
-func TestPieces(t *testing.T) {
+// TestByteByByte sends everything byte by byte: the result must not depend on how the network splits the data.
+func TestByteByByte(t *testing.T) {
 	whole, parts := newFakeEngine(t, nil), newFakeEngine(t, nil)
 	const response = "HTTP/1.1 103 E\r\nLink: x\r\n\r\nHTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nDate: d\r\n\r\n3\r\nabc\r\n0\r\nT: v\r\n\r\n"
 	whole.clientSends(post).backendSends(response)
@@ -80,11 +80,11 @@ func TestSlowClient(t *testing.T) {
 	}
 }
 
-// TestSlowServer: the backend gets the same bytes, however few it reads at a time.
-func TestSlowServer(t *testing.T) {
+// TestSlowBackend: the backend gets the same bytes, however few it reads at a time.
+func TestSlowBackend(t *testing.T) {
 	body := strings.Repeat("0123456789abcdef", 4<<10)
 	w := newFakeEngine(t, nil)
-	w.serverRoom = 10
+	w.backendRoom = 10
 	w.clientSends("PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 65536\r\n\r\n" + body[:30_000])
 	for rest := body[30_000:]; ; {
 		if w.m.WantClient() && rest != "" {
@@ -94,7 +94,7 @@ func TestSlowServer(t *testing.T) {
 			w.clientSends(part)
 			continue
 		}
-		w.serverRoom = 3_000
+		w.backendRoom = 3_000
 		w.do(func() { w.writeBackend() })
 		if rest == "" && w.m.toBackend.size() == 0 {
 			break
@@ -125,7 +125,7 @@ func TestPipelined(t *testing.T) {
 	}
 }
 
-func TestHandOver(t *testing.T) {
+func TestUpgradeSwitchesEngine(t *testing.T) {
 	const upgrade = "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nearly"
 	w := newFakeEngine(t, nil).clientSends(get + upgrade).backendSends(hello)
 	if w.ended != SwitchEngine || string(w.m.Unread()) != upgrade {
@@ -133,7 +133,8 @@ func TestHandOver(t *testing.T) {
 	}
 	w = newFakeEngine(t, nil)
 	w.env.Stopping = true
-	if w.clientSends(upgrade); statusOf(w.received()) != "503" {
+	w.clientSends(upgrade)
+	if statusOf(w.received()) != "503" {
 		t.Error("an upgrade begins while the proxy stops")
 	}
 }
@@ -158,19 +159,19 @@ func TestRetries(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newFakeEngine(t, nil, "10.0.0.1:1"+c.options, "10.0.0.2:1"+c.options, "10.0.0.3:1"+c.options)
-			w.refuse = c.refuse
+			w.refusals = c.refuse
 			w.clientSends(c.request)
 			if c.die {
 				w.do(w.m.BackendEnded)
 			}
-			if w.cur != nil {
+			if w.current != nil {
 				w.backendSends(hello)
 			}
 			if got := statusOf(w.received()); got != c.status || len(w.conns) != c.tries || w.lastRecord().Retries != c.retries {
 				t.Errorf("%s after %d tries, recorded %+v", got, len(w.conns), w.lastRecord())
 			}
 			if len(w.conns) == 2 && w.conns[0].server == w.conns[1].server {
-				t.Error("sent again to the server that failed")
+				t.Error("retried on the backend that failed")
 			}
 		})
 	}
@@ -220,16 +221,16 @@ func TestKeyedReplay(t *testing.T) {
 	}
 }
 
-// TestSameServerAfterAPause: there is a pause before a retry on the backend that has just failed.
+// TestSameBackendAfterAPause: there is a pause before a retry on the backend that has just failed.
 // The socket of a killed process accepts connections until all processes that share it are gone.
-func TestSameServerAfterAPause(t *testing.T) {
+func TestSameBackendAfterAPause(t *testing.T) {
 	const pause = 125 * time.Millisecond
 	for _, c := range []struct {
 		name   string
 		fail   func(*fakeEngine)
 		pauses int
 	}{
-		{"refused", func(w *fakeEngine) { w.refuse = 2; w.clientSends(get) }, 2},
+		{"refused", func(w *fakeEngine) { w.refusals = 2; w.clientSends(get) }, 2},
 		{"ended", func(w *fakeEngine) { w.clientSends(get).do(w.m.BackendEnded) }, 1},
 		{"ended, then reset", func(w *fakeEngine) {
 			w.clientSends(get).do(w.m.BackendEnded)
@@ -249,29 +250,31 @@ func TestSameServerAfterAPause(t *testing.T) {
 			w := newFakeEngine(t, nil, "10.0.0.1:1")
 			c.fail(w)
 			for range c.pauses {
-				if w.m.stage != stageRetryPause || w.slot {
-					t.Fatalf("stage %d, a slot held: %v", w.m.stage, w.slot)
+				if w.m.stage != stageRetryPause || w.holdsSlot {
+					t.Fatalf("stage %d, a slot held: %v", w.m.stage, w.holdsSlot)
 				}
 				tried := len(w.conns)
-				if w.advance(pause - time.Millisecond); len(w.conns) != tried {
+				w.advance(pause - time.Millisecond)
+				if len(w.conns) != tried {
 					t.Error("no pause")
 				}
 				w.advance(time.Millisecond)
 			}
-			if w.cur == nil {
-				t.Fatalf("not sent again: %q", w.received())
+			if w.current == nil {
+				t.Fatalf("not retried: %q", w.received())
 			}
-			if w.backendSends(hello); w.received() != hello {
-				t.Error("not answered")
+			w.backendSends(hello)
+			if w.received() != hello {
+				t.Error("the client did not get the response")
 			}
 		})
 	}
 }
 
-// TestServersEndOneAfterTheOther: a request survives if the second backend is also killed before it
+// TestBackendsDieOneAfterTheOther: a request survives if the second backend is also killed before it
 // has read the request. A request that backends have read is retried only once, because it may be
 // what crashes them.
-func TestServersEndOneAfterTheOther(t *testing.T) {
+func TestBackendsDieOneAfterTheOther(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		ends   []func(*Machine)
@@ -284,7 +287,7 @@ func TestServersEndOneAfterTheOther(t *testing.T) {
 		for _, end := range c.ends {
 			w.do(func() { end(w.m) })
 		}
-		if w.cur != nil {
+		if w.current != nil {
 			w.backendSends(hello)
 		}
 		if got := statusOf(w.received()); got != c.status {
@@ -293,12 +296,12 @@ func TestServersEndOneAfterTheOther(t *testing.T) {
 	}
 }
 
-func TestBudget(t *testing.T) {
+func TestExhaustedBudgetPreventsRetry(t *testing.T) {
 	w := newFakeEngine(t, func(c *Config) { c.Budget = NewRetryBudget(0, 1) })
 	for _, want := range []string{"200", "502"} {
 		w.clientSends(get)
 		w.do(w.m.BackendEnded)
-		if w.cur != nil {
+		if w.current != nil {
 			w.backendSends(hello)
 		}
 		if got := statusOf(w.received()); got != want {
@@ -307,7 +310,7 @@ func TestBudget(t *testing.T) {
 	}
 }
 
-func TestStopping(t *testing.T) {
+func TestShutdownClosesConnection(t *testing.T) {
 	w := newFakeEngine(t, nil).clientSends(get)
 	w.env.Stopping = true
 	w.backendSends(hello)
@@ -321,19 +324,20 @@ func TestStopping(t *testing.T) {
 }
 
 // TestUpgrade: an engine that supports tunnels gets the Tunnel action with the 101 response. Other
-// engines hand the request over.
+// engines get SwitchEngine.
 func TestUpgrade(t *testing.T) {
 	const request = "GET /x HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: chat\r\n\r\n"
 	const switched = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: chat\r\nConnection: Upgrade\r\n\r\n"
 	w := newFakeEngine(t, nil)
-	if w.clientSends(request + "early"); w.ended != SwitchEngine || string(w.m.Unread()) != request+"early" {
+	w.clientSends(request + "early")
+	if w.ended != SwitchEngine || string(w.m.Unread()) != request+"early" {
 		t.Errorf("ended with %b, unread %q", w.ended, w.m.Unread())
 	}
 	w = newFakeEngine(t, nil)
 	w.env.AllFeatures = true
 	w.clientSends(request + "early").backendSends(switched + "first")
 	if got := w.received(); got != switched+"first" || !w.tunnel || string(w.m.AfterRequest()) != "early" {
-		t.Fatalf("got %q, tunnel %v, behind %q", got, w.tunnel, w.m.AfterRequest())
+		t.Fatalf("got %q, tunnel %v, after the request %q", got, w.tunnel, w.m.AfterRequest())
 	}
 	w.do(func() { w.m.TunnelEnded(7, 8) })
 	if r := w.lastRecord(); r.Status != 101 || r.End != EndTunnel || r.In != 7 || r.Out != 8 || w.ended != Close || w.conns[0].kept {
@@ -347,7 +351,7 @@ func TestUpgrade(t *testing.T) {
 	w = newFakeEngine(t, nil)
 	w.env.AllFeatures = true
 	if got := w.clientSends(request).backendSends(hello).received(); got != hello || w.ended != Idle {
-		t.Errorf("refused by the server: %q, ended with %b", got, w.ended)
+		t.Errorf("refused by the backend: %q, ended with %b", got, w.ended)
 	}
 }
 
@@ -376,7 +380,7 @@ func TestUnfinishedResponseCounts(t *testing.T) {
 		w := newFakeEngine(t, nil, "10.0.0.1:80")
 		w.clientSends(get).backendSends("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n12345").advance(maxHoldBackTime)
 		w.do(func() { leave(w.m) })
-		if n := w.servers[0].Responses[2].Load(); n != 1 {
+		if n := w.backends[0].Responses[2].Load(); n != 1 {
 			t.Errorf("%s: counted %d times", name, n)
 		}
 	}

@@ -36,22 +36,22 @@ func TestRequestID(t *testing.T) {
 	nowhere := routerFunc(func(*Query, *Plan) {})
 	ids := NewIDs()
 	for _, c := range []struct {
-		name, fields  string
-		trusted, none bool
-		want          string // "": a new one
+		name, fields      string
+		trusted, disabled bool
+		want              string // "": a new one
 	}{
 		{name: "none given"},
 		{name: "from an untrusted client", fields: "X-Request-Id: abc\r\n"},
-		{name: "of a proxy of ours", fields: "X-Request-Id: abc\r\n", trusted: true, want: "abc"},
-		{name: "as long as may be", fields: "X-Request-Id: " + strings.Repeat("a", maxIDLen) + "\r\n", trusted: true, want: strings.Repeat("a", maxIDLen)},
+		{name: "from a trusted proxy", fields: "X-Request-Id: abc\r\n", trusted: true, want: "abc"},
+		{name: "maximum length", fields: "X-Request-Id: " + strings.Repeat("a", maxIDLen) + "\r\n", trusted: true, want: strings.Repeat("a", maxIDLen)},
 		{name: "too long", fields: "X-Request-Id: " + strings.Repeat("a", maxIDLen+1) + "\r\n", trusted: true},
 		{name: "with a space", fields: "X-Request-Id: a b\r\n", trusted: true},
 		{name: "with a quote", fields: "X-Request-Id: a\"b\r\n", trusted: true},
 		{name: "empty", fields: "X-Request-Id:\r\n", trusted: true},
-		{name: "not wanted", fields: "X-Request-Id: abc\r\n", trusted: true, none: true, want: "-"},
+		{name: "not wanted", fields: "X-Request-Id: abc\r\n", trusted: true, disabled: true, want: "-"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			cfg := Config{Router: nowhere, NoRequestID: c.none}.WithDefaults()
+			cfg := Config{Router: nowhere, NoRequestID: c.disabled}.WithDefaults()
 			r, raw := parseRequest(t, c.fields)
 			var p Plan
 			var rec Record
@@ -72,7 +72,7 @@ func TestRequestID(t *testing.T) {
 			a := OwnResponse{}
 			p.Annotate(&a, ErrNoService)
 			if len(a.RequestID) > 0 {
-				t.Errorf("an answer to no request carries %q", a.RequestID)
+				t.Errorf("the response to an unrouted request carries the old ID %q", a.RequestID)
 			}
 		})
 	}
@@ -82,16 +82,16 @@ func TestRequestID(t *testing.T) {
 // proxy.
 func TestOriginalClient(t *testing.T) {
 	for _, c := range []struct {
-		name, fields   string
-		trusted        bool
-		client, prefix string
-		secure         bool
+		name, fields     string
+		trusted          bool
+		client, original string
+		secure           bool
 	}{
-		{name: "none told", trusted: true, client: "10.0.0.1"},
+		{name: "no forwarding headers", trusted: true, client: "10.0.0.1"},
 		{name: "untrusted", fields: "X-Forwarded-For: 192.0.2.7\r\nX-Forwarded-Proto: https\r\n", client: "10.0.0.1"},
-		{name: "with a port", fields: "X-Forwarded-For: 192.0.2.7:4711, 10.0.0.2:80\r\n", trusted: true, client: "192.0.2.7", prefix: "192.0.2.7"},
-		{name: "Forwarded", fields: "Forwarded: for=\"[2001:db8::1]:80\";proto=https\r\n", trusted: true, client: "2001:db8::1", prefix: "2001:db8::1", secure: true},
-		{name: "only trusted ones", fields: "X-Forwarded-For: 10.0.0.3, 10.0.0.2\r\n", trusted: true, client: "10.0.0.3", prefix: "10.0.0.3"},
+		{name: "with a port", fields: "X-Forwarded-For: 192.0.2.7:4711, 10.0.0.2:80\r\n", trusted: true, client: "192.0.2.7", original: "192.0.2.7"},
+		{name: "Forwarded", fields: "Forwarded: for=\"[2001:db8::1]:80\";proto=https\r\n", trusted: true, client: "2001:db8::1", original: "2001:db8::1", secure: true},
+		{name: "only trusted addresses", fields: "X-Forwarded-For: 10.0.0.3, 10.0.0.2\r\n", trusted: true, client: "10.0.0.3", original: "10.0.0.3"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var seen Query
@@ -105,7 +105,8 @@ func TestOriginalClient(t *testing.T) {
 				t.Errorf("routed as %s, secure %v, logged as %s", seen.Client, seen.Secure, rec.Client)
 			}
 			var f http1.Forward
-			if p.fillForward(&f); string(f.OriginalClient) != c.prefix || (f.Proto == "https") != c.secure {
+			p.fillForward(&f)
+			if string(f.OriginalClient) != c.original || (f.Proto == "https") != c.secure {
 				t.Errorf("forwarded %q with proto %q", f.OriginalClient, f.Proto)
 			}
 		})
@@ -127,8 +128,8 @@ func TestIDsDiffer(t *testing.T) {
 	}
 }
 
-// TestMakeForgets: Make clears everything of the previous request.
-func TestMakeForgets(t *testing.T) {
+// TestMakeClearsThePlan: Make clears everything of the previous request.
+func TestMakeClearsThePlan(t *testing.T) {
 	set := upstream.NewSet(upstream.Config{})
 	full := routerFunc(func(_ *Query, p *Plan) {
 		p.Set, p.Service, p.Cookie, p.SwitchEngine = set, "shop", "C", true
@@ -149,39 +150,40 @@ func TestMakeForgets(t *testing.T) {
 	cfg.Router = routerFunc(func(*Query, *Plan) {})
 	p.Make(&cfg, &ids, &Query{Request: r, Buf: raw}, &rec)
 	if p.Set != nil || p.Service != "" || p.Cookie != "" || p.SwitchEngine || p.Want.Key != 0 || p.Location != "" || p.RetryAfter != 0 || p.Text != "" {
-		t.Errorf("left of the request before: %+v", p)
+		t.Errorf("left over from the previous request: %+v", p)
 	}
 	if p.Own != ErrNoService || rec.Service != "" {
-		t.Errorf("a request without a service is answered with %v", p.Own)
+		t.Errorf("a request without a service gets %v", p.Own)
 	}
 	f = http1.Forward{}
-	if p.fillForward(&f); f.Proto != "" {
+	p.fillForward(&f)
+	if f.Proto != "" {
 		t.Errorf("proto %q", f.Proto)
 	}
 }
 
-// TestOnlySet: To routes all requests to one set, and hands them over if a backend needs more than HTTP/1.1
-// over TCP.
-func TestOnlySet(t *testing.T) {
-	for value, special := range map[string]bool{"10.0.0.1:80": false, "10.0.0.1:80 proto=h2": true, "10.0.0.1:80 send-proxy=v2": true} {
+// TestRouteTo: RouteTo routes all requests to one set, and makes an event loop switch engines if a
+// backend needs more than HTTP/1.1 over TCP.
+func TestRouteTo(t *testing.T) {
+	for value, needsGeneralEngine := range map[string]bool{"10.0.0.1:80": false, "10.0.0.1:80 proto=h2": true, "10.0.0.1:80 send-proxy=v2": true} {
 		b, err := upstream.Parse("", value)
 		if err != nil {
 			t.Fatal(err)
 		}
 		set := upstream.NewSet(upstream.Config{})
 		set.Update([]upstream.Backend{b})
-		for _, plain := range []bool{false, true} {
+		for _, inLoop := range []bool{false, true} {
 			var p Plan
-			RouteTo(set).Route(&Query{InEventLoop: plain}, &p)
-			if p.Set != set || p.SwitchEngine != (special && plain) {
-				t.Errorf("%s, plain %v: handed over %v", value, plain, p.SwitchEngine)
+			RouteTo(set).Route(&Query{InEventLoop: inLoop}, &p)
+			if p.Set != set || p.SwitchEngine != (needsGeneralEngine && inLoop) {
+				t.Errorf("%s, in an event loop %v: SwitchEngine is %v", value, inLoop, p.SwitchEngine)
 			}
 		}
 	}
 }
 
-// TestCookieOfReply: a client that sends the right cookie does not get it again.
-func TestCookieOfReply(t *testing.T) {
+// TestStickyCookieInResponse: a client that sends the right cookie does not get it again.
+func TestStickyCookieInResponse(t *testing.T) {
 	set := upstream.NewSet(upstream.Config{})
 	b, err := upstream.Parse("", "10.0.0.1:80")
 	if err != nil {
@@ -203,13 +205,13 @@ func TestCookieOfReply(t *testing.T) {
 			p := Plan{Cookie: c.cookie, secure: c.secure}
 			p.Want.Prefer = c.prefers
 			var reply http1.Reply
-			memory := make([]byte, 0, 200)
-			memory = p.FillReply(&reply, &Record{Server: server}, memory)
+			extra := make([]byte, 0, 200)
+			extra = p.FillReply(&reply, &Record{Server: server}, extra)
 			want := ""
 			if c.want {
 				want = string(sticky.AppendSetCookie(nil, c.cookie, server.Mark(), c.secure))
 			}
-			if string(reply.Extra) != want || cap(memory) == 0 {
+			if string(reply.Extra) != want || cap(extra) == 0 {
 				t.Errorf("%q, want %q", reply.Extra, want)
 			}
 			if c.want && strings.Contains(want, "Secure") != c.secure {
@@ -227,8 +229,8 @@ func TestAnnotatedResponses(t *testing.T) {
 		a := OwnResponse{Status: e.Status, Reason: e.Reason, Date: []byte("d"), Minor: 1}
 		p.Annotate(&a, e)
 		text := string(a.Append(nil))
-		if mine := e == own; strings.Contains(text, "Location: https://h/\r\n") != mine || strings.HasSuffix(text, "\r\n\r\ntoken") != mine ||
-			strings.Contains(text, "Retry-After: 9\r\n") != mine || !strings.Contains(text, "X-Request-Id: id1\r\n") {
+		if fromRouter := e == own; strings.Contains(text, "Location: https://h/\r\n") != fromRouter || strings.HasSuffix(text, "\r\n\r\ntoken") != fromRouter ||
+			strings.Contains(text, "Retry-After: 9\r\n") != fromRouter || !strings.Contains(text, "X-Request-Id: id1\r\n") {
 			t.Errorf("%s", text)
 		}
 	}
@@ -245,7 +247,7 @@ func TestRecordOfFailedAttempts(t *testing.T) {
 	}
 }
 
-func TestNetworks(t *testing.T) {
+func TestTrustedAndProxyProtocolNetworks(t *testing.T) {
 	c := Config{
 		ProxyProtocolFrom: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},
 		Trusted:           []netip.Prefix{netip.MustParsePrefix("192.168.0.0/16"), netip.MustParsePrefix("fd00::/8")},
@@ -255,13 +257,13 @@ func TestNetworks(t *testing.T) {
 	} {
 		a := netip.MustParseAddr(addr)
 		if got := [2]bool{c.ExpectsProxyHeader(a), c.Trusts(a)}; got != want {
-			t.Errorf("%s: announced and trusted %v, want %v", addr, got, want)
+			t.Errorf("%s: PROXY protocol and trusted %v, want %v", addr, got, want)
 		}
 	}
 }
 
-// TestPause: the pause is between half the connect timeout and all of it, and at most a quarter of a second.
-func TestPause(t *testing.T) {
+// TestRetryPause: the pause is between half the connect timeout and all of it, and at most a quarter of a second.
+func TestRetryPause(t *testing.T) {
 	most := func(n int64) int64 { return n - 1 }
 	least := func(int64) int64 { return 0 }
 	for connect, want := range map[time.Duration][2]time.Duration{

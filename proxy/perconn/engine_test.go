@@ -79,7 +79,8 @@ func (l *listener) dial() net.Conn {
 // requestStatus sends a request and returns the status of the response, or 0 if none arrived.
 func requestStatus(c net.Conn, target string) int { return requestStatusAfter(c, "", target) }
 
-// requestStatusAfter is ask with other data before the request, in one write.
+// requestStatusAfter is like requestStatus, but sends before ahead of the request, in the same
+// write.
 func requestStatusAfter(c net.Conn, before, target string) int {
 	if _, err := io.WriteString(c, before+"GET "+target+" HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
 		return 0
@@ -101,8 +102,8 @@ func serve(cfg exchange.Config, ln net.Listener) (f *Engine, stop func() error) 
 	return f, func() error { cancel(); return <-done }
 }
 
-// TestAcceptContinuesAfterErrors: after an error of Accept, except that of a closed listener, the engine tries again, with
-// growing pauses up to a second.
+// TestAcceptContinuesAfterErrors: the engine retries Accept after any error other than a closed
+// listener, with pauses that grow up to a second.
 func TestAcceptContinuesAfterErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -159,18 +160,18 @@ func TestPanicEndsOneConnection(t *testing.T) {
 		cfg, ln := teapotConfig(), newListener()
 		cfg.Logger, cfg.Gate = slog.New(slog.NewTextHandler(&log, nil)), exchange.NewGate(3)
 		_, stop := serve(cfg, ln)
-		stopping := ln.dial()
-		if status := requestStatus(stopping, "/"); status != 418 {
+		bystander := ln.dial()
+		if status := requestStatus(bystander, "/"); status != 418 {
 			t.Errorf("status %d", status)
 		}
 		for range 5 { // more than the gate allows, unless their slots are freed
 			c := ln.dial()
 			if status := requestStatus(c, "/panic"); status != 0 {
-				t.Errorf("the panic was answered with %d", status)
+				t.Errorf("the request that panicked got status %d", status)
 			}
 			_ = c.Close()
 		}
-		if status := requestStatus(stopping, "/"); status != 418 {
+		if status := requestStatus(bystander, "/"); status != 418 {
 			t.Errorf("afterwards status %d", status)
 		}
 		if n := strings.Count(log.String(), "a fault of the proxy"); n != 5 || !strings.Contains(log.String(), "engine_test.go") {
@@ -180,15 +181,15 @@ func TestPanicEndsOneConnection(t *testing.T) {
 		if s := cfg.Gate.Stats(); s.Connections != 1 || s.Accepted != 6 || s.Own[4] != 2 {
 			t.Errorf("the gate counts %+v", s)
 		}
-		_ = stopping.Close()
+		_ = bystander.Close()
 		if err := stop(); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-// TestAdoptAfterTheEnd: once the engine has stopped, Adopt closes the connection and frees its slot.
-func TestAdoptAfterTheEnd(t *testing.T) {
+// TestAdoptAfterShutdown: once the engine has stopped, Adopt closes the connection and frees its slot.
+func TestAdoptAfterShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := teapotConfig()
 		cfg.Gate = exchange.NewGate(2)
@@ -245,7 +246,7 @@ func TestHold(t *testing.T) {
 		f.cfg.Gate.Accepted()
 		ours, theirs := net.Pipe()
 		if !f.Adopt(theirs, nil, nil) {
-			t.Error("not taken while it is held")
+			t.Error("Adopt refused a connection during Hold")
 		}
 		if status := requestStatus(ours, "/"); status != 418 {
 			t.Errorf("status %d", status)
@@ -254,7 +255,7 @@ func TestHold(t *testing.T) {
 		synctest.Wait()
 		select {
 		case err := <-ended:
-			t.Errorf("it ended while it was held: %v", err)
+			t.Errorf("Serve returned during Hold: %v", err)
 		default:
 		}
 		release()
@@ -302,16 +303,16 @@ func TestStopping(t *testing.T) {
 		}
 		res, err := http.ReadResponse(bufio.NewReader(late), nil)
 		if err != nil || res.StatusCode != 418 || !res.Close {
-			t.Errorf("within the parting time: %v, %v", res, err)
+			t.Errorf("within the idle grace period: %v, %v", res, err)
 		} else {
 			_ = res.Body.Close()
 		}
 		_ = late.Close()
 		if at := <-closed; at.Round(time.Millisecond) != exchange.ShutdownIdleGrace {
-			t.Errorf("the idle one was closed after %s", at)
+			t.Errorf("the idle client was closed after %s", at)
 		}
 		if at := <-ended; at.Round(time.Millisecond) != exchange.ShutdownIdleGrace+3*time.Second {
-			t.Errorf("it ended after %s", at)
+			t.Errorf("Serve returned after %s", at)
 		}
 		for _, c := range []net.Conn{idle, half} {
 			_ = c.Close()
@@ -338,7 +339,7 @@ func TestSlowHeaders(t *testing.T) {
 			_ = res.Body.Close()
 		}
 		if n, err := silent.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) || time.Since(began) > 3*time.Second {
-			t.Errorf("the silent one: %d bytes, %v after %s", n, err, time.Since(began))
+			t.Errorf("the silent client: %d bytes, %v after %s", n, err, time.Since(began))
 		}
 		_ = slow.Close()
 		if err := stop(); err != nil {
@@ -347,7 +348,7 @@ func TestSlowHeaders(t *testing.T) {
 	})
 }
 
-func TestAddress(t *testing.T) {
+func TestAddrPort(t *testing.T) {
 	for _, test := range []struct {
 		addr net.Addr
 		want string
@@ -357,7 +358,7 @@ func TestAddress(t *testing.T) {
 		{&net.TCPAddr{IP: net.ParseIP("fe80::1"), Port: 1, Zone: "eth0"}, "[fe80::1]:1"},
 		{&net.TCPAddr{}, "invalid AddrPort"},
 		{&net.UDPAddr{IP: net.IPv4(1, 1, 1, 1), Port: 443}, "1.1.1.1:443"},
-		{&net.UnixAddr{Name: "x"}, "127.0.0.1:0"}, // a client on this machine,
+		{&net.UnixAddr{Name: "x"}, "127.0.0.1:0"}, // a client on this machine
 		{nil, "invalid AddrPort"},
 	} {
 		got := addrPort(test.addr)
@@ -385,9 +386,9 @@ func (l *listener) dialFrom(ip string) net.Conn {
 	return ours
 }
 
-// TestAnnouncedClients: PROXY protocol headers are accepted only from the configured networks, and required
+// TestProxyProtocolClients: PROXY protocol headers are accepted only from the configured networks, and required
 // there.
-func TestAnnouncedClients(t *testing.T) {
+func TestProxyProtocolClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen []string
 		cfg, ln := teapotConfig(), newListener()
@@ -449,7 +450,7 @@ func TestHandshakeFails(t *testing.T) {
 			t.Errorf("refused after %s", time.Since(began))
 		}
 		if _, err := silent.Read(make([]byte, 1)); !errors.Is(err, io.EOF) || time.Since(began).Round(time.Millisecond) != 2*time.Second {
-			t.Errorf("the silent one: %v after %s", err, time.Since(began))
+			t.Errorf("the silent client: %v after %s", err, time.Since(began))
 		}
 		synctest.Wait()
 		if s := f.TLSStats(); s.Failed != 2 || s.Handshakes != 0 {

@@ -9,19 +9,21 @@ import (
 // TestBusyConnectionIsNotEvicted: while the Gate is crowded, an HTTP/2 connection is evicted only
 // if it has no request, regardless of which request uses the connection's own slot.
 func TestBusyConnectionIsNotEvicted(t *testing.T) {
-	l, leave := New(exchange.Config{Gate: exchange.NewGate(4), HTTP2: exchange.NewGate(4)}).openSlots()
-	rounds := func() {
+	slots, shutdownCtx := New(exchange.Config{Gate: exchange.NewGate(4), HTTP2: exchange.NewGate(4)}).openSlots()
+	runEvictionRounds := func() {
 		for range exchange.IdleEvictionRounds + 1 {
-			l.evictIfIdle()
+			slots.evictIfIdle()
 		}
 	}
-	first, second := l.Take(), l.Take()
-	first()
-	if rounds(); leave.Err() != nil {
+	freeFirst, freeSecond := slots.Take(), slots.Take()
+	freeFirst()
+	runEvictionRounds()
+	if shutdownCtx.Err() != nil {
 		t.Error("the connection ends during its second request")
 	}
-	second()
-	if rounds(); leave.Err() == nil {
+	freeSecond()
+	runEvictionRounds()
+	if shutdownCtx.Err() == nil {
 		t.Error("an idle connection keeps its slot")
 	}
 }

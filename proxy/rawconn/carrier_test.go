@@ -20,8 +20,8 @@ import (
 
 // carrierOf is NewCarrier that also accepts a connection without raw system calls, such as a simulated one.
 func carrierOf(c *Conn) *Carrier {
-	if by := NewCarrier(c); by != nil {
-		return by
+	if carrier := NewCarrier(c); carrier != nil {
+		return carrier
 	}
 	return &Carrier{Conn: c.Conn, conn: c}
 }
@@ -30,27 +30,27 @@ func carrierOf(c *Conn) *Carrier {
 func tlsPair(t *testing.T) (*Conn, *tls.Conn) {
 	t.Helper()
 	c, peer := pair(t)
-	by := carrierOf(c)
+	carrier := carrierOf(c)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	like := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"a"}, NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, like, like, &key.PublicKey, key)
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"a"}, NotAfter: time.Now().Add(time.Hour)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	over := tls.Server(by, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}})
+	server := tls.Server(carrier, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}})
 	client := tls.Client(peer, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // made for this test
 	failed := make(chan error, 1)
 	go func() { failed <- client.Handshake() }()
-	if err := over.Handshake(); err != nil {
+	if err := server.Handshake(); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-failed; err != nil {
 		t.Fatal(err)
 	}
-	return New(over), client
+	return New(server), client
 }
 
 // TestOverCarrier: data of all sizes arrives in both directions, and the connection still works after a read
@@ -59,7 +59,7 @@ func TestOverCarrier(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		c, client := tlsPair(t)
 		buf := make([]byte, 100)
-		if _, err := c.Read(buf, soon(30*time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		if _, err := c.Read(buf, deadlineIn(30*time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("nothing to read: %v", err)
 		}
 		done := make(chan struct{})
@@ -70,7 +70,7 @@ func TestOverCarrier(t *testing.T) {
 			go func() { wrote <- c.Write(sent, testkit.Patience) }()
 			got := make([]byte, size)
 			for n := 0; n < size; {
-				m, err := c.Read(got[n:], soon(testkit.Patience))
+				m, err := c.Read(got[n:], deadlineIn(testkit.Patience))
 				if err != nil {
 					t.Fatalf("%d bytes of %d: %v", n, size, err)
 				}
@@ -82,14 +82,14 @@ func TestOverCarrier(t *testing.T) {
 		}
 		<-done
 		c.Interrupt()
-		if _, err := c.Read(buf, soon(testkit.Patience)); !errors.Is(err, ErrInterrupted) {
+		if _, err := c.Read(buf, deadlineIn(testkit.Patience)); !errors.Is(err, ErrInterrupted) {
 			t.Error(err)
 		}
 		c.Resume()
 		if _, err := client.Write([]byte("still here")); err != nil {
 			t.Fatal(err)
 		}
-		if n, err := c.Read(buf, soon(testkit.Patience)); string(buf[:n]) != "still here" {
+		if n, err := c.Read(buf, deadlineIn(testkit.Patience)); string(buf[:n]) != "still here" {
 			t.Errorf("%q, %v", buf[:n], err)
 		}
 		if err := c.Close(); err != nil {
@@ -114,15 +114,15 @@ func TestCarrierStalls(t *testing.T) {
 	})
 }
 
-// TestCarrierGathers: several writes of TLS become one.
-func TestCarrierGathers(t *testing.T) {
+// TestCarrierBuffersWrites: several writes of TLS become one.
+func TestCarrierBuffersWrites(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		c, peer := pair(t)
-		by := carrierOf(c)
-		var _ net.Conn = by
-		by.startBuffering(testkit.Patience)
+		carrier := carrierOf(c)
+		var _ net.Conn = carrier
+		carrier.startBuffering(testkit.Patience)
 		for _, part := range []string{"one ", "and ", "the other"} {
-			if n, err := by.Write([]byte(part)); n != len(part) || err != nil {
+			if n, err := carrier.Write([]byte(part)); n != len(part) || err != nil {
 				t.Fatal(n, err)
 			}
 		}
@@ -132,21 +132,21 @@ func TestCarrierGathers(t *testing.T) {
 			t.Errorf("%q has been sent already", buf[:n])
 		}
 		_ = peer.SetReadDeadline(time.Now().Add(testkit.Patience))
-		if err := by.finishBuffering(); err != nil {
+		if err := carrier.finishBuffering(); err != nil {
 			t.Fatal(err)
 		}
 		if n, err := peer.Read(buf); string(buf[:n]) != "one and the other" {
 			t.Errorf("%q, %v", buf[:n], err)
 		}
 		// Later writes are sent at once.
-		if _, err := by.Write([]byte("at once")); err != nil {
+		if _, err := carrier.Write([]byte("at once")); err != nil {
 			t.Fatal(err)
 		}
 		if n, err := peer.Read(buf); string(buf[:n]) != "at once" {
 			t.Errorf("%q, %v", buf[:n], err)
 		}
-		if by.buffered != nil {
-			t.Error("memory is kept")
+		if carrier.buffered != nil {
+			t.Error("the write buffer was not released")
 		}
 	})
 }

@@ -37,10 +37,10 @@ func pair(t *testing.T) (*Conn, net.Conn) {
 // in real time. A deadline is a nanosecond later than its Instant.
 func timedOut(t *testing.T, err error, took, limit time.Duration) bool {
 	took = took.Round(time.Microsecond)
-	return errors.Is(err, os.ErrDeadlineExceeded) && (took == limit || took > limit && !testkit.Simulated(t))
+	return errors.Is(err, os.ErrDeadlineExceeded) && (took == limit || (took > limit && !testkit.Simulated(t)))
 }
 
-func soon(d time.Duration) Instant { return Now().After(d) }
+func deadlineIn(d time.Duration) Instant { return Now().After(d) }
 
 func TestReadWriteAndEnd(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
@@ -56,7 +56,7 @@ func TestReadWriteAndEnd(t *testing.T) {
 		var got []byte
 		buf := make([]byte, 50_000)
 		for {
-			n, err := c.Read(buf, soon(testkit.Patience))
+			n, err := c.Read(buf, deadlineIn(testkit.Patience))
 			got = append(got, buf[:n]...)
 			if err == io.EOF {
 				break
@@ -79,7 +79,7 @@ func TestLimits(t *testing.T) {
 		buf := make([]byte, 8)
 		for _, d := range []time.Duration{300, 20, 60} {
 			began := time.Now()
-			_, err := c.Read(buf, soon(d*time.Millisecond))
+			_, err := c.Read(buf, deadlineIn(d*time.Millisecond))
 			if took := time.Since(began); !timedOut(t, err, took, d*time.Millisecond) {
 				t.Errorf("%v after %v, want %v ms", err, took, int(d))
 			}
@@ -87,7 +87,7 @@ func TestLimits(t *testing.T) {
 		if _, err := peer.Write([]byte("x")); err != nil {
 			t.Fatal(err)
 		}
-		if n, err := c.Read(buf, soon(testkit.Patience)); n != 1 || err != nil {
+		if n, err := c.Read(buf, deadlineIn(testkit.Patience)); n != 1 || err != nil {
 			t.Error(n, err)
 		}
 	})
@@ -109,26 +109,26 @@ func TestInterrupt(t *testing.T) {
 		c, peer := pair(t)
 		buf := make([]byte, 8)
 		got := make(chan error)
-		go func() { _, err := c.Read(buf, soon(testkit.Patience)); got <- err }()
+		go func() { _, err := c.Read(buf, deadlineIn(testkit.Patience)); got <- err }()
 		c.Interrupt()
 		if err := <-got; err != ErrInterrupted {
 			t.Error(err)
 		}
-		if _, err := c.Read(buf, soon(testkit.Patience)); err != ErrInterrupted {
-			t.Error("not sticky:", err)
+		if _, err := c.Read(buf, deadlineIn(testkit.Patience)); err != ErrInterrupted {
+			t.Error("the interruption did not last until Resume:", err)
 		}
 		c.Resume()
 		_, _ = peer.Write([]byte("ab"))
-		if n, err := c.Read(buf, soon(testkit.Patience)); n != 2 || err != nil {
+		if n, err := c.Read(buf, deadlineIn(testkit.Patience)); n != 2 || err != nil {
 			t.Error(n, err)
 		}
 	})
 }
 
-type lease struct{ taken, returned int }
+type countingLease struct{ taken, returned int }
 
-func (l *lease) Take() []byte { l.taken++; return make([]byte, 8) }
-func (l *lease) Return()      { l.returned++ }
+func (l *countingLease) Take() []byte { l.taken++; return make([]byte, 8) }
+func (l *countingLease) Return()      { l.returned++ }
 
 // closeRecorder is a connection that records how it is closed.
 type closeRecorder struct {
@@ -155,17 +155,18 @@ func TestAbortBelowTLS(t *testing.T) {
 	}
 }
 
+// TestPlainConnection covers a connection that does not support raw system calls.
 func TestPlainConnection(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a, b := net.Pipe()
 		c := New(a)
 		go func() { _, _ = b.Write([]byte("abc")); _, _ = io.ReadFull(b, make([]byte, 2)); _ = b.Close() }()
-		var l lease
+		var l countingLease
 		// It waits for one byte; the next Read gets the rest.
-		if n, err := c.ReadLeased(&l, soon(testkit.Patience)); n != 1 || err != nil || !c.Quiet() {
+		if n, err := c.ReadLeased(&l, deadlineIn(testkit.Patience)); n != 1 || err != nil || !c.Quiet() {
 			t.Error(n, err)
 		}
-		if n, err := c.Read(make([]byte, 10), soon(testkit.Patience)); n != 2 || err != nil {
+		if n, err := c.Read(make([]byte, 10), deadlineIn(testkit.Patience)); n != 2 || err != nil {
 			t.Error(n, err)
 		}
 		if err := c.Write([]byte("xy"), time.Second); err != nil {
@@ -176,25 +177,25 @@ func TestPlainConnection(t *testing.T) {
 	})
 }
 
-// waiter is a connection that needs no buffer to wait.
-type waiter struct {
+// emptyReadConn is a connection that needs no buffer to wait.
+type emptyReadConn struct {
 	net.Conn
 	reads []int // sizes of the buffers
 }
 
-func (w *waiter) BlocksOnEmptyRead() {}
+func (w *emptyReadConn) BlocksOnEmptyRead() {}
 
-func (w *waiter) Read(p []byte) (int, error) {
+func (w *emptyReadConn) Read(p []byte) (int, error) {
 	w.reads = append(w.reads, len(p))
 	return copy(p, "all"), nil
 }
 
-func TestLeaseOfConnectionThatWaits(t *testing.T) {
+func TestReadLeasedWithEmptyRead(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		_, peer := pair(t)
-		w := &waiter{Conn: peer}
-		var l lease
-		if n, err := New(w).ReadLeased(&l, soon(testkit.Patience)); n != 3 || err != nil || l.taken != 1 || !slices.Equal(w.reads, []int{0, 8}) {
+		w := &emptyReadConn{Conn: peer}
+		var l countingLease
+		if n, err := New(w).ReadLeased(&l, deadlineIn(testkit.Patience)); n != 3 || err != nil || l.taken != 1 || !slices.Equal(w.reads, []int{0, 8}) {
 			t.Errorf("%d bytes, %v, %d buffers, reads of %v", n, err, l.taken, w.reads)
 		}
 	})

@@ -27,17 +27,17 @@ func readLate(t *testing.T, read func() (int, error)) (n int) {
 	return n
 }
 
-// TestFrozenPastTheLimit: what the peer did in time counts, even if this process sees it only after
-// the deadline.
-func TestFrozenPastTheLimit(t *testing.T) {
+// TestDataSeenAfterDeadline: a read or write that can proceed at once succeeds even after its
+// deadline. The process may have been stopped, and the peer must not time out because of that.
+func TestDataSeenAfterDeadline(t *testing.T) {
 	c, peer := pair(t)
 	buf := make([]byte, 8)
 	for name, read := range map[string]func() (int, error){
 		"read":        func() (int, error) { return c.Read(buf, Now()) },
-		"leased read": func() (int, error) { return c.ReadLeased(&lease{}, Now()) },
+		"leased read": func() (int, error) { return c.ReadLeased(&countingLease{}, Now()) },
 	} {
 		if _, err := read(); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("%s: nothing has come: %v", name, err)
+			t.Errorf("%s without data: %v, want a timeout", name, err)
 		}
 		if _, err := peer.Write([]byte("ab")); err != nil {
 			t.Fatal(err)
@@ -47,21 +47,21 @@ func TestFrozenPastTheLimit(t *testing.T) {
 		}
 	}
 	if err := c.Write([]byte("cd"), 0); err != nil {
-		t.Errorf("there is room: %v", err)
+		t.Errorf("write to an empty socket: %v", err)
 	}
 	if err := c.Write(make([]byte, 64<<20), 0); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("there is no room: %v", err)
+		t.Errorf("write to a full socket: %v, want a timeout", err)
 	}
 }
 
 func TestLeaseHoldsNothingWhileWaiting(t *testing.T) {
 	c, peer := pair(t)
-	var l lease
-	if _, err := c.ReadLeased(&l, soon(20*time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) || l.taken != l.returned {
+	var l countingLease
+	if _, err := c.ReadLeased(&l, deadlineIn(20*time.Millisecond)); !errors.Is(err, os.ErrDeadlineExceeded) || l.taken != l.returned {
 		t.Error(err, l)
 	}
 	_, _ = peer.Write([]byte("abc"))
-	if n, err := c.ReadLeased(&l, soon(testkit.Patience)); n != 3 || err != nil || l.taken != l.returned+1 {
+	if n, err := c.ReadLeased(&l, deadlineIn(testkit.Patience)); n != 3 || err != nil || l.taken != l.returned+1 {
 		t.Error(n, err, l)
 	}
 }
@@ -74,7 +74,7 @@ func TestQuiet(t *testing.T) {
 	_, _ = peer.Write([]byte("x"))
 	testkit.Eventually(t, "the connection not to be quiet", func() bool { return !c.Quiet() })
 	buf := make([]byte, 8)
-	_, _ = c.Read(buf, soon(testkit.Patience))
+	_, _ = c.Read(buf, deadlineIn(testkit.Patience))
 	if !c.Quiet() {
 		t.Error("not quiet after the read")
 	}
@@ -86,7 +86,7 @@ func TestAbortIsAReset(t *testing.T) {
 	c, peer := pair(t)
 	c.Abort()
 	if _, err := io.ReadAll(peer); err == nil {
-		t.Error("looks like a proper end")
+		t.Error("the peer saw an orderly close, want a reset")
 	}
 }
 
@@ -140,8 +140,8 @@ func TestInterruptWrite(t *testing.T) {
 	}
 }
 
-// TestCarrierFrozenPastTheLimit is TestFrozenPastTheLimit over TLS.
-func TestCarrierFrozenPastTheLimit(t *testing.T) {
+// TestCarrierDataSeenAfterDeadline is TestDataSeenAfterDeadline over TLS.
+func TestCarrierDataSeenAfterDeadline(t *testing.T) {
 	c, client := tlsPair(t)
 	if _, err := client.Write([]byte("ab")); err != nil {
 		t.Fatal(err)
@@ -151,6 +151,6 @@ func TestCarrierFrozenPastTheLimit(t *testing.T) {
 		t.Errorf("%d bytes of 2", got)
 	}
 	if _, err := c.Read(buf, Now()); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("nothing has come: %v", err)
+		t.Errorf("read without data: %v, want a timeout", err)
 	}
 }

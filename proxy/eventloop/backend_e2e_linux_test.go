@@ -43,7 +43,7 @@ func observedBackend(t *testing.T, serve func(net.Conn)) (addr string, conns cha
 					return
 				}
 				conns <- c
-				serve(peeked{c, in})
+				serve(bufferedConn{c, in})
 			}()
 		}
 		for ; open > 1; open-- {
@@ -65,13 +65,13 @@ func observedBackend(t *testing.T, serve func(net.Conn)) (addr string, conns cha
 	return ln.Addr().String(), conns
 }
 
-// peeked is a connection of which a part has already been read into a buffer.
-type peeked struct {
+// bufferedConn is a connection of which a part has already been read into a buffer.
+type bufferedConn struct {
 	net.Conn
 	in *bufio.Reader
 }
 
-func (p peeked) Read(b []byte) (int, error) { return p.in.Read(b) }
+func (p bufferedConn) Read(b []byte) (int, error) { return p.in.Read(b) }
 
 // get sends a GET on a new connection and returns the response.
 func (l *testEngine) get(path string) string {
@@ -86,18 +86,18 @@ func (l *testEngine) get(path string) string {
 	return string(b)
 }
 
-// TestKeptConnections: successive requests share one connection to the backend. It is closed when the backend
+// TestIdleBackendConnections: successive requests share one connection to the backend. It is closed when the backend
 // closes it, after the idle time, and when the backend is removed.
-func TestKeptConnections(t *testing.T) {
+func TestIdleBackendConnections(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		end  func(l *testEngine, conn net.Conn)
 	}{
-		{"closed by the server", func(_ *testEngine, conn net.Conn) { _ = conn.Close() }},
-		{"reset by the server", func(_ *testEngine, conn net.Conn) { _ = conn.(*net.TCPConn).SetLinger(0); _ = conn.Close() }},
-		{"spoken on unasked", func(_ *testEngine, conn net.Conn) { _, _ = io.WriteString(conn, "HTTP/1.1 408 Late\r\n\r\n") }},
-		{"server left", func(l *testEngine, _ net.Conn) { l.set.Update(nil) }},
-		{"time over", func(l *testEngine, _ net.Conn) {
+		{"closed by the backend", func(_ *testEngine, conn net.Conn) { _ = conn.Close() }},
+		{"reset by the backend", func(_ *testEngine, conn net.Conn) { _ = conn.(*net.TCPConn).SetLinger(0); _ = conn.Close() }},
+		{"unsolicited data", func(_ *testEngine, conn net.Conn) { _, _ = io.WriteString(conn, "HTTP/1.1 408 Late\r\n\r\n") }},
+		{"backend removed", func(l *testEngine, _ net.Conn) { l.set.Update(nil) }},
+		{"idle timeout", func(l *testEngine, _ net.Conn) {
 			l.e.postToAll(func(l *loop) {
 				for _, p := range l.pools {
 					for _, s := range p.idle {
@@ -119,12 +119,12 @@ func TestKeptConnections(t *testing.T) {
 			}
 			first := <-conns
 			if len(conns) > 0 {
-				t.Errorf("%d connections more than one", len(conns))
+				t.Errorf("%d additional backend connections", len(conns))
 			}
-			testkit.Eventually(t, "it to be kept", func() bool { v := server.View(); return v.Idle == 1 && v.Active == 0 })
+			testkit.Eventually(t, "the connection to become idle", func() bool { v := server.View(); return v.Idle == 1 && v.Active == 0 })
 			c.end(l, first)
-			testkit.Eventually(t, "the connection to be let go of", func() bool { return server.View().Idle == 0 })
-			if c.name != "server left" {
+			testkit.Eventually(t, "the idle connection to be closed", func() bool { return server.View().Idle == 0 })
+			if c.name != "backend removed" {
 				if got := l.get("/again"); !strings.HasSuffix(got, "\r\n\r\n/again") {
 					t.Errorf("%q", got)
 				}
@@ -134,8 +134,8 @@ func TestKeptConnections(t *testing.T) {
 	}
 }
 
-// TestFewAreKept: the pool keeps only as many idle connections as the set allows.
-func TestFewAreKept(t *testing.T) {
+// TestIdleConnectionLimit: the pool keeps only as many idle connections as the set allows.
+func TestIdleConnectionLimit(t *testing.T) {
 	release := make(chan struct{})
 	addr, conns := observedBackend(t, func(c net.Conn) {
 		in := bufio.NewReader(c)
@@ -151,18 +151,18 @@ func TestFewAreKept(t *testing.T) {
 		}
 	})
 	l := newTestEngine(t, 1, nil, addr)
-	const many, most = 12, 3
+	const requests, maxIdle = 12, 3
 	var clients []net.Conn
-	for range many {
+	for range requests {
 		c := l.dial()
 		_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\n\r\n")
 		clients = append(clients, c)
 	}
 	server := l.set.Servers()[0]
-	testkit.Eventually(t, "all to be asked", func() bool { return len(conns) == many })
+	testkit.Eventually(t, "all requests to reach the backend", func() bool { return len(conns) == requests })
 	l.onLoops(func(l *loop) {
 		for _, p := range l.pools {
-			p.maxIdle = most
+			p.maxIdle = maxIdle
 		}
 	})
 	close(release)
@@ -173,30 +173,30 @@ func TestFewAreKept(t *testing.T) {
 	}
 	testkit.Eventually(t, "all to be free", func() bool { return server.View().Active == 0 })
 	l.onLoops(func(*loop) {}) // the loop has finished the last response
-	if got := server.View().Idle; got != most {
-		t.Errorf("%d kept, want %d", got, most)
+	if got := server.View().Idle; got != maxIdle {
+		t.Errorf("%d kept, want %d", got, maxIdle)
 	}
 }
 
-// TestCut: after the grace period all connections are reset, whether idle or not, so that no
+// TestResetAfterGracePeriod: after the grace period all connections are reset, whether idle or not, so that no
 // response looks complete.
-func TestCut(t *testing.T) {
+func TestResetAfterGracePeriod(t *testing.T) {
 	hang := make(chan struct{})
-	asked := make(chan struct{}, 10)
+	gotRequest := make(chan struct{}, 10)
 	addr, _ := observedBackend(t, func(c net.Conn) {
 		_, _ = c.Read(make([]byte, 1000))
-		asked <- struct{}{}
+		gotRequest <- struct{}{}
 		<-hang
 	})
 	l := newTestEngine(t, 2, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, addr)
 	t.Cleanup(func() { close(hang) })
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\n\r\n")
-	<-asked
+	<-gotRequest
 	half := l.dial()
 	_, _ = io.WriteString(half, "GET / HTT")
 	l.stop()
-	for name, conn := range map[string]net.Conn{"waiting": c, "half a head": half} {
+	for name, conn := range map[string]net.Conn{"waiting": c, "partial headers": half} {
 		if b, err := io.ReadAll(conn); len(b) > 0 || !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("%s: %q, %v", name, b, err)
 		}
@@ -204,23 +204,23 @@ func TestCut(t *testing.T) {
 	l.awaitIdle()
 }
 
-// TestNoticedLate: a response that arrived in time counts, even if the loop sees it only after the
+// TestResponseSeenAfterDeadline: a response that arrived in time counts, even if the loop sees it only after the
 // deadline.
-func TestNoticedLate(t *testing.T) {
-	asked, answer := make(chan struct{}), make(chan struct{})
+func TestResponseSeenAfterDeadline(t *testing.T) {
+	gotRequest, respond := make(chan struct{}), make(chan struct{})
 	addr, _ := observedBackend(t, func(c net.Conn) {
 		_, _ = c.Read(make([]byte, 1000))
-		close(asked)
-		<-answer
+		close(gotRequest)
+		<-respond
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
 		_, _ = io.Copy(io.Discard, c)
 	})
 	l := newTestEngine(t, 1, nil, addr)
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
-	<-asked
+	<-gotRequest
 	l.e.loops[0].post(func(l *loop) {
-		close(answer)
+		close(respond)
 		for fd := range l.fds {
 			if c := l.fds[fd].client; c != nil && c.backend != nil {
 				for isQuiet(c.backend.fd) {
@@ -236,9 +236,9 @@ func TestNoticedLate(t *testing.T) {
 	}
 }
 
-// TestWaitIsVisible: after some time without events, a loop waits in a system call that notifies
+// TestIdleLoopNotifiesScheduler: after some time without events, a loop waits in a system call that notifies
 // the Go scheduler. After the next event it uses raw calls again.
-func TestWaitIsVisible(t *testing.T) {
+func TestIdleLoopNotifiesScheduler(t *testing.T) {
 	l, err := newLoop(&Engine{cfg: Config{Exchange: exchange.Config{}}})
 	if err != nil {
 		t.Fatal(err)
@@ -254,18 +254,18 @@ func TestWaitIsVisible(t *testing.T) {
 	for l.waitForEvents(events) == 0 { // a signal may end it early
 	}
 	if l.emptyWaits != 0 {
-		t.Errorf("still %d quiet waits after an event", l.emptyWaits)
+		t.Errorf("emptyWaits is still %d after an event", l.emptyWaits)
 	}
 }
 
-// TestPools: the pool of a removed backend is removed too.
-func TestPools(t *testing.T) {
-	l := newTestEngine(t, 1, nil, echo(t), echo(t))
+// TestPoolOfRemovedBackend: the pool of a removed backend is removed too.
+func TestPoolOfRemovedBackend(t *testing.T) {
+	l := newTestEngine(t, 1, nil, echoBackend(t), echoBackend(t))
 	pools := func() (n int) {
 		l.onLoops(func(l *loop) { n = len(l.pools) })
 		return n
 	}
-	testkit.Eventually(t, "a pool for each server", func() bool {
+	testkit.Eventually(t, "a pool for each backend", func() bool {
 		l.get("/x")
 		return pools() == 2
 	})

@@ -7,14 +7,15 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// noHandOverRouter is a Router that never hands requests over.
-type noHandOverRouter struct{ set *upstream.Set }
+// neverSwitchingRouter is a Router that never asks for an engine switch, whatever the backends
+// need.
+type neverSwitchingRouter struct{ set *upstream.Set }
 
-func (b noHandOverRouter) Route(_ *Query, p *Plan) { p.Set = b.set }
+func (b neverSwitchingRouter) Route(_ *Query, p *Plan) { p.Set = b.set }
 
-// TestHandOverIsComplete: if a special backend is picked, the complete request is handed over, even after
-// another backend has failed.
-func TestHandOverIsComplete(t *testing.T) {
+// TestEngineSwitchKeepsTheRequest: if the picked backend needs the general engine, that engine gets
+// the complete request, even after another backend has failed.
+func TestEngineSwitchKeepsTheRequest(t *testing.T) {
 	const put = "PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n"
 	for _, c := range []struct {
 		name     string
@@ -29,7 +30,7 @@ func TestHandOverIsComplete(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newFakeEngine(t, func(e *Config) {}, c.backends...)
-			w.env.Config.Router = noHandOverRouter{w.set}
+			w.env.Config.Router = neverSwitchingRouter{w.set}
 			for _, p := range c.pieces {
 				w.clientSends(p)
 			}
@@ -39,39 +40,39 @@ func TestHandOverIsComplete(t *testing.T) {
 			if w.ended != SwitchEngine || string(w.m.Unread()) != strings.Join(c.pieces, "") {
 				t.Errorf("ended %d with %q", w.ended, w.m.Unread())
 			}
-			if w.slot {
-				t.Error("the slot is not given back")
+			if w.holdsSlot {
+				t.Error("the slot was not released")
 			}
 		})
 	}
 }
 
-// TestKeyPreventsHandOver: a request that a backend may have processed under a generated key is not
-// handed over, because it would get another key and be processed twice.
-func TestKeyPreventsHandOver(t *testing.T) {
+// TestGeneratedKeyPreventsEngineSwitch: a request that a backend may have processed under a
+// generated key does not switch engines, because it would get another key and be processed twice.
+func TestGeneratedKeyPreventsEngineSwitch(t *testing.T) {
 	for _, c := range []struct {
 		name, fields string
-		handedOver   bool
+		switches     bool
 	}{
-		{"our key", "", false},
-		{"the client's own", "Idempotency-Key: k\r\n", true},
+		{"generated key", "", false},
+		{"client's key", "Idempotency-Key: k\r\n", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newFakeEngine(t, nil, "10.0.0.1:1 idempotency=key", "10.0.0.2:1 idempotency=key proto=h2")
-			w.env.Config.Router = noHandOverRouter{w.set}
+			w.env.Config.Router = neverSwitchingRouter{w.set}
 			w.clientSends("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n" + c.fields + "\r\n")
 			if !strings.Contains(w.sentToBackend(0), "Idempotency-Key: ") {
-				t.Fatalf("asked %q", w.sentToBackend(0))
+				t.Fatalf("the backend received %q", w.sentToBackend(0))
 			}
 			w.do(w.m.BackendEnded)
-			if got := w.ended == SwitchEngine; got != c.handedOver {
-				t.Errorf("handed over: %v, the client got %q", got, w.received())
+			if got := w.ended == SwitchEngine; got != c.switches {
+				t.Errorf("switched engines: %v, the client got %q", got, w.received())
 			}
-			if !c.handedOver && !strings.HasPrefix(w.received(), "HTTP/1.1 502 ") {
+			if !c.switches && !strings.HasPrefix(w.received(), "HTTP/1.1 502 ") {
 				t.Errorf("the client got %q", w.received())
 			}
-			if w.slot {
-				t.Error("the slot is not given back")
+			if w.holdsSlot {
+				t.Error("the slot was not released")
 			}
 		})
 	}
