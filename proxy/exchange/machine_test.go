@@ -385,3 +385,19 @@ func TestUnfinishedResponseCounts(t *testing.T) {
 		}
 	}
 }
+
+// TestAbortSurvivesTheEndOfATunnel: if a shutdown aborts an upgraded connection, the client gets a
+// reset even though the engine reports the end of the tunnel afterwards.
+func TestAbortSurvivesTheEndOfATunnel(t *testing.T) {
+	w := newFakeEngine(t, nil)
+	w.env.AllFeatures = true
+	w.clientSends("GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: chat\r\n\r\n")
+	w.backendSends("HTTP/1.1 101 Switching Protocols\r\nUpgrade: chat\r\nConnection: Upgrade\r\n\r\n")
+	w.do(func() {
+		w.m.Cut()
+		w.m.TunnelEnded(0, 0)
+	})
+	if w.ended != Abort {
+		t.Errorf("ended with %b, want Abort", w.ended)
+	}
+}

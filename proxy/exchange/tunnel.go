@@ -28,6 +28,8 @@ func (m *Machine) TunnelEnded(in, out int64) {
 	r.Status, r.End, r.Out = m.resp.Status, EndTunnel, out
 	r.In += in // in addition to the request body
 	m.actions |= DropBackend
-	m.afterResponse = thenClose
+	if m.afterResponse != thenAbort { // Cut may have been called in the meantime
+		m.afterResponse = thenClose
+	}
 	m.finish()
 }
