@@ -21,8 +21,8 @@ func (l loads) of(i int) int64 { return l[i] }
 
 func allUsable(int) bool { return true }
 
-// kinds returns one of each Balancer, all with the same loads.
-func kinds(l loads, seed uint64) map[string]Balancer[int] {
+// allBalancers returns one of each Balancer, all with the same loads.
+func allBalancers(l loads, seed uint64) map[string]Balancer[int] {
 	r := rand.New(rand.NewPCG(seed, 1))
 	return map[string]Balancer[int]{
 		"round robin": &RoundRobin[int]{},
@@ -38,7 +38,7 @@ func TestCommonRules(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := loads{}
 		weights := map[int]int{}
-		all := kinds(l, rapid.Uint64().Draw(t, "seed"))
+		all := allBalancers(l, rapid.Uint64().Draw(t, "seed"))
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			i := rapid.IntRange(0, 7).Draw(t, "item")
 			switch rapid.IntRange(0, 3).Draw(t, "step") {
@@ -56,16 +56,16 @@ func TestCommonRules(t *testing.T) {
 			case 2:
 				l[i] = rapid.Int64Range(-1, 1000).Draw(t, "load")
 			}
-			out := rapid.IntRange(0, 255).Draw(t, "unusable")
-			usable := func(i int) bool { return out>>i&1 == 0 }
-			some := false
+			unusableMask := rapid.IntRange(0, 255).Draw(t, "unusable")
+			usable := func(i int) bool { return unusableMask>>i&1 == 0 }
+			anyUsable := false
 			for i, w := range weights {
-				some = some || w > 0 && usable(i)
+				anyUsable = anyUsable || (w > 0 && usable(i))
 			}
 			for name, b := range all {
 				got, ok := b.Pick(rapid.Uint64().Draw(t, "key"), usable)
-				if ok != some || ok && (weights[got] == 0 || !usable(got)) {
-					t.Fatalf("%s picked %d, %v of weights %v without %b", name, got, ok, weights, out)
+				if ok != anyUsable || (ok && (weights[got] == 0 || !usable(got))) {
+					t.Fatalf("%s picked %d, %v of weights %v without %b", name, got, ok, weights, unusableMask)
 				}
 			}
 		}
@@ -76,7 +76,7 @@ func TestCommonRules(t *testing.T) {
 func TestSharesOnAnIdleSystem(t *testing.T) {
 	weights := []int{1, 2, 5, 8}
 	const n = 16_000
-	for name, b := range kinds(loads{}, 7) {
+	for name, b := range allBalancers(loads{}, 7) {
 		for i, w := range weights {
 			b.Set(i, w)
 		}
@@ -111,34 +111,35 @@ func TestLeastLoad(t *testing.T) {
 		seen[i]++
 	}
 	if seen[0] != 5 || seen[1] != 5 {
-		t.Errorf("equals do not take turns: %v", seen)
+		t.Errorf("members of equal load do not take turns: %v", seen)
 	}
 	if i, _ := b.Pick(0, func(i int) bool { return i == 2 }); i != 2 {
 		t.Errorf("picked %d, the only usable one is 2", i)
 	}
 }
 
-// TestLoadIsShared keeps each request in flight until a thousand more have come: LeastLoad
-// must end up even, TwoChoices nearly so.
+// TestLoadIsShared keeps each request in flight until a thousand more have arrived. LeastLoad must
+// spread them evenly, and TwoChoices nearly so.
 func TestLoadIsShared(t *testing.T) {
 	for name, most := range map[string]int64{"least load": 101, "two choices": 125} {
 		l := loads{}
-		b := kinds(l, 3)[name]
+		b := allBalancers(l, 3)[name]
 		for i := range 10 {
 			b.Set(i, 1)
 		}
-		var flight []int
+		var inFlight []int
 		for range 10_000 {
 			i, _ := b.Pick(0, allUsable)
 			l[i]++
-			if flight = append(flight, i); len(flight) > 1000 {
-				l[flight[0]]--
-				flight = flight[1:]
+			inFlight = append(inFlight, i)
+			if len(inFlight) > 1000 {
+				l[inFlight[0]]--
+				inFlight = inFlight[1:]
 			}
 		}
 		for i := range 10 {
 			if l[i] > most {
-				t.Errorf("%s: server %d has %d of 1000 requests", name, i, l[i])
+				t.Errorf("%s: member %d has %d of 1000 requests", name, i, l[i])
 			}
 		}
 	}
@@ -148,7 +149,7 @@ func TestLoadIsShared(t *testing.T) {
 // is never picked.
 func TestTwoChoicesAvoidsTheBusyOne(t *testing.T) {
 	l := loads{0: 50}
-	b := kinds(l, 5)["two choices"]
+	b := allBalancers(l, 5)["two choices"]
 	b.Set(0, 1)
 	b.Set(1, 1)
 	for range 100 {
@@ -177,11 +178,11 @@ func owners(b Balancer[int], usable func(int) bool) []int {
 func TestHashMovesNoMoreThanItMust(t *testing.T) {
 	id := func(i int) uint64 { return uint64(i) }
 	for _, change := range []struct {
-		name string
-		do   func(b *Hash[int]) (usable func(int) bool)
-		who  int // the member that changes
-		into bool
-		most float64
+		name      string
+		do        func(b *Hash[int]) (usable func(int) bool)
+		member    int // the member that changes
+		gainsKeys bool
+		share     float64
 	}{
 		{"removed", func(b *Hash[int]) func(int) bool { b.Remove(3); return allUsable }, 3, false, 1.0 / 10},
 		{"down", func(*Hash[int]) func(int) bool { return func(i int) bool { return i != 3 } }, 3, false, 1.0 / 10},
@@ -202,11 +203,11 @@ func TestHashMovesNoMoreThanItMust(t *testing.T) {
 				continue
 			}
 			moved++
-			if change.into && after[k] != change.who || !change.into && before[k] != change.who {
+			if (change.gainsKeys && after[k] != change.member) || (!change.gainsKeys && before[k] != change.member) {
 				t.Fatalf("%s: a key moved from %d to %d", change.name, before[k], after[k])
 			}
 		}
-		want := change.most * keys
+		want := change.share * keys
 		if math.Abs(float64(moved)-want) > 6*math.Sqrt(want) {
 			t.Errorf("%s: %d keys moved, want about %.0f", change.name, moved, want)
 		}
@@ -258,7 +259,7 @@ func TestHashIsPlainRendezvous(t *testing.T) {
 			for _, usable := range []func(int) bool{allUsable, func(i int) bool { return i%down != 0 }, allUsable} {
 				for _, key := range keys {
 					want := plain(key, usable)
-					if got, ok := b.Pick(key, usable); ok != (want >= 0) || ok && got != want {
+					if got, ok := b.Pick(key, usable); ok != (want >= 0) || (ok && got != want) {
 						t.Fatalf("key %d: %d %v, want %d of weights %v", key, got, ok, want, weights)
 					}
 				}
@@ -275,8 +276,8 @@ func TestLeastLoadIsTheLeast(t *testing.T) {
 		l := loads{}
 		b := NewLeastLoad(l.of)
 		weights := map[int]int{}
-		out := map[int]bool{}
-		usable := func(i int) bool { return !out[i] }
+		down := map[int]bool{}
+		usable := func(i int) bool { return !down[i] }
 		n := rapid.SampledFrom([]int{3, refreshPerPick, refreshPerPick + 1, 100}).Draw(t, "members")
 		for i := range n {
 			weights[i] = 1 + i%3
@@ -291,9 +292,9 @@ func TestLeastLoadIsTheLeast(t *testing.T) {
 			case 1:
 				l[i] += 5
 			case 2:
-				out[i] = true
+				down[i] = true
 			case 3:
-				out[i], settled = false, 0
+				down[i], settled = false, 0
 			case 4:
 				weights[i], settled = rapid.SampledFrom([]int{0, 1, 7, 25600}).Draw(t, "weight"), 0
 				b.Set(i, weights[i])
@@ -308,10 +309,11 @@ func TestLeastLoadIsTheLeast(t *testing.T) {
 				}
 			}
 			got, ok := b.Pick(0, usable)
-			if ok != (least >= 0) || ok && (out[got] || weights[got] == 0) {
+			if ok != (least >= 0) || (ok && (down[got] || weights[got] == 0)) {
 				t.Fatalf("picked %d %v, least is %d", got, ok, least)
 			}
-			if settled++; ok && settled > (n+refreshPerPick-1)/refreshPerPick && lighter(l[least], weights[least], l[got], weights[got]) {
+			settled++
+			if ok && settled > (n+refreshPerPick-1)/refreshPerPick && lighter(l[least], weights[least], l[got], weights[got]) {
 				t.Fatalf("picked %d with %d of weight %d, %d has %d of %d", got, l[got], weights[got], least, l[least], weights[least])
 			}
 			if ok {
@@ -321,42 +323,43 @@ func TestLeastLoadIsTheLeast(t *testing.T) {
 	})
 }
 
-// TestLeastLoadIsFlat: a pick examines no more of 1,000 members than of 100, even if most of them
+// TestLeastLoadCostIsConstant: a pick examines no more of 1,000 members than of 100, even if most of them
 // are unusable.
-func TestLeastLoadIsFlat(t *testing.T) {
+func TestLeastLoadCostIsConstant(t *testing.T) {
 	for _, n := range []int{100, 1000} {
-		looks := 0
+		examined := 0
 		l := loads{}
-		b := NewLeastLoad(func(i int) int64 { looks++; return l[i] })
+		b := NewLeastLoad(func(i int) int64 { examined++; return l[i] })
 		for i := range n {
 			b.Set(i, 1)
 		}
-		usable := func(i int) bool { looks++; return i%10 == 0 }
-		var flight []int
+		usable := func(i int) bool { examined++; return i%10 == 0 }
+		var inFlight []int
 		pick := func() {
 			i, _ := b.Pick(0, usable)
 			l[i]++
-			if flight = append(flight, i); len(flight) > n/2 {
-				l[flight[0]]--
-				flight = flight[1:]
+			inFlight = append(inFlight, i)
+			if len(inFlight) > n/2 {
+				l[inFlight[0]]--
+				inFlight = inFlight[1:]
 			}
 		}
 		for range n {
 			pick()
 		}
-		looks = 0
+		examined = 0
 		for range 5000 {
 			pick()
 		}
-		if looks > 5000*5*refreshPerPick {
-			t.Errorf("%d looks for each pick among %d", looks/5000, n)
+		if examined > 5000*5*refreshPerPick {
+			t.Errorf("each pick examines %d of %d members", examined/5000, n)
 		}
 	}
 }
 
 func BenchmarkPick(b *testing.B) {
 	l := loads{}
-	for name, x := range kinds(l, 1) {
+	for name, x := range allBalancers(l, 1) {
 		for _, n := range []int{10, 1000} {
 			for i := range n {
 				x.Set(i, 1)

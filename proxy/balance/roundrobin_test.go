@@ -7,26 +7,27 @@ import (
 	"pgregory.net/rapid"
 )
 
-func anyServer(string) bool { return true }
+func acceptAny(string) bool { return true }
 
-func order(r *RoundRobin[string], n int) string {
+func pickSequence(r *RoundRobin[string], n int) string {
 	var b strings.Builder
 	for range n {
-		s, _ := r.Pick(0, anyServer)
+		s, _ := r.Pick(0, acceptAny)
 		b.WriteString(s)
 	}
 	return b.String()
 }
 
+// TestSmooth: the turns of a heavy member are spread out between the turns of the light members.
 func TestSmooth(t *testing.T) {
 	var r RoundRobin[string]
-	if _, ok := r.Pick(0, anyServer); ok {
-		t.Error("picked from nothing")
+	if _, ok := r.Pick(0, acceptAny); ok {
+		t.Error("picked from an empty balancer")
 	}
 	r.Set("a", 5)
 	r.Set("b", 1)
 	r.Set("c", 1)
-	if got := order(&r, 70); strings.Count(got, "a") != 50 || strings.Contains(got, "aaaa") || strings.Contains(got, "bc") || strings.Contains(got, "cb") {
+	if got := pickSequence(&r, 70); strings.Count(got, "a") != 50 || strings.Contains(got, "aaaa") || strings.Contains(got, "bc") || strings.Contains(got, "cb") {
 		t.Errorf("got %s", got)
 	}
 }
@@ -36,7 +37,7 @@ func TestWeightZeroAndUnusable(t *testing.T) {
 	r.Set("a", 0)
 	r.Set("b", 1)
 	r.Set("c", 1)
-	if got := order(&r, 4); strings.Contains(got, "a") {
+	if got := pickSequence(&r, 4); strings.Contains(got, "a") {
 		t.Errorf("got %s", got)
 	}
 	for range 5 {
@@ -50,7 +51,7 @@ func TestWeightZeroAndUnusable(t *testing.T) {
 	r.Set("a", 2)
 	r.Remove("b")
 	r.Remove("unknown")
-	if got := order(&r, 300); r.Len() != 2 || strings.Count(got, "a") != 200 {
+	if got := pickSequence(&r, 300); r.Len() != 2 || strings.Count(got, "a") != 200 {
 		t.Errorf("a got %d of 300", strings.Count(got, "a"))
 	}
 }

@@ -125,7 +125,7 @@ func send(t *testing.T, c *Conn, p []byte, seed uint64) {
 // parseParams returns the FastCGI parameters in the bytes that a Conn has written.
 func parseParams(t *testing.T, sent []byte) map[string]string {
 	t.Helper()
-	all, err := read(sent, len(sent))
+	all, err := parseRecords(sent, len(sent))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,8 @@ func parseParams(t *testing.T, sent []byte) map[string]string {
 		}
 	}
 	size := func() (n int) {
-		if n = int(text[0]); n < 128 {
+		n = int(text[0])
+		if n < 128 {
 			text = text[1:]
 			return n
 		}
@@ -146,9 +147,9 @@ func parseParams(t *testing.T, sent []byte) map[string]string {
 	}
 	found := map[string]string{}
 	for len(text) > 0 {
-		name, value := size(), size()
-		found[text[:name]] = text[name : name+value]
-		text = text[name+value:]
+		nameLen, valueLen := size(), size()
+		found[text[:nameLen]] = text[nameLen : nameLen+valueLen]
+		text = text[nameLen+valueLen:]
 	}
 	return found
 }
@@ -190,23 +191,24 @@ func TestParameters(t *testing.T) {
 }
 
 // cannedConn returns a Conn whose application responds with text, and then closes the connection if
-// ends is true.
-func cannedConn(t *testing.T, method string, text []byte, ends bool) (c *Conn, said *[]string) {
+// thenClose is true. logged collects the lines from standard error.
+func cannedConn(t *testing.T, method string, text []byte, thenClose bool) (c *Conn, logged *[]string) {
 	t.Helper()
 	a, b := net.Pipe()
 	t.Cleanup(func() { _, _ = a.Close(), b.Close() })
 	go func() { _, _ = io.Copy(io.Discard, b) }()
 	go func() {
-		if _, _ = b.Write(text); ends {
+		_, _ = b.Write(text)
+		if thenClose {
 			_ = b.Close()
 		}
 	}()
-	said = new([]string)
-	c = NewConn(a, &Site{Index: DefaultIndex}, Addrs{}, func(text string) { *said = append(*said, text) })
+	logged = new([]string)
+	c = NewConn(a, &Site{Index: DefaultIndex}, Addrs{}, func(text string) { *logged = append(*logged, text) })
 	if _, err := c.Write([]byte(method + " / HTTP/1.1\r\nHost: a\r\n\r\n")); err != nil {
 		t.Fatal(err)
 	}
-	return c, said
+	return c, logged
 }
 
 func TestResponses(t *testing.T) {
@@ -223,7 +225,7 @@ func TestResponses(t *testing.T) {
 			{"bare line feeds", append(out("Status: 404 Not Found\nA: b\n\nhi"), end...), "HTTP/1.1 404 Not Found\r\nContent-Length: 2\r\nA: b\r\n\r\nhi", nil},
 			{"redirect", append(out("Location: /x\r\n\r\n"), end...), "HTTP/1.1 302 Found\r\nContent-Length: 0\r\nLocation: /x\r\n\r\n", nil},
 			{"status alone", append(out("status:201\r\n\r\n"), end...), "HTTP/1.1 201 \r\nContent-Length: 0\r\n\r\n", nil},
-			{"fields of a connection", append(out("Transfer-Encoding: chunked\r\nConnection: close\r\n\r\nhi"), end...), "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi", nil},
+			{"hop-by-hop headers", append(out("Transfer-Encoding: chunked\r\nConnection: close\r\n\r\nhi"), end...), "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi", nil},
 			{"in records", slices.Concat(out("A: "), out("b\r\n\r"), out("\nh"), out("i"), out(""), end), "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nA: b\r\n\r\nhi", nil},
 			{"a length of its own", append(out("Content-Length : 3\r\n\r\nhi"), end...), "HTTP/1.1 200 OK\r\nContent-Length : 3\r\n\r\nhi", nil},
 			{"never a body", append(out("Status: 204 No Content\r\n\r\n"), end...), "HTTP/1.1 204 No Content\r\n\r\n", nil},
@@ -231,7 +233,7 @@ func TestResponses(t *testing.T) {
 			{"other data within the body", append(out("A: b\r\n\r\nhi"), "HTTP/1.1 "...), "HTTP/1.1 200 OK\r\nA: b\r\n\r\nhi", errProtocol},
 			{"cut short", out("A: b\r\n\r\nhi"), "HTTP/1.1 200 OK\r\nA: b\r\n\r\nhi", io.ErrUnexpectedEOF},
 			{"without a response", end, "", nil},
-			{"no end of the head", append(out("A: b\r\n"), end...), "", nil},
+			{"unterminated headers", append(out("A: b\r\n"), end...), "", nil},
 			{"HTTP", []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), "not HTTP\r\n\r\n", nil},
 		} {
 			conn, _ := cannedConn(t, "GET", c.sent, true)
@@ -270,16 +272,16 @@ func TestStandardError(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		text := slices.Concat(appendRecord(nil, stderr, []byte("one\ntw")), appendRecord(nil, stderr, []byte("o\n\n")), appendRecord(nil, stderr, bytes.Repeat([]byte("x"), 5000)),
 			appendRecord(nil, endRequest, make([]byte, 8)))
-		conn, said := cannedConn(t, "GET", text, false)
+		conn, logged := cannedConn(t, "GET", text, false)
 		if _, err := io.ReadAll(conn); err != nil {
 			t.Fatal(err)
 		}
-		if got := *said; len(got) != 4 || got[0] != "one" || got[1] != "tw" || got[2] != "o" || len(got[3]) != maxLogLine {
+		if got := *logged; len(got) != 4 || got[0] != "one" || got[1] != "tw" || got[2] != "o" || len(got[3]) != maxLogLine {
 			t.Errorf("%.100q", got)
 		}
-		conn, said = cannedConn(t, "GET", append(appendRecord(nil, stderr, []byte("Primary script unknown")), appendRecord(nil, endRequest, make([]byte, 8))...), false)
-		if _, err := io.ReadAll(conn); err != nil || len(*said) != 1 || !strings.Contains((*said)[0], "fastcgi-root=") {
-			t.Errorf("%v, %q", err, *said)
+		conn, logged = cannedConn(t, "GET", append(appendRecord(nil, stderr, []byte("Primary script unknown")), appendRecord(nil, endRequest, make([]byte, 8))...), false)
+		if _, err := io.ReadAll(conn); err != nil || len(*logged) != 1 || !strings.Contains((*logged)[0], "fastcgi-root=") {
+			t.Errorf("%v, %q", err, *logged)
 		}
 	})
 }

@@ -11,8 +11,8 @@ type event struct {
 	text string
 }
 
-// read parses input in pieces of the given size, and joins the parts of each record.
-func read(input []byte, piece int) (all []event, err error) {
+// parseRecords parses input in pieces of the given size, and joins the parts of each record.
+func parseRecords(input []byte, piece int) (all []event, err error) {
 	var r recordParser
 	var part []byte
 	for len(input) > 0 {
@@ -23,10 +23,11 @@ func read(input []byte, piece int) (all []event, err error) {
 				return all, err
 			}
 			if n <= 0 || n > len(p) {
-				panic("records.Next must go on")
+				panic("recordParser.Next made no progress")
 			}
 			p, input = p[n:], input[n:]
-			if part = append(part, data...); last {
+			part = append(part, data...)
+			if last {
 				all, part = append(all, event{k, string(part)}), nil
 			}
 		}
@@ -44,7 +45,7 @@ func TestRecords(t *testing.T) {
 	input = append(appendRecord(input, stdout, long), appendRecord(nil, endRequest, make([]byte, 8))...)
 	want := []event{{stdout, "a"}, {stderr, "bcd"}, {0, "x"}, {stdout, ""}, {stdout, string(long[:maxContent])}, {stdout, string(long[maxContent:])}, {endRequest, string(make([]byte, 8))}}
 	for _, piece := range []int{1, 7, 8, 9, 4096, len(input)} {
-		got, err := read(input, piece)
+		got, err := parseRecords(input, piece)
 		if err != nil || len(got) != len(want) {
 			t.Fatalf("in pieces of %d: %d records, %v", piece, len(got), err)
 		}
@@ -65,8 +66,8 @@ func FuzzRecords(f *testing.F) {
 		if piece < 1 {
 			return
 		}
-		whole, err := read(bytes.Clone(input), len(input)+1)
-		parts, err2 := read(input, piece)
+		whole, err := parseRecords(bytes.Clone(input), len(input)+1)
+		parts, err2 := parseRecords(input, piece)
 		if (err == nil) != (err2 == nil) || len(whole) != len(parts) {
 			t.Fatalf("%d records, %v; in pieces of %d: %d, %v", len(whole), err, piece, len(parts), err2)
 		}

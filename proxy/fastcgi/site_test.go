@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// write makes files in a new directory.
-func write(t *testing.T, names ...string) (dir string) {
+// createFiles makes files in a new directory.
+func createFiles(t *testing.T, names ...string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	for _, name := range names {
@@ -25,14 +25,14 @@ func write(t *testing.T, names ...string) (dir string) {
 
 func TestFindScript(t *testing.T) {
 	t.Parallel()
-	dir := write(t, "index.php", "admin/index.php", "up/photo.jpg", "v1.2/api.php", "dir.php/real.php", ".git/hook.php", ".well-known/x.php")
-	for _, link := range [][2]string{{"/etc/passwd", "out.php"}, {"up/photo.jpg", "photo.php"}, {"admin", "also"}, {write(t, "index.php"), "other"}} {
+	dir := createFiles(t, "index.php", "admin/index.php", "up/photo.jpg", "v1.2/api.php", "dir.php/real.php", ".git/hook.php", ".well-known/x.php")
+	for _, link := range [][2]string{{"/etc/passwd", "out.php"}, {"up/photo.jpg", "photo.php"}, {"admin", "also"}, {createFiles(t, "index.php"), "other"}} {
 		if err := os.Symlink(link[0], filepath.Join(dir, link[1])); err != nil {
 			t.Fatal(err)
 		}
 	}
 	const none = "none"
-	for _, c := range []struct{ path, seen, unseen string }{ // with the directory, and without
+	for _, c := range []struct{ path, withDir, withoutDir string }{ // the expected script with Site.Dir, and without
 		{"/", "/index.php", "/index.php"},
 		{"/index.php", "/index.php", "/index.php"},
 		{"/index.php/a%20b/", "/index.php + /a b/", "/index.php + /a b/"},
@@ -58,19 +58,20 @@ func TestFindScript(t *testing.T) {
 		{"/index.php5", none, none},
 		{"/%zz.php", none, none},
 	} {
-		for seen, want := range map[bool]string{true: c.seen, false: c.unseen} {
+		for hasDir, want := range map[bool]string{true: c.withDir, false: c.withoutDir} {
 			site := Site{Root: "/srv", Index: DefaultIndex}
-			if seen {
+			if hasDir {
 				site.Dir = dir
 			}
 			got := none
 			if found, ok := site.findScript(c.path); ok {
-				if got = found.name; found.info != "" {
+				got = found.name
+				if found.info != "" {
 					got += " + " + found.info
 				}
 			}
 			if got != want {
-				t.Errorf("%s, seen %v: %s, not %s", c.path, seen, got, want)
+				t.Errorf("%s, with Dir %v: got %s, want %s", c.path, hasDir, got, want)
 			}
 		}
 	}
@@ -78,7 +79,7 @@ func TestFindScript(t *testing.T) {
 
 func TestFrontController(t *testing.T) {
 	t.Parallel()
-	s := Site{Dir: write(t, "index.php", "a/index.php"), Index: DefaultIndex, Front: "/index.php?q={path}", Base: "/blog"}
+	s := Site{Dir: createFiles(t, "index.php", "a/index.php"), Index: DefaultIndex, Front: "/index.php?q={path}", Base: "/blog"}
 	if got, ok := (&Site{Index: DefaultIndex, Front: "/app.php{path}?x=1"}).findScript("/a%20b/"); !ok || got != (script{name: "/app.php", info: "/a b/", query: "x=1"}) {
 		t.Errorf("%+v", got)
 	}

@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-// TestScenarios compares the states after each event: p is a passed check, f a failed one,
-// r a failed connection, c a successful one.
+// TestScenarios compares the states after each event. In events, p is a passed check, f a failed
+// check, r a failed connection and c a successful connection. States are given by their first
+// letter.
 func TestScenarios(t *testing.T) {
 	for _, c := range []struct{ name, events, states string }{
 		{"nothing before the first pass", "ffff p", "NNNN U"},
-		{"never up is down, and the first pass is enough", "ffffff p fffff p", "NNNNDD U UUUUD D"},
+		{"down before its first pass, then up after one pass", "ffffff p fffff p", "NNNNDD U UUUUD D"},
 		{"first pass is enough", "p", "U"},
 		{"five failures", "p fffff", "U UUUUD"},
 		{"a pass forgives failures", "p ffff p fffff", "U UUUU U UUUUD"},
@@ -22,8 +23,8 @@ func TestScenarios(t *testing.T) {
 		{"refusing rises", "p rrr pp", "U UUR RU"},
 		{"refusing confirmed", "p rrr fffff", "U UUR RRRRD"},
 		{"refusing undecided", "p rrr fpfpf pp", "U UUR RRRRR RU"},
-		{"refusals of a new one", "rrrr p", "NNNN U"},
-		{"refusals of a dead one", "p fffff rrrr pp", "U UUUUD DDDD DU"},
+		{"refusals while new", "rrrr p", "NNNN U"},
+		{"refusals while down", "p fffff rrrr pp", "U UUUUD DDDD DU"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := NewMachine(Config{})

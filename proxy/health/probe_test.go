@@ -30,19 +30,19 @@ func parse(t testing.TB, options string) Check {
 }
 
 // runProbe passes a response to a Probe in pieces of size bytes, and then ends the probe.
-func runProbe(c *Check, answer string, size int) Result {
+func runProbe(c *Check, response string, size int) Result {
 	p, _ := c.Begin("10.0.0.1:80")
-	for len(answer) > 0 {
-		n := min(size, len(answer))
-		if r, done := p.Receive([]byte(answer[:n])); done {
+	for len(response) > 0 {
+		n := min(size, len(response))
+		if r, done := p.Receive([]byte(response[:n])); done {
 			return r
 		}
-		answer = answer[n:]
+		response = response[n:]
 	}
 	return p.End()
 }
 
-var responseCases = []struct{ check, answer, want string }{
+var responseCases = []struct{ check, response, want string }{
 	{"check=/", "HTTP/1.1 200 OK\r\n\r\n", "L7OK 200"},
 	{"check=/", "HTTP/1.1 399 X\r\n\r\n", "L7OK 399"},
 	{"check=/", "HTTP/1.0 302\r\n\r\n", "L7OK 302"},
@@ -93,7 +93,7 @@ const (
 
 // recorded holds responses of MariaDB 10.11, MySQL 9.6, PostgreSQL 15, OpenLDAP 2.5 and OpenSMTPD
 // 6.8, and of Active Directory, whose lengths take five bytes.
-var recorded = []struct{ check, answer, want string }{
+var recorded = []struct{ check, response, want string }{
 	{"check=mysql check-user=ha", mariaGreeting + "\a\x00\x00\x02\x00\x00\x00\x02\x00\x00\x00", "L7OK"},
 	{"check=mysql", mariaGreeting + "H\x00\x00\x02\xff\x15\x04#28000" + deniedText, "L7OK"},
 	{"check=mysql check-user=pingd", mariaGreeting + "H\x00\x00\x02\xff\x15\x04#28000" + deniedText, "L7STS 1045 " + deniedText},
@@ -122,8 +122,11 @@ func TestResponses(t *testing.T) {
 	for _, a := range responseCases {
 		c := parse(t, a.check)
 		for _, size := range []int{1, 7, 1 << 20} {
-			if got := runProbe(&c, a.answer, size); got.Text != a.want && !(size > maxBody && len(a.answer) > maxBody) || got.Passed != strings.HasPrefix(got.Text, "L7OK") {
-				t.Errorf("%s, in pieces of %d: %q gives %+v, want %s", a.check, size, a.answer[:min(80, len(a.answer))], got, a.want)
+			got := runProbe(&c, a.response, size)
+			// A response that arrives in one piece is searched even beyond maxBody.
+			beyondLimit := size > maxBody && len(a.response) > maxBody
+			if (got.Text != a.want && !beyondLimit) || got.Passed != strings.HasPrefix(got.Text, "L7OK") {
+				t.Errorf("%s, in pieces of %d: %q gives %+v, want %s", a.check, size, a.response[:min(80, len(a.response))], got, a.want)
 			}
 		}
 	}
@@ -131,20 +134,20 @@ func TestResponses(t *testing.T) {
 
 // The check ends its MySQL session properly, because MySQL blocks hosts that only read its
 // greeting.
-func TestSessionOfMySQL(t *testing.T) {
+func TestMySQLSession(t *testing.T) {
 	c := parse(t, "check=mysql check-user=ha")
 	p, _ := c.Begin("h:3306")
 	greeting, other, _ := strings.Cut(mysql9Switch, ",\x00\x00\x02")
-	for _, step := range []struct{ answer, sent string }{
+	for _, step := range []struct{ response, sent string }{
 		{greeting, mysqlLogin("ha")},
 		{",\x00\x00\x02" + other, "\x00\x00\x00\x03"},
 		{"\a\x00\x00\x04\x00\x00\x00\x02\x00\x00\x00", mysqlQuit},
 	} {
-		if _, done := p.Receive([]byte(step.answer)); done != (step.sent == mysqlQuit) {
-			t.Errorf("%q: done %v", step.answer, done)
+		if _, done := p.Receive([]byte(step.response)); done != (step.sent == mysqlQuit) {
+			t.Errorf("%q: done %v", step.response, done)
 		}
 		if got := string(p.Next()); got != step.sent {
-			t.Errorf("after %q it sends %q, want %q", step.answer, got, step.sent)
+			t.Errorf("after %q it sends %q, want %q", step.response, got, step.sent)
 		}
 	}
 }
@@ -163,7 +166,7 @@ func TestRequests(t *testing.T) {
 	} {
 		c := parse(t, check)
 		if _, got := c.Begin("10.0.0.1:80"); string(got) != want {
-			t.Errorf("%s asks %q", check, got)
+			t.Errorf("%s sends %q", check, got)
 		}
 	}
 	if r := Connected(); !r.Passed || r.Text != "L4OK" {
@@ -188,7 +191,7 @@ func TestInvalidOptions(t *testing.T) {
 	}
 	for _, c := range []Check{{Kind: CheckRedis, Body: "x"}, {Host: "a"}, {Expect: defaultStatuses}, {Kind: CheckRedis, Dialog: "send=x"}, {User: "x"}} {
 		if c.Validate() == "" {
-			t.Errorf("%+v breaks no rule", c)
+			t.Errorf("%+v passes validation", c)
 		}
 	}
 }
@@ -218,18 +221,18 @@ func TestStatuses(t *testing.T) {
 // FuzzProbe: a check ends with one line of text, however the response is split.
 func FuzzProbe(f *testing.F) {
 	for i, a := range responseCases {
-		f.Add(byte(i), a.answer, 5)
+		f.Add(byte(i), a.response, 5)
 	}
-	f.Fuzz(func(t *testing.T, which byte, answer string, size int) {
-		if len(answer) > maxBody/2 {
+	f.Fuzz(func(t *testing.T, which byte, response string, size int) {
+		if len(response) > maxBody/2 {
 			return // beyond the limit the result depends on the pieces
 		}
 		c := parse(t, responseCases[int(which)%len(responseCases)].check)
-		whole := runProbe(&c, answer, max(len(answer), 1))
+		whole := runProbe(&c, response, max(len(response), 1))
 		if strings.ContainsAny(whole.Text, "\r\n\x1b") || whole.Text == "" {
 			t.Fatalf("result %q", whole.Text)
 		}
-		if parts := runProbe(&c, answer, max(size, 1)); parts != whole {
+		if parts := runProbe(&c, response, max(size, 1)); parts != whole {
 			t.Fatalf("whole %+v, in pieces of %d %+v", whole, size, parts)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 )
 
+// TestForward checks the request headers that a backend receives. In the table, | stands for CRLF.
 func TestForward(t *testing.T) {
 	plain := Forward{}
 	full := Forward{ClientIP: []byte("10.0.0.1"), Proto: "http", Via: "pingd"}
@@ -23,7 +24,7 @@ func TestForward(t *testing.T) {
 		{"hop-by-hop", plain, "GET / HTTP/1.1|Connection: keep-alive|Host: a|Keep-Alive: 5|TE: trailers|Proxy-Connection: x|Z: 1|HTTP2-Settings: q|", "GET / HTTP/1.1|Host: a|Z: 1|"},
 		{"nominated", plain, "GET / HTTP/1.1|Host: a|Connection: foo, Bar,close|FOO: 1|bar: 2|baz: 3|", "GET / HTTP/1.1|Host: a|baz: 3|"},
 		{"nominated twice", plain, "GET / HTTP/1.1|Connection: x|Connection: y|Host: a|X: 1|Y: 2|", "GET / HTTP/1.1|Host: a|"},
-		{"nominating what must stay", plain, "POST / HTTP/1.1|Host: a|Content-Length: 3|Connection: Host, Content-Length, Idempotency-Key|Idempotency-Key: z|", "POST / HTTP/1.1|Host: a|Content-Length: 3|Idempotency-Key: z|"},
+		{"nominating required headers", plain, "POST / HTTP/1.1|Host: a|Content-Length: 3|Connection: Host, Content-Length, Idempotency-Key|Idempotency-Key: z|", "POST / HTTP/1.1|Host: a|Content-Length: 3|Idempotency-Key: z|"},
 		{
 			"nominating X-Forwarded-For", trusted, "GET / HTTP/1.1|Host: a|X-Forwarded-For: 1.1.1.1|Connection: X-Forwarded-For|",
 			"GET / HTTP/1.1|Host: a|X-Forwarded-For: 1.1.1.1, 10.0.0.1|X-Forwarded-Proto: http|X-Forwarded-Host: a|Via: 1.1 pingd|",
@@ -49,14 +50,14 @@ func TestForward(t *testing.T) {
 			"GET / HTTP/1.1|Host: a|Forwarded: for=1.1.1.1;proto=https|",
 			"GET / HTTP/1.1|Host: a|Forwarded: for=1.1.1.1;proto=https|X-Forwarded-For: 1.1.1.1, 10.0.0.1|X-Forwarded-Proto: https|X-Forwarded-Host: a|",
 		},
-		{"path taken off", Forward{Cut: 4}, "GET /api/x?y HTTP/1.1|Host: a|", "GET /x?y HTTP/1.1|Host: a|X-Forwarded-Prefix: /api|"},
-		{"all of the path taken off", Forward{Cut: 4}, "OPTIONS /api?y HTTP/1.1|Host: a|", "OPTIONS /?y HTTP/1.1|Host: a|X-Forwarded-Prefix: /api|"},
+		{"prefix removed", Forward{Cut: 4}, "GET /api/x?y HTTP/1.1|Host: a|", "GET /x?y HTTP/1.1|Host: a|X-Forwarded-Prefix: /api|"},
+		{"entire path removed", Forward{Cut: 4}, "OPTIONS /api?y HTTP/1.1|Host: a|", "OPTIONS /?y HTTP/1.1|Host: a|X-Forwarded-Prefix: /api|"},
 		{"path replaced", Forward{Cut: 4, Path: "/v2"}, "GET /api HTTP/1.1|Host: a|", "GET /v2 HTTP/1.1|Host: a|X-Forwarded-Prefix: /api|"},
-		{"path put before", Forward{Path: "/shop"}, "GET /x HTTP/1.1|Host: a|", "GET /shop/x HTTP/1.1|Host: a|"},
+		{"prefix added", Forward{Path: "/shop"}, "GET /x HTTP/1.1|Host: a|", "GET /shop/x HTTP/1.1|Host: a|"},
 		{"WebDAV over TLS", plain, "MOVE /a HTTP/1.1|Host: a:1|Destination: https://A:1/b%20c|B: c|", "MOVE /a HTTP/1.1|Host: a:1|Destination: http://a:1/b%20c|B: c|"},
-		{"WebDAV to a server with TLS", Forward{Secure: true}, "MOVE /a HTTP/1.1|Host: a|Destination: http://a/b|", "MOVE /a HTTP/1.1|Host: a|Destination: https://a/b|"},
-		{"WebDAV as the server sees it", plain, "MOVE /a HTTP/1.1|Host: a|destination:  http://a/b|", "MOVE /a HTTP/1.1|Host: a|destination:  http://a/b|"},
-		{"WebDAV to another server", plain, "MOVE /a HTTP/1.1|Host: a|Destination: https://a.b/c|", "MOVE /a HTTP/1.1|Host: a|Destination: https://a.b/c|"},
+		{"WebDAV to a backend with TLS", Forward{Secure: true}, "MOVE /a HTTP/1.1|Host: a|Destination: http://a/b|", "MOVE /a HTTP/1.1|Host: a|Destination: https://a/b|"},
+		{"WebDAV destination that needs no change", plain, "MOVE /a HTTP/1.1|Host: a|destination:  http://a/b|", "MOVE /a HTTP/1.1|Host: a|destination:  http://a/b|"},
+		{"WebDAV to another host", plain, "MOVE /a HTTP/1.1|Host: a|Destination: https://a.b/c|", "MOVE /a HTTP/1.1|Host: a|Destination: https://a.b/c|"},
 		{"WebDAV below a path", Forward{Cut: 4}, "COPY /dav/a HTTP/1.1|Host: a|Destination: http://a/dav/b|", "COPY /a HTTP/1.1|Host: a|Destination: http://a/b|X-Forwarded-Prefix: /dav|"},
 		{"WebDAV below a path, path alone", Forward{Cut: 4, Path: "/v2"}, "COPY /dav/a HTTP/1.1|Host: a|Destination: /dav/b|", "COPY /v2/a HTTP/1.1|Host: a|Destination: http://a/v2/b|X-Forwarded-Prefix: /dav|"},
 		{"WebDAV out of a path", Forward{Cut: 4}, "COPY /dav/a HTTP/1.1|Host: a|Destination: http://a/web/b|", "COPY /a HTTP/1.1|Host: a|Destination: http://a/web/b|X-Forwarded-Prefix: /dav|"},
@@ -70,7 +71,7 @@ func TestForward(t *testing.T) {
 		{"upgrade", plain, "GET / HTTP/1.1|Host: a|Connection: keep-alive, Upgrade|Upgrade: websocket|", "GET / HTTP/1.1|Host: a|Upgrade: websocket|Connection: Upgrade|"},
 		{"operator's session", plain, "GET / HTTP/1.1|Cookie: a=b;pingd=1798000000.x.y ;  c=d|Host: a|cookie: pingd=1798000000.z|", "GET / HTTP/1.1|Host: a|Cookie: a=b; c=d|"},
 		{"no session", plain, "GET / HTTP/1.1|Cookie:  a=b;pingd=1;xpingd=1798000000.z|Host: a|", "GET / HTTP/1.1|Cookie:  a=b;pingd=1;xpingd=1798000000.z|Host: a|"},
-		{"session in a nominated field", plain, "GET / HTTP/1.1|Host: a|Connection: cookie|Cookie: a=b; pingd=1798000000.x|", "GET / HTTP/1.1|Host: a|"},
+		{"session in a nominated header", plain, "GET / HTTP/1.1|Host: a|Connection: cookie|Cookie: a=b; pingd=1798000000.x|", "GET / HTTP/1.1|Host: a|"},
 		{"h2c", plain, "GET / HTTP/1.1|Host: a|Connection: Upgrade, HTTP2-Settings|Upgrade: h2c|HTTP2-Settings: x|", "GET / HTTP/1.1|Host: a|"},
 		{"upgrade not nominated", plain, "GET / HTTP/1.1|Host: a|Upgrade: websocket|", "GET / HTTP/1.1|Host: a|"},
 	} {
@@ -88,6 +89,7 @@ func TestForward(t *testing.T) {
 	}
 }
 
+// TestReply checks the response headers that a client receives. In the table, | stands for CRLF.
 func TestReply(t *testing.T) {
 	date := []byte("Tue, 24 Nov 2026 00:00:00 GMT")
 	for _, c := range []struct {
@@ -100,7 +102,7 @@ func TestReply(t *testing.T) {
 		{"version", Reply{Minor: 1}, "HTTP/1.0 200 OK|A: b|", "HTTP/1.1 200 OK|A: b|"},
 		{"hop-by-hop", Reply{Minor: 1}, "HTTP/1.1 200 OK|Connection: close, X|Keep-Alive: 3|X: 1|Upgrade: h2|A: b|", "HTTP/1.1 200 OK|A: b|"},
 		{"close", Reply{Minor: 1, Close: true}, "HTTP/1.1 200 OK|A: b|", "HTTP/1.1 200 OK|A: b|Connection: close|"},
-		{"1.0 goes on", Reply{}, "HTTP/1.1 200 OK|Content-Length: 3|", "HTTP/1.1 200 OK|Content-Length: 3|Connection: keep-alive|"},
+		{"1.0 with keep-alive", Reply{}, "HTTP/1.1 200 OK|Content-Length: 3|", "HTTP/1.1 200 OK|Content-Length: 3|Connection: keep-alive|"},
 		{"1.0 sees no framing", Reply{Close: true}, "HTTP/1.1 200 OK|Transfer-Encoding: chunked|Trailer: x|", "HTTP/1.1 200 OK|Connection: close|"},
 		{"chunked", Reply{Minor: 1}, "HTTP/1.1 200 OK|Transfer-Encoding: chunked|Trailer: x|", "HTTP/1.1 200 OK|Transfer-Encoding: chunked|Trailer: x|"},
 		{"made chunked", Reply{Minor: 1, Chunk: true}, "HTTP/1.1 200 OK|A: b|", "HTTP/1.1 200 OK|A: b|Transfer-Encoding: chunked|"},

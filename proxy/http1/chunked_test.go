@@ -5,13 +5,14 @@ import (
 	"testing"
 )
 
+// chunkedCases lists valid and invalid chunked bodies.
 var chunkedCases = []struct {
 	name, raw string
 	n         int // bytes of the body; -1: refused
 }{
 	{"empty", "0\r\n\r\n", 5},
 	{"one", "3\r\nabc\r\n0\r\n\r\n", 13},
-	{"next request behind", "0\r\n\r\nGET", 5},
+	{"followed by the next request", "0\r\n\r\nGET", 5},
 	{"leading zeros", "003\r\nabc\r\n000\r\n\r\n", 17},
 	{"hexadecimal", "A\r\n0123456789\r\na\r\n0123456789\r\n0\r\n\r\n", 35},
 	{"extension", "3;a=b;c=\"d;e\"\r\nabc\r\n0;x\r\n\r\n", 27},
@@ -23,7 +24,7 @@ var chunkedCases = []struct {
 	{"extension with two values", "3;a=b=c\r\nabc\r\n0\r\n\r\n", -1},
 	{"extension of two words", "3;a b\r\nabc\r\n0\r\n\r\n", -1},
 	{"open quote", "3;a=\"b\r\nabc\r\n0\r\n\r\n", -1},
-	{"something behind a quote", "3;a=\"b\"c\r\nabc\r\n0\r\n\r\n", -1},
+	{"text after a quote", "3;a=\"b\"c\r\nabc\r\n0\r\n\r\n", -1},
 	{"line end in a quote", "3;a=\"\r\n\"\r\nabc\r\n", -1},
 	{"escaped line end in a quote", "3;a=\"\\\r\n\"\r\nabc\r\n", -1},
 	{"trailer", "0\r\nA: b\r\nX-Long-Trailer-Field-Name: c\r\n\r\n", 41},
@@ -49,7 +50,7 @@ var chunkedCases = []struct {
 	{"trailer without name", "0\r\n: a\r\n\r\n", -1},
 	{"folded trailer", "0\r\nA: b\r\n c\r\n\r\n", -1},
 	{"framing in trailer", "0\r\ncontent-LENGTH: 5\r\n\r\n", -1},
-	{"connection's own in trailer", "0\r\nKeep-Alive: x\r\n\r\n", -1},
+	{"hop-by-hop header in trailer", "0\r\nKeep-Alive: x\r\n\r\n", -1},
 	{"name that begins like framing", "0\r\nTransfer-Encoding-X: x\r\n\r\n", 29},
 	{"routing in trailer", "0\r\nHost: x\r\n\r\n", -1},
 	{"trailer without end", "0\r\nA: " + strings.Repeat("a", 20000), -1},

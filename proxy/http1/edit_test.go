@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func edits(t testing.TB, texts ...string) (all []Edit) {
+func parseEdits(t testing.TB, texts ...string) (all []Edit) {
 	t.Helper()
 	for _, text := range texts {
 		e, err := ParseEdit(text)
@@ -33,9 +33,9 @@ func TestApply(t *testing.T) {
 		{[]string{"X:"}, "HTTP/1.1 200 OK|Server: x|A: 1|a: 2|Ab: 3|X: ||"},
 	} {
 		v := Values{[]byte("192.0.2.1"), []byte("h:80"), []byte("https"), []byte("i1"), nil, []byte("80")}
-		before := "what stands before|"
+		before := "earlier output|"
 		b := []byte(strings.ReplaceAll(before+head, "|", "\r\n"))
-		got := strings.ReplaceAll(string(Apply(b, len(before)+1, edits(t, c.edits...), &v)), "\r\n", "|")
+		got := strings.ReplaceAll(string(Apply(b, len(before)+1, parseEdits(t, c.edits...), &v)), "\r\n", "|")
 		if got != before+c.want {
 			t.Errorf("%q:\n got %s\nwant %s", c.edits, got, before+c.want)
 		}
@@ -55,7 +55,9 @@ func FuzzEdit(f *testing.F) {
 		v := Values{[]byte("192.0.2.1"), []byte("h"), []byte("http"), []byte("i"), nil, nil}
 		b := Apply([]byte("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\n"), 0, []Edit{e}, &v)
 		var r Request
-		if n, err := r.Parse(b); err == nil && (n != len(b) || r.length != 3 || r.chunked) || !bytes.HasSuffix(b, []byte("\r\n\r\n")) {
+		n, parseErr := r.Parse(b)
+		framingChanged := parseErr == nil && (n != len(b) || r.length != 3 || r.chunked)
+		if framingChanged || !bytes.HasSuffix(b, []byte("\r\n\r\n")) {
 			t.Errorf("%q made %q", text, b)
 		}
 	})

@@ -28,7 +28,7 @@ func TestForwardedFor(t *testing.T) {
 		{"Forwarded: proto=https", ""},
 		{"X-Forwarded: 192.0.2.1", ""},
 	} {
-		r, buf := withFields(t, c.fields)
+		r, buf := requestWithHeaders(t, c.fields)
 		var got []string
 		r.EachForwardedFor(buf, func(a netip.Addr) bool { got = append(got, a.String()); return true })
 		if all := strings.Join(got, " "); all != c.want {
@@ -53,13 +53,14 @@ func TestForwardedSecure(t *testing.T) {
 		"X-Forwarded-Scheme: https":                               true,
 		"A: b":                                                    false,
 	} {
-		if r, buf := withFields(t, fields); r.ForwardedSecure(buf) != want {
+		if r, buf := requestWithHeaders(t, fields); r.ForwardedSecure(buf) != want {
 			t.Errorf("%s: %v", fields, !want)
 		}
 	}
 }
 
-func withFields(t testing.TB, fields string) (*Request, []byte) {
+// requestWithHeaders parses a request with the given header lines, which are separated by |.
+func requestWithHeaders(t testing.TB, fields string) (*Request, []byte) {
 	t.Helper()
 	buf := []byte("GET / HTTP/1.1\r\nHost: a\r\n" + strings.ReplaceAll(fields, "|", "\r\n") + "\r\n\r\n")
 	r := new(Request)

@@ -35,12 +35,13 @@ func FuzzRequest(f *testing.F) {
 		if n == 0 || err != nil {
 			return
 		}
-		forwardAgain(t, &whole, raw)
+		checkForwardedRequest(t, &whole, raw)
 		compareWithNetHTTP(t, &whole, raw, n)
 	})
 }
 
-func forwardAgain(t *testing.T, r *Request, raw []byte) {
+// checkForwardedRequest checks that the forwarded form of r parses to the same host and framing.
+func checkForwardedRequest(t *testing.T, r *Request, raw []byte) {
 	out := r.Append(nil, raw, &Forward{ClientIP: []byte("10.0.0.1"), Proto: "http", DefaultHost: []byte("d")})
 	var again Request
 	again.Reset(Limits{HeaderBytes: 60000})
@@ -49,7 +50,7 @@ func forwardAgain(t *testing.T, r *Request, raw []byte) {
 		return // the lines that the proxy adds exceed the limit
 	}
 	if err != nil || n != len(out) {
-		t.Fatalf("forwarded head is refused: %v\n%q", err, out)
+		t.Fatalf("the forwarded headers are rejected: %v\n%q", err, out)
 	}
 	k1, l1 := r.Body()
 	if k2, l2 := again.Body(); k1 != k2 || l1 != l2 || again.Minor() != 1 {
@@ -122,13 +123,13 @@ func compareHeaders(t *testing.T, h *headerSection, raw []byte, std http.Header)
 	}
 	for name, values := range ours {
 		if got := std[name]; !slices.Equal(got, values) {
-			t.Fatalf("field %q is %q, net/http reads %q", name, values, got)
+			t.Fatalf("header %q is %q, net/http reads %q", name, values, got)
 		}
 	}
 }
 
-// compareResponseWithNetHTTP compares a response that both accept: client and proxy must find the same end of the
-// body.
+// compareResponseWithNetHTTP compares a response that both parsers accept. The client and the proxy
+// must find the same end of the body.
 func compareResponseWithNetHTTP(t *testing.T, r *Response, raw []byte, n int) {
 	std, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(raw)), &http.Request{Method: "GET"})
 	if err != nil {
@@ -177,12 +178,19 @@ func FuzzResponse(f *testing.F) {
 		out := r.Append(nil, raw, &Reply{Method: GET, Minor: 1, Chunk: kind == UntilClose})
 		var again Response
 		again.Reset(Limits{HeaderBytes: 60000})
-		if m, err := again.Parse(out); err != nil && err != faultTooMany.response || err == nil && m != len(out) {
-			t.Fatalf("forwarded head is refused: %d %v\n%q", m, err, out)
-		} else if err != nil {
-			return
+		m, err := again.Parse(out)
+		if err == faultTooMany.response {
+			return // the lines that the proxy adds exceed the limit
 		}
-		if k, l := again.Body(GET); kind == UntilClose && k != ChunkedBody || kind != UntilClose && (k != kind || l != length) {
+		if err != nil || m != len(out) {
+			t.Fatalf("the forwarded headers are rejected: %d %v\n%q", m, err, out)
+		}
+		k, l := again.Body(GET)
+		framingOK := k == kind && l == length
+		if kind == UntilClose {
+			framingOK = k == ChunkedBody
+		}
+		if !framingOK {
 			t.Fatalf("body %v %d became %v %d", kind, length, k, l)
 		}
 	})

@@ -19,7 +19,7 @@ var requestCases = []struct {
 	{"leading space", " GET / HTTP/1.1\r\nHost: a\r\n\r\n", 400},
 	{"TLS hello", "\x16\x03\x01\x02\x00", 400},
 	{"bare LF in request line", "GET / HTTP/1.1\nHost: a\r\n\r\n", 400},
-	{"bare LF in field line", "GET / HTTP/1.1\r\nHost: a\nX: b\r\n\r\n", 400},
+	{"bare LF in header line", "GET / HTTP/1.1\r\nHost: a\nX: b\r\n\r\n", 400},
 	{"bare LF at the end", "GET / HTTP/1.1\r\nHost: a\r\n\n", 400},
 	{"bare CR in value", "GET / HTTP/1.1\r\nHost: a\r\nX: a\rb\r\n\r\n", 400},
 	{"two CR before LF", "GET / HTTP/1.1\r\nHost: a\r\nX: a\r\r\n\r\n", 400},
@@ -32,7 +32,7 @@ var requestCases = []struct {
 	{"empty value", "GET / HTTP/1.1\r\nHost: a\r\nX:\r\n\r\n", 0},
 	{"obs-fold", "GET / HTTP/1.1\r\nHost: a\r\nX: a\r\n b\r\n\r\n", 400},
 	{"obs-fold with tab", "GET / HTTP/1.1\r\nHost: a\r\nX: a\r\n\tb\r\n\r\n", 400},
-	{"white space before first field", "GET / HTTP/1.1\r\n Host: a\r\n\r\n", 400},
+	{"white space before first header", "GET / HTTP/1.1\r\n Host: a\r\n\r\n", 400},
 	{"space before colon", "GET / HTTP/1.1\r\nHost : a\r\n\r\n", 400},
 	{"tab before colon", "GET / HTTP/1.1\r\nHost\t: a\r\n\r\n", 400},
 	{"space in name", "GET / HTTP/1.1\r\nHost: a\r\nA B: c\r\n\r\n", 400},
@@ -133,10 +133,10 @@ var requestCases = []struct {
 	{"TE quoted", "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: \"chunked\"\r\n\r\n", 400},
 	{"TE with parameter", "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked;a=b\r\n\r\n", 400},
 
-	{"200 fields", "GET / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("A: b\r\n", 199) + "\r\n", 0},
-	{"201 fields", "GET / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("A: b\r\n", 200) + "\r\n", 431},
-	{"head too large", "GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("a", 32<<10) + "\r\n\r\n", 431},
-	{"head too large, one field after another", "GET / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("X: "+strings.Repeat("a", 400)+"\r\n", 100), 431},
+	{"200 headers", "GET / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("A: b\r\n", 199) + "\r\n", 0},
+	{"201 headers", "GET / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("A: b\r\n", 200) + "\r\n", 431},
+	{"one header too large", "GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("a", 32<<10) + "\r\n\r\n", 431},
+	{"headers too large in total", "GET / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("X: "+strings.Repeat("a", 400)+"\r\n", 100), 431},
 	{"method without end", strings.Repeat("A", 40<<10), 431},
 	{"too many Connection options", "GET / HTTP/1.1\r\nHost: a\r\nConnection: " + strings.Repeat("a,", 40) + "b\r\n\r\n", 400},
 }
@@ -154,7 +154,7 @@ func TestRequestCases(t *testing.T) {
 				t.Fatalf("status %d (%v), want %d", status, err, c.status)
 			}
 			if err == nil && n != len(c.raw) {
-				t.Fatalf("head of %d bytes, want %d", n, len(c.raw))
+				t.Fatalf("header section of %d bytes, want %d", n, len(c.raw))
 			}
 		})
 	}
@@ -182,7 +182,7 @@ func TestRequestByteByByte(t *testing.T) {
 	}
 }
 
-func TestRequestMeaning(t *testing.T) {
+func TestRequestAccessors(t *testing.T) {
 	raw := "POST http://b.example:81/p?q HTTP/1.1\r\nHost: a\r\nContent-Length: 12\r\nExpect: 100-Continue\r\nIdempotency-Key: k\r\n\r\n"
 	var r Request
 	buf := []byte(raw + "rest")

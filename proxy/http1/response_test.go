@@ -24,9 +24,9 @@ func TestResponseCases(t *testing.T) {
 		{"code of zeros", "HTTP/1.1 000 OK\r\n\r\n", false},
 		{"two spaces", "HTTP/1.1  200 OK\r\n\r\n", false},
 		{"bare LF in some lines", "HTTP/1.1 200 OK\nA: b\r\n\r\n", false},
-		{"bare LF behind CRLF", "HTTP/1.1 200 OK\r\nA: b\n\r\n", false},
+		{"bare LF after CRLF", "HTTP/1.1 200 OK\r\nA: b\n\r\n", false},
 		{"bare LF in all lines", "HTTP/1.1 200 OK\nA: b\n\n", true},
-		{"bare LF without fields", "HTTP/1.1 200\n\n", true},
+		{"bare LF without headers", "HTTP/1.1 200\n\n", true},
 		{"NUL in reason", "HTTP/1.1 200 O\x00K\r\n\r\n", false},
 		{"NUL in value", "HTTP/1.1 200 OK\r\nA: \x00\r\n\r\n", false},
 		{"obs-fold", "HTTP/1.1 200 OK\r\nA: a\r\n b\r\n\r\n", false},
@@ -35,7 +35,7 @@ func TestResponseCases(t *testing.T) {
 		{"space in name", "HTTP/1.1 200 OK\r\nA b: a\r\n\r\n", false},
 		{"white space and no colon", "HTTP/1.1 200 OK\r\nA \r\n\r\n", false},
 		{"nothing but white space before colon", "HTTP/1.1 200 OK\r\n : a\r\n\r\n", false},
-		{"field that looks like framing", "HTTP/1.1 200 OK\r\nContent_Length: 3\r\n\r\n", true},
+		{"header that looks like framing", "HTTP/1.1 200 OK\r\nContent_Length: 3\r\n\r\n", true},
 		{"two lengths", "HTTP/1.1 200 OK\r\nContent-Length: 3\r\nContent-Length: 4\r\n\r\n", false},
 		{"bad length", "HTTP/1.1 200 OK\r\nContent-Length: 3x\r\n\r\n", false},
 		{"CL and TE", "HTTP/1.1 200 OK\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n", true},
@@ -55,13 +55,13 @@ func TestResponseCases(t *testing.T) {
 				t.Errorf("status %d", err.Status)
 			}
 			r.Reset(Limits{})
-			var pieces *Error
+			var piecewiseErr *Error
 			raw := []byte(c.raw)
-			for i := 1; i <= len(raw) && pieces == nil; i++ {
-				_, pieces = r.Parse(raw[:i])
+			for i := 1; i <= len(raw) && piecewiseErr == nil; i++ {
+				_, piecewiseErr = r.Parse(raw[:i])
 			}
-			if (pieces == nil) != c.ok {
-				t.Errorf("byte by byte: %v", pieces)
+			if (piecewiseErr == nil) != c.ok {
+				t.Errorf("byte by byte: %v", piecewiseErr)
 			}
 		})
 	}

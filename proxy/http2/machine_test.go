@@ -60,16 +60,20 @@ func newRecorder() *recorder {
 	return &recorder{bodies: map[uint32]*bytes.Buffer{}, ended: map[uint32]bool{}}
 }
 
-func server() (*recorder, *machine) { w := newRecorder(); w.m = newServerMachine(w, 10); return w, w.m }
+func newRecordedServer() (*recorder, *machine) {
+	w := newRecorder()
+	w.m = newServerMachine(w, 10)
+	return w, w.m
+}
 
 func serverAfterPreface() (*recorder, *machine) {
-	w, m := server()
-	must(m.Receive(clientHello()))
+	w, m := newRecordedServer()
+	must(m.Receive(prefaceAndSettings()))
 	m.Swap(nil)
 	return w, m
 }
 
-func clientHello() []byte { return append([]byte(clientPreface), settingsFrame()...) }
+func prefaceAndSettings() []byte { return append([]byte(clientPreface), settingsFrame()...) }
 
 func settingsFrame(pairs ...uint32) []byte {
 	b := frameHeader{size: 6 * len(pairs) / 2, kind: frameSettings}.append(nil)
@@ -91,9 +95,9 @@ func frame(k frameType, flags uint8, stream uint32, payload string) []byte {
 	return append(frameHeader{size: len(payload), kind: k, flags: flags, stream: stream}.append(nil), payload...)
 }
 
-// block encodes "name=value" words without using the dynamic table, so that it can be
+// headerBlock encodes "name=value" words without using the dynamic table, so that it can be
 // repeated.
-func block(words string) string {
+func headerBlock(words string) string {
 	var b bytes.Buffer
 	e := hpack.NewEncoder(&b)
 	for w := range strings.FieldsSeq(words) {
@@ -104,16 +108,16 @@ func block(words string) string {
 }
 
 var (
-	get  = block(":method=GET :scheme=http :path=/ :authority=a")
-	post = block(":method=POST :scheme=http :path=/ :authority=a content-length=4")
-	ends = uint8(flagEndHeaders | flagEndStream)
+	get                 = headerBlock(":method=GET :scheme=http :path=/ :authority=a")
+	post                = headerBlock(":method=POST :scheme=http :path=/ :authority=a content-length=4")
+	endHeadersAndStream = uint8(flagEndHeaders | flagEndStream)
 )
 
 func u32(n uint32) string { return string(binary.BigEndian.AppendUint32(nil, n)) }
 
-// outcome returns the RST_STREAM and GOAWAY frames in a machine's output, read by
+// errorFrames returns the RST_STREAM and GOAWAY frames in a machine's output, read by
 // x/net/http2.
-func outcome(t testing.TB, out []byte) string {
+func errorFrames(t testing.TB, out []byte) string {
 	t.Helper()
 	var b strings.Builder
 	fr := http2.NewFramer(io.Discard, bytes.NewReader(out))
@@ -139,7 +143,7 @@ func outcome(t testing.TB, out []byte) string {
 func TestFaults(t *testing.T) {
 	join := func(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
 	open := func(id uint32) []byte {
-		return frame(frameHeaders, flagEndHeaders, id, block(":method=POST :scheme=http :path=/ :authority=a"))
+		return frame(frameHeaders, flagEndHeaders, id, headerBlock(":method=POST :scheme=http :path=/ :authority=a"))
 	}
 	for _, c := range []struct {
 		name string
@@ -149,26 +153,26 @@ func TestFaults(t *testing.T) {
 		{"4.1 unknown frames are ignored", frame(99, 0xff, 7, "what"), ""},
 		{"4.1 extensions are ignored, CVE-2026-27141", join(frame(10, 0, 0, "a"), frame(11, 0, 1, "a"), frame(12, 0, 0, "a"), frame(13, 0, 1, ""), frame(14, 0, 0, ""), frame(15, 0, 0, ""), frame(16, 0, 0, "a")), ""},
 		{"4.2 too large", frameHeader{size: maxFrame + 1, kind: frameData, stream: 1}.append(nil), "goaway 0 FRAME_SIZE_ERROR"},
-		{"4.3 broken block", frame(frameHeaders, ends, 1, "\x80"), "goaway 0 COMPRESSION_ERROR"},
-		{"4.3 block ends early", frame(frameHeaders, ends, 1, "\x00\x05ab"), "goaway 0 COMPRESSION_ERROR"},
+		{"4.3 broken block", frame(frameHeaders, endHeadersAndStream, 1, "\x80"), "goaway 0 COMPRESSION_ERROR"},
+		{"4.3 block ends early", frame(frameHeaders, endHeadersAndStream, 1, "\x00\x05ab"), "goaway 0 COMPRESSION_ERROR"},
 		{"5.1 DATA on an idle stream", frame(frameData, 0, 1, "x"), "goaway 0 PROTOCOL_ERROR"},
 		{"5.1 RST_STREAM on an idle stream", frame(frameReset, 0, 1, u32(8)), "goaway 0 PROTOCOL_ERROR"},
 		{"5.1 WINDOW_UPDATE on an idle stream", frame(frameWindowUpdate, 0, 1, u32(8)), "goaway 0 PROTOCOL_ERROR"},
-		{"5.1 DATA behind the end", join(frame(frameHeaders, ends, 1, get), frame(frameData, 0, 1, "x")), "reset 1 STREAM_CLOSED"},
-		{"5.1 HEADERS behind the end", join(frame(frameHeaders, ends, 1, get), frame(frameHeaders, ends, 1, get)), "reset 1 STREAM_CLOSED"},
-		{"5.1 DATA behind a reset", join(open(1), frame(frameReset, 0, 1, u32(8)), frame(frameData, 0, 1, "x")), "reset 1 STREAM_CLOSED"},
-		{"5.1 HEADERS behind a reset", join(open(1), frame(frameReset, 0, 1, u32(8)), frame(frameHeaders, ends, 1, get)), "goaway 1 STREAM_CLOSED"},
+		{"5.1 DATA after the end", join(frame(frameHeaders, endHeadersAndStream, 1, get), frame(frameData, 0, 1, "x")), "reset 1 STREAM_CLOSED"},
+		{"5.1 HEADERS after the end", join(frame(frameHeaders, endHeadersAndStream, 1, get), frame(frameHeaders, endHeadersAndStream, 1, get)), "reset 1 STREAM_CLOSED"},
+		{"5.1 DATA after a reset", join(open(1), frame(frameReset, 0, 1, u32(8)), frame(frameData, 0, 1, "x")), "reset 1 STREAM_CLOSED"},
+		{"5.1 HEADERS after a reset", join(open(1), frame(frameReset, 0, 1, u32(8)), frame(frameHeaders, endHeadersAndStream, 1, get)), "goaway 1 STREAM_CLOSED"},
 		{"5.1 late updates are ignored", join(open(1), frame(frameReset, 0, 1, u32(8)), frame(frameWindowUpdate, 0, 1, u32(8)), frame(frameReset, 0, 1, u32(8))), ""},
-		{"5.1.1 even", frame(frameHeaders, ends, 2, get), "goaway 0 PROTOCOL_ERROR"},
-		{"5.1.1 going back", join(frame(frameHeaders, ends, 5, get), frame(frameHeaders, ends, 3, get)), "goaway 5 PROTOCOL_ERROR"},
-		{"5.3.1 HEADERS that depend on themselves", frame(frameHeaders, ends|flagPriority, 1, u32(1)+"\x00"+get), "reset 1 PROTOCOL_ERROR"},
+		{"5.1.1 even stream ID", frame(frameHeaders, endHeadersAndStream, 2, get), "goaway 0 PROTOCOL_ERROR"},
+		{"5.1.1 decreasing stream ID", join(frame(frameHeaders, endHeadersAndStream, 5, get), frame(frameHeaders, endHeadersAndStream, 3, get)), "goaway 5 PROTOCOL_ERROR"},
+		{"5.3.1 HEADERS that depend on themselves", frame(frameHeaders, endHeadersAndStream|flagPriority, 1, u32(1)+"\x00"+get), "reset 1 PROTOCOL_ERROR"},
 		{"5.3.1 PRIORITY that depends on itself", join(open(1), frame(framePriority, 0, 1, u32(1)+"\x00")), "reset 1 PROTOCOL_ERROR"},
 		{"5.3.1 PRIORITY of an idle stream", frame(framePriority, 0, 9, u32(3)+"\x00"), ""},
 		{"6.1 DATA on 0", frame(frameData, 0, 0, "x"), "goaway 0 PROTOCOL_ERROR"},
 		{"6.1 padding", join(open(1), frame(frameData, flagPadded, 1, "\x05abc")), "goaway 1 PROTOCOL_ERROR"},
 		{"6.1 padding without length", join(open(1), frame(frameData, flagPadded, 1, "")), "goaway 1 FRAME_SIZE_ERROR"},
-		{"6.2 HEADERS on 0", frame(frameHeaders, ends, 0, get), "goaway 0 PROTOCOL_ERROR"},
-		{"6.2 priority missing", frame(frameHeaders, ends|flagPriority, 1, "abc"), "goaway 0 FRAME_SIZE_ERROR"},
+		{"6.2 HEADERS on 0", frame(frameHeaders, endHeadersAndStream, 0, get), "goaway 0 PROTOCOL_ERROR"},
+		{"6.2 priority missing", frame(frameHeaders, endHeadersAndStream|flagPriority, 1, "abc"), "goaway 0 FRAME_SIZE_ERROR"},
 		{"6.3 PRIORITY on 0", frame(framePriority, 0, 0, "12345"), "goaway 0 PROTOCOL_ERROR"},
 		{"6.3 PRIORITY size", join(open(1), frame(framePriority, 0, 1, "1234")), "reset 1 FRAME_SIZE_ERROR"},
 		{"6.4 RST_STREAM on 0", frame(frameReset, 0, 0, u32(8)), "goaway 0 PROTOCOL_ERROR"},
@@ -188,8 +192,8 @@ func TestFaults(t *testing.T) {
 		{"6.7 PING size", frame(framePing, 0, 0, "1234"), "goaway 0 FRAME_SIZE_ERROR"},
 		{"6.8 GOAWAY on a stream", frame(frameGoAway, 0, 1, "12345678"), "goaway 0 PROTOCOL_ERROR"},
 		{"6.8 GOAWAY size", frame(frameGoAway, 0, 0, "1234"), "goaway 0 FRAME_SIZE_ERROR"},
-		{"6.9 nothing for the connection", frame(frameWindowUpdate, 0, 0, u32(0)), "goaway 0 PROTOCOL_ERROR"},
-		{"6.9 nothing for a stream", join(open(1), frame(frameWindowUpdate, 0, 1, u32(0))), "reset 1 PROTOCOL_ERROR"},
+		{"6.9 zero increment for the connection", frame(frameWindowUpdate, 0, 0, u32(0)), "goaway 0 PROTOCOL_ERROR"},
+		{"6.9 zero increment for a stream", join(open(1), frame(frameWindowUpdate, 0, 1, u32(0))), "reset 1 PROTOCOL_ERROR"},
 		{"6.9 size", frame(frameWindowUpdate, 0, 0, "123"), "goaway 0 FRAME_SIZE_ERROR"},
 		{"6.9.1 the connection's window", frame(frameWindowUpdate, 0, 0, u32(maxWindow)), "goaway 0 FLOW_CONTROL_ERROR"},
 		{"6.9.1 a stream's window", join(open(1), frame(frameWindowUpdate, 0, 1, u32(maxWindow))), "reset 1 FLOW_CONTROL_ERROR"},
@@ -197,14 +201,14 @@ func TestFaults(t *testing.T) {
 		{"6.10 CONTINUATION alone", frame(frameContinuation, flagEndHeaders, 1, get), "goaway 0 PROTOCOL_ERROR"},
 		{"6.10 interrupted", join(frame(frameHeaders, flagEndStream, 1, get[:2]), frame(framePing, 0, 0, "12345678")), "goaway 0 PROTOCOL_ERROR"},
 		{"6.10 another stream", join(frame(frameHeaders, flagEndStream, 1, get[:2]), frame(frameContinuation, flagEndHeaders, 3, get[2:])), "goaway 0 PROTOCOL_ERROR"},
-		{"8.1 trailers without an end", join(open(1), frame(frameHeaders, flagEndHeaders, 1, block("a=b"))), "reset 1 PROTOCOL_ERROR"},
-		{"8.1 pseudo in trailers", join(open(1), frame(frameHeaders, ends, 1, get)), "reset 1 PROTOCOL_ERROR"},
+		{"8.1 trailers without an end", join(open(1), frame(frameHeaders, flagEndHeaders, 1, headerBlock("a=b"))), "reset 1 PROTOCOL_ERROR"},
+		{"8.1 pseudo in trailers", join(open(1), frame(frameHeaders, endHeadersAndStream, 1, get)), "reset 1 PROTOCOL_ERROR"},
 		{"8.1.1 more than announced", join(frame(frameHeaders, flagEndHeaders, 1, post), frame(frameData, 0, 1, "12345")), "reset 1 PROTOCOL_ERROR"},
 		{"8.1.1 less than announced", join(frame(frameHeaders, flagEndHeaders, 1, post), frame(frameData, flagEndStream, 1, "123")), "reset 1 PROTOCOL_ERROR"},
-		{"8.1.1 less, with trailers", join(frame(frameHeaders, flagEndHeaders, 1, post), frame(frameHeaders, ends, 1, block("a=b"))), "reset 1 PROTOCOL_ERROR"},
-		{"8.1.1 announced and nothing", frame(frameHeaders, ends, 1, post), "reset 1 PROTOCOL_ERROR"},
-		{"8.1.1 two lengths", frame(frameHeaders, flagEndHeaders, 1, post+block("content-length=5")), "reset 1 PROTOCOL_ERROR"},
-		{"8.1.1 odd length", frame(frameHeaders, flagEndHeaders, 1, get+block("content-length=+5")), "reset 1 PROTOCOL_ERROR"},
+		{"8.1.1 less, with trailers", join(frame(frameHeaders, flagEndHeaders, 1, post), frame(frameHeaders, endHeadersAndStream, 1, headerBlock("a=b"))), "reset 1 PROTOCOL_ERROR"},
+		{"8.1.1 announced body is missing", frame(frameHeaders, endHeadersAndStream, 1, post), "reset 1 PROTOCOL_ERROR"},
+		{"8.1.1 two lengths", frame(frameHeaders, flagEndHeaders, 1, post+headerBlock("content-length=5")), "reset 1 PROTOCOL_ERROR"},
+		{"8.1.1 odd length", frame(frameHeaders, flagEndHeaders, 1, get+headerBlock("content-length=+5")), "reset 1 PROTOCOL_ERROR"},
 	} {
 		for _, size := range []int{1 << 20, 1} { // in one piece and byte by byte
 			_, m := serverAfterPreface()
@@ -214,28 +218,28 @@ func TestFaults(t *testing.T) {
 				err = m.Receive(rest[:n])
 				rest = rest[n:]
 			}
-			if got := outcome(t, m.Output()); got != c.want || (err != nil) != strings.HasPrefix(c.want, "goaway") {
+			if got := errorFrames(t, m.Output()); got != c.want || (err != nil) != strings.HasPrefix(c.want, "goaway") {
 				t.Errorf("%s: got %q, %v, want %q", c.name, got, err, c.want)
 			}
 			if err != nil && m.Receive([]byte("more")) != err {
-				t.Errorf("%s: the machine goes on after an error", c.name)
+				t.Errorf("%s: the machine continues after an error", c.name)
 			}
 		}
 	}
 }
 
-func TestGreeting(t *testing.T) {
-	_, m := server()
-	if err := m.Receive([]byte("GET / HTTP/1.1\r\n")); err == nil || outcome(t, m.Output()) != "goaway 0 PROTOCOL_ERROR" {
+func TestInvalidPreface(t *testing.T) {
+	_, m := newRecordedServer()
+	if err := m.Receive([]byte("GET / HTTP/1.1\r\n")); err == nil || errorFrames(t, m.Output()) != "goaway 0 PROTOCOL_ERROR" {
 		t.Error(err)
 	}
-	_, m = server()
+	_, m = newRecordedServer()
 	if err := m.Receive(append([]byte(clientPreface), frame(framePing, 0, 0, "12345678")...)); err == nil {
 		t.Error("PING before SETTINGS is accepted")
 	}
-	_, m = server()
+	_, m = newRecordedServer()
 	if err := m.Receive(append([]byte(clientPreface), frame(frameSettings, flagAck, 0, "")...)); err == nil || m.HasSettings() {
-		t.Error("acknowledged SETTINGS before any")
+		t.Error("a SETTINGS acknowledgment is accepted as the first frame")
 	}
 }
 
@@ -244,9 +248,9 @@ func TestLimits(t *testing.T) {
 	t.Run("streams", func(t *testing.T) {
 		w, m := serverAfterPreface()
 		for id := uint32(1); id < 23; id += 2 {
-			must(m.Receive(frame(frameHeaders, ends, id, get)))
+			must(m.Receive(frame(frameHeaders, endHeadersAndStream, id, get)))
 		}
-		if got := outcome(t, m.Output()); got != "reset 21 REFUSED_STREAM" || m.StreamCount() != 10 || len(w.log) != 10 {
+		if got := errorFrames(t, m.Output()); got != "reset 21 REFUSED_STREAM" || m.StreamCount() != 10 || len(w.log) != 10 {
 			t.Errorf("%q, %d streams", got, m.StreamCount())
 		}
 	})
@@ -255,14 +259,14 @@ func TestLimits(t *testing.T) {
 		must(m.Receive(frame(frameHeaders, flagEndStream, 1, get)))
 		var err error
 		for i := 0; err == nil && i < 100; i++ {
-			err = m.Receive(frame(frameContinuation, 0, 1, block("x="+strings.Repeat("y", 9000))))
+			err = m.Receive(frame(frameContinuation, 0, 1, headerBlock("x="+strings.Repeat("y", 9000))))
 		}
 		var ce *connectionError
 		if !errors.As(err, &ce) || ce.Code != codeEnhanceYourCalm {
 			t.Error(err)
 		}
 	})
-	t.Run("field list", func(t *testing.T) {
+	t.Run("header list", func(t *testing.T) {
 		w, m := serverAfterPreface()
 		// References to a table entry: few bytes, many fields.
 		var b bytes.Buffer
@@ -270,11 +274,11 @@ func TestLimits(t *testing.T) {
 		for range 2000 {
 			must(e.WriteField(headerField{Name: "x", Value: strings.Repeat("y", 100)}))
 		}
-		must(m.Receive(frame(frameHeaders, ends, 1, get+b.String())))
+		must(m.Receive(frame(frameHeaders, endHeadersAndStream, 1, get+b.String())))
 		if w.events() != "headers 1 end=true too long" {
 			t.Errorf("%.100s", w.events())
 		}
-		must(m.Receive(frame(frameHeaders, ends, 3, get))) // the next request is not affected
+		must(m.Receive(frame(frameHeaders, endHeadersAndStream, 3, get))) // the next request is not affected
 		if len(w.log) != 2 || !strings.HasPrefix(w.log[1], "headers 3 end=true :method=GET") {
 			t.Errorf("%.200s", w.events())
 		}
@@ -292,13 +296,13 @@ func TestLimits(t *testing.T) {
 	t.Run("body that is not consumed", func(t *testing.T) {
 		w, m := serverAfterPreface()
 		w.hold = true
-		must(m.Receive(frame(frameHeaders, flagEndHeaders, 1, block(":method=POST :scheme=http :path=/ :authority=a"))))
+		must(m.Receive(frame(frameHeaders, flagEndHeaders, 1, headerBlock(":method=POST :scheme=http :path=/ :authority=a"))))
 		part := frame(frameData, 0, 1, strings.Repeat("x", maxFrame))
 		for range httpconv.StreamWindow / maxFrame {
 			must(m.Receive(part))
 		}
 		must(m.Receive(part))
-		if got := outcome(t, m.Output()); got != "reset 1 FLOW_CONTROL_ERROR" || w.bodies[1].Len() != httpconv.StreamWindow {
+		if got := errorFrames(t, m.Output()); got != "reset 1 FLOW_CONTROL_ERROR" || w.bodies[1].Len() != httpconv.StreamWindow {
 			t.Errorf("%q after %d bytes", got, w.bodies[1].Len())
 		}
 	})
@@ -307,16 +311,16 @@ func TestLimits(t *testing.T) {
 // TestFloods sends frames that cost the client little, until the server ends the
 // connection. Output is read at once: it is the work that must be bounded here, not memory.
 func TestFloods(t *testing.T) {
-	request := func(id uint32) []byte { return frame(frameHeaders, ends, id, get) }
+	request := func(id uint32) []byte { return frame(frameHeaders, endHeadersAndStream, id, get) }
 	upload := func(id uint32) []byte {
-		return frame(frameHeaders, flagEndHeaders, id, block(":method=POST :scheme=http :path=/ :authority=a"))
+		return frame(frameHeaders, flagEndHeaders, id, headerBlock(":method=POST :scheme=http :path=/ :authority=a"))
 	}
 	join := func(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
 	for _, c := range []struct {
-		name   string
-		before []byte                 // sent once
-		send   func(id uint32) []byte // sent until the end, with a new stream ID each time
-		most   int                    // repetitions that may be accepted
+		name        string
+		before      []byte                 // sent once
+		send        func(id uint32) []byte // sent until the end, with a new stream ID each time
+		maxAccepted int                    // repetitions that may be accepted
 	}{
 		{"rapid reset, CVE-2023-44487", nil, func(id uint32) []byte { return join(request(id), frame(frameReset, 0, id, u32(8))) }, httpconv.ResetAllowance + 1},
 		{"MadeYouReset, CVE-2025-8671: empty WINDOW_UPDATE", nil, func(id uint32) []byte { return join(request(id), frame(frameWindowUpdate, 0, id, u32(0))) }, httpconv.ResetAllowance + 1},
@@ -328,7 +332,7 @@ func TestFloods(t *testing.T) {
 		{"MadeYouReset: too much DATA", nil, func(id uint32) []byte {
 			return join(frame(frameHeaders, flagEndHeaders, id, post), frame(frameData, 0, id, "12345"))
 		}, httpconv.ResetAllowance + 1},
-		{"reset flood, CVE-2019-9514: invalid requests", nil, func(id uint32) []byte { return frame(frameHeaders, ends, id, post) }, httpconv.ResetAllowance + 1},
+		{"reset flood, CVE-2019-9514: invalid requests", nil, func(id uint32) []byte { return frame(frameHeaders, endHeadersAndStream, id, post) }, httpconv.ResetAllowance + 1},
 		{"CONTINUATION flood, CVE-2023-45288", frame(frameHeaders, flagEndStream, 1, get), func(uint32) []byte { return frame(frameContinuation, 0, 1, strings.Repeat("x", 1000)) }, maxHeaderBlock / 1000},
 		{"CONTINUATION flood: empty frames", frame(frameHeaders, flagEndStream, 1, get), func(uint32) []byte { return frame(frameContinuation, 0, 1, "") }, overheadAllowance},
 		{"PING flood, CVE-2019-9512", nil, func(uint32) []byte { return frame(framePing, 0, 0, "12345678") }, overheadAllowance},
@@ -342,14 +346,14 @@ func TestFloods(t *testing.T) {
 		must(m.Receive(c.before))
 		var err error
 		n := 0
-		for id := uint32(3); err == nil && n <= 2*c.most; id += 2 {
+		for id := uint32(3); err == nil && n <= 2*c.maxAccepted; id += 2 {
 			err = m.Receive(c.send(id))
 			m.Swap(nil)
 			n++
 		}
 		var ce *connectionError
-		if !errors.As(err, &ce) || ce.Code != codeEnhanceYourCalm || n > c.most+1 {
-			t.Errorf("%s: %v after %d repetitions, want an end after %d", c.name, err, n, c.most)
+		if !errors.As(err, &ce) || ce.Code != codeEnhanceYourCalm || n > c.maxAccepted+1 {
+			t.Errorf("%s: %v after %d repetitions, want an end after %d", c.name, err, n, c.maxAccepted)
 		}
 	}
 }
@@ -358,7 +362,7 @@ func TestFloods(t *testing.T) {
 // frame for each (CVE-2019-9511).
 func TestDataDribble(t *testing.T) {
 	w, m := serverAfterPreface()
-	must(m.Receive(append(settingsFrame(setWindow, 0), frame(frameHeaders, ends, 1, get)...)))
+	must(m.Receive(append(settingsFrame(setWindow, 0), frame(frameHeaders, endHeadersAndStream, 1, get)...)))
 	s := m.OpenStreams()[0]
 	m.AddField(":status", "200", false)
 	m.Headers(s, false)
@@ -378,7 +382,7 @@ func TestDataDribble(t *testing.T) {
 // and the connection, and send a PING with it, as gRPC does.
 func TestHonestOverhead(t *testing.T) {
 	_, m := serverAfterPreface()
-	must(m.Receive(frame(frameHeaders, ends, 1, get)))
+	must(m.Receive(frame(frameHeaders, endHeadersAndStream, 1, get)))
 	s := m.OpenStreams()[0]
 	m.AddField(":status", "200", false)
 	m.Headers(s, false)
@@ -399,14 +403,15 @@ func TestHonestOverhead(t *testing.T) {
 	}
 }
 
-// TestHonestCancels: a browser that leaves one page with 100 slow pictures after the other, or a
-// client that waits for events with a request each second, keeps its connection.
-func TestHonestCancels(t *testing.T) {
+// TestLegitimateCancels: a client keeps its connection if it cancels requests at a moderate rate,
+// such as a browser that leaves pages with many slow images, or a client that cancels its long
+// polls.
+func TestLegitimateCancels(t *testing.T) {
 	_, m := serverAfterPreface()
 	id := uint32(1)
 	for range 60 { // minutes
 		for range httpconv.ResetAllowance {
-			must(m.Receive(append(frame(frameHeaders, ends, id, get), frame(frameReset, 0, id, u32(8))...)))
+			must(m.Receive(append(frame(frameHeaders, endHeadersAndStream, id, get), frame(frameReset, 0, id, u32(8))...)))
 			m.Swap(nil)
 			id += 2
 		}
@@ -418,12 +423,12 @@ func TestHonestCancels(t *testing.T) {
 // can tell which.
 func TestGoAway(t *testing.T) {
 	w, m := serverAfterPreface()
-	must(m.Receive(frame(frameHeaders, ends, 1, get)))
+	must(m.Receive(frame(frameHeaders, endHeadersAndStream, 1, get)))
 	m.GoAway(false)
-	must(m.Receive(frame(frameHeaders, ends, 3, get)))
+	must(m.Receive(frame(frameHeaders, endHeadersAndStream, 3, get)))
 	m.GoAway(true)
-	must(m.Receive(frame(frameHeaders, ends, 5, get)))
-	if got, want := outcome(t, m.Output()), fmt.Sprintf("goaway %d NO_ERROR goaway 3 NO_ERROR", maxStreamID); got != want {
+	must(m.Receive(frame(frameHeaders, endHeadersAndStream, 5, get)))
+	if got, want := errorFrames(t, m.Output()), fmt.Sprintf("goaway %d NO_ERROR goaway 3 NO_ERROR", maxStreamID); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if len(w.log) != 2 || !m.SentFinalGoAway() || m.CanOpenEventually() {
@@ -454,20 +459,20 @@ func exchange(t *rapid.T, a, b *machine) {
 // machines remove the streams.
 func TestTwoMachines(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		cw, sw := newRecorder(), newRecorder()
-		cw.m, sw.m = newClientMachine(cw), newServerMachine(sw, 10)
-		exchange(t, cw.m, sw.m)
+		client, server := newRecorder(), newRecorder()
+		client.m, server.m = newClientMachine(client), newServerMachine(server, 10)
+		exchange(t, client.m, server.m)
 		n := rapid.IntRange(1, 5).Draw(t, "streams")
 		sent := map[*streamState]string{}
 		for i := range n {
-			s := cw.m.Open()
+			s := client.m.Open()
 			if s == nil {
 				t.Fatal("no stream")
 			}
-			cw.m.AddField(":method", "POST", false)
-			cw.m.AddField(":path", fmt.Sprintf("/%d", i), false)
-			cw.m.AddField("x-long", strings.Repeat("v", rapid.IntRange(0, 30_000).Draw(t, "field")), false)
-			cw.m.Headers(s, false)
+			client.m.AddField(":method", "POST", false)
+			client.m.AddField(":path", fmt.Sprintf("/%d", i), false)
+			client.m.AddField("x-long", strings.Repeat("v", rapid.IntRange(0, 30_000).Draw(t, "field")), false)
+			client.m.Headers(s, false)
 			sent[s] = strings.Repeat(string(rune('a'+i)), rapid.IntRange(0, 300_000).Draw(t, "body"))
 		}
 		left := map[*streamState]string{}
@@ -476,27 +481,30 @@ func TestTwoMachines(t *testing.T) {
 		}
 		for len(left) > 0 {
 			for s, b := range left {
-				k := cw.m.Data(s, []byte(b), true)
-				if left[s] = b[k:]; left[s] == "" {
+				k := client.m.Data(s, []byte(b), true)
+				left[s] = b[k:]
+				if left[s] == "" {
 					delete(left, s)
 				}
 			}
-			exchange(t, cw.m, sw.m)
+			exchange(t, client.m, server.m)
 		}
 		for s, b := range sent {
-			if got := sw.bodies[s.ID]; got != nil && got.String() != b || got == nil && b != "" || !sw.ended[s.ID] {
-				t.Fatalf("stream %d: %d bytes arrived, ended %v", s.ID, got.Len(), sw.ended[s.ID])
+			got := server.bodies[s.ID]
+			bodyOK := (got == nil && b == "") || (got != nil && got.String() == b)
+			if !bodyOK || !server.ended[s.ID] {
+				t.Fatalf("stream %d: %d bytes arrived, ended %v", s.ID, got.Len(), server.ended[s.ID])
 			}
 		}
-		for _, s := range sw.m.OpenStreams() {
-			sw.m.AddField(":status", "200", false)
-			sw.m.Headers(s, false)
-			sw.m.AddField("trailer", "1", false)
-			sw.m.Headers(s, true)
+		for _, s := range server.m.OpenStreams() {
+			server.m.AddField(":status", "200", false)
+			server.m.Headers(s, false)
+			server.m.AddField("trailer", "1", false)
+			server.m.Headers(s, true)
 		}
-		exchange(t, cw.m, sw.m)
-		if cw.m.StreamCount() != 0 || sw.m.StreamCount() != 0 {
-			t.Fatalf("%d and %d streams remain", cw.m.StreamCount(), sw.m.StreamCount())
+		exchange(t, client.m, server.m)
+		if client.m.StreamCount() != 0 || server.m.StreamCount() != 0 {
+			t.Fatalf("%d and %d streams remain", client.m.StreamCount(), server.m.StreamCount())
 		}
 	})
 }
@@ -513,33 +521,33 @@ func TestResponses(t *testing.T) {
 		w.m.Swap(nil)
 		return w, w.m, s
 	}
-	ok := block(":status=200 content-length=3")
+	ok := headerBlock(":status=200 content-length=3")
 	for _, c := range []struct {
 		name string
 		send []byte
 		log  string
 		want string
 	}{
-		{"interim", bytes.Join([][]byte{frame(frameHeaders, flagEndHeaders, 1, block(":status=103")), frame(frameHeaders, ends, 1, block(":status=204"))}, nil), "headers 1 end=false :status=103\nheaders 1 end=true :status=204", ""},
-		{"HEAD has a length and no body", frame(frameHeaders, ends, 1, ok), "headers 1 end=true :status=200 content-length=3", ""},
+		{"interim", bytes.Join([][]byte{frame(frameHeaders, flagEndHeaders, 1, headerBlock(":status=103")), frame(frameHeaders, endHeadersAndStream, 1, headerBlock(":status=204"))}, nil), "headers 1 end=false :status=103\nheaders 1 end=true :status=204", ""},
+		{"HEAD has a length and no body", frame(frameHeaders, endHeadersAndStream, 1, ok), "headers 1 end=true :status=200 content-length=3", ""},
 		{"a body", append(frame(frameHeaders, flagEndHeaders, 1, ok), frame(frameData, flagEndStream, 1, "abc")...), "headers 1 end=false :status=200 content-length=3\ndata 1 \"abc\" end=true", ""},
 		{"too short", append(frame(frameHeaders, flagEndHeaders, 1, ok), frame(frameData, flagEndStream, 1, "ab")...), "headers 1 end=false :status=200 content-length=3\nreset 1 PROTOCOL_ERROR", "reset 1 PROTOCOL_ERROR"},
-		{"interim that ends", frame(frameHeaders, ends, 1, block(":status=103")), "reset 1 PROTOCOL_ERROR", "reset 1 PROTOCOL_ERROR"},
-		{"a body before the head", frame(frameData, 0, 1, "x"), "reset 1 PROTOCOL_ERROR", "reset 1 PROTOCOL_ERROR"},
-		{"a stream of the server's", frame(frameHeaders, ends, 2, ok), "", "goaway 0 PROTOCOL_ERROR"},
+		{"interim that ends", frame(frameHeaders, endHeadersAndStream, 1, headerBlock(":status=103")), "reset 1 PROTOCOL_ERROR", "reset 1 PROTOCOL_ERROR"},
+		{"a body before the headers", frame(frameData, 0, 1, "x"), "reset 1 PROTOCOL_ERROR", "reset 1 PROTOCOL_ERROR"},
+		{"a stream opened by the server", frame(frameHeaders, endHeadersAndStream, 2, ok), "", "goaway 0 PROTOCOL_ERROR"},
 		{"a push", frame(framePush, flagEndHeaders, 1, u32(2)+get), "", "goaway 0 PROTOCOL_ERROR"},
 		{"refused", frame(frameReset, 0, 1, u32(7)), "reset 1 REFUSED_STREAM", ""},
 	} {
 		w, m, _ := client()
 		_ = m.Receive(c.send)
-		if got := outcome(t, m.Output()); got != c.want || w.events() != c.log {
+		if got := errorFrames(t, m.Output()); got != c.want || w.events() != c.log {
 			t.Errorf("%s: got %q and\n%s\nwant %q", c.name, got, w.events(), c.want)
 		}
 	}
 	_, m, s := client()
 	m.Reset(s, codeCancel)
-	must(m.Receive(frame(frameHeaders, ends, 1, ok))) // sent before the reset arrived
-	if got := outcome(t, m.Output()); got != "reset 1 CANCEL" {
+	must(m.Receive(frame(frameHeaders, endHeadersAndStream, 1, ok))) // sent before the reset arrived
+	if got := errorFrames(t, m.Output()); got != "reset 1 CANCEL" {
 		t.Error(got)
 	}
 	must(m.Receive(frame(frameGoAway, 0, 0, u32(1)+u32(0))))
@@ -551,7 +559,7 @@ func TestResponses(t *testing.T) {
 // FuzzServer: no input crashes a server or exceeds its memory limits, and x/net/http2 can
 // read the output.
 func FuzzServer(f *testing.F) {
-	f.Add(frame(frameHeaders, ends, 1, get))
+	f.Add(frame(frameHeaders, endHeadersAndStream, 1, get))
 	f.Add(append(frame(frameHeaders, flagEndHeaders, 1, post), frame(frameData, flagEndStream|flagPadded, 1, "\x00abcd")...))
 	f.Add(append(frame(frameHeaders, flagEndStream, 1, get[:3]), frame(frameContinuation, flagEndHeaders, 1, get[3:])...))
 	f.Add(settingsFrame(setWindow, 5, setTableSize, 0, setFrame, 20000))
@@ -574,6 +582,6 @@ func FuzzServer(f *testing.F) {
 		if held > httpconv.ConnWindow {
 			t.Fatalf("%d bytes of bodies", held)
 		}
-		outcome(t, m.Output())
+		errorFrames(t, m.Output())
 	})
 }

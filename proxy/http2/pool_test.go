@@ -34,7 +34,7 @@ func goServer(t testing.TB, h http.HandlerFunc) (addr string, srv *httptest.Serv
 	return srv.Listener.Addr().String(), srv
 }
 
-func pool(t testing.TB, addr string, cfg PoolConfig) *Pool {
+func newTestPool(t testing.TB, addr string, cfg PoolConfig) *Pool {
 	t.Helper()
 	cfg.Dial = func(ctx context.Context) (net.Conn, error) {
 		return testkit.Dialer(t)(ctx, addr)
@@ -65,7 +65,7 @@ func roundTrip(ctx context.Context, p *Pool, method, text string) (*http.Respons
 	return resp, string(body), err
 }
 
-func TestPoolAsksGoServer(t *testing.T) {
+func TestPoolWithGoServer(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := goServer(t, func(w http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(r.Body)
@@ -76,7 +76,7 @@ func TestPoolAsksGoServer(t *testing.T) {
 			fmt.Fprintf(w, "%s %s %s %s %d %v %s", r.Proto, r.Method, r.Host, r.URL, len(body), r.Trailer, r.Header.Get("TE"))
 			w.Header().Set("X-Sum", "7")
 		})
-		p := pool(t, addr, PoolConfig{})
+		p := newTestPool(t, addr, PoolConfig{})
 		resp, body, err := roundTrip(testkit.Context(t), p, "GET", "GET /a?b HTTP/1.1\r\nHost: h\r\nConnection: keep-alive\r\n\r\n")
 		if err != nil || resp.StatusCode != 200 || resp.Trailer.Get("X-Sum") != "7" {
 			t.Fatalf("%+v %v", resp, err)
@@ -108,7 +108,7 @@ func TestPoolAsksGoServer(t *testing.T) {
 func TestPoolSharesConnections(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := listen(t, ServerConfig{Streams: 20, Handle: handle(t, echo)})
-		p := pool(t, addr, PoolConfig{})
+		p := newTestPool(t, addr, PoolConfig{})
 		var wg sync.WaitGroup
 		for i := range 300 {
 			wg.Go(func() {
@@ -129,7 +129,7 @@ func TestPoolSharesConnections(t *testing.T) {
 func TestPoolServerGone(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, srv := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
-		p := pool(t, addr, PoolConfig{})
+		p := newTestPool(t, addr, PoolConfig{})
 		if resp, _, err := roundTrip(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil || resp.StatusCode != 204 {
 			t.Fatal(resp, err)
 		}
@@ -148,15 +148,15 @@ func TestPoolServerGone(t *testing.T) {
 	})
 }
 
-// TestPoolCutResponse: a response that ends early is an error.
-func TestPoolCutResponse(t *testing.T) {
+// TestPoolTruncatedResponse: a response that ends early is an error.
+func TestPoolTruncatedResponse(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Length", "10")
 			_, _ = io.WriteString(w, "hello")
 			panic(http.ErrAbortHandler)
 		})
-		if _, body, err := roundTrip(testkit.Context(t), pool(t, addr, PoolConfig{}), "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
+		if _, body, err := roundTrip(testkit.Context(t), newTestPool(t, addr, PoolConfig{}), "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err == nil {
 			t.Errorf("an incomplete response is accepted: %q", body)
 		}
 	})
@@ -165,7 +165,7 @@ func TestPoolCutResponse(t *testing.T) {
 func TestPoolClosesIdleConnections(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
-		p := pool(t, addr, PoolConfig{IdleTimeout: 20 * time.Millisecond})
+		p := newTestPool(t, addr, PoolConfig{IdleTimeout: 20 * time.Millisecond})
 		if _, _, err := roundTrip(testkit.Context(t), p, "GET", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
@@ -183,7 +183,7 @@ func TestPoolClosesIdleConnections(t *testing.T) {
 func TestDeadline(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := goServer(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-		p := pool(t, addr, PoolConfig{})
+		p := newTestPool(t, addr, PoolConfig{})
 		c, err := p.Dial(testkit.Context(t))
 		if err != nil {
 			t.Fatal(err)
@@ -206,14 +206,14 @@ func TestDeadline(t *testing.T) {
 	})
 }
 
-// TestPoolDropsSilentConnections: a server that disappears without closing its connection
-// fails one request, not those that come later.
+// TestPoolDropsSilentConnections: a server that disappears without closing its connection fails one
+// request, but not the requests after it.
 func TestPoolDropsSilentConnections(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
 		ln := testkit.Listen(t)
-		var mute sync.WaitGroup
-		mute.Go(func() {
+		var silentServer sync.WaitGroup
+		silentServer.Go(func() {
 			conn, err := ln.Accept()
 			if err != nil {
 				return
@@ -222,11 +222,12 @@ func TestPoolDropsSilentConnections(t *testing.T) {
 			_, _ = conn.Write([]byte{0, 0, 0, 4, 0, 0, 0, 0, 0}) // SETTINGS, and then nothing
 			_, _ = io.Copy(io.Discard, conn)
 		})
-		t.Cleanup(func() { _ = ln.Close(); mute.Wait() })
+		t.Cleanup(func() { _ = ln.Close(); silentServer.Wait() })
 		dials := 0
 		p := NewPool(PoolConfig{Dial: func(ctx context.Context) (net.Conn, error) {
 			to := addr
-			if dials++; dials == 1 {
+			dials++
+			if dials == 1 {
 				to = ln.Addr().String()
 			}
 			return testkit.Dialer(t)(ctx, to)
@@ -263,7 +264,7 @@ func TestPoolBoundsInterimResponses(t *testing.T) {
 			flooded <- interimUntilReset(conn)
 		})
 		t.Cleanup(func() { _ = ln.Close(); flood.Wait() })
-		p := pool(t, ln.Addr().String(), PoolConfig{})
+		p := newTestPool(t, ln.Addr().String(), PoolConfig{})
 		c, err := p.Dial(testkit.Context(t))
 		if err != nil {
 			t.Fatal(err)

@@ -182,7 +182,7 @@ func TestCancelReachesTheHandler(t *testing.T) {
 		c := transport(t)
 		c.Timeout = 200 * time.Millisecond
 		if _, err := c.Do(req); err == nil {
-			t.Error("answered")
+			t.Error("the request got a response")
 		}
 		<-gone
 	})
@@ -256,13 +256,13 @@ func TestInvalidTrailersCount(t *testing.T) {
 		_ = c.SetDeadline(time.Now().Add(testkit.Patience))
 		id := uint32(1)
 		request := func() {
-			begin := frame(frameHeaders, flagEndHeaders, id, block(":method=POST :scheme=http :path=/ :authority=a"))
-			if _, err := c.Write(append(begin, frame(frameHeaders, ends, id, block("Upper=x"))...)); err != nil {
+			begin := frame(frameHeaders, flagEndHeaders, id, headerBlock(":method=POST :scheme=http :path=/ :authority=a"))
+			if _, err := c.Write(append(begin, frame(frameHeaders, endHeadersAndStream, id, headerBlock("Upper=x"))...)); err != nil {
 				t.Fatal(err)
 			}
 			id += 2
 		}
-		if _, err := c.Write(clientHello()); err != nil {
+		if _, err := c.Write(prefaceAndSettings()); err != nil {
 			t.Fatal(err)
 		}
 		request()
@@ -313,7 +313,7 @@ func TestHeaderBomb(t *testing.T) {
 		if b.Len() > 4100 {
 			t.Fatalf("%d bytes for 44 KB", b.Len())
 		}
-		_, _ = c.Write(append(clientHello(), frame(frameHeaders, ends, 1, get+b.String())...))
+		_, _ = c.Write(append(prefaceAndSettings(), frame(frameHeaders, endHeadersAndStream, 1, get+b.String())...))
 		if n := <-held; n > maxKeptInput {
 			t.Errorf("%d bytes are kept", n)
 		}
@@ -344,14 +344,14 @@ func TestSlowReaderGetsEverything(t *testing.T) {
 				opened := make(chan struct{})
 				go func() {
 					defer close(opened)
-					_, _ = client.Write(append(append([]byte(clientPreface), settingsFrame(setWindow, 1000)...), frame(frameHeaders, ends, 1, get)...))
+					_, _ = client.Write(append(append([]byte(clientPreface), settingsFrame(setWindow, 1000)...), frame(frameHeaders, endHeadersAndStream, 1, get)...))
 					for range len(body) / 1000 {
 						time.Sleep(500 * time.Millisecond)
 						_ = fr.WriteWindowUpdate(1, 1000)
 					}
 				}()
 				var got strings.Builder
-				for over := false; !over; {
+				for streamEnded := false; !streamEnded; {
 					f, err := fr.ReadFrame()
 					if err != nil {
 						t.Fatal(err)
@@ -359,13 +359,13 @@ func TestSlowReaderGetsEverything(t *testing.T) {
 					switch f := f.(type) {
 					case *http2.DataFrame:
 						got.Write(f.Data())
-						over = f.StreamEnded()
+						streamEnded = f.StreamEnded()
 					case *http2.RSTStreamFrame:
 						t.Fatalf("%v after %d bytes", f.ErrCode, got.Len())
 					}
 				}
 				if got.String() != body {
-					t.Errorf("%d other bytes", got.Len())
+					t.Errorf("got %d bytes that differ from the body", got.Len())
 				}
 				go func() { _, _ = io.Copy(io.Discard, client) }()
 				<-opened
@@ -376,9 +376,9 @@ func TestSlowReaderGetsEverything(t *testing.T) {
 	}
 }
 
-// TestManyResponsesOverASlowLine: a response that waits for other responses on its connection is
+// TestManyResponsesOverASlowLink: a response that waits for other responses on its connection is
 // not mistaken for a response to a stalled client.
-func TestManyResponsesOverASlowLine(t *testing.T) {
+func TestManyResponsesOverASlowLink(t *testing.T) {
 	const streams, size = 50, 32 << 10
 	text := fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", size, strings.Repeat("x", size))
 	synctest.Test(t, func(t *testing.T) {
@@ -396,12 +396,12 @@ func TestManyResponsesOverASlowLine(t *testing.T) {
 			hello := append([]byte(clientPreface), settingsFrame(setWindow, 1<<20)...)
 			hello = append(hello, frame(frameWindowUpdate, 0, 0, u32(1<<30))...)
 			for i := range uint32(streams) {
-				hello = append(hello, frame(frameHeaders, ends, 2*i+1, get)...)
+				hello = append(hello, frame(frameHeaders, endHeadersAndStream, 2*i+1, get)...)
 			}
 			_, _ = client.Write(hello)
 		}()
-		whole := 0
-		for fr := http2.NewFramer(io.Discard, client); whole < streams; {
+		completed := 0
+		for fr := http2.NewFramer(io.Discard, client); completed < streams; {
 			f, err := fr.ReadFrame()
 			if err != nil {
 				t.Error(err)
@@ -410,11 +410,11 @@ func TestManyResponsesOverASlowLine(t *testing.T) {
 			if d, ok := f.(*http2.DataFrame); ok {
 				time.Sleep(100 * time.Millisecond)
 				if d.StreamEnded() {
-					whole++
+					completed++
 				}
 			}
 			if _, ok := f.(*http2.RSTStreamFrame); ok {
-				t.Errorf("reset after %d responses", whole)
+				t.Errorf("reset after %d responses", completed)
 				break
 			}
 		}
@@ -437,7 +437,7 @@ func TestWindowOpensDuringWrite(t *testing.T) {
 			close(ended)
 		}()
 		go func() {
-			_, _ = client.Write(append(append([]byte(clientPreface), settingsFrame(setWindow, 0)...), frame(frameHeaders, ends, 1, get)...))
+			_, _ = client.Write(append(append([]byte(clientPreface), settingsFrame(setWindow, 0)...), frame(frameHeaders, endHeadersAndStream, 1, get)...))
 		}()
 		fr := http2.NewFramer(client, client)
 		readUntil := func(kind http2.FrameType, flags http2.Flags) {

@@ -15,20 +15,20 @@ import (
 )
 
 // newSession returns a session that has received p, and counts how often it asks the loop to write.
-func newSession(t *testing.T, p []byte) (s *Session, asked *int) {
+func newSession(t *testing.T, p []byte) (s *Session, wakeups *int) {
 	t.Helper()
 	a, b := net.Pipe()
 	t.Cleanup(func() { _, _ = a.Close(), b.Close() })
-	asked = new(int)
-	s = NewSession(a, ServerConfig{}, func() { *asked++ })
+	wakeups = new(int)
+	s = NewSession(a, ServerConfig{}, func() { *wakeups++ })
 	if err := s.Receive(p); err != nil {
 		t.Fatal(err)
 	}
-	return s, asked
+	return s, wakeups
 }
 
-// body returns the data in frames.
-func body(t *testing.T, frames []byte) string {
+// dataPayloads returns the concatenated payloads of the DATA frames in frames.
+func dataPayloads(t *testing.T, frames []byte) string {
 	t.Helper()
 	var b strings.Builder
 	fr := http2.NewFramer(io.Discard, bytes.NewReader(frames))
@@ -46,7 +46,7 @@ func body(t *testing.T, frames []byte) string {
 // TestSessionWindows: output that flow control has blocked is sent when the windows open, in each
 // of the ways in which they can.
 func TestSessionWindows(t *testing.T) {
-	s, _ := newSession(t, append(append([]byte(clientPreface), settingsFrame(setWindow, 0)...), frame(frameHeaders, ends, 1, get)...))
+	s, _ := newSession(t, append(append([]byte(clientPreface), settingsFrame(setWindow, 0)...), frame(frameHeaders, endHeadersAndStream, 1, get)...))
 	st := s.NextReady()
 	if st == nil || st.Owner() != nil || s.NextReady() != nil {
 		t.Fatal("not one new stream")
@@ -59,14 +59,16 @@ func TestSessionWindows(t *testing.T) {
 	send := func(want string) {
 		t.Helper()
 		n, err := st.Send(rest)
-		if rest = rest[n:]; err != nil || string(rest) != want {
+		rest = rest[n:]
+		if err != nil || string(rest) != want {
 			t.Errorf("%q is left, want %q: %v", rest, want, err)
 		}
 	}
 	send("body-text")
 	frames := bytes.Clone(s.Output())
-	if s.Sent(); s.NextReady() != nil {
-		t.Error("told to send into a closed window")
+	s.Sent()
+	if s.NextReady() != nil {
+		t.Error("the stream is ready although its window is closed")
 	}
 	for _, c := range []struct {
 		opens []byte
@@ -77,12 +79,13 @@ func TestSessionWindows(t *testing.T) {
 		{frame(frameWindowUpdate, 0, 1, u32(100)), ""},
 	} {
 		if err := s.Receive(c.opens); err != nil || s.NextReady() != st {
-			t.Fatalf("no news after %q: %v", c.opens, err)
+			t.Fatalf("the stream is not ready after %q: %v", c.opens, err)
 		}
 		send(c.left)
 	}
-	if frames = append(frames, s.Output()...); body(t, frames) != "body-text" {
-		t.Errorf("sent %q", body(t, frames))
+	frames = append(frames, s.Output()...)
+	if dataPayloads(t, frames) != "body-text" {
+		t.Errorf("sent %q", dataPayloads(t, frames))
 	}
 	s.Close(st)
 	if since, err := s.CheckIdle(); since == 0 || err != nil || s.NextReady() != nil {
@@ -90,10 +93,10 @@ func TestSessionWindows(t *testing.T) {
 	}
 }
 
-// TestSessionGathers: unwritten output is limited, and the stream continues once it has been
+// TestSessionLimitsOutput: unwritten output is limited, and the stream continues once it has been
 // written.
-func TestSessionGathers(t *testing.T) {
-	s, _ := newSession(t, append(append([]byte(clientPreface), settingsFrame(setWindow, maxWindow)...), append(frame(frameWindowUpdate, 0, 0, u32(1<<30)), frame(frameHeaders, ends, 1, get)...)...))
+func TestSessionLimitsOutput(t *testing.T) {
+	s, _ := newSession(t, append(append([]byte(clientPreface), settingsFrame(setWindow, maxWindow)...), append(frame(frameWindowUpdate, 0, 0, u32(1<<30)), frame(frameHeaders, endHeadersAndStream, 1, get)...)...))
 	st := s.NextReady()
 	const size = 3 * outputLimit
 	rest := append([]byte("HTTP/1.1 200 OK\r\nContent-Length: 393216\r\n\r\n"), make([]byte, size)...)
@@ -108,12 +111,13 @@ func TestSessionGathers(t *testing.T) {
 		if len(out) > outputLimit+1024 {
 			t.Errorf("%d bytes of output", len(out))
 		}
-		got += len(body(t, out))
-		if s.Sent(); len(rest) == 0 {
+		got += len(dataPayloads(t, out))
+		s.Sent()
+		if len(rest) == 0 {
 			break
 		}
 		if s.NextReady() != st {
-			t.Fatal("no news after the output was written")
+			t.Fatal("the stream is not ready after the output was written")
 		}
 	}
 	if got != size {
@@ -123,26 +127,27 @@ func TestSessionGathers(t *testing.T) {
 
 // TestSessionCancel: the loop learns that a client has canceled its request, or that the connection has ended.
 func TestSessionCancel(t *testing.T) {
-	s, _ := newSession(t, append(clientHello(), append(frame(frameHeaders, ends, 1, get), frame(frameHeaders, ends, 3, get)...)...))
+	s, _ := newSession(t, append(prefaceAndSettings(), append(frame(frameHeaders, endHeadersAndStream, 1, get), frame(frameHeaders, endHeadersAndStream, 3, get)...)...))
 	first, second := s.NextReady(), s.NextReady()
 	must(s.Receive(frame(frameReset, 0, 1, u32(uint32(codeCancel)))))
 	if s.NextReady() != first || !first.Lost() || second.Lost() {
 		t.Error("the canceled request is not lost")
 	}
 	s.Close(first)
-	if s.End(); s.NextReady() != second || !second.Lost() {
+	s.End()
+	if s.NextReady() != second || !second.Lost() {
 		t.Error("the other request is not lost with the connection")
 	}
 	if n, err := second.Send([]byte("HTTP/1.1 200 OK\r\n\r\n")); err == nil {
-		t.Errorf("sent %d bytes to nobody", n)
+		t.Errorf("sent %d bytes on a lost stream", n)
 	}
 	s.Close(second)
 }
 
-// TestSessionDetach: a goroutine reads what the loop has read already, then the rest, and the loop is asked to
-// write its response.
+// TestSessionDetach: the goroutine of a detached stream first reads the input that the loop has
+// already consumed, and then the rest. Its response wakes the loop.
 func TestSessionDetach(t *testing.T) {
-	s, asked := newSession(t, append(clientHello(), frame(frameHeaders, flagEndHeaders, 1, post)...))
+	s, wakeups := newSession(t, append(prefaceAndSettings(), frame(frameHeaders, flagEndHeaders, 1, post)...))
 	st := s.NextReady()
 	early := bytes.Clone(st.Input())
 	st.Consume(len(early))
@@ -151,29 +156,29 @@ func TestSessionDetach(t *testing.T) {
 	conn := s.Detach(st, early)
 	must(s.Receive(frame(frameData, flagEndStream, 1, "dy")))
 	if s.NextReady() != nil {
-		t.Error("news of a stream that a goroutine serves")
+		t.Error("NextReady returned a detached stream")
 	}
 	text, err := io.ReadAll(io.LimitReader(conn, int64(len(early)+4)))
 	if want := string(early) + "body"; err != nil || string(text) != want {
 		t.Errorf("%v, read %q, want %q", err, text, want)
 	}
-	if _, err := io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"); err != nil || *asked != 1 {
-		t.Errorf("%v, asked %d times", err, *asked)
+	if _, err := io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"); err != nil || *wakeups != 1 {
+		t.Errorf("%v, the loop was woken %d times", err, *wakeups)
 	}
-	if got := body(t, s.Output()); got != "ok" {
+	if got := dataPayloads(t, s.Output()); got != "ok" {
 		t.Errorf("sent %q", got)
 	}
 	s.GoAway(true)
 	_ = conn.SetReadDeadline(time.Now())
 	if _, err := conn.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
-		t.Errorf("read behind the request: %v", err)
+		t.Errorf("read after the end of the request: %v", err)
 	}
 	if s.Drained() {
 		t.Error("drained before the request has ended")
 	}
 	_ = conn.Close()
-	if !s.Drained() || *asked != 2 {
-		t.Errorf("drained: %v, asked %d times", s.Drained(), *asked)
+	if !s.Drained() || *wakeups != 2 {
+		t.Errorf("drained: %v, the loop was woken %d times", s.Drained(), *wakeups)
 	}
 }
 
@@ -190,17 +195,17 @@ func BenchmarkSession(b *testing.B) {
 		return text.String()
 	}
 	s := NewSession(nil, ServerConfig{}, func() {})
-	must(s.Receive(append(clientHello(), frame(frameWindowUpdate, 0, 0, u32(1<<30))...)))
-	must(s.Receive(frame(frameHeaders, ends, 1, request())))
+	must(s.Receive(append(prefaceAndSettings(), frame(frameWindowUpdate, 0, 0, u32(1<<30))...)))
+	must(s.Receive(frame(frameHeaders, endHeadersAndStream, 1, request())))
 	s.Close(s.NextReady())
-	asks := frame(frameHeaders, ends, 1, request())
+	requestFrame := frame(frameHeaders, endHeadersAndStream, 1, request())
 	response := []byte("HTTP/1.1 200 OK\r\nServer: nginx\r\nDate: Thu, 24 Dec 2026 08:00:00 GMT\r\nContent-Type: text/plain\r\nContent-Length: 5\r\nX-Request-Id: 551cefcbd62a1a4e\r\n\r\nhello")
 	id := uint32(1)
 	b.ReportAllocs()
 	for b.Loop() {
 		id += 2
-		binary.BigEndian.PutUint32(asks[5:], id)
-		must(s.Receive(asks))
+		binary.BigEndian.PutUint32(requestFrame[5:], id)
+		must(s.Receive(requestFrame))
 		st := s.NextReady()
 		st.Consume(len(st.Input()))
 		if n, err := st.Send(response); n < len(response) || err != nil {
@@ -208,7 +213,8 @@ func BenchmarkSession(b *testing.B) {
 		}
 		s.Close(st)
 		s.Output()
-		if s.Sent(); id%1000 == 1 {
+		s.Sent()
+		if id%1000 == 1 {
 			must(s.Receive(frame(frameWindowUpdate, 0, 0, u32(1000*5))))
 		}
 	}

@@ -20,7 +20,7 @@ type uploader struct {
 
 // begin begins an upload.
 func (u *uploader) begin(id uint32) {
-	must(u.m.Receive(frame(frameHeaders, flagEndHeaders, id, block(":method=POST :scheme=http :path=/ :authority=a"))))
+	must(u.m.Receive(frame(frameHeaders, flagEndHeaders, id, headerBlock(":method=POST :scheme=http :path=/ :authority=a"))))
 	u.stream[id] = httpconv.StreamWindow
 }
 
@@ -76,9 +76,9 @@ func TestWindowsGrow(t *testing.T) {
 	}
 }
 
-// TestBodyBuffer: the buffer of an upload that is always a little ahead of its reader does not grow with it.
+// TestBodyBuffer: the buffer of an upload stays small even if the reader never quite catches up.
 func TestBodyBuffer(t *testing.T) {
-	s, _ := newSession(t, append(clientHello(), frame(frameHeaders, flagEndHeaders, 1, block(":method=POST :scheme=http :path=/ :authority=a"))...))
+	s, _ := newSession(t, append(prefaceAndSettings(), frame(frameHeaders, flagEndHeaders, 1, headerBlock(":method=POST :scheme=http :path=/ :authority=a"))...))
 	st := s.NextReady()
 	st.Consume(len(st.Input()))
 	part := frame(frameData, 0, 1, strings.Repeat("x", maxFrame))
@@ -90,6 +90,6 @@ func TestBodyBuffer(t *testing.T) {
 		s.Sent()
 	}
 	if n := cap(st.in); n > 16*maxFrame {
-		t.Errorf("a buffer of %d bytes for one of %d", n, len(st.Input()))
+		t.Errorf("a buffer of %d bytes for %d unread bytes", n, len(st.Input()))
 	}
 }

@@ -155,49 +155,49 @@ func TestHTTP3Limits(t *testing.T) {
 func TestHTTP3Faults(t *testing.T) {
 	settings := string([]byte{streamTypeControl}) + frame(frameSettings, "")
 	for name, c := range map[string]struct {
-		other  string // on a unidirectional stream
-		text   string
-		stream uint64 // the code that ends the stream
-		conn   uint64 // the code that ends the connection
+		uniStream string // on a unidirectional stream
+		request   string
+		stream    uint64 // the code that ends the stream
+		conn      uint64 // the code that ends the connection
 	}{
-		"data first":                   {text: frame(frameData, "x"), conn: codeFrameUnexpected},
-		"settings on a request":        {text: frame(frameSettings, ""), conn: codeFrameUnexpected},
-		"a frame of HTTP/2":            {text: getHeaders() + frame(8, ""), conn: codeFrameUnexpected},
-		"headers behind trailers":      {text: postHeaders() + headersFrame("a", "b") + headersFrame("a", "b"), conn: codeFrameUnexpected},
-		"cut frame":                    {text: postHeaders() + string(appendFrameHeader(nil, frameData, 5)) + "x", conn: codeFrameError},
-		"dynamic table":                {text: frame(frameHeaders, "\x01\x00\x80"), conn: codeDecompressionFailed},
-		"no path":                      {text: headersFrame(":method", "GET", ":scheme", "https"), stream: codeMessageError},
-		"a line break in a value":      {text: getHeaders("a", "b\r\nc: d"), stream: codeMessageError},
-		"capitals in a name":           {text: getHeaders("A", "b"), stream: codeMessageError},
-		"transfer-encoding":            {text: postHeaders("transfer-encoding", "chunked"), stream: codeMessageError},
-		"two lengths":                  {text: postHeaders("content-length", "1", "content-length", "2") + frame(frameData, "x"), stream: codeMessageError},
-		"more than the length":         {text: postHeaders("content-length", "1") + frame(frameData, "xGET / HTTP/1.1\r\n"), stream: codeMessageError},
-		"less than the length":         {text: postHeaders("content-length", "9") + frame(frameData, "x"), stream: codeMessageError},
-		"pseudo-header field in a end": {text: postHeaders() + headersFrame(":path", "/"), stream: codeMessageError},
-		"too large a head":             {text: string(appendFrameHeader(nil, frameHeaders, 1<<20)), stream: codeExcessiveLoad},
-		"no head":                      {text: frame(0x21, "grease"), stream: codeRequestIncomplete},
-		"control without settings":     {other: string([]byte{streamTypeControl}) + frame(frameGoAway, "\x00"), conn: codeMissingSettings},
-		"settings again":               {other: settings + frame(frameSettings, ""), conn: codeFrameUnexpected},
-		"control stream ends":          {other: settings, conn: codeClosedCriticalStream},
-		"push by a client":             {other: string([]byte{streamTypePush}), conn: codeStreamCreation},
+		"data first":                {request: frame(frameData, "x"), conn: codeFrameUnexpected},
+		"settings on a request":     {request: frame(frameSettings, ""), conn: codeFrameUnexpected},
+		"a frame of HTTP/2":         {request: getHeaders() + frame(8, ""), conn: codeFrameUnexpected},
+		"headers after trailers":    {request: postHeaders() + headersFrame("a", "b") + headersFrame("a", "b"), conn: codeFrameUnexpected},
+		"truncated frame":           {request: postHeaders() + string(appendFrameHeader(nil, frameData, 5)) + "x", conn: codeFrameError},
+		"dynamic table":             {request: frame(frameHeaders, "\x01\x00\x80"), conn: codeDecompressionFailed},
+		"no path":                   {request: headersFrame(":method", "GET", ":scheme", "https"), stream: codeMessageError},
+		"a line break in a value":   {request: getHeaders("a", "b\r\nc: d"), stream: codeMessageError},
+		"capitals in a name":        {request: getHeaders("A", "b"), stream: codeMessageError},
+		"transfer-encoding":         {request: postHeaders("transfer-encoding", "chunked"), stream: codeMessageError},
+		"two lengths":               {request: postHeaders("content-length", "1", "content-length", "2") + frame(frameData, "x"), stream: codeMessageError},
+		"more than the length":      {request: postHeaders("content-length", "1") + frame(frameData, "xGET / HTTP/1.1\r\n"), stream: codeMessageError},
+		"less than the length":      {request: postHeaders("content-length", "9") + frame(frameData, "x"), stream: codeMessageError},
+		"pseudo-header in trailers": {request: postHeaders() + headersFrame(":path", "/"), stream: codeMessageError},
+		"headers too large":         {request: string(appendFrameHeader(nil, frameHeaders, 1<<20)), stream: codeExcessiveLoad},
+		"no headers":                {request: frame(0x21, "grease"), stream: codeRequestIncomplete},
+		"control without settings":  {uniStream: string([]byte{streamTypeControl}) + frame(frameGoAway, "\x00"), conn: codeMissingSettings},
+		"settings again":            {uniStream: settings + frame(frameSettings, ""), conn: codeFrameUnexpected},
+		"control stream ends":       {uniStream: settings, conn: codeClosedCriticalStream},
+		"push by a client":          {uniStream: string([]byte{streamTypePush}), conn: codeStreamCreation},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
 				conn := dial(t)
 				var err error
-				if c.other != "" {
+				if c.uniStream != "" {
 					s, err := conn.OpenUniStream()
 					if err != nil {
 						t.Fatal(err)
 					}
-					_, _ = io.WriteString(s, c.other)
+					_, _ = io.WriteString(s, c.uniStream)
 					_ = s.Close()
 				} else {
 					s, err2 := conn.OpenStream()
 					if err2 != nil {
 						t.Fatal(err2)
 					}
-					_, _ = io.WriteString(s, c.text)
+					_, _ = io.WriteString(s, c.request)
 					_ = s.Close()
 					_ = s.SetReadDeadline(time.Now().Add(testkit.Patience))
 					_, err = io.ReadAll(s)
@@ -282,7 +282,8 @@ func FuzzHTTP3(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte, size uint8) {
 		whole, err := readRequest(string(text), 1<<20)
 		parts, err2 := readRequest(string(text), int(size)+1)
-		if (err == nil) != (err2 == nil) || err == nil && !bytes.Equal([]byte(whole), []byte(parts)) && !bytes.Contains([]byte(whole), []byte("chunked")) {
+		differ := err == nil && whole != parts && !strings.Contains(whole, "chunked") // chunks follow the pieces
+		if (err == nil) != (err2 == nil) || differ {
 			t.Errorf("%q, %v\n%q, %v", whole, err, parts, err2)
 		}
 	})

@@ -11,8 +11,8 @@ import (
 	"pingd/proxy/http1"
 )
 
-// list parses "name=value" words, with _ for a space in a value.
-func list(words string) (f []hpack.HeaderField) {
+// headerList parses "name=value" words, with _ for a space in a value.
+func headerList(words string) (f []hpack.HeaderField) {
 	for w := range strings.FieldsSeq(words) {
 		name, value, _ := strings.Cut(w, "=")
 		f = append(f, hpack.HeaderField{Name: name, Value: strings.ReplaceAll(value, "_", " ")})
@@ -20,7 +20,7 @@ func list(words string) (f []hpack.HeaderField) {
 	return f
 }
 
-const textOfGet = ":method=GET :scheme=https :authority=a.example :path=/x?y=1 "
+const getPseudoHeaders = ":method=GET :scheme=https :authority=a.example :path=/x?y=1 "
 
 func TestRequests(t *testing.T) {
 	for _, c := range []struct {
@@ -29,12 +29,12 @@ func TestRequests(t *testing.T) {
 		body   BodyFraming
 		want   string
 	}{
-		{textOfGet, true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example||"},
+		{getPseudoHeaders, true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example||"},
 		{":path=/ :scheme=http :method=HEAD host=b", true, BodyNone, "HEAD / HTTP/1.1|host: b||"},
-		{textOfGet + "host=A.Example a=1 b=2_3", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|a: 1|b: 2 3||"},
-		{textOfGet + "cookie=a=1 x=y cookie=b=2 cookie=c=3", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|x: y|cookie: a=1; b=2; c=3||"},
-		{textOfGet + "te=trailers expect=100-continue", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|expect: 100-continue||"},
-		{textOfGet + "empty=", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|empty: ||"},
+		{getPseudoHeaders + "host=A.Example a=1 b=2_3", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|a: 1|b: 2 3||"},
+		{getPseudoHeaders + "cookie=a=1 x=y cookie=b=2 cookie=c=3", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|x: y|cookie: a=1; b=2; c=3||"},
+		{getPseudoHeaders + "te=trailers expect=100-continue", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|expect: 100-continue||"},
+		{getPseudoHeaders + "empty=", true, BodyNone, "GET /x?y=1 HTTP/1.1|host: a.example|empty: ||"},
 		{":method=POST :scheme=http :authority=a :path=/ content-length=5 content-length=5", false, BodyLength, "POST / HTTP/1.1|host: a|content-length: 5||"},
 		{":method=POST :scheme=http :authority=a :path=/ content-length=5 trailer=x", false, BodyChunked, "POST / HTTP/1.1|host: a|trailer: x|transfer-encoding: chunked||"},
 		{":method=POST :scheme=http :authority=a :path=/", false, BodyChunked, "POST / HTTP/1.1|host: a|transfer-encoding: chunked||"},
@@ -45,7 +45,7 @@ func TestRequests(t *testing.T) {
 			"GET /chat HTTP/1.1|host: a|sec-websocket-version: 13|connection: Upgrade|upgrade: websocket|sec-websocket-key: k||",
 		},
 	} {
-		got, body, err := AppendRequest([]byte("before"), list(c.fields), c.end, "k")
+		got, body, err := AppendRequest([]byte("before"), headerList(c.fields), c.end, "k")
 		text := strings.ReplaceAll(string(got), "\r\n", "|")
 		if err != nil || text != "before"+c.want || body != c.body {
 			t.Errorf("%s\ngot  %s %v %v\nwant %s", c.fields, text, body, err, c.want)
@@ -59,35 +59,35 @@ func TestRequests(t *testing.T) {
 
 func TestMalformedRequests(t *testing.T) {
 	with := func(name, value string) []hpack.HeaderField {
-		return append(list(textOfGet), hpack.HeaderField{Name: name, Value: value})
+		return append(headerList(getPseudoHeaders), hpack.HeaderField{Name: name, Value: value})
 	}
 	for name, f := range map[string][]hpack.HeaderField{
 		"nothing":                  nil,
-		"no method":                list(":scheme=http :authority=a :path=/"),
-		"no scheme":                list(":method=GET :authority=a :path=/"),
-		"no path":                  list(":method=GET :scheme=http :authority=a"),
-		"empty path":               list(":method=GET :scheme=http :authority=a :path="),
-		"path without slash":       list(":method=GET :scheme=http :authority=a :path=x"),
-		"star without OPTIONS":     list(":method=GET :scheme=http :authority=a :path=*"),
-		"space in path":            list(":method=GET :scheme=http :authority=a :path=/_HTTP/1.1"),
-		"fragment":                 list(":method=GET :scheme=http :authority=a :path=/#x"),
-		"space in method":          list(":method=GET_/ :scheme=http :authority=a :path=/"),
-		"space in authority":       list(":method=GET :scheme=http :authority=a_b :path=/"),
-		"another scheme":           list(":method=GET :scheme=ftp :authority=a :path=/"),
-		"method twice":             list(":method=GET :method=GET :scheme=http :authority=a :path=/"),
-		"unknown pseudo":           list(textOfGet + ":x=y"),
-		"of a response":            list(textOfGet + ":status=200"),
-		"pseudo behind others":     list(":method=GET :scheme=http x=y :path=/"),
-		"CONNECT":                  list(":method=CONNECT :authority=a:443"),
-		"CONNECT without protocol": list(":method=CONNECT :scheme=http :authority=a :path=/"),
-		"protocol with GET":        list(textOfGet + ":protocol=websocket"),
-		"connection":               list(textOfGet + "connection=close"),
-		"keep-alive":               list(textOfGet + "keep-alive=1"),
-		"proxy-connection":         list(textOfGet + "proxy-connection=close"),
-		"transfer-encoding":        list(textOfGet + "transfer-encoding=chunked"),
-		"upgrade":                  list(textOfGet + "upgrade=h2c"),
-		"te":                       list(textOfGet + "te=gzip"),
-		"two hosts":                list(textOfGet + "host=b"),
+		"no method":                headerList(":scheme=http :authority=a :path=/"),
+		"no scheme":                headerList(":method=GET :authority=a :path=/"),
+		"no path":                  headerList(":method=GET :scheme=http :authority=a"),
+		"empty path":               headerList(":method=GET :scheme=http :authority=a :path="),
+		"path without slash":       headerList(":method=GET :scheme=http :authority=a :path=x"),
+		"star without OPTIONS":     headerList(":method=GET :scheme=http :authority=a :path=*"),
+		"space in path":            headerList(":method=GET :scheme=http :authority=a :path=/_HTTP/1.1"),
+		"fragment":                 headerList(":method=GET :scheme=http :authority=a :path=/#x"),
+		"space in method":          headerList(":method=GET_/ :scheme=http :authority=a :path=/"),
+		"space in authority":       headerList(":method=GET :scheme=http :authority=a_b :path=/"),
+		"another scheme":           headerList(":method=GET :scheme=ftp :authority=a :path=/"),
+		"method twice":             headerList(":method=GET :method=GET :scheme=http :authority=a :path=/"),
+		"unknown pseudo":           headerList(getPseudoHeaders + ":x=y"),
+		"of a response":            headerList(getPseudoHeaders + ":status=200"),
+		"pseudo after others":      headerList(":method=GET :scheme=http x=y :path=/"),
+		"CONNECT":                  headerList(":method=CONNECT :authority=a:443"),
+		"CONNECT without protocol": headerList(":method=CONNECT :scheme=http :authority=a :path=/"),
+		"protocol with GET":        headerList(getPseudoHeaders + ":protocol=websocket"),
+		"connection":               headerList(getPseudoHeaders + "connection=close"),
+		"keep-alive":               headerList(getPseudoHeaders + "keep-alive=1"),
+		"proxy-connection":         headerList(getPseudoHeaders + "proxy-connection=close"),
+		"transfer-encoding":        headerList(getPseudoHeaders + "transfer-encoding=chunked"),
+		"upgrade":                  headerList(getPseudoHeaders + "upgrade=h2c"),
+		"te":                       headerList(getPseudoHeaders + "te=gzip"),
+		"two hosts":                headerList(getPseudoHeaders + "host=b"),
 		"upper case":               with("X-A", "1"),
 		"empty name":               with("", "1"),
 		"space in name":            with("a b", "1"),
@@ -123,7 +123,7 @@ func TestResponseText(t *testing.T) {
 		{":status=204", true, false, BodyNone, "HTTP/1.1 204 ||"},
 		{":status=103 link=x", false, false, BodyNone, "HTTP/1.1 103 |link: x||"},
 	} {
-		got, body, err := AppendResponse(nil, list(c.fields), c.end, c.head)
+		got, body, err := AppendResponse(nil, headerList(c.fields), c.end, c.head)
 		if text := strings.ReplaceAll(string(got), "\r\n", "|"); err != nil || text != c.want || body != c.body {
 			t.Errorf("%s\ngot  %s %v %v\nwant %s", c.fields, text, body, err, c.want)
 		}
@@ -132,14 +132,14 @@ func TestResponseText(t *testing.T) {
 		"", "x=y", "status=200", ":status=", ":status=20", ":status=0x0", ":status=2000", ":status=101", ":status=200 connection=close",
 		":status=200 transfer-encoding=chunked", ":status=200 X=y", ":status=200 :status=200",
 	} {
-		if got, _, err := AppendResponse(nil, list(bad), false, false); !errors.Is(err, errMalformed) {
+		if got, _, err := AppendResponse(nil, headerList(bad), false, false); !errors.Is(err, errMalformed) {
 			t.Errorf("%s became %q, %v", bad, got, err)
 		}
 	}
 }
 
-// read parses text in pieces of size bytes and returns the events as text.
-func read(t testing.TB, request bool, method http1.Method, text string, size int) string {
+// readEvents parses text in pieces of size bytes and returns the events as text.
+func readEvents(t testing.TB, request bool, method http1.Method, text string, size int) string {
 	t.Helper()
 	var r Reader
 	r.Begin(request, method)
@@ -219,18 +219,18 @@ func TestReader(t *testing.T) {
 		{true, 0, "PUT / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nt: 1\r\n\r\n", `:method=PUT :scheme=http :authority=x :path=/ te=trailers final "a" t=1 end`},
 	} {
 		for size := 1; size < len(c.text)+1; size++ {
-			if got := read(t, c.request, c.method, c.text, size); got != c.want && !strings.Contains(c.want, "rest") {
+			if got := readEvents(t, c.request, c.method, c.text, size); got != c.want && !strings.Contains(c.want, "rest") {
 				t.Fatalf("%q in pieces of %d\ngot  %s\nwant %s", c.text, size, got, c.want)
 			}
 		}
-		if got := read(t, c.request, c.method, c.text, 1000); got != c.want {
+		if got := readEvents(t, c.request, c.method, c.text, 1000); got != c.want {
 			t.Errorf("%q\ngot  %s\nwant %s", c.text, got, c.want)
 		}
 	}
 }
 
-// TestReaderAgain: no state of a message affects the next one.
-func TestReaderAgain(t *testing.T) {
+// TestReaderReuse: no state of a message affects the next one.
+func TestReaderReuse(t *testing.T) {
 	var r Reader
 	for range 2 {
 		r.Begin(false, http1.GET)
@@ -252,7 +252,7 @@ func TestReaderAgain(t *testing.T) {
 
 func TestChunks(t *testing.T) {
 	got := AppendChunk(AppendChunk(nil, []byte("hello")), nil)
-	got, err := AppendLastChunk(got, list("a=1 b="))
+	got, err := AppendLastChunk(got, headerList("a=1 b="))
 	if err != nil || string(got) != "5\r\nhello\r\n0\r\na: 1\r\nb: \r\n\r\n" {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -264,7 +264,7 @@ func TestChunks(t *testing.T) {
 	}
 }
 
-func TestLower(t *testing.T) {
+func TestLowerName(t *testing.T) {
 	long := strings.Repeat("X", 100)
 	for _, n := range []string{"Content-Type", "content-type", "X-Odd", "", long} {
 		if lowerName([]byte(n)) != strings.ToLower(n) {
@@ -300,12 +300,14 @@ func FuzzRequest(f *testing.F) {
 			return // refused with a response
 		}
 		if n != len(text) {
-			t.Fatalf("%d of %d bytes are the head: %q", n, len(text), text)
+			t.Fatalf("%d of %d bytes are headers: %q", n, len(text), text)
 		}
 		if got := string(r.Target(text)); got != path {
 			t.Fatalf("target %q from %q", got, path)
 		}
-		if kind, _ := r.Body(); (kind == http1.ChunkedBody) != (body == BodyChunked) || end && body != BodyNone && body != BodyTunnel {
+		kind, _ := r.Body()
+		unexpectedBody := end && body != BodyNone && body != BodyTunnel
+		if (kind == http1.ChunkedBody) != (body == BodyChunked) || unexpectedBody {
 			t.Fatalf("body %v, framed as %v: %q", body, kind, text)
 		}
 	})
@@ -316,8 +318,8 @@ func FuzzReader(f *testing.F) {
 	f.Add("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\na: b\r\n\r\n", 3)
 	f.Add("HTTP/1.1 100 C\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nabcd", 1)
 	f.Fuzz(func(t *testing.T, text string, size int) {
-		whole := read(t, false, http1.GET, text, len(text)+1)
-		parts := read(t, false, http1.GET, text, max(size, 1))
+		whole := readEvents(t, false, http1.GET, text, len(text)+1)
+		parts := readEvents(t, false, http1.GET, text, max(size, 1))
 		if i := strings.Index(whole, "rest"); i >= 0 {
 			whole, parts = whole[:i], parts[:min(i, len(parts))]
 		}

@@ -17,7 +17,7 @@ type world struct {
 	flows      uint64     // sockets and probes so far
 	roundTrip  time.Duration
 	loss       float64         // the share of packets that is lost, in each direction
-	off        bool            // the machine is silent
+	poweredOff bool            // the machine is silent
 	frozen     bool            // only the kernel runs
 	dropsSYN   map[uint16]bool // ports with a full accept queue or a firewall
 	probes     map[uint16]int  // started so far, by port
@@ -31,14 +31,14 @@ func newWorld(timeout time.Duration) *world {
 	return w
 }
 
-// do calls f with the world locked.
-func (w *world) do(f func()) {
+// withLock calls f with the world locked.
+func (w *world) withLock(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f()
 }
 
-func (w *world) after(d time.Duration, f func()) { time.AfterFunc(d, func() { w.do(f) }) }
+func (w *world) after(d time.Duration, f func()) { time.AfterFunc(d, func() { w.withLock(f) }) }
 
 // newFlow returns a source of packet loss. Each connection has its own, so that the result does not
 // depend on the order of timers that fire at the same moment.
@@ -49,7 +49,7 @@ func (w *world) newFlow() *rand.Rand {
 
 // exchange sends a packet. It calls replied after a round trip, unless the packet or the reply is lost.
 func (w *world) exchange(flow *rand.Rand, replied func()) {
-	if !w.off && flow.Float64() >= w.loss && flow.Float64() >= w.loss {
+	if !w.poweredOff && flow.Float64() >= w.loss && flow.Float64() >= w.loss {
 		w.after(w.roundTrip, replied)
 	}
 }
@@ -78,7 +78,7 @@ func (w *world) addBackend(port uint16) *fakeBackend {
 	b.Backend = w.watcher.Add(Config{
 		Addr: func() netip.AddrPort { return netip.AddrPortFrom(netip.MustParseAddr("10.0.0.2"), port) },
 		OwnerPort: func() (port uint16) {
-			w.do(func() {
+			w.withLock(func() {
 				if b.owned {
 					port = ownerPort
 				}
@@ -86,14 +86,14 @@ func (w *world) addBackend(port uint16) *fakeBackend {
 			return port
 		},
 		Activity: func() (busy bool, responses int64) {
-			w.do(func() { busy, responses = b.requests > 0, b.responses })
+			w.withLock(func() { busy, responses = b.requests > 0, b.responses })
 			return busy, responses
 		},
 		HasAlternative: func() (has bool) {
-			w.do(func() { has = b.alternative })
+			w.withLock(func() { has = b.alternative })
 			return has
 		},
-		Changed: func(v Verdict) { w.do(func() { b.verdicts = append(b.verdicts, v) }) },
+		Changed: func(v Verdict) { w.withLock(func() { b.verdicts = append(b.verdicts, v) }) },
 	})
 	b.noteReached(w.roundTrip)
 	return b
@@ -116,7 +116,7 @@ type fakeSocket struct {
 // open returns a socket in the given phase without a request.
 func (b *fakeBackend) open(p phase, accepted bool) *fakeSocket {
 	s := &fakeSocket{backend: b, phase: p, accepted: accepted, lastPacket: time.Now()}
-	b.world.do(func() { s.flow = b.world.newFlow() })
+	b.world.withLock(func() { s.flow = b.world.newFlow() })
 	b.track(s)
 	return s
 }
@@ -127,7 +127,7 @@ func (b *fakeBackend) request() *fakeSocket { return b.open(established, true).s
 // send starts a request. The backend never responds to it.
 func (s *fakeSocket) send() *fakeSocket {
 	w := s.backend.world
-	w.do(func() {
+	w.withLock(func() {
 		s.inUse = true
 		s.backend.requests++
 		s.unacked = s.phase == established
@@ -151,13 +151,13 @@ func (s *fakeSocket) finish() {
 }
 
 func (s *fakeSocket) isClosed() (closed bool) {
-	s.backend.world.do(func() { closed = s.closed })
+	s.backend.world.withLock(func() { closed = s.closed })
 	return closed
 }
 
 func (s *fakeSocket) state() (state socketState) {
 	w := s.backend.world
-	w.do(func() {
+	w.withLock(func() {
 		w.reads++
 		state = socketState{
 			phase: s.phase, sincePacket: time.Since(s.lastPacket), sinceData: time.Since(s.lastData), roundTrip: w.roundTrip,
@@ -169,7 +169,7 @@ func (s *fakeSocket) state() (state socketState) {
 
 func (s *fakeSocket) setKeepAlive(urgent bool) {
 	w := s.backend.world
-	w.do(func() {
+	w.withLock(func() {
 		s.urgent = urgent
 		w.after(time.Second-time.Since(s.lastPacket), func() {
 			if s.urgent && !s.unacked && !s.windowClosed && time.Since(s.lastPacket) >= time.Second {
@@ -185,7 +185,7 @@ func (s *fakeSocket) setKeepAlive(urgent bool) {
 }
 
 func (s *fakeSocket) reset() {
-	s.backend.world.do(func() {
+	s.backend.world.withLock(func() {
 		s.resetAt = time.Now()
 		s.finish()
 	})
@@ -201,7 +201,7 @@ type fakeProbe struct {
 
 func (w *world) startProbe(addr netip.AddrPort) probe {
 	p := &fakeProbe{world: w}
-	w.do(func() {
+	w.withLock(func() {
 		w.probes[addr.Port()]++
 		w.openProbes++
 		p.flow = w.newFlow()
@@ -216,13 +216,13 @@ func (w *world) startProbe(addr netip.AddrPort) probe {
 }
 
 func (p *fakeProbe) result() (r probeResult) {
-	p.world.do(func() { r = p.state })
+	p.world.withLock(func() { r = p.state })
 	return r
 }
 
 func (p *fakeProbe) closeWrite() {
 	w := p.world
-	w.do(func() {
+	w.withLock(func() {
 		w.retransmit(200*time.Millisecond, func() bool {
 			w.exchange(p.flow, func() { p.state = max(p.state, kernelAcknowledgedEnd) })
 			if !w.frozen {
@@ -234,7 +234,7 @@ func (p *fakeProbe) closeWrite() {
 }
 
 func (p *fakeProbe) close() {
-	p.world.do(func() {
+	p.world.withLock(func() {
 		p.closed = true
 		p.world.openProbes--
 	})

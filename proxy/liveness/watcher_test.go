@@ -19,7 +19,7 @@ func simulate(t *testing.T, name string, test func(*testing.T, *world)) {
 	})
 }
 
-func pass(d time.Duration) {
+func advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
@@ -28,10 +28,10 @@ func pass(d time.Duration) {
 func wantReset(t *testing.T, earliest, latest time.Duration, sockets ...*fakeSocket) {
 	t.Helper()
 	began := time.Now()
-	pass(latest)
+	advance(latest)
 	for i, s := range sockets {
 		var at time.Time
-		s.backend.world.do(func() { at = s.resetAt })
+		s.backend.world.withLock(func() { at = s.resetAt })
 		if at.IsZero() {
 			t.Fatalf("socket %d is open after %v", i, latest)
 		}
@@ -44,7 +44,7 @@ func wantReset(t *testing.T, earliest, latest time.Duration, sockets ...*fakeSoc
 // wantOpen lets time pass, and checks that the sockets are not reset.
 func wantOpen(t *testing.T, d time.Duration, sockets ...*fakeSocket) {
 	t.Helper()
-	pass(d)
+	advance(d)
 	for i, s := range sockets {
 		if s.isClosed() {
 			t.Fatalf("socket %d was reset", i)
@@ -54,31 +54,31 @@ func wantOpen(t *testing.T, d time.Duration, sockets ...*fakeSocket) {
 
 func (b *fakeBackend) wantVerdicts(t *testing.T, want ...Verdict) {
 	t.Helper()
-	b.world.do(func() {
+	b.world.withLock(func() {
 		if !slices.Equal(b.verdicts, want) {
 			t.Errorf("verdicts of port %d are %q, want %q", b.port, b.verdicts, want)
 		}
 	})
 }
 
-func TestSilentMachineIsGivenUp(t *testing.T) {
+func TestSilentMachineIsReset(t *testing.T) {
 	simulate(t, "request on a kept connection", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
 		idle, busy := b.open(established, true), b.open(established, true)
-		pass(time.Minute)
-		w.do(func() { w.off = true })
+		advance(time.Minute)
+		w.withLock(func() { w.poweredOff = true })
 		wantReset(t, time.Second, time.Second, busy.send(), idle)
 		b.wantVerdicts(t, Unreachable, Lost)
 	})
 	simulate(t, "connecting", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
-		w.do(func() { w.off = true })
+		w.withLock(func() { w.poweredOff = true })
 		wantReset(t, 500*ms, 500*ms, b.open(connecting, false).send())
 		b.wantVerdicts(t, Unreachable)
 	})
 	simulate(t, "connecting to the only backend", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
-		w.do(func() { w.off, b.alternative = true, false })
+		w.withLock(func() { w.poweredOff, b.alternative = true, false })
 		waiting := b.open(connecting, false).send()
 		wantReset(t, time.Second, 1100*ms, b.request())
 		wantOpen(t, time.Minute, waiting)
@@ -87,7 +87,7 @@ func TestSilentMachineIsGivenUp(t *testing.T) {
 		simulate(t, fmt.Sprint("awaiting a response for ", offset), func(t *testing.T, w *world) {
 			s := w.addBackend(80).request()
 			wantOpen(t, offset, s)
-			w.do(func() { w.off = true })
+			w.withLock(func() { w.poweredOff = true })
 			wantReset(t, 400*ms, 1600*ms, s)
 		})
 	}
@@ -97,18 +97,18 @@ func TestSilentMachineIsGivenUp(t *testing.T) {
 		for range 1000 {
 			tunnels = append(tunnels, b.request())
 		}
-		pass(10 * time.Second)
-		w.do(func() {
+		advance(10 * time.Second)
+		w.withLock(func() {
 			if most := 100 * sampleSize; w.reads > most {
 				t.Errorf("%d states were read in 100 rounds, want at most %d", w.reads, most)
 			}
-			w.off = true
+			w.poweredOff = true
 		})
 		wantReset(t, 400*ms, 1600*ms, tunnels...)
 	})
 	simulate(t, "just after the handshake", func(t *testing.T, w *world) {
 		plain, owned := w.addBackend(80), w.addBackend(81)
-		w.do(func() { w.off, owned.owned = true, true })
+		w.withLock(func() { w.poweredOff, owned.owned = true, true })
 		late := plain.open(established, false).send()
 		wantReset(t, time.Second, 1100*ms, owned.open(established, false).send())
 		wantReset(t, 3900*ms, 4000*ms, late)
@@ -118,12 +118,12 @@ func TestSilentMachineIsGivenUp(t *testing.T) {
 		s := b.request()
 		b.Remove()
 		wantOpen(t, 5*time.Second, s)
-		w.do(func() { w.off = true })
+		w.withLock(func() { w.poweredOff = true })
 		wantReset(t, 400*ms, 1600*ms, s)
 	})
 	simulate(t, "with its idle backends", func(t *testing.T, w *world) {
 		busy, idle := w.addBackend(80), w.addBackend(81)
-		w.do(func() { w.off = true })
+		w.withLock(func() { w.poweredOff = true })
 		wantReset(t, time.Second, 1100*ms, busy.request())
 		idle.wantVerdicts(t, Unreachable)
 	})
@@ -132,10 +132,10 @@ func TestSilentMachineIsGivenUp(t *testing.T) {
 func TestLiveBackendIsNotCutOff(t *testing.T) {
 	simulate(t, "slow", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
-		w.do(func() { b.owned = true })
+		w.withLock(func() { b.owned = true })
 		wantOpen(t, time.Minute, b.request())
 		b.wantVerdicts(t)
-		w.do(func() {
+		w.withLock(func() {
 			if w.probes[80] != 0 || w.probes[ownerPort] > 3*60 {
 				t.Errorf("probes by port in a minute: %v", w.probes)
 			}
@@ -143,30 +143,30 @@ func TestLiveBackendIsNotCutOff(t *testing.T) {
 	})
 	simulate(t, "slow with a full accept queue", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
-		w.do(func() { w.dropsSYN[80], b.alternative = true, false })
+		w.withLock(func() { w.dropsSYN[80], b.alternative = true, false })
 		wantOpen(t, time.Minute, b.request(), b.open(connecting, false).send(), b.open(established, false).send())
 	})
 	simulate(t, "not reading an upload, with a full accept queue", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
 		upload := b.request()
-		pass(10 * ms)
-		w.do(func() { w.dropsSYN[80], upload.windowClosed = true, true })
+		advance(10 * ms)
+		w.withLock(func() { w.dropsSYN[80], upload.windowClosed = true, true })
 		wantReset(t, 500*ms, 600*ms, b.open(connecting, false).send())
 		wantOpen(t, time.Minute, upload)
 	})
 	simulate(t, "with a firewall in front of its owner", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
-		w.do(func() { w.dropsSYN[ownerPort], b.owned = true, true })
+		w.withLock(func() { w.dropsSYN[ownerPort], b.owned = true, true })
 		wantOpen(t, time.Minute, b.request())
 		b.wantVerdicts(t)
 	})
 	simulate(t, "next to a port that drops everything", func(t *testing.T, w *world) {
 		dropping, b := w.addBackend(80), w.addBackend(81)
-		w.do(func() { w.dropsSYN[80], dropping.alternative = true, false })
+		w.withLock(func() { w.dropsSYN[80], dropping.alternative = true, false })
 		dropping.open(connecting, false).send()
 		wantOpen(t, time.Minute, b.request())
 		b.wantVerdicts(t)
-		w.do(func() {
+		w.withLock(func() {
 			if w.probes[81] != 1 {
 				t.Errorf("the neighbor got %d probes, want 1", w.probes[81])
 			}
@@ -175,25 +175,25 @@ func TestLiveBackendIsNotCutOff(t *testing.T) {
 	simulate(t, "far away", func(t *testing.T, w *world) {
 		w.roundTrip = 700 * ms
 		b := w.addBackend(80)
-		w.do(func() { b.owned = true })
+		w.withLock(func() { b.owned = true })
 		s := b.request()
 		wantOpen(t, time.Minute, s)
 		b.wantVerdicts(t)
-		w.do(func() { w.off = true })
+		w.withLock(func() { w.poweredOff = true })
 		wantReset(t, 2*time.Second, 7*time.Second, s)
 	})
 	simulate(t, "with a short interruption", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
-		w.do(func() { w.off = true })
+		w.withLock(func() { w.poweredOff = true })
 		s := b.request()
-		pass(800 * ms)
-		w.do(func() { w.off = false })
+		advance(800 * ms)
+		w.withLock(func() { w.poweredOff = false })
 		wantOpen(t, time.Minute, s)
 		b.wantVerdicts(t, Unreachable, Alive)
 	})
 	simulate(t, "with 10 % packet loss in each direction", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
-		w.do(func() { w.loss, b.owned = 0.1, true })
+		w.withLock(func() { w.loss, b.owned = 0.1, true })
 		wantOpen(t, time.Duration(testkit.Cases(20, 600))*time.Minute, b.request())
 	})
 }
@@ -203,8 +203,8 @@ func TestLongerTimeout(t *testing.T) {
 		w := newWorld(20 * time.Second)
 		b := w.addBackend(80)
 		s := b.open(established, true)
-		pass(time.Minute)
-		w.do(func() { w.off = true })
+		advance(time.Minute)
+		w.withLock(func() { w.poweredOff = true })
 		wantReset(t, 20*time.Second, 20*time.Second, s.send())
 	})
 }
@@ -213,10 +213,10 @@ func TestFrozenOwner(t *testing.T) {
 	for offset := time.Duration(0); offset < 800*ms; offset += 90 * ms {
 		simulate(t, fmt.Sprint("after ", offset), func(t *testing.T, w *world) {
 			b, idle, foreign := w.addBackend(80), w.addBackend(81), w.addBackend(82)
-			w.do(func() { b.owned, idle.owned = true, true })
+			w.withLock(func() { b.owned, idle.owned = true, true })
 			s, other := b.request(), foreign.request()
 			wantOpen(t, offset, s)
-			w.do(func() { w.frozen = true })
+			w.withLock(func() { w.frozen = true })
 			wantReset(t, 600*ms, 1200*ms, s)
 
 			// Checks still connect, which must not end the verdict.
@@ -225,8 +225,8 @@ func TestFrozenOwner(t *testing.T) {
 			b.wantVerdicts(t, Frozen)
 			idle.wantVerdicts(t, Frozen)
 
-			w.do(func() { w.frozen = false })
-			pass(time.Second)
+			w.withLock(func() { w.frozen = false })
+			advance(time.Second)
 			b.wantVerdicts(t, Frozen, Alive)
 			idle.wantVerdicts(t, Frozen, Alive)
 			foreign.wantVerdicts(t)
@@ -234,42 +234,42 @@ func TestFrozenOwner(t *testing.T) {
 	}
 	simulate(t, "of an idle backend after an alert", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
-		w.do(func() { b.owned = true })
+		w.withLock(func() { b.owned = true })
 		b.Alert()
-		pass(2 * time.Second)
+		advance(2 * time.Second)
 		b.wantVerdicts(t)
-		w.do(func() { w.frozen = true })
+		w.withLock(func() { w.frozen = true })
 		b.Alert()
-		pass(time.Second)
+		advance(time.Second)
 		b.wantVerdicts(t, Frozen)
 	})
 	simulate(t, "of the only backend", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
-		w.do(func() { w.frozen, b.owned, b.alternative = true, true, false })
+		w.withLock(func() { w.frozen, b.owned, b.alternative = true, true, false })
 		wantOpen(t, time.Minute, b.request())
 	})
 	simulate(t, "of a backend that sends data", func(t *testing.T, w *world) {
 		stalled, b := w.addBackend(80), w.addBackend(81)
-		w.do(func() { w.frozen, stalled.owned, b.owned = true, true, true })
+		w.withLock(func() { w.frozen, stalled.owned, b.owned = true, true, true })
 		stalled.request()
 		s := b.request()
 		for range 20 {
 			wantOpen(t, 750*ms, s)
-			w.do(func() { s.lastData, s.lastPacket = time.Now(), time.Now() })
+			w.withLock(func() { s.lastData, s.lastPacket = time.Now(), time.Now() })
 		}
 		b.wantVerdicts(t)
 	})
 }
 
-func TestWatcherRestsWhenNothingWaits(t *testing.T) {
+func TestIdleWatcherCostsNothing(t *testing.T) {
 	simulate(t, "responses cost no system call", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
 		b.request()
 		for range 100 {
-			w.do(func() { b.responses++ })
-			pass(70 * ms)
+			w.withLock(func() { b.responses++ })
+			advance(70 * ms)
 		}
-		w.do(func() {
+		w.withLock(func() {
 			if w.reads != 0 || len(w.probes) != 0 {
 				t.Errorf("%d states were read, and the probes are %v", w.reads, w.probes)
 			}
@@ -278,27 +278,27 @@ func TestWatcherRestsWhenNothingWaits(t *testing.T) {
 	simulate(t, "a verdict leaves no timer, probe or keepalive", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
 		w.addBackend(81)
-		w.do(func() { w.off, b.owned = true, true })
+		w.withLock(func() { w.poweredOff, b.owned = true, true })
 		idle := b.open(established, true)
 		wantReset(t, time.Second, 1100*ms, b.request())
-		pass(time.Second)
+		advance(time.Second)
 		w.watcher.mu.Lock()
 		running := w.watcher.running
 		w.watcher.mu.Unlock()
-		w.do(func() {
+		w.withLock(func() {
 			if running || w.openProbes != 0 || idle.urgent {
 				t.Errorf("running: %t, open probes: %d, urgent keepalive: %t", running, w.openProbes, idle.urgent)
 			}
 		})
 
 		b.noteReached(ms)
-		pass(100 * ms)
+		advance(100 * ms)
 		b.wantVerdicts(t, Unreachable, Lost, Alive)
 	})
 	simulate(t, "closed sockets are forgotten", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
 		for range 10_000 {
-			w.do(b.open(established, true).finish)
+			w.withLock(b.open(established, true).finish)
 		}
 		if n := len(b.sockets); n > sampleSize {
 			t.Errorf("%d closed sockets are remembered", n)

@@ -11,9 +11,9 @@ import (
 // A request with FastCGI does not resolve the backend's name again, unless the address has changed.
 func TestFastCGIResolvesOnce(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		n := &network{dials: map[string][]time.Time{}, down: map[string]bool{}}
+		n := &fakeNetwork{dials: map[string][]time.Time{}, down: map[string]bool{}}
 		s := NewSet(Config{Dial: n.dial})
-		s.Update(list("php:9000 proto=fastcgi fastcgi-root=/srv"))
+		s.Update(parseBackends("php:9000 proto=fastcgi fastcgi-root=/srv"))
 		m := s.Servers()[0]
 		const found = "10.0.0.1:9000"
 		at := netip.MustParseAddrPort(found)
@@ -22,13 +22,13 @@ func TestFastCGIResolvesOnce(t *testing.T) {
 			down         bool
 			found, named int // connections so far
 		}{{false, 1, 0}, {false, 2, 0}, {true, 3, 1}, {true, 3, 2}} {
-			n.set(found, want.down)
+			n.setDown(found, want.down)
 			c, err := m.Dial(t.Context(), time.Minute, netip.AddrPort{}, netip.AddrPort{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			_ = c.Close()
-			if a, b := n.count(found), n.count("php:9000"); a != want.found || b != want.named {
+			if a, b := n.dialCount(found), n.dialCount("php:9000"); a != want.found || b != want.named {
 				t.Errorf("%d connections to the address and %d to the name, not %d and %d", a, b, want.found, want.named)
 			}
 		}

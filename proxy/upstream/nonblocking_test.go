@@ -39,31 +39,31 @@ func upServers(t *testing.T, values ...string) *Set {
 func TestPickersShareSlots(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := upServers(t, "10.0.0.1:1 maxconn=2", "10.0.0.2:1 maxconn=1", "10.0.0.3:1 maxconn=3")
-		inside := map[*Server]*atomic.Int64{}
+		inFlight := map[*Server]*atomic.Int64{}
 		for _, m := range s.Servers() {
-			inside[m] = new(atomic.Int64)
+			inFlight[m] = new(atomic.Int64)
 		}
 		use := func(m *Server) {
-			if n := inside[m].Add(1); n > int64(m.Backend().MaxConn) {
+			if n := inFlight[m].Add(1); n > int64(m.Backend().MaxConn) {
 				t.Errorf("%d at once on %s", n, m.Name())
 			}
-			inside[m].Add(-1)
+			inFlight[m].Add(-1)
 			s.Release(m)
 		}
 		var wg sync.WaitGroup
 		for worker := range 6 {
 			wg.Go(func() {
 				p := s.NewPicker()
-				var takesAny Want
+				var anyBackend Want
 				for range 500 {
 					if !s.HasQueue() {
-						if m, _ := p.Pick(&takesAny); m != nil {
+						if m, _ := p.Pick(&anyBackend); m != nil {
 							use(m)
 							continue
 						}
 					}
 					if worker%2 == 0 {
-						m, err := s.Acquire(t.Context(), &takesAny)
+						m, err := s.Acquire(t.Context(), &anyBackend)
 						if err != nil {
 							t.Error(err)
 							return
@@ -98,10 +98,10 @@ func TestPickersShareSlots(t *testing.T) {
 func TestQueueLetsOthersPass(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := upServers(t, "10.0.0.1:1 maxconn=1 idempotency=key", "10.0.0.2:1 maxconn=1")
-		var takesAny Want
+		var anyBackend Want
 		p := s.NewPicker()
-		a, _ := p.Pick(&takesAny)
-		b, _ := p.Pick(&takesAny)
+		a, _ := p.Pick(&anyBackend)
+		b, _ := p.Pick(&anyBackend)
 		keyed, plain := a, b
 		if !keyed.Backend().Keyed {
 			keyed, plain = b, a
@@ -128,8 +128,8 @@ func TestQueueLetsOthersPass(t *testing.T) {
 func TestLeaveTheQueue(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := upServers(t, "10.0.0.1:1 maxconn=1")
-		var takesAny Want
-		m, _ := s.NewPicker().Pick(&takesAny)
+		var anyBackend Want
+		m, _ := s.NewPicker().Pick(&anyBackend)
 		calls := 0
 		gone, stays := &Waiter{Got: func(*Server) { t.Error("called after leaving") }}, &Waiter{Got: func(*Server) { calls++ }}
 		s.Wait(gone)
@@ -147,22 +147,22 @@ func TestLeaveTheQueue(t *testing.T) {
 		s.Wait(&Waiter{Got: func(m *Server) { got <- m }})
 		s.Update(nil)
 		if m := <-got; m != nil {
-			t.Error("got a removed server")
+			t.Error("got a removed backend")
 		}
 	})
 }
 
-// TestPickersFollowTheMembers: each picker sees changes with its next pick.
-func TestPickersFollowTheMembers(t *testing.T) {
+// TestPickersSeeMembershipChanges: each picker sees changes with its next pick.
+func TestPickersSeeMembershipChanges(t *testing.T) {
 	s := upServers(t, "10.0.0.1:1", "10.0.0.2:1 weight=3")
 	changes := 0
 	s.OnChange(func() { changes++ })
 	p := s.NewPicker()
-	var takesAny Want
+	var anyBackend Want
 	count := func() map[string]int {
 		n := map[string]int{}
 		for range 40 {
-			if m, _ := p.Pick(&takesAny); m != nil {
+			if m, _ := p.Pick(&anyBackend); m != nil {
 				n[m.Name()]++
 				s.Release(m)
 			}
@@ -180,7 +180,7 @@ func TestPickersFollowTheMembers(t *testing.T) {
 	}
 	s.Update(append(list, Backend{Name: "c", Addr: "10.0.0.3:1", Weight: 0}))
 	if n := count(); n["c"] != 0 {
-		t.Errorf("%v: a server of weight 0 is picked", n)
+		t.Errorf("%v: a backend of weight 0 is picked", n)
 	}
 }
 
@@ -210,7 +210,7 @@ func TestReportConnect(t *testing.T) {
 		if m.State() != health.Up {
 			t.Fatalf("%s after the first check", m.State())
 		}
-		applied := func(errors int64, state health.State) {
+		checkState := func(errors int64, state health.State) {
 			t.Helper()
 			if n := m.ConnectErrors.Load(); n != errors {
 				t.Errorf("%d errors counted, want %d", n, errors)
@@ -223,12 +223,12 @@ func TestReportConnect(t *testing.T) {
 		m.ReportConnect(true)
 		m.ReportConnect(false)
 		m.ReportConnect(false)
-		applied(2, health.Up)
+		checkState(2, health.Up)
 		m.ReportConnect(true) // only consecutive failures count
 		m.ReportConnect(false)
 		m.ReportConnect(false)
-		applied(4, health.Up)
+		checkState(4, health.Up)
 		m.ReportConnect(false)
-		applied(5, health.Refusing)
+		checkState(5, health.Refusing)
 	})
 }

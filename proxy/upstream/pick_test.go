@@ -32,12 +32,13 @@ func picks(t *testing.T, s *Set, w Want, n int) map[string]int {
 }
 
 func TestHashSticksToAServer(t *testing.T) {
-	withFakeTimeSet(t, Config{Balance: hashing}, func(t *testing.T, s *Set, n *network) {
-		s.Update(list("a:1", "b:1", "c:1"))
+	withFakeTimeSet(t, Config{Balance: hashing}, func(t *testing.T, s *Set, n *fakeNetwork) {
+		s.Update(parseBackends("a:1", "b:1", "c:1"))
 		synctest.Wait()
 		var first string
 		for name, k := range picks(t, s, Want{Key: 7}, 20) {
-			if first = name; k != 20 {
+			first = name
+			if k != 20 {
 				t.Errorf("%s got %d of 20", name, k)
 			}
 		}
@@ -50,14 +51,14 @@ func TestHashSticksToAServer(t *testing.T) {
 		if len(spread) != 3 {
 			t.Errorf("50 keys went to %v", spread)
 		}
-		n.set(first, true)
+		n.setDown(first, true)
 		<-time.After(10 * time.Second)
 		for name, k := range picks(t, s, Want{Key: 7}, 20) {
 			if name == first || k != 20 {
 				t.Errorf("while %s is down, %s got %d", first, name, k)
 			}
 		}
-		n.set(first, false)
+		n.setDown(first, false)
 		<-time.After(10 * time.Second)
 		if got := picks(t, s, Want{Key: 7}, 1); got[first] != 1 {
 			t.Errorf("not back at %s: %v", first, got)
@@ -66,20 +67,21 @@ func TestHashSticksToAServer(t *testing.T) {
 }
 
 func TestPreferredServer(t *testing.T) {
-	withFakeTimeSet(t, Config{StickyKeys: []string{"k", "old"}, Queue: time.Second}, func(t *testing.T, s *Set, n *network) {
-		s.Update(list("a:1", "b:1 maxconn=1", "c:1 weight=0"))
+	withFakeTimeSet(t, Config{StickyKeys: []string{"k", "old"}, Queue: time.Second}, func(t *testing.T, s *Set, n *fakeNetwork) {
+		s.Update(parseBackends("a:1", "b:1 maxconn=1", "c:1 weight=0"))
 		synctest.Wait()
 		b, c := s.Servers()[1], s.Servers()[2]
 		if s.ServerByMark(b.Mark()[:]) != b || s.ServerByMark(b.stickyMarks[1][:]) != b || s.ServerByMark([]byte("0123456789abcdef")) != nil || s.ServerByMark(nil) != nil {
-			t.Fatal("marks")
+			t.Fatal("ServerByMark returns the wrong backend")
 		}
 		if got := picks(t, s, Want{Prefer: b}, 5); got["b:1"] != 5 {
 			t.Error(got)
 		}
 		if got := picks(t, s, Want{Prefer: c}, 5); got["c:1"] != 5 {
-			t.Error("a server of weight 0 does not get requests with its cookie:", got)
+			t.Error("a backend of weight 0 does not get requests with its cookie:", got)
 		}
-		// Its slot is taken: the request waits, and others are served.
+		// While the preferred backend's slot is taken, the request waits, and other requests are
+		// served.
 		m, _ := s.Acquire(t.Context(), &Want{Prefer: b})
 		began := time.Now()
 		if _, err := s.Acquire(t.Context(), &Want{Prefer: b}); !errors.Is(err, ErrQueue) || time.Since(began) != time.Second {
@@ -89,7 +91,7 @@ func TestPreferredServer(t *testing.T) {
 		go func() { m, _ := s.Acquire(t.Context(), &Want{Prefer: b}); got <- m }()
 		synctest.Wait()
 		if g := picks(t, s, Want{}, 3); g["a:1"] != 3 {
-			t.Error("a request that waits for its server blocks others:", g)
+			t.Error("a request that waits for its backend blocks others:", g)
 		}
 		s.Release(m)
 		if m := <-got; m != b {
@@ -98,21 +100,21 @@ func TestPreferredServer(t *testing.T) {
 		s.Release(b)
 		s.Override(map[string]Override{"b:1": {Drain: true}})
 		if got := picks(t, s, Want{Prefer: b}, 5); got["b:1"] != 0 {
-			t.Error("a drained server gets new requests:", got)
+			t.Error("a drained backend gets new requests:", got)
 		}
 		s.Override(nil)
-		n.set("b:1", true)
+		n.setDown("b:1", true)
 		<-time.After(10 * time.Second)
 		if got := picks(t, s, Want{Prefer: b}, 5); got["a:1"] != 5 {
-			t.Error("a server that is down is preferred:", got)
+			t.Error("a backend that is down is preferred:", got)
 		}
 	})
 }
 
 func TestOverride(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *fakeNetwork) {
 		s.Override(map[string]Override{"b:1": {Drain: true}}) // before the backend exists
-		s.Update(list("a:1", "b:1"))
+		s.Update(parseBackends("a:1", "b:1"))
 		synctest.Wait()
 		if got := picks(t, s, Want{}, 4); got["a:1"] != 4 {
 			t.Error(got)
@@ -124,7 +126,7 @@ func TestOverride(t *testing.T) {
 		if got := picks(t, s, Want{}, 4); got["b:1"] != 3 {
 			t.Error(got)
 		}
-		s.Update(list("a:1", "b:1 weight=7")) // the backend's own weight is ignored
+		s.Update(parseBackends("a:1", "b:1 weight=7")) // the backend's own weight is ignored
 		if got := picks(t, s, Want{}, 4); got["b:1"] != 3 {
 			t.Error(got)
 		}
@@ -141,14 +143,14 @@ func TestOverride(t *testing.T) {
 }
 
 func TestSlowStart(t *testing.T) {
-	withFakeTimeSet(t, Config{SlowStart: 10 * time.Second}, func(t *testing.T, s *Set, n *network) {
-		n.set("b:1", true)
-		s.Update(list("a:1", "b:1 check-down-interval=10ms check-fast-interval=10ms"))
+	withFakeTimeSet(t, Config{SlowStart: 10 * time.Second}, func(t *testing.T, s *Set, n *fakeNetwork) {
+		n.setDown("b:1", true)
+		s.Update(parseBackends("a:1", "b:1 check-down-interval=10ms check-fast-interval=10ms"))
 		synctest.Wait()
 		if got := picks(t, s, Want{}, 10); got["a:1"] != 10 {
 			t.Error(got)
 		}
-		n.set("b:1", false)
+		n.setDown("b:1", false)
 		<-time.After(50 * time.Millisecond) // up
 		for _, c := range []struct {
 			after time.Duration
@@ -166,7 +168,7 @@ func TestSlowStart(t *testing.T) {
 // TestVotes: with two other proxies, the majority decides whether a backend is down.
 func TestVotes(t *testing.T) {
 	changes := 0
-	withFakeTimeSet(t, Config{Changed: func() { changes++ }}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{Changed: func() { changes++ }}, func(t *testing.T, s *Set, n *fakeNetwork) {
 		votes := func(down int) {
 			s.ApplyVotes(func(server string) health.Votes {
 				if server != "b:1" {
@@ -175,13 +177,13 @@ func TestVotes(t *testing.T) {
 				return health.Votes{}
 			})
 		}
-		l := list("a:1", "b:1", "c:1")
+		l := parseBackends("a:1", "b:1", "c:1")
 		l[2].Local = true
 		s.Update(l)
 		synctest.Wait()
 		a := s.Servers()[0]
 		votes(0)
-		n.set("a:1", true)
+		n.setDown("a:1", true)
 		<-time.After(10 * time.Second)
 		if a.State() != health.Refusing || len(s.DownNames()) != 1 || changes != 1 {
 			t.Errorf("%v alone, down %v, %d changes", a.State(), s.DownNames(), changes)
@@ -190,14 +192,14 @@ func TestVotes(t *testing.T) {
 		if a.State() != health.Down {
 			t.Errorf("%v for two of three", a.State())
 		}
-		n.set("a:1", false)
+		n.setDown("a:1", false)
 		<-time.After(10 * time.Second)
 		if a.State() != health.Up || len(s.DownNames()) != 0 || changes != 2 {
 			t.Errorf("%v while one of three says down, %d changes", a.State(), changes)
 		}
 		votes(2)
 		if c := s.Servers()[2]; c.State() != health.Up {
-			t.Errorf("%v: other proxies decide about a local server", c.State())
+			t.Errorf("%v: other proxies decide about a local backend", c.State())
 		}
 		if a.State() != health.Down || changes != 2 {
 			t.Errorf("%v while the others say down, %d changes", a.State(), changes)
@@ -210,9 +212,9 @@ func TestVotes(t *testing.T) {
 }
 
 func TestRestore(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *fakeNetwork) {
 		s.Restore(map[string]bool{"a:1": true})
-		s.Update(list("a:1", "b:1"))
+		s.Update(parseBackends("a:1", "b:1"))
 		synctest.Wait()
 		a, b := s.Servers()[0], s.Servers()[1]
 		if a.State() != health.Down || b.State() != health.Up {
@@ -225,14 +227,14 @@ func TestRestore(t *testing.T) {
 	})
 }
 
-func TestTimingOfOneServer(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
-		s.Update(list("a:1 check-interval=100ms check-fall=1", "b:1"))
+func TestCheckTimingPerBackend(t *testing.T) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
+		s.Update(parseBackends("a:1 check-interval=100ms check-fall=1", "b:1"))
 		<-time.After(10 * time.Second)
-		if a, b := n.count("a:1"), n.count("b:1"); a < 85 || a > 115 || b > 7 {
+		if a, b := n.dialCount("a:1"), n.dialCount("b:1"); a < 85 || a > 115 || b > 7 {
 			t.Errorf("%d and %d checks in 10 s", a, b)
 		}
-		n.set("a:1", true)
+		n.setDown("a:1", true)
 		<-time.After(120 * time.Millisecond)
 		if m := s.Servers()[0]; m.State() != health.Down {
 			t.Errorf("%v after one failure", m.State())
@@ -243,8 +245,8 @@ func TestTimingOfOneServer(t *testing.T) {
 // TestConcurrentQueue is for the race detector: waiting requests and those that free a slot
 // use the queue concurrently.
 func TestConcurrentQueue(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
-		s.Update(list("a:1 maxconn=1"))
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *fakeNetwork) {
+		s.Update(parseBackends("a:1 maxconn=1"))
 		synctest.Wait()
 		var wg sync.WaitGroup
 		for range 8 {
@@ -268,8 +270,8 @@ func TestConcurrentQueue(t *testing.T) {
 func TestBackupServers(t *testing.T) {
 	for name, balancer := range map[string]func(func(*Server) int64) balance.Balancer[*Server]{"turns": nil, "hash": hashing} {
 		t.Run(name, func(t *testing.T) {
-			withFakeTimeSet(t, Config{Balance: balancer}, func(t *testing.T, s *Set, n *network) {
-				s.Update(list("a:1", "b:1 backup", "c:1 backup", "d:1 maxconn=1"))
+			withFakeTimeSet(t, Config{Balance: balancer}, func(t *testing.T, s *Set, n *fakeNetwork) {
+				s.Update(parseBackends("a:1", "b:1 backup", "c:1 backup", "d:1 maxconn=1"))
 				synctest.Wait()
 				if got := picks(t, s, Want{}, 20); got["b:1"]+got["c:1"] > 0 {
 					t.Errorf("all are up: %v", got)
@@ -280,18 +282,18 @@ func TestBackupServers(t *testing.T) {
 				if got := picks(t, s, tried, 1); got["b:1"]+got["c:1"] != 1 {
 					t.Errorf("the others have failed: %v", got)
 				}
-				n.set("a:1", true)
-				n.set("d:1", true)
+				n.setDown("a:1", true)
+				n.setDown("d:1", true)
 				<-time.After(10 * time.Second)
 				if got := picks(t, s, Want{}, 20); got["b:1"]+got["c:1"] != 20 {
 					t.Errorf("the others are down: %v", got)
 				}
-				s.Update(list("a:1", "b:1", "c:1 backup", "d:1"))
+				s.Update(parseBackends("a:1", "b:1", "c:1 backup", "d:1"))
 				if got := picks(t, s, Want{}, 20); got["b:1"] != 20 {
 					t.Errorf("b is no backup any more: %v", got)
 				}
-				n.set("a:1", false)
-				s.Update(list("a:1", "b:1 backup", "c:1 backup"))
+				n.setDown("a:1", false)
+				s.Update(parseBackends("a:1", "b:1 backup", "c:1 backup"))
 				<-time.After(10 * time.Second)
 				if got := picks(t, s, Want{}, 20); got["a:1"] != 20 {
 					t.Errorf("a is back: %v", got)
@@ -303,11 +305,11 @@ func TestBackupServers(t *testing.T) {
 
 // TestCheckPort: checks go to their own port, requests to the backend's.
 func TestCheckPort(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
-		s.Update(list("https://a:1 check-port=8008"))
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
+		s.Update(parseBackends("https://a:1 check-port=8008"))
 		synctest.Wait()
-		if m := s.Servers()[0]; m.State() != health.Up || n.count("a:8008") != 1 || n.count("a:1") != 0 {
-			t.Errorf("%v after %d checks", m.State(), n.count("a:8008"))
+		if m := s.Servers()[0]; m.State() != health.Up || n.dialCount("a:8008") != 1 || n.dialCount("a:1") != 0 {
+			t.Errorf("%v after %d checks", m.State(), n.dialCount("a:8008"))
 		}
 	})
 }

@@ -20,15 +20,15 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// network is a set of backends without sockets, for tests in fake time.
-type network struct {
+// fakeNetwork is a set of backends without sockets, for tests in fake time.
+type fakeNetwork struct {
 	mu    sync.Mutex
 	dials map[string][]time.Time
 	down  map[string]bool
 	serve func(addr string, c net.Conn)
 }
 
-func (n *network) dial(_ context.Context, addr string) (net.Conn, error) {
+func (n *fakeNetwork) dial(_ context.Context, addr string) (net.Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.dials[addr] = append(n.dials[addr], time.Now())
@@ -44,22 +44,22 @@ func (n *network) dial(_ context.Context, addr string) (net.Conn, error) {
 	return a, nil
 }
 
-func (n *network) set(addr string, down bool) {
+func (n *fakeNetwork) setDown(addr string, down bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.down[addr] = down
 }
 
-func (n *network) count(addr string) int {
+func (n *fakeNetwork) dialCount(addr string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.dials[addr])
 }
 
 // withFakeTimeSet runs f in fake time with a running Set.
-func withFakeTimeSet(t *testing.T, cfg Config, f func(t *testing.T, s *Set, n *network)) {
+func withFakeTimeSet(t *testing.T, cfg Config, f func(t *testing.T, s *Set, n *fakeNetwork)) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &network{dials: map[string][]time.Time{}, down: map[string]bool{}}
+		n := &fakeNetwork{dials: map[string][]time.Time{}, down: map[string]bool{}}
 		cfg.Dial = n.dial
 		s := NewSet(cfg)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -73,7 +73,7 @@ func withFakeTimeSet(t *testing.T, cfg Config, f func(t *testing.T, s *Set, n *n
 	})
 }
 
-func list(values ...string) (l []Backend) {
+func parseBackends(values ...string) (l []Backend) {
 	for _, v := range values {
 		b, err := Parse("", v)
 		if err != nil {
@@ -85,25 +85,25 @@ func list(values ...string) (l []Backend) {
 }
 
 func TestFirstCheckAtOnceThenEveryInterval(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
-		s.Update(list("a:1"))
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
+		s.Update(parseBackends("a:1"))
 		synctest.Wait()
-		if m := s.Servers()[0]; m.State() != health.Up || m.View().Check != "L4OK" || n.count("a:1") != 1 {
-			t.Errorf("%v %+v after %d checks", m.State(), m.View(), n.count("a:1"))
+		if m := s.Servers()[0]; m.State() != health.Up || m.View().Check != "L4OK" || n.dialCount("a:1") != 1 {
+			t.Errorf("%v %+v after %d checks", m.State(), m.View(), n.dialCount("a:1"))
 		}
 		<-time.After(20 * time.Second) // fake
-		if got := n.count("a:1"); got < 9 || got > 13 {
+		if got := n.dialCount("a:1"); got < 9 || got > 13 {
 			t.Errorf("%d checks in 20 s", got)
 		}
 	})
 }
 
 func TestFallAndRise(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
-		s.Update(list("a:1", "b:1"))
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
+		s.Update(parseBackends("a:1", "b:1"))
 		synctest.Wait()
 		a := s.Servers()[0]
-		n.set("a:1", true)
+		n.setDown("a:1", true)
 		// One normal interval and four fast intervals, each with 10 % of jitter, put the fifth
 		// failure between 3.6 s and 4.4 s.
 		<-time.After(3500 * time.Millisecond)
@@ -117,11 +117,11 @@ func TestFallAndRise(t *testing.T) {
 		for range 4 {
 			m, err := s.Acquire(t.Context(), &Want{})
 			if err != nil || m == a {
-				t.Fatal("a server that is down was picked", err)
+				t.Fatal("a backend that is down was picked", err)
 			}
 			s.Release(m)
 		}
-		n.set("a:1", false)
+		n.setDown("a:1", false)
 		<-time.After(3 * time.Second)
 		if v := a.View(); a.State() != health.Up || v.Downtime < 2*time.Second || v.Downtime > 4*time.Second {
 			t.Errorf("%v, downtime %v", a.State(), v.Downtime)
@@ -132,14 +132,14 @@ func TestFallAndRise(t *testing.T) {
 // TestRequestsWaitAtStartup: on a machine that is just booting, listing the backends and their
 // first checks may take seconds.
 func TestRequestsWaitAtStartup(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
 		n.serve = func(_ string, c net.Conn) {
 			defer c.Close()
 			_, _ = c.Read(make([]byte, 1000))
 			<-time.After(1500 * time.Millisecond)
 			_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\n")
 		}
-		time.AfterFunc(3*time.Second, func() { s.Update(list("a:1 check=/")) })
+		time.AfterFunc(3*time.Second, func() { s.Update(parseBackends("a:1 check=/")) })
 		began := time.Now()
 		if _, err := s.Acquire(t.Context(), &Want{}); err != nil || time.Since(began) != 4500*time.Millisecond {
 			t.Errorf("%v after %v", err, time.Since(began))
@@ -148,9 +148,9 @@ func TestRequestsWaitAtStartup(t *testing.T) {
 }
 
 func TestAllDownFailsAtOnce(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
-		n.set("a:1", true)
-		s.Update(list("a:1"))
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
+		n.setDown("a:1", true)
+		s.Update(parseBackends("a:1"))
 		began := time.Now()
 		if _, err := s.Acquire(t.Context(), &Want{}); err != ErrNoServer || time.Since(began) > 0 {
 			t.Error("waiting for the first check:", err, time.Since(began))
@@ -161,12 +161,12 @@ func TestAllDownFailsAtOnce(t *testing.T) {
 	})
 }
 
-func TestRefusingIsTriedWhenNothingElseIsThere(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
-		s.Update(list("a:1", "b:1"))
+func TestRefusingIsTheLastResort(t *testing.T) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
+		s.Update(parseBackends("a:1", "b:1"))
 		synctest.Wait()
 		refuse := func(addr string, m *Server) {
-			n.set(addr, true)
+			n.setDown(addr, true)
 			for range 3 {
 				if _, err := m.Dial(t.Context(), time.Minute, netip.AddrPort{}, netip.AddrPort{}); err == nil {
 					t.Fatal("connected")
@@ -180,14 +180,14 @@ func TestRefusingIsTriedWhenNothingElseIsThere(t *testing.T) {
 		refuse("a:1", a)
 		for range 3 {
 			if m, err := s.Acquire(t.Context(), &Want{}); m != b || err != nil {
-				t.Error("refusing server picked while another is up", err)
+				t.Error("refusing backend picked while another is up", err)
 			}
 		}
 		refuse("b:1", b)
 		if _, err := s.Acquire(t.Context(), &Want{}); err != nil {
 			t.Error("failed connections alone caused an outage:", err)
 		}
-		n.set("a:1", false)
+		n.setDown("a:1", false)
 		<-time.After(1200 * time.Millisecond)
 		if a.State() != health.Up {
 			t.Error("not back:", a.State())
@@ -196,15 +196,15 @@ func TestRefusingIsTriedWhenNothingElseIsThere(t *testing.T) {
 }
 
 func TestTriedIsAvoidedButNotForbidden(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
-		s.Update(list("a:1", "b:1 idempotency=key"))
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *fakeNetwork) {
+		s.Update(parseBackends("a:1", "b:1 idempotency=key"))
 		synctest.Wait()
 		a, b := s.Servers()[0], s.Servers()[1]
 		var tried Tried
 		tried.Add(a)
 		for range 5 {
 			if m, _ := s.Acquire(t.Context(), &Want{Tried: tried}); m != b {
-				t.Error("a server that failed the request was picked")
+				t.Error("a backend that failed the request was picked")
 			}
 		}
 		tried.Add(b)
@@ -213,15 +213,15 @@ func TestTriedIsAvoidedButNotForbidden(t *testing.T) {
 		}
 		for range 5 {
 			if m, _ := s.Acquire(t.Context(), &Want{Keyed: true}); m != b {
-				t.Error("a server without keys was picked for a key")
+				t.Error("a backend that ignores Idempotency-Key was picked for a keyed request")
 			}
 		}
 	})
 }
 
 func TestQueueIsFIFO(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
-		s.Update(list("a:1 maxconn=1"))
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *fakeNetwork) {
+		s.Update(parseBackends("a:1 maxconn=1"))
 		synctest.Wait()
 		m, err := s.Acquire(t.Context(), &Want{})
 		if err != nil {
@@ -239,7 +239,7 @@ func TestQueueIsFIFO(t *testing.T) {
 			synctest.Wait()
 		}
 		if s.Waiting() != 3 {
-			t.Errorf("%d wait", s.Waiting())
+			t.Errorf("%d requests are waiting, want 3", s.Waiting())
 		}
 		for i := range 2 {
 			s.Release(m)
@@ -255,8 +255,8 @@ func TestQueueIsFIFO(t *testing.T) {
 }
 
 func TestUpdateKeepsAndRemoves(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *network) {
-		s.Update(list("a:1", "b:1"))
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
+		s.Update(parseBackends("a:1", "b:1"))
 		synctest.Wait()
 		a, b := s.Servers()[0], s.Servers()[1]
 		c, err := b.Dial(t.Context(), time.Minute, netip.AddrPort{}, netip.AddrPort{})
@@ -265,12 +265,12 @@ func TestUpdateKeepsAndRemoves(t *testing.T) {
 		}
 		b.Keep(c)
 		if m, _ := s.Acquire(t.Context(), &Want{}); m != a {
-			t.Fatal("order")
+			t.Fatal("backends are not picked in order")
 		}
 		if m, _ := s.Acquire(t.Context(), &Want{}); m != b {
-			t.Fatal("order")
+			t.Fatal("backends are not picked in order")
 		}
-		s.Update(list("a:1 weight=3", "a:1"))
+		s.Update(parseBackends("a:1 weight=3", "a:1"))
 		if l := s.Servers(); len(l) != 1 || l[0] != a || a.Backend().Weight != 3 {
 			t.Errorf("members %v", l)
 		}
@@ -279,23 +279,23 @@ func TestUpdateKeepsAndRemoves(t *testing.T) {
 		}
 		s.Release(b)
 		if len(s.Leaving()) != 0 {
-			t.Error("a removed server is still listed")
+			t.Error("a removed backend is still listed")
 		}
 		synctest.Wait()
-		before := n.count("b:1")
+		before := n.dialCount("b:1")
 		<-time.After(10 * time.Second)
-		if n.count("b:1") != before {
-			t.Error("a removed server is still checked")
+		if n.dialCount("b:1") != before {
+			t.Error("a removed backend is still checked")
 		}
-		s.Update(list("a:2"))
+		s.Update(parseBackends("a:2"))
 		if l := s.Servers(); l[0] == a {
-			t.Error("a server with a new address keeps its state")
+			t.Error("a backend with a new address keeps its state")
 		}
 	})
 }
 
 func TestHTTPCheck(t *testing.T) {
-	for answer, want := range map[string]string{
+	for response, want := range map[string]string{
 		"HTTP/1.1 200 OK\r\n\r\n":                      "L7OK 200",
 		"HTTP/1.1 302 F\r\n\r\n":                       "L7OK 302",
 		"HTTP/1.1 103 E\r\n\r\nHTTP/1.1 204 N\r\n\r\n": "L7OK 204",
@@ -308,30 +308,30 @@ func TestHTTPCheck(t *testing.T) {
 	} {
 		cfg := Config{}
 		synctest.Test(t, func(t *testing.T) {
-			n := &network{dials: map[string][]time.Time{}, down: map[string]bool{}}
+			n := &fakeNetwork{dials: map[string][]time.Time{}, down: map[string]bool{}}
 			n.serve = func(_ string, c net.Conn) {
 				defer c.Close()
 				buf := make([]byte, 512)
 				k, _ := c.Read(buf)
 				if !strings.HasPrefix(string(buf[:k]), "GET /up HTTP/1.1\r\nHost: a:1\r\n") {
-					t.Errorf("asked %q", buf[:k])
+					t.Errorf("the check sent %q", buf[:k])
 				}
-				if answer == "hang" {
+				if response == "hang" {
 					_, _ = io.Copy(io.Discard, c)
 					return
 				}
-				_, _ = io.WriteString(c, answer)
+				_, _ = io.WriteString(c, response)
 			}
 			cfg.Dial = n.dial
 			s := NewSet(cfg)
-			s.Update(list("a:1 check=/up"))
+			s.Update(parseBackends("a:1 check=/up"))
 			m := s.Servers()[0]
 			m.check(t.Context())
 			if got := m.View().Check; got != want {
-				t.Errorf("%q: %s, want %s", answer, got, want)
+				t.Errorf("%q: %s, want %s", response, got, want)
 			}
 			if (m.State() == health.Up) != strings.HasPrefix(want, "L7OK") {
-				t.Errorf("%q: %v", answer, m.State())
+				t.Errorf("%q: %v", response, m.State())
 			}
 			s.Close()
 		})
@@ -341,9 +341,11 @@ func TestHTTPCheck(t *testing.T) {
 func TestParse(t *testing.T) {
 	full := "10.0.0.1:80 slowstart=30s check=/ok check-host=x.org check-status=200,204 check-body=a%20b check-interval=1s check-fast-interval=100ms " +
 		"check-down-interval=5s check-timeout=900ms check-rise=1 check-fall=4 proto=h2 send-proxy=v2"
-	if b, err := Parse("x", full); err != nil || b.Timing != (health.Config{
+	wantTiming := health.Config{
 		Interval: time.Second, FastInterval: 100 * time.Millisecond, DownInterval: 5 * time.Second, Timeout: 900 * time.Millisecond, Rise: 1, Fall: 4,
-	}) || !b.HTTP2 || b.SendProxy != proxyproto.V2 || !b.NeedsGeneralEngine() || b.SlowStart != 30*time.Second || b.Check.Host != "x.org" || b.Check.Body != "a b" {
+	}
+	if b, err := Parse("x", full); err != nil || b.Timing != wantTiming || !b.HTTP2 || b.SendProxy != proxyproto.V2 ||
+		!b.NeedsGeneralEngine() || b.SlowStart != 30*time.Second || b.Check.Host != "x.org" || b.Check.Body != "a b" {
 		t.Errorf("%+v, %v", b, err)
 	}
 	b, err := Parse("app1", " 10.0.0.1:80  weight=3 check=/ok?x idempotency=key retry=connect maxconn=7")
@@ -388,7 +390,7 @@ func FuzzParse(f *testing.F) {
 
 func TestPickDoesNotAllocate(t *testing.T) {
 	s := NewSet(Config{})
-	s.Update(list("a:1", "b:1"))
+	s.Update(parseBackends("a:1", "b:1"))
 	for _, m := range s.Servers() {
 		m.machine.Check(true)
 		m.updateState("test")
@@ -408,7 +410,7 @@ func TestPickDoesNotAllocate(t *testing.T) {
 
 // TestEmptyBeforeTheFirstList: a Set is not reported as empty before its list is known.
 func TestEmptyBeforeTheFirstList(t *testing.T) {
-	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *network) {
+	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *fakeNetwork) {
 		if s.Empty() || s.Settled() {
 			t.Error("empty, or settled, before any list was read")
 		}
@@ -416,10 +418,10 @@ func TestEmptyBeforeTheFirstList(t *testing.T) {
 		if !s.Empty() {
 			t.Error("not empty")
 		}
-		s.Update(list("a:1"))
+		s.Update(parseBackends("a:1"))
 		synctest.Wait()
 		if s.Empty() || !s.Settled() {
-			t.Error("its only server has been checked")
+			t.Error("empty or not settled, although the only backend has been checked")
 		}
 	})
 }

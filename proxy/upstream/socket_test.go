@@ -29,7 +29,11 @@ func TestParseSockets(t *testing.T) {
 		"a:9000 proto=fcgi":                                          "neither h2 nor fastcgi",
 	} {
 		b, err := Parse("", value)
-		if want == "" && (err != nil || !b.NeedsGeneralEngine()) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		ok := err == nil && b.NeedsGeneralEngine()
+		if want != "" {
+			ok = err != nil && strings.Contains(err.Error(), want)
+		}
+		if !ok {
 			t.Errorf("%s: %v", value, err)
 		}
 	}
