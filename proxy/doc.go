@@ -8,11 +8,11 @@
 // backend is checked at once and gets traffic after its first successful check. A removed backend
 // gets no new requests and finishes the ones in flight. No reload is needed.
 //
-// HTTP connections are served by one of two engines. Package eventloop serves HTTP/1.x without TLS
-// on a few threads and is the faster one. Package perconn runs a goroutine per connection and can
-// serve everything, so an event loop passes it any connection that needs more. Both engines ask
-// router.Router what to do with each request, follow the rules of package exchange, and record the
-// finished request in the access log, the request history and the metrics.
+// HTTP connections are served by one of two engines. Package eventloop serves the common kinds of
+// requests on a few threads and is the faster one. Package perconn runs a goroutine per connection
+// and can serve everything, so an event loop passes it any connection that needs more. Both engines
+// ask router.Router what to do with each request, follow the rules of package exchange, and record
+// the finished request in the access log, the request history and the metrics.
 //
 // For historical reasons, commands, JSON fields and many identifiers call a backend a "server".
 package proxy

@@ -14,13 +14,13 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// Store is the store that the proxies of a cluster share.
+// Store is the replicated store through which the proxies of a cluster share their state.
 type Store = peers.Store
 
 // Override is an operator's setting for a backend: drained, or with another weight.
 type Override = upstream.Override
 
-// Errors of Override.
+// Errors of Proxy.Override.
 var (
 	// ErrNoServer is returned if no service has a backend with the given name.
 	ErrNoServer = errors.New("no service has a backend with that name")
@@ -44,7 +44,8 @@ func (p *Proxy) Override(ctx context.Context, service, server string, o Override
 	if p.overrides[serviceName] == nil {
 		p.overrides[serviceName] = map[string]Override{}
 	}
-	// The set retains the map, so build a new one instead of modifying the old one.
+	// The service's upstream.Set keeps using the old map, so build a new map instead of modifying
+	// it.
 	updated := map[string]Override{server: o}
 	for name, other := range p.overrides[serviceName] {
 		if name != server {
@@ -85,14 +86,19 @@ func (p *Proxy) OverrideOf(service, server string) Override {
 	return Override{}
 }
 
-// Settle waits until the backends of every service are known and have been checked once, and until
-// every port with direct server return is active. See also Config.AwaitsBackends. Settle returns
-// false if ctx is done first.
+// Settle waits until the proxy is ready for traffic: every service has backends that have been
+// checked once, and every port with direct server return is active. If Config.AwaitsBackends is
+// set, Settle instead waits for backends only as long as that function reports that some are about
+// to register, and after that accepts a service without backends. Settle returns false if ctx is
+// done first.
 func (p *Proxy) Settle(ctx context.Context) bool {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	awaitsBackends := p.cfg.AwaitsBackends
-	unsettled := func(s *router.Service) bool { return !s.Set.Settled() && (awaitsBackends == nil || !s.Set.Empty()) }
+	unsettled := func(s *router.Service) bool {
+		mayStayEmpty := awaitsBackends != nil && s.Set.Empty()
+		return !s.Set.Settled() && !mayStayEmpty
+	}
 	inactive := func(d directPort) bool { return !d.Active() }
 	mustWait := func() bool {
 		if awaitsBackends != nil && awaitsBackends() {
@@ -200,8 +206,8 @@ const maxAPIBody = 64 << 10
 //	GET  /servers           returns Status.Backends
 //	POST /servers           executes an Action; responds with 204 once it is stored
 //	GET  /explain?id=ID     returns the result of Explain
-//	GET  /maintenance       returns the Closures in effect
-//	POST /maintenance       executes a Maintenance; responds with 204 once it is stored
+//	GET  /maintenance       returns the hosts and paths that are closed for maintenance
+//	POST /maintenance       closes or reopens one (see Maintenance); responds with 204
 //
 // Access control is up to the caller.
 func (p *Proxy) API() http.Handler {

@@ -47,7 +47,8 @@ type Route struct {
 	If *Conditions
 	// Guard, if not nil, restricts who may use the route.
 	Guard *Guard
-	// Errors, if not empty, overrides Config.Errors for this route.
+	// Errors, if not empty, is the file or directory with this route's error pages. It overrides
+	// Config.Errors.
 	Errors string
 	// Files, if not nil, configures static files, which take precedence over the backends.
 	Files *Files
@@ -77,6 +78,7 @@ func (p *Proxy) buildRouter() (*router.Router, error) {
 	}
 	routerConfig.Default = p.ensureService(cfg.defaultService())
 	for _, r := range cfg.Routes {
+		// Each route gets a copy of its service, which shares the backends but has the route's settings.
 		service := *routerConfig.Default
 		if r.Service.Source != nil {
 			service = *p.ensureService(r.Service)
@@ -104,9 +106,20 @@ func (p *Proxy) ensureService(s Service) *router.Service {
 	}
 	created := &router.Service{Name: s.Name, Balance: s.Balance, Cookie: s.Cookie}
 	created.Set = upstream.NewSet(upstream.Config{
-		Name: s.Name, Balance: s.Balance.New, StickyKeys: p.cfg.Secrets.Cluster, SlowStart: p.cfg.SlowStart,
-		Health: p.cfg.Checks, Queue: p.cfg.Queue, Hold: p.cfg.Hold, Logger: p.log.With("service", s.Name), Changed: p.publishCheckResults, Spares: p.spares, Checks: p.checkSlots,
-		Dial: p.cfg.Dial, Watcher: p.watcher, OwnerPort: p.cfg.OwnerPort,
+		Name:       s.Name,
+		Balance:    s.Balance.New,
+		StickyKeys: p.cfg.Secrets.Cluster,
+		SlowStart:  p.cfg.SlowStart,
+		Health:     p.cfg.Checks,
+		Queue:      p.cfg.Queue,
+		Hold:       p.cfg.Hold,
+		Logger:     p.log.With("service", s.Name),
+		Changed:    p.publishCheckResults,
+		Spares:     p.spares,
+		Checks:     p.checkSlots,
+		Dial:       p.cfg.Dial,
+		Watcher:    p.watcher,
+		OwnerPort:  p.cfg.OwnerPort,
 	})
 	if list, ok := s.Source.(staticSource); ok && len(list) == 0 {
 		created.Set.Update(nil) // mark the list as known, or the first request would wait for it
@@ -124,14 +137,16 @@ func (p *Proxy) sets() (all []*upstream.Set) {
 	return all
 }
 
-// SuspectHost takes the backends on a host out of the rotation until their checks pass again, in each
-// service that has another backend. It is for evidence from outside the proxy that the host has failed.
+// SuspectHost tells the proxy that a host has probably failed, for example because it has stopped
+// renewing its virtual address. The backends on that host get no requests until their checks pass
+// again, unless their service has no other backend.
 func (p *Proxy) SuspectHost(host, why string) {
 	var backends []*upstream.Server
 	for _, set := range p.sets() {
 		backends = append(backends, set.Servers()...)
 	}
-	// Some backends may name the host, and others its IP address.
+	// Backends are compared by IP address. If host is a name, take its address from a backend that
+	// is configured with that name.
 	ip, _ := netip.ParseAddr(host)
 	for _, backend := range backends {
 		if name, _, _ := net.SplitHostPort(backend.Backend().Addr); name == host && backend.Resolved().IsValid() {

@@ -40,8 +40,8 @@ type ACME struct {
 // newRenewer creates the ACME client.
 func (p *Proxy) newRenewer(a *ACME) (*acme.Renewer, error) {
 	return acme.NewRenewer(acme.Config{
-		Names: a.Names, Directory: a.Directory, Email: a.Email, Binding: a.Binding, Challenge: a.Challenge, Store: p.cfg.Store, Proxy: p.cfg.Name, Secrets: p.cfg.Secrets,
-		Certificates: p.tls.certs, Logger: p.log,
+		Names: a.Names, Directory: a.Directory, Email: a.Email, Binding: a.Binding, Challenge: a.Challenge,
+		Store: p.cfg.Store, Proxy: p.cfg.Name, Secrets: p.cfg.Secrets, Certificates: p.tls.certs, Logger: p.log,
 	})
 }
 
@@ -69,15 +69,22 @@ func (p *Proxy) newTLSState(t *TLS) (*tlsState, error) {
 	return s, nil
 }
 
-// limitHTTP2 stops offering HTTP/2 while gate is full, to clients that also speak HTTP/1.1.
+// limitHTTP2 makes new clients use HTTP/1.1 while the limit on HTTP/2, which needs more memory, has
+// been reached. gate enforces that limit. A client that speaks only HTTP/2 is still offered HTTP/2.
 func (s *tlsState) limitHTTP2(gate *exchange.Gate) {
-	choose, http1Only := s.cfg.GetConfigForClient, s.cfg.Clone()
-	http1Only.NextProtos, http1Only.GetConfigForClient = []string{"http/1.1"}, nil
+	http1Only := s.cfg.Clone()
+	http1Only.NextProtos = []string{"http/1.1"}
+	http1Only.GetConfigForClient = nil
+
+	// The original callback returns a configuration only for an ACME challenge, and otherwise nil.
+	challengeConfig := s.cfg.GetConfigForClient
 	s.cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		c, err := choose(hello)
-		if c == nil && err == nil && gate.Full() && slices.Contains(hello.SupportedProtos, "http/1.1") {
-			c = http1Only // it still uses the session ticket keys of s.cfg
+		if c, err := challengeConfig(hello); c != nil || err != nil {
+			return c, err
 		}
-		return c, err
+		if gate.Full() && slices.Contains(hello.SupportedProtos, "http/1.1") {
+			return http1Only, nil // it still uses the session ticket keys of s.cfg
+		}
+		return nil, nil // use s.cfg
 	}
 }

@@ -38,7 +38,7 @@ var (
 // Validate rejects unknown names and values that are out of range.
 func (c *clientsCommand) Validate() error {
 	errs := []error{
-		checkNames("only", c.Only, clientsSystems, "system"),
+		checkNames("only", c.Only, clientsSystemNames, "system"),
 		checkNames("libraries", c.Libraries, libraryNames, "library"),
 		checkNames("faults", c.Faults, clientsFaults, "fault"),
 	}
@@ -95,7 +95,7 @@ func (c *clientsCommand) Run(ctx context.Context, env *session) error {
 		if err := report.print(env); err != nil {
 			return err
 		}
-		if lost := report.totalMissing(clientsSystems[0]); lost > 0 {
+		if lost := report.totalMissing(clientsPingd); lost > 0 {
 			return fmt.Errorf("%w: %d by pingd", errLost, lost)
 		}
 		return nil

@@ -16,7 +16,7 @@ import (
 // clientsCounts counts the outcomes of one library's increments.
 type clientsCounts struct {
 	Acked      int64 `json:"acked"`   // acknowledged increments
-	Missing    int64 `json:"missing"` // acknowledged, but not in the final value, or a duplicate
+	Missing    int64 `json:"missing"` // acknowledged, but lost: not in the final value, or counted in Duplicates
 	Duplicates int64 `json:"twice"`   // acknowledged with the same number as another increment
 	// Unacked counts increments that are in the final value but were not acknowledged. They were
 	// applied although the client saw an error, or the library retried them on its own. At most one
@@ -29,18 +29,18 @@ type clientsCounts struct {
 type libraryRun struct {
 	clientsCounts
 	faultAt, endAt time.Duration // measured from the start of the round
-	// see tally.recoveryTimes
-	gap, safeAfter time.Duration
-	stuck          bool // the library did not resume writing within --patience
+	gap            time.Duration // the longest time without an acknowledged write
+	safeAfter      time.Duration // from the fault until writes resumed and no more were lost
+	stuck          bool          // the library did not resume writing within --patience
 }
 
 // finish computes the counts and times by comparing the numbers that the library received with the
 // final value of its counter.
-func (s *libraryRun) finish(t *tally, final int64) {
-	a := t.Account(final)
+func (run *libraryRun) finish(t *tally, final int64) {
+	account := t.Account(final)
 	failed, _ := t.Errors()
-	s.clientsCounts = clientsCounts{Acked: a.Acked, Missing: a.Lost, Duplicates: a.Duplicates, Unacked: a.Unclaimed, Errors: failed}
-	s.gap, s.safeAfter = t.recoveryTimes(s.faultAt, s.endAt, final)
+	run.clientsCounts = clientsCounts{Acked: account.Acked, Missing: account.Lost, Duplicates: account.Duplicates, Unacked: account.Unclaimed, Errors: failed}
+	run.gap, run.safeAfter = t.recoveryTimes(run.faultAt, run.endAt, final)
 }
 
 // clientsResult sums all rounds of one combination of fault, library and system.
@@ -59,16 +59,16 @@ type clientsResult struct {
 	Stuck int `json:"rounds_stuck"`
 }
 
-func (f *clientsResult) add(s libraryRun) {
-	f.Acked += s.Acked
-	f.Missing += s.Missing
-	f.Duplicates += s.Duplicates
-	f.Unacked += s.Unacked
-	f.Errors += s.Errors
-	f.Gaps = append(f.Gaps, loadgen.Millis(s.gap))
-	f.SafeAfter = append(f.SafeAfter, loadgen.Millis(s.safeAfter))
-	if s.stuck {
-		f.Stuck++
+func (result *clientsResult) add(run libraryRun) {
+	result.Acked += run.Acked
+	result.Missing += run.Missing
+	result.Duplicates += run.Duplicates
+	result.Unacked += run.Unacked
+	result.Errors += run.Errors
+	result.Gaps = append(result.Gaps, loadgen.Millis(run.gap))
+	result.SafeAfter = append(result.SafeAfter, loadgen.Millis(run.safeAfter))
+	if run.stuck {
+		result.Stuck++
 	}
 }
 
@@ -116,10 +116,11 @@ func (r *clientsReport) computeRatios() {
 		}
 	}
 	rank := func(f *clientsResult) []int {
-		return []int{slices.Index(faults, f.Fault), slices.Index(names, f.Library), slices.Index(clientsSystems, f.System)}
+		return []int{slices.Index(faults, f.Fault), slices.Index(names, f.Library), slices.Index(clientsSystemNames, f.System)}
 	}
 	slices.SortStableFunc(r.Results, func(a, b *clientsResult) int { return slices.Compare(rank(a), rank(b)) })
 	r.Ratios = nil
+	// After sorting, the result of Redis directly follows the corresponding result of pingd.
 	for i := 1; i < len(r.Results); i++ {
 		pingd, redis := r.Results[i-1], r.Results[i]
 		if pingd.Fault != redis.Fault || pingd.Library != redis.Library {

@@ -15,29 +15,35 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// clientsSystem is one of the two compared systems.
+// clientsSystem is one of the two systems that "bench clients" compares.
 type clientsSystem struct {
 	name        string
-	target      libraries.Target
+	target      libraries.Target                // how client libraries find the system
 	waitHealthy func(ctx context.Context) error // waits until it has recovered from the last fault
 	// leader returns the leader's Redis address and its process.
 	leader func(ctx context.Context) (addr string, p *procs.Process, err error)
 }
 
-// clientsSystems are the systems in the order of the table.
-var clientsSystems = []string{"pingd", "redis-sentinel"}
+// The names of the compared systems.
+const (
+	clientsPingd = "pingd"
+	clientsRedis = "redis-sentinel"
+)
+
+// clientsSystemNames lists the systems in the order in which the report shows them.
+var clientsSystemNames = []string{clientsPingd, clientsRedis}
 
 // start starts the selected systems: three pingd stores, and a Redis master with two replicas and
 // three Sentinels.
 func (c *clientsCommand) start(ctx context.Context, env *session, lab *procs.Lab) (systems []*clientsSystem, err error) {
-	if c.isSelected(clientsSystems[0]) {
+	if c.isSelected(clientsPingd) {
 		cluster, err := env.StartCluster(ctx, lab, procs.ClusterConfig{Stores: 3})
 		if err != nil {
 			return nil, err
 		}
 		systems = append(systems, newClientsPingd(cluster))
 	}
-	if c.isSelected(clientsSystems[1]) {
+	if c.isSelected(clientsRedis) {
 		err = withTimeout(ctx, startTimeout, func(ctx context.Context) error {
 			group, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 2)
 			if err != nil {
@@ -58,7 +64,7 @@ func (c *clientsCommand) isSelected(system string) bool {
 }
 
 func newClientsPingd(cluster *procs.Cluster) *clientsSystem {
-	s := &clientsSystem{name: clientsSystems[0], target: libraries.Target{Master: "master"}}
+	s := &clientsSystem{name: clientsPingd, target: libraries.Target{Master: "master"}}
 	for _, n := range cluster.Stores {
 		s.target.Sentinels = append(s.target.Sentinels, n.Sentinel)
 	}
@@ -77,7 +83,7 @@ func newClientsPingd(cluster *procs.Cluster) *clientsSystem {
 }
 
 func newClientsRedis(group *thirdparty.RedisGroup) *clientsSystem {
-	s := &clientsSystem{name: clientsSystems[1], target: libraries.Target{Master: thirdparty.MasterName}, waitHealthy: group.WaitHealthy}
+	s := &clientsSystem{name: clientsRedis, target: libraries.Target{Master: thirdparty.MasterName}, waitHealthy: group.WaitHealthy}
 	for _, n := range group.Sentinels {
 		s.target.Sentinels = append(s.target.Sentinels, n.Addr)
 	}
@@ -95,8 +101,8 @@ func newClientsRedis(group *thirdparty.RedisGroup) *clientsSystem {
 	return s
 }
 
-// inject injects a fault and returns the process of the old leader, which has exited if the fault
-// was a kill.
+// inject kills the leader or requests a planned failover, depending on fault. It returns the
+// process of the old leader.
 func (s *clientsSystem) inject(ctx context.Context, fault string) (*procs.Process, error) {
 	_, leader, err := s.leader(ctx)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"errors"
 )
 
+// watchVIP would observe which machine holds a virtual address, but is implemented only for Linux.
 func watchVIP(context.Context, string, string) (*vipWatcher, error) {
 	return nil, errors.New("virtual addresses need Linux")
 }

@@ -56,7 +56,9 @@ func (m *Manager) decodeWaitRequest(body []byte) (pop *popCommand, waited time.D
 		return nil, 0
 	}
 	pop = parsePop(cmd)
-	pop.token = clientToken // checking the token for a stored reply is the follower's job
+	// It is the follower's job to check whether a reply is already stored under the token, so the
+	// leader treats the token as unused.
+	pop.token = clientToken
 	millis = min(millis, uint64(maxReportedWait.Milliseconds()))
 	return pop, time.Duration(millis) * time.Millisecond
 }

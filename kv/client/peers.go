@@ -8,10 +8,13 @@ import (
 	"sync"
 )
 
+// Peers asks store nodes to describe themselves, which is how a starting node finds the nodes with
+// which it forms or joins a cluster. Each reply is a membership.Peer in JSON.
+//
 // Peers sends PINGD PEER concurrently to every address in cfg.Addrs, including all addresses of a
-// host name. Each node gets one attempt of cfg.TryTimeout. Peers returns the replies in the order
-// of the addresses. If no node replies, it returns all errors joined, including ErrAuth if a node
-// rejected the password.
+// host name. Each node gets one attempt, limited by cfg.TryTimeout. Peers returns the replies in
+// the order of the addresses. If no node replies, it returns all errors joined, including ErrAuth
+// if a node rejected the password.
 func Peers(ctx context.Context, cfg Config) ([]json.RawMessage, error) {
 	c, err := New(cfg)
 	if err != nil {
@@ -31,9 +34,9 @@ func Peers(ctx context.Context, cfg Config) ([]json.RawMessage, error) {
 	}
 	wg.Wait()
 	var replies []json.RawMessage
-	for _, a := range results {
-		if a != nil {
-			replies = append(replies, a)
+	for _, reply := range results {
+		if reply != nil {
+			replies = append(replies, reply)
 		}
 	}
 	if len(replies) == 0 {

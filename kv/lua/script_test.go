@@ -42,6 +42,7 @@ func TestNoScriptEscapesTheLimit(t *testing.T) {
 		t.Skip("a long computation in one goroutine")
 	}
 	r := New()
+	// A lower limit makes the test faster: a hundredth of the real limit, or a tenth with the tag deep.
 	r.defaultStepLimit = MaxSteps / testkit.Cases(100, 10)
 	for name, source := range map[string]string{
 		"loop":                  `while true do end`,
@@ -87,7 +88,8 @@ local list, keyed = {}, {} for i = 1, 2000 do list[i] = -i end `
 		"sha1":             `redis.sha1hex(a)`,
 	} {
 		source := operands + "for i = 1, ARGV[1] do " + statement + " end return 1"
-		if once, often := run(r, source, "1"), run(r, source, "500"); once != ":1\r\n" || !strings.Contains(often, "limit of steps") {
+		once, often := run(r, source, "1"), run(r, source, "500")
+		if once != ":1\r\n" || !strings.Contains(often, "limit of steps") {
 			t.Errorf("%s: %.200q once, %.200q in a loop", name, once, often)
 		}
 	}
@@ -113,13 +115,15 @@ func TestLargeTables(t *testing.T) {
 		if got := run(r, "local n = tonumber(ARGV[1]) "+source, strconv.Itoa(rows)); got != ":1\r\n" {
 			t.Errorf("%s: %.200q", source, got)
 		}
-		if perRow := MaxSteps / 2 / 100_000; r.steps > perRow*rows {
+		const perRow = MaxSteps / 2 / 100_000 // 100,000 rows may use half of the limit
+		if r.steps > perRow*rows {
 			t.Errorf("%s: %d steps for %d rows", source, r.steps, rows)
 		}
 	}
 }
 
-// TestTable compares a table with a map, and its traversal while entries are removed.
+// TestTable applies random changes to a Lua table and to a Go map, and compares the two. It then
+// checks that a traversal visits every entry, even if entries are removed along the way.
 func TestTable(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 300 {
@@ -143,6 +147,7 @@ func TestTable(t *testing.T) {
 				t.Fatalf("%v is %v, want %v", key, got, v)
 			}
 		}
+		// In Lua, n is a valid length if t[n] is set (or n is 0) and t[n+1] is nil.
 		if n := float64(len(tab.list)); (n > 0 && model[n] == nil) || model[n+1] != nil {
 			t.Fatalf("%v is not a valid length of %v", n, model)
 		}
@@ -194,6 +199,10 @@ func TestDeepNesting(t *testing.T) {
 
 // TestScriptsLeaveNothingBehind tries to leave state for the next script.
 func TestScriptsLeaveNothingBehind(t *testing.T) {
+	// inspect reports on everything that the scripts below try to change.
+	const inspect = `local t = {rawget(_G, 'x') == nil, string.x == nil, ('a').x == nil, #KEYS, math.floor(math.pi * 100), cjson.encode({{}}),
+		type(coroutine.create)} for i, v in ipairs(t) do t[i] = tostring(v) end return table.concat(t, ' ')`
+	const unchanged = "$34\r\ntrue true true 0 314 [{}] function\r\n"
 	r := New()
 	for _, source := range []string{
 		`x = 1`, `_G.x = 1`, `rawset(_G, 'x', 1)`, `string.x = 1`, `rawset(string, 'x', 1)`, `table.insert(string, 1)`,
@@ -203,8 +212,7 @@ func TestScriptsLeaveNothingBehind(t *testing.T) {
 		`debug.setmetatable('', {})`, `setfenv(1, {})`, `coroutine.create = nil`, `redis.setresp(3)`,
 	} {
 		run(r, source)
-		if got := run(r, `local t = {rawget(_G, 'x') == nil, string.x == nil, ('a').x == nil, #KEYS, math.floor(math.pi * 100), cjson.encode({{}}),
-			type(coroutine.create)} for i, v in ipairs(t) do t[i] = tostring(v) end return table.concat(t, ' ')`); got != "$34\r\ntrue true true 0 314 [{}] function\r\n" {
+		if got := run(r, inspect); got != unchanged {
 			t.Errorf("after %s: %q", source, got)
 		}
 	}
@@ -223,7 +231,8 @@ func TestRandomNumbersFollowTheSeed(t *testing.T) {
 	}
 }
 
-// TestExactFunctions compares with values known to more digits than a float64 has.
+// TestExactFunctions checks the mathematical functions to the last bit, because replicas must agree
+// on their results.
 func TestExactFunctions(t *testing.T) {
 	for expression, want := range map[string]string{
 		"math.exp(1)":          "2.7182818284590451",
@@ -274,7 +283,8 @@ func FuzzRun(f *testing.F) {
 	r := New()
 	f.Fuzz(func(t *testing.T, source, arg string) {
 		reply := run(r, source, arg)
-		if reply == "" || !strings.HasSuffix(reply, "\r\n") || strings.Contains(reply, "could not be run") {
+		panicked := strings.Contains(reply, "could not be run") // the reply after a Go panic in the interpreter
+		if reply == "" || !strings.HasSuffix(reply, "\r\n") || panicked {
 			t.Errorf("%q: reply %q", source, reply)
 		}
 		if got := run(r, "return 1"); got != ":1\r\n" {

@@ -27,7 +27,8 @@ type migrationState struct {
 	ID     string `json:"id,omitempty"`     // the source's replication ID; empty if a snapshot is needed
 	Offset int64  `json:"offset,omitempty"` // the replication offset of the last applied command
 	DB     uint8  `json:"db,omitempty"`     // the database that the stream has selected at Offset
-	Parts  int    `json:"parts,omitempty"`  // counts log entries while a snapshot is loading; otherwise 0
+	// nonzero while a snapshot is loading, when it counts the snapshot's log entries
+	Parts int `json:"parts,omitempty"`
 
 	Progress
 }
@@ -67,7 +68,8 @@ type Config struct {
 	Publish func(ctx context.Context, channel, payload []byte, shard bool) (receivers int64, err error)
 }
 
-// New returns a Migrator. The caller must call Run, and must call Changed as described there.
+// New returns a Migrator. The caller must call Run, and must report changes of the state and the
+// leadership by calling Changed.
 func New(cfg Config) *Migrator {
 	if cfg.Dial == nil {
 		cfg.Dial = new(net.Dialer).DialContext
@@ -228,16 +230,17 @@ func (m *Migrator) updateState(ctx context.Context, change func(st migrationStat
 				return err
 			}
 		}
+		follow := engine.Command{Proto: 2, Args: [][]byte{[]byte("PINGD.FOLLOW"), strconv.AppendUint(nil, version, 10), state}}
 		var out engine.Replies
-		if err := m.cfg.Store.Do(ctx, []engine.Command{{Proto: 2, Args: [][]byte{
-			[]byte("PINGD.FOLLOW"), strconv.AppendUint(nil, version, 10), state,
-		}}}, &out); err != nil {
+		if err := m.cfg.Store.Do(ctx, []engine.Command{follow}, &out); err != nil {
 			return err
 		}
 		switch reply := string(out.Buf); {
-		case reply[0] == '*':
+		case reply[0] == '*': // an array means success
 			return nil
-		case !strings.HasPrefix(reply, "-OUTDATED"):
+		case strings.HasPrefix(reply, "-OUTDATED"):
+			// The state has changed since it was read. Try again.
+		default:
 			return errors.New(strings.TrimSpace(reply[1:]))
 		}
 	}

@@ -14,29 +14,34 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases, unless the flag is given
 }
 
+// FuzzRead checks that Read handles arbitrary input without a panic, fails only with its documented
+// errors, and gives the same result however the input is split into reads.
 func FuzzRead(f *testing.F) {
+	// The seeds are small files with one key each. The first argument is the RDB version.
 	f.Add(encodeFile(9, encodeKey(typeString, "k", encodeString("v"))))
 	f.Add(encodeFile(10, encodeKey(typeHashListpack, "k", encodeString(string(listpack([]byte{0x81, 'f'}, []byte{5}))))))
 	f.Add(encodeFile(6, encodeKey(typeHashZiplist, "k", encodeString(string(ziplist([]byte{1, 'f'}, []byte{0xf2}))))))
 	f.Add(encodeFile(2, encodeKey(typeHashZipmap, "k", encodeString("\x01\x01a\x01\x00b\xff"))))
 	f.Add(encodeFile(12, encodeKey(typeHashTTL, "k", append(make([]byte, 8), 1, 0, 1, 'f', 1, 'v'))))
-	f.Add(encodeFile(9, []byte{typeString, 1, 'k', 0xc3, 3, 5, 0, 'a', 0x20}))
+	f.Add(encodeFile(9, []byte{typeString, 1, 'k', 0xc3, 3, 5, 0, 'a', 0x20})) // a string compressed with LZF
 	f.Add(encodeFile(80, encodeKey(valkeyTypeHashTTL, "k", append([]byte{1, 1, 'f', 1, 'v'}, make([]byte, 8)...))))
 	f.Add(encodeFile(14, []byte{opMeta, 1, 1, 2, 3, 4, 2, 7, 0}, encodeKey(typeString, "k", encodeString("v"))))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		// Almost every input fails the checksum: add the same body with a valid one.
+		// Almost every input fails the checksum, so also read its body with a valid header and footer.
+		const headerSize = len("REDIS0009")
+		const footerSize = 1 + 8 // the EOF opcode and the checksum
 		all := [][]byte{b}
-		if len(b) > 9+9 {
+		if len(b) > headerSize+footerSize {
 			for _, version := range []int{10, maxRedisVersion, maxValkeyVersion} {
-				all = append(all, encodeFile(version, b[9:len(b)-9]))
+				all = append(all, encodeFile(version, b[headerSize:len(b)-footerSize]))
 			}
 		}
 		for _, in := range all {
-			s := &recorder{}
-			info, err := Read(bytes.NewReader(in), s)
+			atOnce := &recorder{}
+			info, err := Read(bytes.NewReader(in), atOnce)
 			if err == nil && info.Bytes > int64(len(in)) {
 				t.Fatalf("read %d of %d bytes", info.Bytes, len(in))
 			}
@@ -44,10 +49,10 @@ func FuzzRead(f *testing.F) {
 				t.Fatalf("unexpected kind of error: %v", err)
 			}
 			// The result does not depend on the size of the reads.
-			again := &recorder{}
-			_, err2 := Read(iotest.OneByteReader(bytes.NewReader(in)), again)
-			if fmt.Sprint(err) != fmt.Sprint(err2) || fmt.Sprint(s.lines) != fmt.Sprint(again.lines) {
-				t.Fatalf("read byte by byte: %v, at once: %v", err2, err)
+			byteByByte := &recorder{}
+			_, byteErr := Read(iotest.OneByteReader(bytes.NewReader(in)), byteByByte)
+			if fmt.Sprint(err) != fmt.Sprint(byteErr) || fmt.Sprint(atOnce.lines) != fmt.Sprint(byteByByte.lines) {
+				t.Fatalf("read byte by byte: %v, at once: %v", byteErr, err)
 			}
 		}
 	})
@@ -201,19 +206,23 @@ func TestMemoryIsBounded(t *testing.T) {
 		return after.TotalAlloc - before.TotalAlloc
 	}
 	const size = 200 << 20
-	body := append([]byte("REDIS0010"), encodeKey(typeModule2, "m", append([]byte{1, moduleString}, 0x80, size>>24, size>>16&255, size>>8&255, size&255))...)
-	if n := allocatedBy(func() {
-		_, err := Read(&zeroFile{bytes.NewReader(body), size + 6}, &recorder{})
+	// The file has one module value, which contains a string of 200 MB and then breaks off. The byte
+	// 0x80 announces a length of 32 bits.
+	moduleValue := []byte{1, moduleString, 0x80, size >> 24, size >> 16 & 255, size >> 8 & 255, size & 255}
+	header := append([]byte("REDIS0010"), encodeKey(typeModule2, "m", moduleValue)...)
+	n := allocatedBy(func() {
+		_, err := Read(&zeroFile{header: bytes.NewReader(header), left: size + 6}, &recorder{})
 		if !errors.Is(err, ErrFormat) {
 			t.Errorf("a value that is cut short: %v", err)
 		}
-	}); n > 8<<20 {
+	})
+	if n > 8<<20 {
 		t.Errorf("skipping %d MB allocated %d MB", size>>20, n>>20)
 	}
 	for _, claim := range [][]byte{
-		{typeString, 0x80, 255, 255, 255, 255},                  // a name of 4 GB
-		{typeString, 1, 'k', 0xc3, 2, 0x80, 255, 255, 255, 255}, // LZF of 4 GB
-		append([]byte{typeHash, 1, 'k', 0x81}, bytes.Repeat([]byte{255}, 8)...),
+		{typeString, 0x80, 255, 255, 255, 255},                                  // a name of 4 GB
+		{typeString, 1, 'k', 0xc3, 2, 0x80, 255, 255, 255, 255},                 // LZF of 4 GB
+		append([]byte{typeHash, 1, 'k', 0x81}, bytes.Repeat([]byte{255}, 8)...), // a hash of 2^64-1 fields
 	} {
 		if n := allocatedBy(func() { _, _ = Read(bytes.NewReader(encodeFile(9, claim)), &recorder{}) }); n > 8<<20 {
 			t.Errorf("the false length in %x allocated %d MB", claim, n>>20)
@@ -226,8 +235,8 @@ func TestMemoryIsBounded(t *testing.T) {
 func FuzzReadFunctionDump(f *testing.F) {
 	const source = "#!lua name=l\nredis.register_function('f', function() return 1 end)"
 	f.Add(AppendFunctionDump(nil, []string{source, "2"}))
-	f.Add(appendFooter([]byte("\xf6\x01l\x03LUA\x01\x01d\x04code"), 0))
-	f.Add(appendFooter([]byte("\x00\x01v"), 0))
+	f.Add(appendFooter([]byte("\xf6\x01l\x03LUA\x01\x01d\x04code"), 0)) // the format of Redis 7.0's release candidates
+	f.Add(appendFooter([]byte("\x00\x01v"), 0))                         // a string instead of a library
 	f.Fuzz(func(t *testing.T, b []byte) {
 		b = appendFooter(b[:max(0, len(b)-dumpFooterSize)], 0)
 		sources, err := ReadFunctionDump(b)

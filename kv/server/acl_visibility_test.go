@@ -1,6 +1,7 @@
 package server
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -10,8 +11,9 @@ import (
 
 const noKeyPermission = "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
 
-// startWithApplications starts a server with an application secret. login returns a connection that
-// has sent AUTH with the given arguments.
+// startWithApplications starts a server with two passwords: "secret" for operators, who may do
+// everything, and "app" for applications, which may not access pingd's own keys under /pingd/.
+// login returns a connection that has sent AUTH with the given arguments.
 func startWithApplications(t *testing.T) (srv *testServer, login func(words string) *testClient) {
 	srv = startServer(t, func(cfg *Config) { cfg.Passwords = session.Passwords{Full: []string{"secret"}, Apps: []string{"app"}} })
 	return srv, func(words string) *testClient {
@@ -46,6 +48,8 @@ func TestOptionsCannotHideAKey(t *testing.T) {
 		operator.exchange("SET /pingd/x 1", "+OK\r\n")
 		operator.exchange("ACL SETUSER shop on nopass ~[^/]* +@all", "+OK\r\n")
 		app.exchange("GEOADD g 1 1 a", ":1\r\n")
+		// Every call below uses a key under /pingd/. It must be refused when it is sent directly, in a
+		// transaction, wrapped in pingd's ONCE command, and from a script.
 		for _, client := range []*testClient{app, login("shop x")} {
 			for _, call := range []string{
 				"GEORADIUS g 50 50 1 km STORE mine STORE /pingd/x",
@@ -103,7 +107,7 @@ func TestApplicationsDoNotSeeSystemKeys(t *testing.T) {
 		operator.exchange("CONFIG SET slowlog-log-slower-than 0 notify-keyspace-events AKE", "+OK\r\n")
 		login("secret").exchange("SUBSCRIBE __keyspace@0__:/pingd/hidden", "*3\r\n"+bulk("subscribe")+bulk("__keyspace@0__:/pingd/hidden")+":1\r\n")
 
-		streams := map[string]string{
+		streams := map[string]string{ // commands that start a stream of messages, and their confirmations
 			"PSUBSCRIBE __keyspace@*":             "psubscribe",
 			"SUBSCRIBE __keyevent@0__:set":        "subscribe",
 			"HELLO 3\r\nCLIENT TRACKING on BCAST": "+OK",
@@ -116,13 +120,13 @@ func TestApplicationsDoNotSeeSystemKeys(t *testing.T) {
 		var listeners []listener
 		for call, confirmation := range streams {
 			for _, user := range []string{"secret", "app", "observer x"} {
-				if call == "MONITOR" && user == "app" {
+				if call == "MONITOR" && user == "app" { // applications may not use MONITOR
 					continue
 				}
-				p := login(user)
-				p.send(call + "\r\n")
-				p.readUntil(confirmation)
-				listeners = append(listeners, listener{p, call, user})
+				client := login(user)
+				client.send(call + "\r\n")
+				client.readUntil(confirmation)
+				listeners = append(listeners, listener{client, call, user})
 			}
 		}
 		testkit.Eventually(t, "both clients of MONITOR", func() bool { return srv.monitors.count.Load() == 2 }) // they join after the reply
@@ -131,13 +135,17 @@ func TestApplicationsDoNotSeeSystemKeys(t *testing.T) {
 		operator.exchange("SET last 1", "+OK\r\n")
 		for _, l := range listeners {
 			got := l.readUntil("last")
-			isOperator, isObserver := l.user == "secret", l.user == "observer x"
+			wantHidden := l.user == "secret"
+			wantOptions := l.user != "observer x" // as an exception, applications may read /pingd/options/
 			seesHidden, seesOptions := strings.Contains(got, "/pingd/hidden"), strings.Contains(got, "/pingd/options/x")
-			if seesHidden != isOperator || seesOptions == isObserver {
+			if seesHidden != wantHidden || seesOptions != wantOptions {
 				t.Errorf("%s as %s: got %q", l.call, l.user, got)
 			}
 		}
 
+		// An ECHO marks the end of each reply. Its argument is so long that the slow log truncates it, and
+		// therefore the final "xEND" cannot appear in the reply to SLOWLOG GET.
+		echoEnd := "ECHO end" + strings.Repeat("x", 200) + "END\r\n"
 		observer := login("observer x")
 		for _, call := range []string{
 			"KEYS /*", "SCAN 0 MATCH /pingd/* COUNT 100", "ONCE t 1 KEYS /p*", "MULTI\r\nSET shop:a 1\r\nKEYS /*\r\nEXEC",
@@ -145,8 +153,12 @@ func TestApplicationsDoNotSeeSystemKeys(t *testing.T) {
 			"PUBSUB CHANNELS", "SLOWLOG GET -1", "COMMANDLOG GET -1 slow",
 		} {
 			for i, client := range []*testClient{operator, app, observer} {
-				client.send(strings.Replace(call, "ONCE t", "ONCE t"+string(rune('0'+i)), 1) + "\r\nECHO end" + strings.Repeat("x", 200) + "END\r\n")
-				if got := client.readUntil("xEND"); strings.Contains(got, "/pingd/hidden") != (client == operator) {
+				// Each client needs its own ONCE token, or it would get the stored reply of the first client.
+				command := strings.Replace(call, "ONCE t", "ONCE t"+strconv.Itoa(i), 1)
+				client.send(command + "\r\n" + echoEnd)
+				got := client.readUntil("xEND")
+				wantHidden := client == operator
+				if strings.Contains(got, "/pingd/hidden") != wantHidden {
 					t.Errorf("%s as client %d: got %q", call, i, got)
 				}
 			}

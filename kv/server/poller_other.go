@@ -20,6 +20,7 @@ func (*poller) add(syscall.RawConn, uint64) error   { return errors.ErrUnsupport
 func (*poller) remove(syscall.RawConn)              {}
 func (*poller) close()                              {}
 
+// nonblockingIO reads and writes the sockets of an event loop. It is never used without a poller.
 type nonblockingIO struct{ read, write func(fd uintptr) }
 
 func newNonblockingIO() *nonblockingIO { return &nonblockingIO{} }

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	largestKept = 20 // keys of each type
-	maxTypes    = 32 // Redis has six; modules of a foreign store may add some
+	largestKept = 20 // how many of the largest keys are kept for each type
+	maxTypes    = 32 // Redis has six types; the modules of a monitored Redis server may add some
 	// maxSearchTime limits a search. The keys seen by then serve as a sample.
 	maxSearchTime = 5 * time.Minute
 	// idleTimeout stops a search if Get has not been called for this long.
@@ -29,7 +29,9 @@ const (
 
 // KeyStore is the store that KeySizes searches. The Client of kv/client implements it.
 type KeyStore interface {
+	// Sizes returns the number of keys in each database.
 	Sizes(ctx context.Context) ([]int64, error)
+	// KeySizes passes all keys with their sizes to visit, in batches, until visit returns false.
 	KeySizes(ctx context.Context, visit func([]client.KeySize) bool) error
 }
 
@@ -128,6 +130,7 @@ func (k *KeySizes) add(keys []client.KeySize) bool {
 		t := &k.found.Types[i]
 		t.Keys++
 		t.Bytes += key.Bytes
+		// Largest is sorted by size, in descending order.
 		at, _ := slices.BinarySearchFunc(t.Largest, key.Bytes, func(l api.Key, n int64) int { return cmp.Compare(n, l.Bytes) })
 		if at < largestKept {
 			t.Largest = slices.Insert(t.Largest, at, api.Key{DB: key.DB, Name: QuoteArgument(key.Key), Bytes: key.Bytes})
@@ -146,7 +149,7 @@ const maxQuotedBytes = 200 // how much of a key or argument is shown
 func QuoteArgument(word string) string {
 	rest := ""
 	if end := maxQuotedBytes; len(word) > end {
-		for end > maxQuotedBytes-utf8.UTFMax && !utf8.RuneStart(word[end]) {
+		for end > maxQuotedBytes-utf8.UTFMax && !utf8.RuneStart(word[end]) { // do not split a character
 			end--
 		}
 		word, rest = word[:end], "…"

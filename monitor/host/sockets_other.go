@@ -7,4 +7,5 @@ import (
 	"errors"
 )
 
+// diagSockets would count the TCP sockets by state with sock_diag(7), which only Linux has.
 func diagSockets(context.Context) (map[string]int, error) { return nil, errors.ErrUnsupported }

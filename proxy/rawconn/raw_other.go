@@ -2,6 +2,8 @@
 
 package rawconn
 
+// rawCalls is false because raw system calls are not implemented for this platform. Conn uses the
+// methods of net.Conn instead, and the stubs below only make the package compile.
 const rawCalls = false
 
 func (c *Conn) rawRead(uintptr) bool  { return true }

@@ -33,20 +33,23 @@ func (c *removeCmd) Run(ctx context.Context, e *env) error {
 }
 
 func (c *removeCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin) error {
+	// If no store is reachable, fail now instead of after the longer timeout of the change.
 	if _, err := currentMembers(ctx, cluster); errors.Is(err, client.ErrUnavailable) {
 		return err
 	}
 	err := cluster.Remove(ctx, c.Name)
 	members, membersErr := currentMembers(ctx, cluster)
-	switch {
-	case err == nil:
-	case membersErr == nil && len(members) > 0 && leaderOf(members) == "":
-		if errors.Is(err, client.ErrUncertain) {
+	if err != nil {
+		// A missing leader explains the failure better than the error of the request does.
+		noLeader := membersErr == nil && len(members) > 0 && leaderOf(members) == ""
+		switch {
+		case noLeader && errors.Is(err, client.ErrUncertain):
 			return fmt.Errorf("remove %s: %w: %w", c.Name, client.ErrUncertain, noLeaderError(members))
+		case noLeader:
+			return fmt.Errorf("remove %s: %w", c.Name, noLeaderError(members))
+		default:
+			return e.withMembersHint(err)
 		}
-		return fmt.Errorf("remove %s: %w", c.Name, noLeaderError(members))
-	default:
-		return e.withMembersHint(err)
 	}
 	fmt.Fprintf(e.out, "%s is no longer a member\n", c.Name)
 	if membersErr == nil {
@@ -74,7 +77,7 @@ func leaderOf(members []client.Member) string {
 
 // transferCmd is "pingd transfer".
 type transferCmd struct {
-	Name string `arg:"" optional:"" name:"NAME"`
+	Name string `arg:"" optional:"" name:"NAME"` // the new leader; if empty, any other voter will do
 }
 
 // Run transfers leadership.
@@ -108,14 +111,17 @@ func (c *transferCmd) checkFailedTransfer(ctx context.Context, e *env, cluster c
 	}
 	isLiveFollower := func(m client.Member) bool { return m.Voter && m.Alive && !m.Leader }
 	isTarget := func(m client.Member) bool { return m.Name == c.Name }
-	switch leader := leaderOf(members); {
+	leader := leaderOf(members)
+	anyTarget := c.Name == ""
+	leaderChanged := oldLeader != "" && leader != oldLeader
+	switch {
 	case leader == "":
 		return fmt.Errorf("transfer leadership: %w", noLeaderError(members))
-	case leader == c.Name, c.Name == "" && oldLeader != "" && leader != oldLeader:
+	case leader == c.Name || (anyTarget && leaderChanged):
 		return nil
-	case c.Name == "" && !slices.ContainsFunc(members, isLiveFollower):
+	case anyTarget && !slices.ContainsFunc(members, isLiveFollower):
 		return errors.New("transfer leadership: no other voting store is alive\nhint: pingd members lists the stores")
-	case c.Name != "" && !slices.ContainsFunc(members, isTarget):
+	case !anyTarget && !slices.ContainsFunc(members, isTarget):
 		return e.withMembersHint(transferErr)
 	default:
 		return fmt.Errorf("%s is the leader: %w", leader, transferErr)

@@ -5,9 +5,13 @@ import (
 	"time"
 )
 
-// A store uses a single P while that is enough, and waits longer after each failed attempt.
+// A procsTuner sets GOMAXPROCS to 1 (a single P, in the terms of the Go scheduler) while the load
+// is light, because that saves CPU time. It returns to Go's default as soon as one P is not enough,
+// and then waits longer before it tries a single P again.
 func TestProcsTuner(t *testing.T) {
 	const step = 100 * time.Millisecond
+	// Under the usual, light load, the threads run half of the time and wait for a CPU a quarter of the
+	// time, and a sync of the Raft log takes a millisecond.
 	usual := cpuUsage{interval: step, ran: step / 2, waited: step / 4, sync: time.Millisecond}
 	with := func(change func(*cpuUsage)) cpuUsage {
 		u := usual
@@ -38,8 +42,8 @@ func TestProcsTuner(t *testing.T) {
 			{time.Hour, with(func(u *cpuUsage) { u.waited = 2 * step }), false},
 			{2 * time.Second, usual, true},
 		},
-		"goroutines wait":  {{time.Second, usual, true}, {step, with(func(u *cpuUsage) { u.late = true }), false}},
-		"the disk is slow": {{time.Second, usual, true}, {step, with(func(u *cpuUsage) { u.sync = 5 * time.Millisecond }), false}},
+		"goroutines are scheduled late": {{time.Second, usual, true}, {step, with(func(u *cpuUsage) { u.late = true }), false}},
+		"the disk is slow":              {{time.Second, usual, true}, {step, with(func(u *cpuUsage) { u.sync = 5 * time.Millisecond }), false}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var p procsTuner

@@ -14,7 +14,7 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases, unless the flag is given
 }
 
 // formatRecord formats a record for comparisons.

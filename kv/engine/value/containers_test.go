@@ -18,7 +18,7 @@ import (
 )
 
 func init() {
-	_ = flag.Set("rapid.seed", "1") // each run draws the same cases; an argument has precedence
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases, unless the flag is given
 	_ = flag.Set("rapid.checks", strconv.Itoa(testkit.Cases(25, 500)))
 }
 

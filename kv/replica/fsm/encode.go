@@ -6,10 +6,17 @@ import (
 	"pingd/kv/engine"
 )
 
+// firstVersion is the oldest log format version, which every node can read. The first byte of each
+// entry is its version.
+const firstVersion = 1
+
+// AppendBatch appends the header of a batch entry. The caller then appends n groups. stamp.Level
+// must be at least the log format version that any of the commands needs. From version
+// engine.BudgetLevel on, the header includes the budget that limits the work of the commands.
 // AppendBatch appends the header of a batch entry. The caller then appends n groups. stamp.Level
 // must be at least the log format version that any of the commands needs.
 func AppendBatch(dst []byte, stamp engine.Stamp, n int) []byte {
-	dst = append(dst, max(1, stamp.Level), byte(KindBatch))
+	dst = append(dst, max(firstVersion, stamp.Level), byte(KindBatch))
 	dst = appendStamp(dst, stamp)
 	if b := &stamp.Budget; stamp.Level >= engine.BudgetLevel {
 		for _, v := range [...]int64{b.Steps, b.Bytes, b.MaxMemory, b.Used} {
@@ -19,9 +26,10 @@ func AppendBatch(dst []byte, stamp engine.Stamp, n int) []byte {
 	return binary.AppendUvarint(dst, uint64(n))
 }
 
-// AppendPayload appends a complete entry whose payload is already encoded.
+// AppendPayload appends a complete entry of a kind other than a batch. Its payload is already
+// encoded.
 func AppendPayload(dst []byte, kind Kind, stamp engine.Stamp, payload []byte) []byte {
-	dst = append(dst, 1, byte(kind))
+	dst = append(dst, firstVersion, byte(kind))
 	dst = appendStamp(dst, stamp)
 	return append(dst, payload...)
 }
@@ -94,7 +102,8 @@ func AppendCommands(dst []byte, cmds []engine.Command) []byte {
 	return dst
 }
 
-// AppendReplies appends replies for ParseReplies.
+// AppendReplies appends replies for ParseReplies: their number, the length of each, and then their
+// bytes.
 func AppendReplies(dst []byte, r *engine.Replies) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(r.Ends)))
 	from := 0

@@ -23,8 +23,8 @@ import (
 // segments.
 type walLog struct {
 	*wal.WAL
-	files  *spareFiles
-	cursor segmentCursor
+	files  *spareFiles   // holds the reserved descriptors
+	cursor segmentCursor // how far the last segment has been read to measure its free space
 }
 
 // openWAL opens the write-ahead log in dir with segments of about segmentBytes.
@@ -34,7 +34,8 @@ func openWAL(dir string, logger hclog.Logger, segmentBytes int) (*walLog, error)
 		return nil, err
 	}
 	meta := &metadb.BoltMetaDB{}
-	w, err := OpenSegments(dir, files, trimmer{MetaStore: meta, dir: dir, trimmed: map[uint64]bool{}}, segmentBytes, logger)
+	trimmedMeta := trimmer{MetaStore: meta, dir: dir, trimmed: map[uint64]bool{}} // frees the disk space of truncated segments
+	w, err := OpenSegments(dir, files, trimmedMeta, segmentBytes, logger)
 	if err != nil {
 		return nil, errors.Join(err, meta.Close(), files.Close())
 	}
@@ -115,13 +116,13 @@ type segmentFiler struct {
 	types.SegmentFiler
 	dir       string
 	files     types.VFS
-	reads     *smallReads
+	reads     *smallReads     // caches reads of files, and remembers the file that raft-wal opened last
 	rewritten map[string]bool // the segments that this process has rewritten
 }
 
 // Open opens a sealed segment for reading.
 func (f segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {
-	if info.IndexStart == 0 {
+	if info.IndexStart == 0 { // the segment was truncated and has no table of offsets
 		return f.RecoverTail(info)
 	}
 	r, err := f.SegmentFiler.Open(info)
@@ -222,34 +223,42 @@ func rewriteSegment(files types.VFS, dir string, info types.SegmentInfo) error {
 	if err != nil {
 		return err
 	}
-	buf, zeros := make([]byte, 256<<10), make([]byte, 256<<10)
-	written := int64(0) // end of the last chunk that is not all zeros
-	for at := int64(0); err == nil; {
-		var n int
-		n, err = f.ReadAt(buf, at)
+	return errors.Join(rewriteAndSync(f, info), f.Close())
+}
+
+// rewriteAndSync does the work of rewriteSegment on the open file.
+func rewriteAndSync(f types.WritableFile, info types.SegmentInfo) error {
+	const chunkSize = 256 << 10
+	buf, zeros := make([]byte, chunkSize), make([]byte, chunkSize)
+	var offset int64
+	var dataEnd int64 // the end of the last chunk that is not all zeros
+	for {
+		n, readErr := f.ReadAt(buf, offset)
 		// Most of the segment has never been written, and is skipped.
-		at += int64(n)
 		if !bytes.Equal(buf[:n], zeros[:n]) {
-			written = at
-			if _, writeErr := f.WriteAt(buf[:n], at-int64(n)); writeErr != nil {
-				err = writeErr
+			if _, err := f.WriteAt(buf[:n], offset); err != nil {
+				return err
 			}
+			dataEnd = offset + int64(n)
+		}
+		if errors.Is(readErr, io.EOF) {
+			break
+		}
+		if readErr != nil {
+			return readErr
+		}
+		offset += int64(n)
+	}
+	end, err := walfile.VerifyTail(f, dataEnd, walfile.Segment{ID: info.ID, Base: info.BaseIndex, Codec: info.Codec, Max: info.MaxIndex})
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if err == nil && end.TornWrite {
+		if _, err := f.WriteAt(make([]byte, dataEnd-end.At), end.At); err != nil {
+			return err
 		}
 	}
-	if errors.Is(err, io.EOF) {
-		end, tailErr := walfile.VerifyTail(f, written, walfile.Segment{ID: info.ID, Base: info.BaseIndex, Codec: info.Codec, Max: info.MaxIndex})
-		if tailErr != nil {
-			err = tailErr
-		} else if end.TornWrite {
-			if _, writeErr := f.WriteAt(make([]byte, written-end.At), end.At); writeErr != nil {
-				err = writeErr
-			}
-		}
-	}
-	if errors.Is(err, io.EOF) {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
+	return f.Sync()
 }
 
 // syncFile syncs a file or a directory.

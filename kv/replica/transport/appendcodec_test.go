@@ -8,6 +8,7 @@ import (
 	"math"
 	"reflect"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -40,7 +41,8 @@ func sampleRequest() *raft.AppendEntriesRequest {
 	}
 }
 
-// Nodes of different versions exchange these bytes.
+// The encoding of a request and a response must not change, because nodes of different releases
+// exchange these bytes. Spaces separate the fields.
 func TestBytesOfReplication(t *testing.T) {
 	var response bytes.Buffer
 	if err := new(encodedResponse).write(&response, &raft.AppendEntriesResponse{Term: 7, LastLog: 301, Success: true}); err != nil {
@@ -121,11 +123,19 @@ func TestAppendResponseRoundTrip(t *testing.T) {
 	})
 }
 
+// A request that claims a huge length, but ends there, fails without allocating that much memory.
 func TestFalseLengthsInReplication(t *testing.T) {
+	// The fields of a request, in the order of the encoding.
+	header := []uint64{3, 7, 1, 1, 1} // protocol version, term, previous index and term, commit index
+	noEntries, oneEntry := []uint64{0}, []uint64{1}
+	emptyNames := []uint64{0, 0, 0}        // the lengths of the ID, the address and the leader
+	entryHeader := []uint64{2, 7, 0, 0, 0} // index, term, type, seconds, nanoseconds
+
+	// Each case lists the fields that precede the false length.
 	for name, before := range map[string][]uint64{
-		"entries": {3, 7, 1, 1, 1},
-		"ID":      {3, 7, 1, 1, 1, 0},
-		"data":    {3, 7, 1, 1, 1, 1, 0, 0, 0, 2, 7, 0, 0, 0},
+		"entries": header,
+		"ID":      slices.Concat(header, noEntries),
+		"data":    slices.Concat(header, oneEntry, emptyNames, entryHeader),
 	} {
 		for _, length := range []uint64{maxEntryField, math.MaxInt64, math.MaxUint64} {
 			var b bytes.Buffer

@@ -46,7 +46,8 @@ type entry struct {
 // NewRegistry returns an empty Registry.
 func NewRegistry() *Registry {
 	r := &Registry{conns: map[int64]entry{}}
-	r.limiter.Replaceable = maxUnauthenticated(debug.SetMemoryLimit(-1))
+	memoryLimit := debug.SetMemoryLimit(-1) // a negative argument only reads the limit
+	r.limiter.Replaceable = maxUnauthenticated(memoryLimit)
 	return r
 }
 
@@ -62,9 +63,10 @@ func maxUnauthenticated(memory int64) int {
 // NextID returns the ID of a new connection.
 func (r *Registry) NextID() int64 { return r.lastID.Add(1) }
 
-// Add registers a connection, unless the limit has been reached or Close was called. A replaceable
-// connection is one that has not authenticated yet. It is dropped when a new connection needs its
-// slot, and displaced reports whether that has happened for this call.
+// Add registers a connection, unless limit connections are open or Close was called. The caller
+// sets replaceable if the client has yet to authenticate. Such a connection is dropped when a newer
+// connection needs its slot, so unauthenticated clients cannot lock others out. displaced reports
+// whether Add has dropped another connection to make room for c.
 func (r *Registry) Add(id int64, c Conn, limit int64, replaceable bool) (added, displaced bool) {
 	r.mu.Lock()
 	closed := r.closed
@@ -89,7 +91,7 @@ func (r *Registry) Add(id int64, c Conn, limit int64, replaceable bool) (added, 
 	return true, displaced
 }
 
-// Keep marks a connection as no longer replaceable.
+// Keep protects a connection from being displaced. It is called once the client has authenticated.
 func (r *Registry) Keep(id int64) {
 	r.mu.Lock()
 	e, ok := r.conns[id]
@@ -110,7 +112,7 @@ func (r *Registry) Remove(id int64) {
 	}
 }
 
-// Get returns the connection with an ID, nil if there is none.
+// Get returns the connection with the given ID, or nil if there is none.
 func (r *Registry) Get(id int64) Conn {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -19,17 +19,18 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type recorder struct {
 	mu      sync.Mutex
 	got     []string
-	cut     string
-	arrived chan struct{}
+	cut     string        // the reason for which the subscriber was disconnected
+	arrived chan struct{} // receives a value for each call of Push or Cut
 }
 
 func newRecorder() *recorder { return &recorder{arrived: make(chan struct{}, 1<<16)} }
 
+// Push records a message, which is a RESP array of bulk strings, as words separated by spaces.
 func (r *recorder) Push(m []byte) {
-	f := strings.Split(string(m), "\r\n")
+	lines := strings.Split(string(m), "\r\n")
 	var words []string
-	for i := 2; i < len(f); i += 2 {
-		words = append(words, f[i])
+	for i := 2; i < len(lines); i += 2 { // skip the lines with the array's and the strings' lengths
+		words = append(words, lines[i])
 	}
 	r.mu.Lock()
 	r.got = append(r.got, strings.Join(words, " "))
@@ -37,6 +38,7 @@ func (r *recorder) Push(m []byte) {
 	r.arrived <- struct{}{}
 }
 
+// Sees permits the subscriber to learn of every key.
 func (r *recorder) Sees([]byte) bool { return true }
 
 func (r *recorder) Cut(reason string) {
@@ -60,6 +62,7 @@ func (r *recorder) want(t *testing.T, messages ...string) {
 	r.got = nil
 }
 
+// noConfirmation is the callback for a subscription whose confirmation the test ignores.
 func noConfirmation() {}
 
 func TestHub(t *testing.T) {
@@ -118,6 +121,7 @@ func startEvents(t *testing.T, h *Hub) *Events {
 	return e
 }
 
+// Events are published on the channels that the flags of notify-keyspace-events select.
 func TestEvents(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		h, r := NewHub(), newRecorder()
@@ -137,7 +141,7 @@ func TestEvents(t *testing.T) {
 		e.Add([]engine.Event{{DB: 1, Class: engine.ClassGeneric, Name: "flushdb"}})
 		r.want(t, "pmessage __key* __keyevent@1__:flushdb ")
 		e.Add([]engine.Event{{DB: 1, Class: engine.ClassGeneric, Name: "flushall"}})
-		for range engine.Databases {
+		for range engine.Databases { // FLUSHALL is reported once for each database
 			<-r.arrived
 		}
 	})

@@ -8,4 +8,5 @@ import "syscall"
 // reach it before its requests are done.
 func processAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
+// lockThread does nothing. Only on Linux is a child process tied to the thread that started it.
 func lockThread() {}
