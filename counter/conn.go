@@ -221,7 +221,7 @@ func (c *conn) beginRequest(r request) *visit {
 	} else {
 		v = &visit{visitor: c}
 	}
-	v.reply = reply{close: r.close, sayKeepAlive: r.sayKeepAlive, unreadBody: r.hasBody}
+	v.reply = reply{state: replyPreparing, close: r.close, sayKeepAlive: r.sayKeepAlive, unreadBody: r.hasBody}
 	c.pipelined = c.pipelined || len(c.pending) > 0
 	c.pending = append(c.pending, v)
 	c.nothingReceived = false

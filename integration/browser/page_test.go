@@ -466,7 +466,7 @@ func TestOutages(t *testing.T) {
 // refusingOperator rejects every action with a reason.
 type refusingOperator struct{}
 
-func (refusingOperator) Can() (drain, weight bool) { return true, true }
+func (refusingOperator) Can() (drain, weight bool)                 { return true, true }
 func (refusingOperator) Drain(context.Context, string, bool) error { return errors.New("not yet") }
 
 func (refusingOperator) SetWeight(context.Context, string, int) error { return errors.New("not yet") }
