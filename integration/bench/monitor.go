@@ -18,24 +18,25 @@ type monitorCommand struct {
 	For time.Duration `default:"60s" help:"Duration of each phase: first idle, then with metrics scraped every second."`
 }
 
-// hostMonitor is a monitor and its measurements.
+// hostMonitor is one of the compared programs (pingd, netdata or node_exporter) and its
+// measurements.
 type hostMonitor struct {
 	*thirdparty.Monitor
-	hasPage     bool
+	hasPage     bool   // the program has a web page
 	metricsPath string // URL path of the metrics
 	cpuPath     string // URL path of the latest CPU usage
 
-	Name       string  `json:"name"`
-	StartMS    float64 `json:"first_answer_ms"`     // from the start of the process to its first response
-	DataMS     float64 `json:"first_data_ms"`       // from the start until it reports CPU usage
-	IdleCPU    float64 `json:"idle_cpu_s_per_min"`  // without any request
-	ScrapedCPU float64 `json:"asked_cpu_s_per_min"` // with metrics scraped every second
-	RSS        float64 `json:"rss_mib"`
-	Page       int     `json:"page_bytes"` // compressed
-	Requests   int     `json:"page_requests"`
-	Metrics    int     `json:"metrics_bytes"`
-	MetricsMS  float64 `json:"metrics_ms"` // median
-	WorstMS    float64 `json:"metrics_worst_ms"`
+	Name           string  `json:"name"`
+	StartMS        float64 `json:"first_answer_ms"`     // from the start of the process to its first response
+	DataMS         float64 `json:"first_data_ms"`       // from the start until it reports CPU usage
+	IdleCPU        float64 `json:"idle_cpu_s_per_min"`  // without any request
+	ScrapedCPU     float64 `json:"asked_cpu_s_per_min"` // with metrics scraped every second
+	RSS            float64 `json:"rss_mib"`
+	PageBytes      int     `json:"page_bytes"` // compressed
+	PageRequests   int     `json:"page_requests"`
+	MetricsBytes   int     `json:"metrics_bytes"`
+	MetricsMS      float64 `json:"metrics_ms"` // median duration of a scrape
+	MetricsWorstMS float64 `json:"metrics_worst_ms"`
 
 	cpuBefore time.Duration // at the start of a phase
 }
@@ -84,9 +85,9 @@ func (c *monitorCommand) start(ctx context.Context, env *session, lab *procs.Lab
 		return &thirdparty.Monitor{Process: p, Addr: addr}, err
 	}
 	var all []*hostMonitor
-	for _, s := range []struct {
-		w     hostMonitor
-		start func(context.Context, *procs.Lab, string) (*thirdparty.Monitor, error)
+	for _, candidate := range []struct {
+		monitor hostMonitor
+		start   func(context.Context, *procs.Lab, string) (*thirdparty.Monitor, error)
 	}{
 		{hostMonitor{Name: "pingd", hasPage: true, metricsPath: "/metrics", cpuPath: "/api/v1/series?name=cpu.busy"}, startPingd},
 		{hostMonitor{
@@ -95,20 +96,20 @@ func (c *monitorCommand) start(ctx context.Context, env *session, lab *procs.Lab
 		}, thirdparty.StartNetdata},
 		{hostMonitor{Name: "node_exporter", metricsPath: "/metrics", cpuPath: "/metrics"}, thirdparty.StartNodeExporter},
 	} {
-		w := s.w
+		m := candidate.monitor
 		began := time.Now()
-		if w.Monitor, err = s.start(ctx, lab, w.Name); err != nil {
+		if m.Monitor, err = candidate.start(ctx, lab, m.Name); err != nil {
 			var missing *thirdparty.MissingError
 			if errors.As(err, &missing) {
-				env.Log.Warn("skipped", "monitor", w.Name, "why", err)
+				env.Log.Warn("skipped", "monitor", m.Name, "why", err)
 				continue
 			}
-			return nil, fmt.Errorf("start %s: %w", w.Name, err)
+			return nil, fmt.Errorf("start %s: %w", m.Name, err)
 		}
-		if err := w.awaitData(ctx, began); err != nil {
+		if err := m.awaitData(ctx, began); err != nil {
 			return nil, err
 		}
-		all = append(all, &w)
+		all = append(all, &m)
 	}
 	return all, nil
 }
@@ -129,10 +130,10 @@ func (c *monitorCommand) measure(ctx context.Context, env *session, all []*hostM
 	if err != nil {
 		return err
 	}
-	for _, w := range all {
-		if w.hasPage {
-			if w.Page, w.Requests, err = measurePageSize(ctx, "http://"+w.Addr+"/"); err != nil {
-				return fmt.Errorf("page of %s: %w", w.Name, err)
+	for _, m := range all {
+		if m.hasPage {
+			if m.PageBytes, m.PageRequests, err = measurePageSize(ctx, "http://"+m.Addr+"/"); err != nil {
+				return fmt.Errorf("page of %s: %w", m.Name, err)
 			}
 		}
 	}
@@ -143,24 +144,24 @@ func (c *monitorCommand) measure(ctx context.Context, env *session, all []*hostM
 // record.
 func (c *monitorCommand) measurePhase(all []*hostMonitor, fn func() error, record func(*hostMonitor, float64)) error {
 	began := time.Now()
-	for _, w := range all {
-		u, err := monitorUsage(w.Monitor)
+	for _, m := range all {
+		u, err := monitorUsage(m.Monitor)
 		if err != nil {
 			return err
 		}
-		w.cpuBefore = u.CPU()
+		m.cpuBefore = u.CPU()
 	}
 	if err := fn(); err != nil {
 		return err
 	}
 	minutes := time.Since(began).Minutes()
-	for _, w := range all {
-		u, err := monitorUsage(w.Monitor)
+	for _, m := range all {
+		u, err := monitorUsage(m.Monitor)
 		if err != nil {
 			return err
 		}
-		record(w, (u.CPU()-w.cpuBefore).Seconds()/minutes)
-		w.RSS = float64(u.RSS) / (1 << 20)
+		record(m, (u.CPU()-m.cpuBefore).Seconds()/minutes)
+		m.RSS = float64(u.RSS) / (1 << 20)
 	}
 	return nil
 }
@@ -187,16 +188,17 @@ func monitorTable(all []*hostMonitor) *table {
 		}
 		return fmt.Sprintf("%.0f", float64(n)/1024)
 	}
-	for _, w := range all {
-		t.Add(w.Name, formatMillis(w.StartMS), formatMillis(w.DataMS), formatMillis(w.IdleCPU), formatMillis(w.ScrapedCPU), fmt.Sprintf("%.1f", w.RSS),
-			kib(w.Page), fmt.Sprint(w.Requests), kib(w.Metrics), formatMillis(w.MetricsMS), formatMillis(w.WorstMS))
+	for _, m := range all {
+		t.Add(m.Name, formatMillis(m.StartMS), formatMillis(m.DataMS), formatMillis(m.IdleCPU), formatMillis(m.ScrapedCPU), fmt.Sprintf("%.1f", m.RSS),
+			kib(m.PageBytes), fmt.Sprint(m.PageRequests), kib(m.MetricsBytes), formatMillis(m.MetricsMS), formatMillis(m.MetricsWorstMS))
 	}
 	pingd := all[0]
-	for _, w := range all[1:] {
+	for _, m := range all[1:] {
+		// A value of 0 is below the resolution of the measurement, and must not cause a division by zero.
 		ratio := func(theirs, ours float64) string { return fmt.Sprintf("%.2f", theirs/cmp.Or(ours, 0.01)) }
-		t.Add(w.Name+" / pingd", ratio(w.StartMS, pingd.StartMS), ratio(w.DataMS, pingd.DataMS), ratio(w.IdleCPU, pingd.IdleCPU), ratio(w.ScrapedCPU, pingd.ScrapedCPU),
-			ratio(w.RSS, pingd.RSS), ratio(float64(w.Page), float64(pingd.Page)), "", ratio(float64(w.Metrics), float64(pingd.Metrics)),
-			ratio(w.MetricsMS, pingd.MetricsMS), ratio(w.WorstMS, pingd.WorstMS))
+		t.Add(m.Name+" / pingd", ratio(m.StartMS, pingd.StartMS), ratio(m.DataMS, pingd.DataMS), ratio(m.IdleCPU, pingd.IdleCPU), ratio(m.ScrapedCPU, pingd.ScrapedCPU),
+			ratio(m.RSS, pingd.RSS), ratio(float64(m.PageBytes), float64(pingd.PageBytes)), "", ratio(float64(m.MetricsBytes), float64(pingd.MetricsBytes)),
+			ratio(m.MetricsMS, pingd.MetricsMS), ratio(m.MetricsWorstMS, pingd.MetricsWorstMS))
 	}
 	return t
 }

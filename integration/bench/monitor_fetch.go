@@ -99,7 +99,7 @@ func scrapeMetrics(ctx context.Context, all []*hostMonitor, d time.Duration) err
 				return fmt.Errorf("metrics of %s: %w", w.Name, err)
 			}
 			latencies[i] = append(latencies[i], time.Since(began))
-			w.Metrics = len(body)
+			w.MetricsBytes = len(body)
 		}
 		select {
 		case <-tick.C:
@@ -108,7 +108,7 @@ func scrapeMetrics(ctx context.Context, all []*hostMonitor, d time.Duration) err
 		}
 	}
 	for i, w := range all {
-		w.WorstMS = loadgen.Millis(slices.Max(latencies[i]))
+		w.MetricsWorstMS = loadgen.Millis(slices.Max(latencies[i]))
 		w.MetricsMS = loadgen.Millis(loadgen.Median(latencies[i]))
 	}
 	return nil

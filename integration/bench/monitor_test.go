@@ -68,8 +68,8 @@ func TestMeasurePageSize(t *testing.T) {
 func TestMonitorTable(t *testing.T) {
 	var out bytes.Buffer
 	err := monitorTable([]*hostMonitor{
-		{Name: "pingd", StartMS: 20, DataMS: 300, IdleCPU: 0.5, ScrapedCPU: 0.6, RSS: 30, Page: 20 << 10, Requests: 3, Metrics: 50 << 10, MetricsMS: 2, WorstMS: 4},
-		{Name: "netdata", StartMS: 200, DataMS: 3000, IdleCPU: 1.5, ScrapedCPU: 1.8, RSS: 90, Page: 2 << 20, Requests: 9, Metrics: 200 << 10, MetricsMS: 6, WorstMS: 18},
+		{Name: "pingd", StartMS: 20, DataMS: 300, IdleCPU: 0.5, ScrapedCPU: 0.6, RSS: 30, PageBytes: 20 << 10, PageRequests: 3, MetricsBytes: 50 << 10, MetricsMS: 2, MetricsWorstMS: 4},
+		{Name: "netdata", StartMS: 200, DataMS: 3000, IdleCPU: 1.5, ScrapedCPU: 1.8, RSS: 90, PageBytes: 2 << 20, PageRequests: 9, MetricsBytes: 200 << 10, MetricsMS: 6, MetricsWorstMS: 18},
 		{Name: "node_exporter"},
 	}).Write(&out)
 	if err != nil {

@@ -195,8 +195,8 @@ func (m *proxyComparison) generateLoad(ctx context.Context, p *thirdparty.Proxy,
 	return r, errors.Join(err, usage.end())
 }
 
-// column returns the value that f selects from each round of proxy i.
-func (m *proxyComparison) column(i int, f func(proxyRound) float64) []float64 {
+// roundValues returns the value that f selects from each round of proxy i.
+func (m *proxyComparison) roundValues(i int, f func(proxyRound) float64) []float64 {
 	var values []float64
 	for _, r := range m.rounds[i] {
 		values = append(values, f(r))
@@ -211,5 +211,5 @@ func (m *proxyComparison) ratio(i int, to string, f func(proxyRound) float64) fl
 	if at < 0 {
 		return 0
 	}
-	return loadgen.Ratio(m.column(i, f), m.column(at, f))
+	return loadgen.Ratio(m.roundValues(i, f), m.roundValues(at, f))
 }

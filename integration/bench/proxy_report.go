@@ -19,8 +19,8 @@ type proxyResult struct {
 	P50     float64 `json:"p50_ms"`
 	P99     float64 `json:"p99_ms"`
 	RSS     float64 `json:"rss_mib"`
-	PerIdle float64 `json:"idle_client_kib"`
-	Failed  int64   `json:"failed"` // all rounds
+	PerIdle float64 `json:"idle_client_kib"` // memory per idle connection
+	Failed  int64   `json:"failed"`          // all rounds
 
 	CPUToHAProxy  float64 `json:"cpu_to_haproxy"`
 	CPUToNginx    float64 `json:"cpu_to_nginx"`
@@ -31,53 +31,56 @@ type proxyResult struct {
 	P99ToNginx    float64 `json:"p99_to_nginx"`
 	P99ToPingd    float64 `json:"p99_to_pingd"`
 
-	BaselineP99   float64 `json:"p99_calm_ms"` // before the slow clients connected
+	BaselineP99   float64 `json:"p99_calm_ms"` // for the shape with slow clients: the p99 before they connected
 	P99ToBaseline float64 `json:"p99_to_calm"`
 }
 
-// proxyReport is the result of proxy.
+// proxyReport is the result of "bench proxy".
 type proxyReport struct {
 	Machine machine       `json:"machine"`
 	Proxies []string      `json:"proxies"`
 	Results []proxyResult `json:"figures"`
 }
 
+// results summarizes the rounds of one shape, with one result for each proxy.
 func (m *proxyComparison) results() []proxyResult {
 	cpu := func(r proxyRound) float64 { return r.cpu }
 	rate := func(r proxyRound) float64 { return r.rate }
 	p99 := func(r proxyRound) float64 { return loadgen.Millis(r.p99) }
 	var results []proxyResult
 	for i, p := range m.proxies {
-		f := proxyResult{
+		result := proxyResult{
 			Shape: m.shape.String(), Proxy: p.Name(),
-			CPU: loadgen.Median(m.column(i, cpu)), Rate: loadgen.Median(m.column(i, rate)), P99: loadgen.Median(m.column(i, p99)),
-			User:    loadgen.Median(m.column(i, func(r proxyRound) float64 { return r.user })),
-			P50:     loadgen.Median(m.column(i, func(r proxyRound) float64 { return loadgen.Millis(r.p50) })),
-			RSS:     loadgen.Median(m.column(i, func(r proxyRound) float64 { return r.rss })),
-			PerIdle: loadgen.Median(m.column(i, func(r proxyRound) float64 { return r.perIdleClient })),
+			CPU: loadgen.Median(m.roundValues(i, cpu)), Rate: loadgen.Median(m.roundValues(i, rate)), P99: loadgen.Median(m.roundValues(i, p99)),
+			User:    loadgen.Median(m.roundValues(i, func(r proxyRound) float64 { return r.user })),
+			P50:     loadgen.Median(m.roundValues(i, func(r proxyRound) float64 { return loadgen.Millis(r.p50) })),
+			RSS:     loadgen.Median(m.roundValues(i, func(r proxyRound) float64 { return r.rss })),
+			PerIdle: loadgen.Median(m.roundValues(i, func(r proxyRound) float64 { return r.perIdleClient })),
 
 			CPUToHAProxy: m.ratio(i, "haproxy", cpu), CPUToNginx: m.ratio(i, "nginx", cpu), CPUToPingd: m.ratio(i, "pingd", cpu),
 			RateToHAProxy: m.ratio(i, "haproxy", rate), P99ToHAProxy: m.ratio(i, "haproxy", p99),
 			RateToNginx: m.ratio(i, "nginx", rate), P99ToNginx: m.ratio(i, "nginx", p99), P99ToPingd: m.ratio(i, "pingd", p99),
 		}
 		if m.shape.kind == shapeSlow {
-			f.BaselineP99 = loadgen.Median(m.column(i, baselineMillis))
-			f.P99ToBaseline = loadgen.Ratio(m.column(i, p99), m.column(i, baselineMillis))
+			result.BaselineP99 = loadgen.Median(m.roundValues(i, baselineMillis))
+			result.P99ToBaseline = loadgen.Ratio(m.roundValues(i, p99), m.roundValues(i, baselineMillis))
 		}
 		for _, r := range m.rounds[i] {
-			f.Failed += r.failed
+			result.Failed += r.failed
 		}
-		results = append(results, f)
+		results = append(results, result)
 	}
 	return results
 }
 
+// print prints up to three tables: for shapes with normal load, with idle connections, and with
+// slow clients.
 func (r *proxyReport) print(env *session) error {
 	if env.JSON {
 		return writeJSON(env.Stdout, r)
 	}
 	fmt.Fprintln(env.Stdout, r.Machine)
-	t := table{Header: []string{
+	load := table{Header: []string{
 		"shape", "proxy", "CPU us/req", "(user)", "req/s", "p50 ms", "p99 ms", "RSS MiB", "failed",
 		"CPU/haproxy", "CPU/nginx", "CPU/pingd", "req/s / haproxy", "req/s / nginx", "p99/haproxy", "p99/nginx", "p99/pingd",
 	}}
@@ -89,21 +92,21 @@ func (r *proxyReport) print(env *session) error {
 		}
 		return fmt.Sprintf("%.2f", v)
 	}
-	for _, f := range r.Results {
-		if f.BaselineP99 > 0 {
-			addSlowRow(&slow, f)
+	for _, result := range r.Results {
+		if result.BaselineP99 > 0 { // only the shape with slow clients has a baseline
+			addSlowRow(&slow, result)
 			continue
 		}
-		if f.CPU == 0 {
-			idle.Add(f.Shape, f.Proxy, fmt.Sprintf("%.2f", f.PerIdle), fmt.Sprintf("%.0f", f.RSS))
+		if result.CPU == 0 { // only the shape with idle connections makes no requests
+			idle.Add(result.Shape, result.Proxy, fmt.Sprintf("%.2f", result.PerIdle), fmt.Sprintf("%.0f", result.RSS))
 			continue
 		}
-		t.Add(f.Shape, f.Proxy, fmt.Sprintf("%.1f", f.CPU), fmt.Sprintf("%.1f", f.User), formatRate(f.Rate),
-			formatMillis(f.P50), formatMillis(f.P99), fmt.Sprintf("%.0f", f.RSS), formatCount(f.Failed),
-			ratio(f.CPUToHAProxy), ratio(f.CPUToNginx), ratio(f.CPUToPingd), ratio(f.RateToHAProxy), ratio(f.RateToNginx),
-			ratio(f.P99ToHAProxy), ratio(f.P99ToNginx), ratio(f.P99ToPingd))
+		load.Add(result.Shape, result.Proxy, fmt.Sprintf("%.1f", result.CPU), fmt.Sprintf("%.1f", result.User), formatRate(result.Rate),
+			formatMillis(result.P50), formatMillis(result.P99), fmt.Sprintf("%.0f", result.RSS), formatCount(result.Failed),
+			ratio(result.CPUToHAProxy), ratio(result.CPUToNginx), ratio(result.CPUToPingd), ratio(result.RateToHAProxy), ratio(result.RateToNginx),
+			ratio(result.P99ToHAProxy), ratio(result.P99ToNginx), ratio(result.P99ToPingd))
 	}
-	for _, t := range []table{t, idle, slow} {
+	for _, t := range []table{load, idle, slow} {
 		if len(t.Rows) == 0 {
 			continue
 		}

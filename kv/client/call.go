@@ -101,6 +101,8 @@ type retrySchedule struct {
 func (c *call) run(ctx context.Context) (*attempt, error) {
 	c.failure = CallError{Command: fmt.Sprint(c.args[0]), kind: ErrUnavailable}
 	c.results, c.tried = make(chan *attempt), map[*node]*retrySchedule{}
+	// Attempts that have not sent the command yet end with the race. The wait for replies has its own
+	// context, so that the attempts that lost can still read their replies afterwards.
 	attempts, stopAttempts := context.WithCancel(ctx)
 	replies, stopReplies := context.WithCancelCause(context.WithoutCancel(ctx))
 	c.replyCtx = replies
@@ -165,7 +167,8 @@ func (c *call) collectPending() (winner *attempt) {
 			continue
 		}
 		c.recordFailure(a)
-		// If the attempt was shorter, the caller's deadline was too short to blame the node.
+		// Blame the node only if it had a full TryTimeout. Otherwise the caller's deadline was too
+		// short.
 		if time.Since(a.started) >= c.client.cfg.TryTimeout {
 			c.recordOutcome(a.node, outcome, a.err)
 		}
@@ -183,7 +186,7 @@ func (c *call) race(ctx context.Context) (*attempt, error) {
 			return nil, err
 		}
 		next, due := c.nextNode(nodes)
-		// With a fallback, and in a probe, no node gets a second attempt.
+		// A node gets no second attempt in a probe, or once there is a fallback reply.
 		exhausted := c.tried[next] != nil && (c.fallback != nil || c.probe)
 		if exhausted {
 			due = c.giveUpTime()
@@ -284,7 +287,7 @@ func (c *call) startAttempt(ctx context.Context, n *node) {
 
 // send takes a connection, sends the command and waits for the reply.
 func (c *call) send(ctx context.Context, a *attempt) (any, error) {
-	limit := unlimited
+	limit := unlimited // of connections to the node
 	if a.racing {
 		limit = racingLimit
 	}
@@ -315,8 +318,9 @@ func (c *call) handleResult(ctx context.Context, a *attempt) (*attempt, error) {
 	c.removePending(a)
 	outcome := classify(a.err)
 	sender := c.sender.Load()
+	otherIsSender := sender != nil && sender != a
 	switch {
-	case errors.Is(a.err, errOtherSender):
+	case errors.Is(a.err, errOtherSender): // another attempt has sent the command, so this one did not
 		c.tried[a.node].due = time.Now().Add(backoffMin)
 		return nil, nil //nolint:nilnil // undecided
 	case outcome == replied && c.prefer != nil && !c.prefer(a.reply):
@@ -327,13 +331,16 @@ func (c *call) handleResult(ctx context.Context, a *attempt) (*attempt, error) {
 	case outcome == replied:
 		c.client.observeLatency(time.Since(a.started))
 		return a, nil
-	case outcome.final() && (sender == nil || sender == a) && c.fallback == nil:
+	case outcome.final() && !otherIsSender && c.fallback == nil:
+		// The node has refused the command, and so would any other node. The refusal decides the call,
+		// unless the command is running elsewhere or a reply is already at hand.
 		return a, nil
 	}
 	c.recordFailure(a)
-	if ctx.Err() == nil || time.Since(a.started) >= c.client.cfg.TryTimeout {
+	if ctx.Err() == nil || time.Since(a.started) >= c.client.cfg.TryTimeout { // not merely cut short by the caller
 		c.recordOutcome(a.node, outcome, a.err)
 	}
+	// A command that must not run twice may be sent again only if it has certainly not run.
 	if sender == a {
 		if outcome.mayHaveRun() {
 			c.failure.cause = context.Cause(ctx)
@@ -371,7 +378,8 @@ func (c *call) avoidIfOvertaken(loser, winner *attempt) {
 	}
 	loser.node.markFailed(time.Now(), silent)
 	if !c.probe {
-		c.client.refreshMembersIfStale(true)
+		const afterFailure = true
+		c.client.refreshMembersIfStale(afterFailure)
 	}
 }
 

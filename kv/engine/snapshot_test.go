@@ -16,20 +16,25 @@ import (
 	"pingd/kv/spec"
 )
 
+// resp2 is the protocol version that these tests pass to apply.
+const resp2 = 2
+
 // randomBatch returns n random commands.
 func randomBatch(g generator, n int) []Command {
 	cmds := make([]Command, n)
 	for i := range cmds {
 		words := g.command(slices.Concat(templates, containerTemplates))
 		for j, w := range words {
-			// Use more keys, so that the table splits. Hashes stay few and grow large.
-			switch {
-			case j > 0 && len(w) == 1 && w >= "a" && w <= "f":
-				words[j] = w + strconv.Itoa(g.Intn(300))
-			case j > 0 && len(w) == 2 && w >= "f1" && w <= "f4":
+			// The generator uses only the keys a to f and the hash fields f1 to f4. Append a number to them, so
+			// that the table of keys grows and splits, and hashes become large.
+			isKey := len(w) == 1 && w >= "a" && w <= "f"
+			isField := len(w) == 2 && w >= "f1" && w <= "f4"
+			if j > 0 && (isKey || isField) {
 				words[j] = w + strconv.Itoa(g.Intn(300))
 			}
 		}
+		// Replace most FLUSHALLs, so that data accumulates. pingd's commands ONCE and ONCEINCR store
+		// tokens, which snapshots must include too.
 		if words[0] == "FLUSHALL" && g.Intn(20) > 0 {
 			words = []string{"ONCE", g.key(), "500", "INCR", g.key()}
 		}
@@ -45,15 +50,15 @@ func randomBatch(g generator, n int) []Command {
 // snapshots of the other: replies and states stay equal.
 func TestReplicasAgree(t *testing.T) {
 	g := generator{rand.New(rand.NewSource(7))}
-	a, b := New(Options{}), New(Options{})
+	original, restored := New(Options{}), New(Options{})
 	now := int64(1_000_000)
 	for step := range 400 {
 		now += int64(g.Intn(300))
 		stamp := Stamp{UnixMilli: now, Seed: g.Uint64()}
 		cmds := randomBatch(g, 1+g.Intn(40))
 		var ra, rb Replies
-		a.Apply(stamp, cmds, &ra)
-		b.Apply(stamp, cmds, &rb)
+		original.Apply(stamp, cmds, &ra)
+		restored.Apply(stamp, cmds, &rb)
 		if !bytes.Equal(ra.Buf, rb.Buf) {
 			for i := range cmds {
 				if x, y := ra.At(i), rb.At(i); !bytes.Equal(x, y) {
@@ -65,23 +70,23 @@ func TestReplicasAgree(t *testing.T) {
 		if step%20 != 0 {
 			continue
 		}
-		if a.Digest() != b.Digest() {
+		if original.Digest() != restored.Digest() {
 			t.Fatalf("step %d: states differ", step)
 		}
-		snap := a.Snapshot()
+		snap := original.Snapshot()
 		var buf bytes.Buffer
 		if n, err := snap.WriteTo(&buf); err != nil || n != int64(buf.Len()) {
 			t.Fatalf("WriteTo: %d of %d bytes, %v", n, buf.Len(), err)
 		}
 		snap.Close()
-		b = New(Options{})
-		if err := b.Restore(&buf); err != nil {
+		restored = New(Options{})
+		if err := restored.Restore(&buf); err != nil {
 			t.Fatal(err)
 		}
-		if a.Digest() != b.Digest() {
+		if original.Digest() != restored.Digest() {
 			t.Fatalf("step %d: restored state differs", step)
 		}
-		if sa, sb := a.Stats(), b.Stats(); sa != sb {
+		if sa, sb := original.Stats(), restored.Stats(); sa != sb {
 			t.Fatalf("step %d: stats differ: %+v, %+v", step, sa, sb)
 		}
 	}
@@ -100,7 +105,7 @@ func TestSnapshotWhileApplying(t *testing.T) {
 			e.Apply(Stamp{UnixMilli: now, Seed: g.Uint64()}, randomBatch(g, 20), &out)
 		}
 		for i := range 5000 {
-			apply(e, now, 2, uint8(i%3), "SET", "x"+strconv.Itoa(i), strconv.Itoa(i))
+			apply(e, now, resp2, uint8(i%3), "SET", "x"+strconv.Itoa(i), strconv.Itoa(i))
 		}
 		for range testkit.Cases(10, 30) {
 			want := e.Digest()
@@ -147,15 +152,15 @@ func (w *slowWriter) Write(p []byte) (int, error) {
 	return w.Buffer.Write(p)
 }
 
-// TestSnapshotWithChangesBetweenBlocks changes the state from within the writer of a snapshot,
-// after each block, by flush, swap, rename and expiry.
+// TestSnapshotWithChangesBetweenBlocks modifies, renames and expires keys each time the snapshot
+// writes a block. The snapshot must still hold the state at the moment it was taken.
 func TestSnapshotWithChangesBetweenBlocks(t *testing.T) {
 	skipIfShort(t)
 	for seed := range int64(testkit.Cases(2, 20)) {
 		g := generator{rand.New(rand.NewSource(seed))}
 		e := New(Options{})
 		for i := range 20000 {
-			apply(e, 1000, 2, uint8(i%2), "SET", "k"+strconv.Itoa(i), "text"+strconv.Itoa(i), "PX", strconv.Itoa(1+i))
+			apply(e, 1000, resp2, uint8(i%2), "SET", "k"+strconv.Itoa(i), "text"+strconv.Itoa(i), "PX", strconv.Itoa(1+i))
 		}
 		want := e.Digest()
 		snap := e.Snapshot()
@@ -164,9 +169,9 @@ func TestSnapshotWithChangesBetweenBlocks(t *testing.T) {
 			e.Apply(Stamp{UnixMilli: e.Now() + 20, Seed: g.Uint64()}, randomBatch(g, 3), &out)
 			for range 20 {
 				key := "k" + strconv.Itoa(g.Intn(20000))
-				apply(e, e.Now(), 2, uint8(g.Intn(2)), "APPEND", key, "more")
-				apply(e, e.Now(), 2, uint8(g.Intn(2)), "RENAME", key, "r"+key)
-				apply(e, e.Now(), 2, uint8(g.Intn(2)), "SETRANGE", "r"+key, "0", "XX")
+				apply(e, e.Now(), resp2, uint8(g.Intn(2)), "APPEND", key, "more")
+				apply(e, e.Now(), resp2, uint8(g.Intn(2)), "RENAME", key, "r"+key)
+				apply(e, e.Now(), resp2, uint8(g.Intn(2)), "SETRANGE", "r"+key, "0", "XX")
 			}
 		}}
 		if _, err := snap.WriteTo(w); err != nil {
@@ -230,7 +235,8 @@ func newEngineWithEachKind() *Engine {
 		{"ZADD", "Z", "-1", "x", "inf", long},
 		{"PEXPIRE", "l", "5000"},
 	} {
-		apply(e, 1, 2, 3, words...)
+		const now, db = 1, 3
+		apply(e, now, resp2, db, words...)
 	}
 	return e
 }
@@ -265,6 +271,7 @@ func flipBit(b []byte, i int) []byte {
 	return b
 }
 
+// FuzzRestore checks that an engine is usable after any snapshot that Restore accepts.
 func FuzzRestore(f *testing.F) {
 	e := newEngineWithEachKind()
 	var buf bytes.Buffer
@@ -295,7 +302,7 @@ func FuzzApply(f *testing.F) {
 		e := New(Options{})
 		words := bytes.Split(line, []byte{0})
 		if len(words) > 3 && bytes.EqualFold(words[0], []byte("SETRANGE")) && len(words[2]) > 6 {
-			return // each would allocate half a gigabyte
+			return // an offset of seven or more digits may allocate half a gigabyte
 		}
 		var out Replies
 		cmd := Command{Proto: 3, Args: words}
@@ -374,20 +381,23 @@ func BenchmarkSnapshot(b *testing.B) {
 		})
 		var worst time.Duration
 		batches := 0
-		for r := rand.New(rand.NewSource(1)); ; batches++ {
+		random := rand.New(rand.NewSource(1))
+		writing := func() bool {
 			select {
 			case <-stop:
+				return false
 			default:
-				for i := range cmds {
-					cmds[i] = Command{Proto: 2, Args: args("INCR", "key:"+strconv.Itoa(r.Intn(1_000_000)))}
-				}
-				at := time.Now()
-				out.Reset()
-				e.Apply(Stamp{UnixMilli: 1}, cmds, &out)
-				worst = max(worst, time.Since(at))
-				continue
+				return true
 			}
-			break
+		}
+		for ; writing(); batches++ {
+			for i := range cmds {
+				cmds[i] = Command{Proto: 2, Args: args("INCR", "key:"+strconv.Itoa(random.Intn(1_000_000)))}
+			}
+			at := time.Now()
+			out.Reset()
+			e.Apply(Stamp{UnixMilli: 1}, cmds, &out)
+			worst = max(worst, time.Since(at))
 		}
 		wg.Wait()
 		persist := time.Since(start)

@@ -27,8 +27,8 @@ var (
 // These are the bytes that are counted for the parts of a script's state.
 const (
 	// smallString is the length up to which the result of the operator .. is not counted. Scripts
-	// build millions of short key names that are garbage at once. Such a string survives only in a
-	// slot or a cell, which therefore count room for one.
+	// build millions of short key names that are garbage at once. Such a string can survive only in
+	// a table or in a variable of a closure, so the sizes of these include room for a small string.
 	smallString = 48
 
 	slotBytes     = 32 + smallString   // a value in the list part of a table
@@ -36,10 +36,10 @@ const (
 	tableBytes    = 96
 	closureBytes  = 48
 	cellBytes     = 48 + smallString // a variable that a closure refers to
-	threadBytes   = 10 << 10
-	variableBytes = 32  // an argument or local variable of a running function
-	stackBytes    = 256 // Go stack for each unit of Runtime.stack
-	scalarBytes   = 24  // a number or boolean that is encoded or sent as a reply
+	threadBytes   = 10 << 10         // a coroutine
+	variableBytes = 32               // an argument or local variable of a running function
+	stackBytes    = 256              // Go stack for each unit of Runtime.stack
+	scalarBytes   = 24               // a number or boolean that is encoded or sent as a reply
 
 	// codeBytes is the memory of compiled code for each byte of source, and compileSteps is the
 	// work of compiling that byte.
@@ -124,7 +124,8 @@ const checkInterval = 1 << 17
 func (r *Runtime) checkLimits(n int) {
 	switch {
 	case n < 0 || n > r.stepLimit-r.steps:
-	case r.host != nil && r.host.Stop(r.isolated):
+		// The limit is exceeded. A negative n is the result of an overflow.
+	case r.host != nil && r.host.Stop(r.isolated): // SCRIPT KILL or FUNCTION KILL
 		r.stepLimit = 0 // marks the script as killed
 	default:
 		r.nextCheck = min(r.stepLimit, r.steps+n+checkInterval)
@@ -150,15 +151,21 @@ func (r *Runtime) terminationError() error {
 // highest bit for all remaining arguments.
 type argumentSet uint8
 
-const allArguments argumentSet = math.MaxUint8
+const (
+	firstArgument  argumentSet = 1 << 0
+	secondArgument argumentSet = 1 << 1
+	thirdArgument  argumentSet = 1 << 2
+	allArguments   argumentSet = math.MaxUint8
+)
 
 // unscanned lists the string arguments that a library function does not read from end to end, or
 // that it counts itself. Every other string argument costs its length, so a new function cannot
 // forget to count it.
 var unscanned = map[string]argumentSet{
-	"byte": 1, "find": 1, "gfind": 1, "gmatch": 1, "gsub": 1, "len": 1, "match": 1, "sub": 1,
-	"assert": 1, "rawset": 1 << 2, "tostring": 1, "type": 1,
-	"unpack": 1 << 1, "unpack_limit": 1, "unpack_one": 1,
+	"byte": firstArgument, "find": firstArgument, "gfind": firstArgument, "gmatch": firstArgument,
+	"gsub": firstArgument, "len": firstArgument, "match": firstArgument, "sub": firstArgument,
+	"assert": firstArgument, "rawset": thirdArgument, "tostring": firstArgument, "type": firstArgument,
+	"unpack": secondArgument, "unpack_limit": firstArgument, "unpack_one": firstArgument,
 	"call": allArguments, "insert": allArguments, "log": allArguments, "pcall": allArguments,
 	"resume": allArguments, "select": allArguments, "yield": allArguments,
 }

@@ -73,27 +73,27 @@ func (d dialect) programName() string {
 }
 
 // layoutOf returns the layout that belongs to a type byte in the dialect of the file.
-func (w *parser) layoutOf(kind byte) (layout, error) {
+func (p *parser) layoutOf(kind byte) (layout, error) {
 	f, ok := layouts[kind]
-	if w.valkey && kind >= valkeyTypeHashTTL {
+	if p.valkey && kind >= valkeyTypeHashTTL {
 		f, ok = layout{HashTTL, false, (*parser).readValkeyHashTTL}, kind == valkeyTypeHashTTL
 	}
 	switch {
 	case ok:
 		return f, nil
-	case w.valkey || w.version > lastFullySupportedVersion:
-		return f, fmt.Errorf("%w: %d of %s, with the unknown type or opcode %d before byte %d", ErrVersion, w.version, w.programName(), kind, w.offset())
+	case p.valkey || p.version > lastFullySupportedVersion:
+		return f, fmt.Errorf("%w: %d of %s, with the unknown type or opcode %d before byte %d", ErrVersion, p.version, p.programName(), kind, p.offset())
 	}
-	return f, w.formatError("value of unknown type %d", kind)
+	return f, p.formatError("value of unknown type %d", kind)
 }
 
 // skipKeyMetadata skips the data that modules store with the next key (Redis 8.6).
-func (w *parser) skipKeyMetadata() error {
-	w.info.Metadata++
-	classes, err := w.readLength()
+func (p *parser) skipKeyMetadata() error {
+	p.info.Metadata++
+	classes, err := p.readLength()
 	for ; classes > 0 && err == nil; classes-- {
-		if err = w.skip(4); err == nil { // the class
-			err = w.skipModuleData()
+		if err = p.skip(4); err == nil { // the class
+			err = p.skipModuleData()
 		}
 	}
 	return err

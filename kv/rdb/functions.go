@@ -11,30 +11,30 @@ var ErrNoFunction = errors.New("the dump has no functions")
 // AppendFunctionDump appends the source code of function libraries in the format of the Redis
 // commands FUNCTION DUMP and FUNCTION RESTORE. A dump without libraries has only the footer.
 func AppendFunctionDump(dst []byte, sources []string) []byte {
-	at := len(dst)
+	start := len(dst)
 	for _, source := range sources {
 		dst = appendString(append(dst, opFunction), []byte(source))
 	}
-	return appendFooter(dst, at)
+	return appendFooter(dst, start)
 }
 
 // ReadFunctionDump returns the source code of each library in the output of FUNCTION DUMP.
 //
 // It returns ErrChecksum, ErrVersion, ErrFormat or ErrNoFunction.
 func ReadFunctionDump(dump []byte) (sources [][]byte, err error) {
-	w, err := openDump(dump, nil)
+	p, err := openDump(dump, nil)
 	if err != nil {
 		return nil, err
 	}
-	for w.pos < w.end {
-		op, err := w.readByte()
+	for p.pos < p.end {
+		op, err := p.readByte()
 		if err != nil {
 			return nil, err
 		}
 		if op != opFunction && op != opFunctionOld {
 			return nil, ErrNoFunction
 		}
-		source, err := w.readFunctionLibrary(op)
+		source, err := p.readFunctionLibrary(op)
 		if err != nil {
 			return nil, err
 		}
@@ -44,32 +44,33 @@ func ReadFunctionDump(dump []byte) (sources [][]byte, err error) {
 }
 
 // Function writes the source code of a function library. It may be called between two keys.
-func (f *Writer) Function(source string) {
-	f.buf = appendString(append(f.buf, opFunction), []byte(source))
-	f.flush(flushThreshold)
+func (w *Writer) Function(source string) {
+	w.buf = appendString(append(w.buf, opFunction), []byte(source))
+	w.flush(flushThreshold)
 }
 
 // readFunctionLibrary returns the source code of a library. The release candidates of Redis 7.0
 // stored the name and the engine separately (opFunctionOld); they are turned into the "#!" line
 // that the source has today.
-func (w *parser) readFunctionLibrary(op byte) (source []byte, err error) {
+func (p *parser) readFunctionLibrary(op byte) (source []byte, err error) {
 	if op == opFunction {
-		return w.readString(nil)
+		return p.readString(nil)
 	}
-	name, err := w.readString(nil)
+	name, err := p.readString(nil)
 	if err != nil {
 		return nil, err
 	}
-	engine, err := w.readString(nil)
+	engine, err := p.readString(nil)
 	if err != nil {
 		return nil, err
 	}
-	described, err := w.readLength()
-	if err == nil && described != 0 {
-		err = w.skipString()
+	hasDescription, err := p.readLength()
+	if err == nil && hasDescription != 0 {
+		err = p.skipString()
 	}
 	if err != nil {
 		return nil, err
 	}
-	return w.readString(fmt.Appendf(nil, "#!%s name=%s\n", engine, name))
+	// readString appends the source to the "#!" line.
+	return p.readString(fmt.Appendf(nil, "#!%s name=%s\n", engine, name))
 }

@@ -26,58 +26,58 @@ func Expiry(b []byte) (at int64, val []byte, ok bool) {
 }
 
 // emitExpiringField passes one field to the visitor. The field's name is in w.a.
-func (w *parser) emitExpiringField(at uint64, val []byte) error {
+func (p *parser) emitExpiringField(at uint64, val []byte) error {
 	if at > math.MaxInt64 {
-		return w.formatError("expiry of a field is out of range")
+		return p.formatError("expiry of a field is out of range")
 	}
-	w.b = append(AppendExpiry(w.b[:0], int64(at)), val...)
-	return w.v.Part(w.a, w.b)
+	p.b = append(AppendExpiry(p.b[:0], int64(at)), val...)
+	return p.v.Part(p.a, p.b)
 }
 
 // readHashTTL reads a hash with expiring fields, each stored as expiry time, name and value. If
 // hasMinExpiry is set, the earliest expiry time comes first, and the others are relative to it.
-func (w *parser) readHashTTL(hasMinExpiry bool) error {
-	minExpiry, err := w.readMinExpiry(hasMinExpiry)
+func (p *parser) readHashTTL(hasMinExpiry bool) error {
+	minExpiry, err := p.readMinExpiry(hasMinExpiry)
 	if err != nil {
 		return err
 	}
-	n, err := w.readLength()
+	n, err := p.readLength()
 	var val []byte
 	for ; n > 0 && err == nil; n-- {
-		at, err := w.readLength()
+		at, err := p.readLength()
 		if err != nil {
 			return err
 		}
 		if hasMinExpiry && at > 0 {
 			at += minExpiry - 1
 		}
-		if w.a, err = w.readString(w.a[:0]); err != nil {
+		if p.a, err = p.readString(p.a[:0]); err != nil {
 			return err
 		}
-		if val, err = w.readString(val[:0]); err != nil {
+		if val, err = p.readString(val[:0]); err != nil {
 			return err
 		}
-		if err := w.emitExpiringField(at, val); err != nil {
+		if err := p.emitExpiringField(at, val); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-func (w *parser) readMinExpiry(hasMinExpiry bool) (uint64, error) {
+func (p *parser) readMinExpiry(hasMinExpiry bool) (uint64, error) {
 	if !hasMinExpiry {
 		return 0, nil
 	}
-	return w.readUint64()
+	return p.readUint64()
 }
 
 // readHashTTLListpack reads a hash with expiring fields from a listpack, which has the name, the
 // value and the absolute expiry time of each field.
-func (w *parser) readHashTTLListpack(hasMinExpiry bool) error {
-	if _, err := w.readMinExpiry(hasMinExpiry); err != nil {
+func (p *parser) readHashTTLListpack(hasMinExpiry bool) error {
+	if _, err := p.readMinExpiry(hasMinExpiry); err != nil {
 		return err
 	}
-	list, err := w.readString(nil)
+	list, err := p.readString(nil)
 	if err != nil {
 		return err
 	}
@@ -87,44 +87,44 @@ func (w *parser) readHashTTLListpack(hasMinExpiry bool) error {
 		n++
 		switch n % 3 {
 		case 1:
-			w.a = append(w.a[:0], element...)
+			p.a = append(p.a[:0], element...)
 		case 2:
 			val = append(val[:0], element...)
 		default:
 			at, err := strconv.ParseUint(string(element), 10, 63)
 			if err != nil {
-				return w.formatError("expiry %.32q of a field is not a time", element)
+				return p.formatError("expiry %.32q of a field is not a time", element)
 			}
-			return w.emitExpiringField(at, val)
+			return p.emitExpiringField(at, val)
 		}
 		return nil
 	})
 	if err == nil && (!ok || n%3 != 0) {
-		err = w.formatError("malformed packed value")
+		err = p.formatError("malformed packed value")
 	}
 	return err
 }
 
 // readValkeyHashTTL reads Valkey's hash with expiring fields. Each field is stored as name, value
 // and expiry time, which is -1 if the field does not expire.
-func (w *parser) readValkeyHashTTL(uint64) error {
-	n, err := w.readLength()
+func (p *parser) readValkeyHashTTL(uint64) error {
+	n, err := p.readLength()
 	var val []byte
 	for ; n > 0 && err == nil; n-- {
-		if w.a, err = w.readString(w.a[:0]); err != nil {
+		if p.a, err = p.readString(p.a[:0]); err != nil {
 			return err
 		}
-		if val, err = w.readString(val[:0]); err != nil {
+		if val, err = p.readString(val[:0]); err != nil {
 			return err
 		}
-		at, err := w.readUint64()
+		at, err := p.readUint64()
 		if err != nil {
 			return err
 		}
 		if int64(at) == -1 {
 			at = 0
 		}
-		if err := w.emitExpiringField(at, val); err != nil {
+		if err := p.emitExpiringField(at, val); err != nil {
 			return err
 		}
 	}

@@ -52,27 +52,27 @@ var layouts = map[byte]layout{
 }
 
 // readSingleElement reads one string and passes it to the visitor as a part.
-func (w *parser) readSingleElement() (err error) {
-	if w.a, err = w.readString(w.a[:0]); err != nil {
+func (p *parser) readSingleElement() (err error) {
+	if p.a, err = p.readString(p.a[:0]); err != nil {
 		return err
 	}
-	return w.v.Part(w.a, nil)
+	return p.v.Part(p.a, nil)
 }
 
 // readElements reads n parts, each of which consists of one or two strings.
-func (w *parser) readElements(n uint64, strings int) (err error) {
+func (p *parser) readElements(n uint64, strings int) (err error) {
 	for ; n > 0; n-- {
-		if w.a, err = w.readString(w.a[:0]); err != nil {
+		if p.a, err = p.readString(p.a[:0]); err != nil {
 			return err
 		}
 		b := []byte(nil)
 		if strings == 2 {
-			if w.b, err = w.readString(w.b[:0]); err != nil {
+			if p.b, err = p.readString(p.b[:0]); err != nil {
 				return err
 			}
-			b = w.b
+			b = p.b
 		}
-		if err := w.v.Part(w.a, b); err != nil {
+		if err := p.v.Part(p.a, b); err != nil {
 			return err
 		}
 	}
@@ -88,84 +88,84 @@ func packedReader(each packedIterator, strings int) func(*parser, uint64) error 
 	return func(w *parser, _ uint64) error { return w.readPacked(each, strings) }
 }
 
-func (w *parser) readPacked(each packedIterator, strings int) (err error) {
-	if w.a, err = w.readString(w.a[:0]); err != nil {
+func (p *parser) readPacked(each packedIterator, strings int) (err error) {
+	if p.a, err = p.readString(p.a[:0]); err != nil {
 		return err
 	}
 	pairOpen := false // w.b holds the first string of a part
-	ok, err := each(w.a, func(element []byte) error {
+	ok, err := each(p.a, func(element []byte) error {
 		if strings == 1 {
-			return w.v.Part(element, nil)
+			return p.v.Part(element, nil)
 		}
 		pairOpen = !pairOpen
 		if pairOpen {
-			w.b = append(w.b[:0], element...)
+			p.b = append(p.b[:0], element...)
 			return nil
 		}
-		return w.v.Part(w.b, element)
+		return p.v.Part(p.b, element)
 	})
 	if err == nil && (!ok || pairOpen) {
-		err = w.formatError("malformed packed value")
+		err = p.formatError("malformed packed value")
 	}
 	return err
 }
 
 // readQuicklist reads a list that is stored as a sequence of ziplists.
-func (w *parser) readQuicklist(uint64) error {
-	n, err := w.readLength()
+func (p *parser) readQuicklist(uint64) error {
+	n, err := p.readLength()
 	for ; n > 0 && err == nil; n-- {
-		err = w.readPacked(eachInZiplist, 1)
+		err = p.readPacked(eachInZiplist, 1)
 	}
 	return err
 }
 
 // readQuicklist2 reads a list that is stored as a sequence of listpacks and single large elements.
-func (w *parser) readQuicklist2(uint64) error {
-	n, err := w.readLength()
+func (p *parser) readQuicklist2(uint64) error {
+	n, err := p.readLength()
 	for ; n > 0 && err == nil; n-- {
 		var container uint64
-		if container, err = w.readLength(); err != nil {
+		if container, err = p.readLength(); err != nil {
 			return err
 		}
 		switch container {
 		case 1: // QUICKLIST_NODE_CONTAINER_PLAIN
-			err = w.readSingleElement()
+			err = p.readSingleElement()
 		case 2: // QUICKLIST_NODE_CONTAINER_PACKED
-			err = w.readPacked(eachInListpack, 1)
+			err = p.readPacked(eachInListpack, 1)
 		default:
-			err = w.formatError("list node of unknown container %d", container)
+			err = p.formatError("list node of unknown container %d", container)
 		}
 	}
 	return err
 }
 
 // readScoredMembers reads n members, each followed by a score.
-func (w *parser) readScoredMembers(n uint64, score func(*parser) (float64, error)) (err error) {
+func (p *parser) readScoredMembers(n uint64, score func(*parser) (float64, error)) (err error) {
 	for ; n > 0; n-- {
-		if w.a, err = w.readString(w.a[:0]); err != nil {
+		if p.a, err = p.readString(p.a[:0]); err != nil {
 			return err
 		}
-		f, err := score(w)
+		f, err := score(p)
 		if err != nil {
 			return err
 		}
-		w.b = strconv.AppendFloat(w.b[:0], f, 'g', -1, 64)
-		if err := w.v.Part(w.a, w.b); err != nil {
+		p.b = strconv.AppendFloat(p.b[:0], f, 'g', -1, 64)
+		if err := p.v.Part(p.a, p.b); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (w *parser) readBinaryScore() (float64, error) {
-	bits, err := w.readUint64()
+func (p *parser) readBinaryScore() (float64, error) {
+	bits, err := p.readUint64()
 	return math.Float64frombits(bits), err
 }
 
 // readTextScore reads a score in the format of Redis before 4.0: a length followed by decimal text.
 // Three special lengths stand for NaN and the infinities.
-func (w *parser) readTextScore() (float64, error) {
-	n, err := w.readByte()
+func (p *parser) readTextScore() (float64, error) {
+	n, err := p.readByte()
 	if err != nil {
 		return 0, err
 	}
@@ -177,12 +177,12 @@ func (w *parser) readTextScore() (float64, error) {
 	case 255:
 		return math.Inf(-1), nil
 	}
-	if w.b, err = w.appendBytes(w.b[:0], uint64(n)); err != nil {
+	if p.b, err = p.appendBytes(p.b[:0], uint64(n)); err != nil {
 		return 0, err
 	}
-	f, err := strconv.ParseFloat(string(w.b), 64)
+	f, err := strconv.ParseFloat(string(p.b), 64)
 	if err != nil {
-		return 0, w.formatError("score %.32q is not a number", w.b)
+		return 0, p.formatError("score %.32q is not a number", p.b)
 	}
 	return f, nil
 }
@@ -198,16 +198,16 @@ const (
 )
 
 // skipModuleValue skips the value of a module: the module's ID, then its data.
-func (w *parser) skipModuleValue(uint64) error {
-	if err := w.skipLengths(1); err != nil {
+func (p *parser) skipModuleValue(uint64) error {
+	if err := p.skipLengths(1); err != nil {
 		return err
 	}
-	return w.skipModuleData()
+	return p.skipModuleData()
 }
 
-func (w *parser) skipModuleData() error {
+func (p *parser) skipModuleData() error {
 	for {
-		code, err := w.readLength()
+		code, err := p.readLength()
 		if err != nil {
 			return err
 		}
@@ -215,15 +215,15 @@ func (w *parser) skipModuleData() error {
 		case moduleEOF:
 			return nil
 		case moduleSigned, moduleNumber:
-			err = w.skipLengths(1)
+			err = p.skipLengths(1)
 		case moduleFloat:
-			err = w.skip(4)
+			err = p.skip(4)
 		case moduleDouble:
-			err = w.skip(8)
+			err = p.skip(8)
 		case moduleString:
-			err = w.skipString()
+			err = p.skipString()
 		default:
-			err = w.formatError("module data of unknown kind %d", code)
+			err = p.formatError("module data of unknown kind %d", code)
 		}
 		if err != nil {
 			return err

@@ -82,51 +82,51 @@ type parser struct {
 	a, b       []byte // buffers for the current part
 }
 
-func (w *parser) run() error {
-	if err := w.readHeader(); err != nil {
+func (p *parser) run() error {
+	if err := p.readHeader(); err != nil {
 		return err
 	}
 	for {
-		op, err := w.readByte()
+		op, err := p.readByte()
 		if err != nil {
 			return err
 		}
 		if op == opEOF {
-			return w.verifyChecksum()
+			return p.verifyChecksum()
 		}
-		if err := w.readOpcode(op); err != nil {
+		if err := p.readOpcode(op); err != nil {
 			return err
 		}
 	}
 }
 
-func (w *parser) readHeader() error {
-	b, err := w.readFixed(len(magic) + 4)
+func (p *parser) readHeader() error {
+	b, err := p.readFixed(len(magic) + 4)
 	if err != nil {
 		return err
 	}
 	var ok bool
-	if w.dialect, ok = parseHeader(b); !ok {
-		return w.formatError("does not begin with %s or %s and a version", magic, magicValkey)
+	if p.dialect, ok = parseHeader(b); !ok {
+		return p.formatError("does not begin with %s or %s and a version", magic, magicValkey)
 	}
-	w.info.Version, w.info.Valkey = w.version, w.valkey
-	return w.checkSupported()
+	p.info.Version, p.info.Valkey = p.version, p.valkey
+	return p.checkSupported()
 }
 
 // verifyChecksum verifies the checksum at the end.
-func (w *parser) verifyChecksum() error {
-	if w.info.Version < firstVersionWithChecksum {
+func (p *parser) verifyChecksum() error {
+	if p.info.Version < firstVersionWithChecksum {
 		return nil
 	}
-	got := w.checksum()
-	want, err := w.readUint64()
+	got := p.checksum()
+	want, err := p.readUint64()
 	if err != nil {
 		return err
 	}
 	if want == 0 {
 		return nil // written with rdbchecksum no
 	}
-	w.info.Summed = true
+	p.info.Summed = true
 	if got != want {
 		return fmt.Errorf("%w: computed %016x, stored %016x", ErrChecksum, got, want)
 	}
@@ -135,100 +135,100 @@ func (w *parser) verifyChecksum() error {
 
 // readOpcode reads the data that follows an opcode. A byte that is not an opcode is the type of the
 // next key.
-func (w *parser) readOpcode(op byte) (err error) {
+func (p *parser) readOpcode(op byte) (err error) {
 	switch op {
 	case opSelect:
-		w.db, err = w.readLength()
+		p.db, err = p.readLength()
 		return err
 	case opExpireMS:
-		ms, err := w.readUint64()
-		w.nextExpiry = max(int64(ms), 1) // 0 means never; a time before 1970 has passed too
+		ms, err := p.readUint64()
+		p.nextExpiry = max(int64(ms), 1) // 0 means never; a time before 1970 has passed too
 		return err
 	case opExpire:
-		b, err := w.readFixed(4)
+		b, err := p.readFixed(4)
 		if err == nil {
-			w.nextExpiry = max(littleEndianInt(b)*1000, 1)
+			p.nextExpiry = max(littleEndianInt(b)*1000, 1)
 		}
 		return err
 	case opResize:
-		return w.skipLengths(2)
+		return p.skipLengths(2)
 	case opAux:
-		return w.readAuxField()
+		return p.readAuxField()
 	case opFreq:
-		return w.skip(1)
+		return p.skip(1)
 	case opIdle:
-		return w.skipLengths(1)
+		return p.skipLengths(1)
 	case opMeta:
-		if !w.valkey && w.version >= firstVersionWithKeyMetadata {
-			return w.skipKeyMetadata()
+		if !p.valkey && p.version >= firstVersionWithKeyMetadata {
+			return p.skipKeyMetadata()
 		}
 	case opSlotInfo:
-		return w.skipLengths(3)
+		return p.skipLengths(3)
 	case opFunction, opFunctionOld:
-		source, err := w.readFunctionLibrary(op)
-		w.info.Functions = append(w.info.Functions, source)
+		source, err := p.readFunctionLibrary(op)
+		p.info.Functions = append(p.info.Functions, source)
 		return err
 	case opModuleAux:
 		// The module's ID, an opcode and a number that say when the data was saved, then the data.
-		if err := w.skipLengths(3); err != nil {
+		if err := p.skipLengths(3); err != nil {
 			return err
 		}
-		return w.skipModuleData()
+		return p.skipModuleData()
 	}
-	return w.readKey(op)
+	return p.readKey(op)
 }
 
-func (w *parser) readAuxField() (err error) {
-	if w.a, err = w.readString(w.a[:0]); err != nil {
+func (p *parser) readAuxField() (err error) {
+	if p.a, err = p.readString(p.a[:0]); err != nil {
 		return err
 	}
-	if w.b, err = w.readString(w.b[:0]); err != nil {
+	if p.b, err = p.readString(p.b[:0]); err != nil {
 		return err
 	}
-	if len(w.info.Aux) < maxAux && len(w.a)+len(w.b) <= maxAuxValue {
-		w.info.Aux[string(w.a)] = string(w.b)
+	if len(p.info.Aux) < maxAux && len(p.a)+len(p.b) <= maxAuxValue {
+		p.info.Aux[string(p.a)] = string(p.b)
 	}
 	return nil
 }
 
 // readKey reads a key and its value.
-func (w *parser) readKey(kind byte) (err error) {
-	if _, err := w.layoutOf(kind); err != nil {
+func (p *parser) readKey(kind byte) (err error) {
+	if _, err := p.layoutOf(kind); err != nil {
 		return err
 	}
-	if w.a, err = w.readString(w.a[:0]); err != nil {
+	if p.a, err = p.readString(p.a[:0]); err != nil {
 		return err
 	}
-	return w.readValue(kind, w.a)
+	return p.readValue(kind, p.a)
 }
 
 // readValue reads the value of the key with this name.
-func (w *parser) readValue(kind byte, name []byte) (err error) {
-	f, err := w.layoutOf(kind)
+func (p *parser) readValue(kind byte, name []byte) (err error) {
+	f, err := p.layoutOf(kind)
 	if err != nil {
 		return err
 	}
-	k := Key{DB: w.db, Name: name, ExpireAt: w.nextExpiry, Kind: f.kind}
-	w.nextExpiry = 0
+	k := Key{DB: p.db, Name: name, ExpireAt: p.nextExpiry, Kind: f.kind}
+	p.nextExpiry = 0
 	if f.counted {
-		if k.Len, err = w.readLength(); err != nil {
+		if k.Len, err = p.readLength(); err != nil {
 			return err
 		}
 	}
-	if err := w.v.Key(k); err != nil {
+	if err := p.v.Key(k); err != nil {
 		return err
 	}
-	if err := f.read(w, k.Len); err != nil {
+	if err := f.read(p, k.Len); err != nil {
 		return err
 	}
 	// The buffers of one huge value must not stay allocated for the rest of the file.
-	if cap(w.a) > maxReusedBuffer {
-		w.a = nil
+	if cap(p.a) > maxReusedBuffer {
+		p.a = nil
 	}
-	if cap(w.b) > maxReusedBuffer {
-		w.b = nil
+	if cap(p.b) > maxReusedBuffer {
+		p.b = nil
 	}
-	return w.v.End()
+	return p.v.End()
 }
 
 // maxReusedBuffer is the capacity of the largest buffer that is reused for the next value.

@@ -47,18 +47,17 @@ const streamIDSize = 16
 // streamReader reads one stream.
 type streamReader struct {
 	*parser
-	version int
-	a, b    []byte // the part that is being built
+	version      int
+	partA, partB []byte // the arguments a and b of the part that is being built
 
-	// number of entries read so far
 	entries     uint64    // number of entries read so far
 	first, last [2]uint64 // IDs of the first and the last entry read so far
 }
 
 // readStream reads a stream. version is the revision of the stream encoding, from 1 to 5.
-func (w *parser) readStream(version int) error {
-	r := streamReader{parser: w, version: version}
-	nodes, err := w.readLength()
+func (p *parser) readStream(version int) error {
+	r := streamReader{parser: p, version: version}
+	nodes, err := p.readLength()
 	for ; nodes > 0 && err == nil; nodes-- {
 		err = r.readNode()
 	}
@@ -85,7 +84,7 @@ func (w *parser) readStream(version int) error {
 			return err
 		}
 	}
-	groups, err := w.readLength()
+	groups, err := p.readLength()
 	if err != nil {
 		return err
 	}
@@ -119,15 +118,15 @@ func (r *streamReader) readProducers() error {
 		if err != nil {
 			return err
 		}
-		names, err := r.readLength()
-		for ; names > 0 && err == nil; names-- {
+		ids, err := r.readLength()
+		for ; ids > 0 && err == nil; ids-- {
 			err = r.readIdempotencyID(producer)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return r.readLengths(numbers[:2])
+	return r.readLengths(numbers[:2]) // the two statistics
 }
 
 func (r *streamReader) readIdempotencyID(producer []byte) error {
@@ -155,19 +154,19 @@ func (r *streamReader) readLengths(numbers []uint64) (err error) {
 
 // beginPart sets the first argument of the next part to its kind and the given names.
 func (r *streamReader) beginPart(kind byte, names ...[]byte) {
-	r.a = append(r.a[:0], kind)
+	r.partA = append(r.partA[:0], kind)
 	for _, name := range names {
-		r.a = append(binary.AppendUvarint(r.a, uint64(len(name))), name...)
+		r.partA = append(binary.AppendUvarint(r.partA, uint64(len(name))), name...)
 	}
 }
 
 // emitPart passes the part to the visitor, with numbers as its second argument.
 func (r *streamReader) emitPart(numbers ...uint64) error {
-	r.b = r.b[:0]
+	r.partB = r.partB[:0]
 	for _, n := range numbers {
-		r.b = binary.AppendUvarint(r.b, n)
+		r.partB = binary.AppendUvarint(r.partB, n)
 	}
-	return r.v.Part(r.a, r.b)
+	return r.v.Part(r.partA, r.partB)
 }
 
 // readNode reads one node of a stream: a base ID and a listpack of entries, whose IDs are relative
@@ -181,12 +180,13 @@ func (r *streamReader) readNode() (err error) {
 	if r.parser.b, err = r.readString(r.parser.b[:0]); err != nil {
 		return err
 	}
-	var list [][]byte // The elements stay valid: each is a slice of the listpack or a newly formatted number.
-	ok, _ := eachInListpack(r.parser.b, func(element []byte) error {
+	baseID, listpack := r.parser.a, r.parser.b // the parser's buffers are free while a stream is read
+	var list [][]byte                          // The elements stay valid: each is a slice of the listpack or a newly formatted number.
+	ok, _ := eachInListpack(listpack, func(element []byte) error {
 		list = append(list, element)
 		return nil
 	})
-	if !ok || len(r.parser.a) != streamIDSize {
+	if !ok || len(baseID) != streamIDSize {
 		return r.formatError("malformed node of a stream")
 	}
 	cursor := listpackCursor{list: list}
@@ -194,7 +194,7 @@ func (r *streamReader) readNode() (err error) {
 	cursor.nextInt() // number of deleted entries
 	names := cursor.take(cursor.nextInt())
 	cursor.nextInt() // a zero ends the master entry
-	base := [2]uint64{binary.BigEndian.Uint64(r.parser.a), binary.BigEndian.Uint64(r.parser.a[8:])}
+	base := [2]uint64{binary.BigEndian.Uint64(baseID), binary.BigEndian.Uint64(baseID[8:])}
 	for len(cursor.list) > 0 && !cursor.malformed {
 		if err := r.readEntry(&cursor, base, names); err != nil {
 			return err
@@ -209,14 +209,16 @@ func (r *streamReader) readNode() (err error) {
 // The flags of an entry.
 const (
 	streamDeleted   = 1
-	streamSameNames = 2
+	streamSameNames = 2 // the entry has the field names of the master entry, and stores only values
 )
 
+// readEntry reads one entry of a node and passes it to the visitor, unless it is deleted. base and
+// names are the node's base ID and the field names of its master entry.
 func (r *streamReader) readEntry(cursor *listpackCursor, base [2]uint64, names [][]byte) error {
 	flags, ms, seq := cursor.nextInt(), cursor.nextInt(), cursor.nextInt()
-	r.a = binary.BigEndian.AppendUint64(append(r.a[:0], StreamEntry), base[0]+uint64(ms))
-	r.a = binary.BigEndian.AppendUint64(r.a, base[1]+uint64(seq))
-	r.b = r.b[:0]
+	r.partA = binary.BigEndian.AppendUint64(append(r.partA[:0], StreamEntry), base[0]+uint64(ms))
+	r.partA = binary.BigEndian.AppendUint64(r.partA, base[1]+uint64(seq))
+	r.partB = r.partB[:0]
 	count := int64(len(names))
 	if flags&streamSameNames == 0 {
 		count = cursor.nextInt()
@@ -244,26 +246,29 @@ func (r *streamReader) readEntry(cursor *listpackCursor, base [2]uint64, names [
 	if r.entries == 1 {
 		r.first = r.last
 	}
-	return r.v.Part(r.a, r.b)
+	return r.v.Part(r.partA, r.partB)
 }
 
 // estimateEntriesRead derives the number of entries that a group has read from its last delivered
 // ID, because version 1 does not store that number. It returns the number plus 1, or 0 if the ID
 // does not determine it.
 func (r *streamReader) estimateEntriesRead(id [2]uint64) uint64 {
+	read := uint64(0)
 	switch {
 	case compareID(id, r.first) < 0 || r.entries == 0:
-		return 1
+		// The group has read nothing.
 	case id == r.first:
-		return 2
+		read = 1
 	case id == r.last:
-		return r.entries + 1
+		read = r.entries
+	default:
+		return 0
 	}
-	return 0
+	return read + 1
 }
 
 func (r *streamReader) appendFieldString(s []byte) {
-	r.b = append(binary.AppendUvarint(r.b, uint64(len(s))), s...)
+	r.partB = append(binary.AppendUvarint(r.partB, uint64(len(s))), s...)
 }
 
 // listpackCursor consumes the elements of a listpack. Reading past the end, or reading a
@@ -299,7 +304,7 @@ func (e *listpackCursor) nextInt() int64 {
 // pendingEntry is an entry that a group has delivered and that has not been acknowledged.
 type pendingEntry struct {
 	id          [2]uint64
-	time, count uint64
+	time, count uint64 // the time of the last delivery, and the number of deliveries
 }
 
 func compareID(a, b [2]uint64) int { return slices.Compare(a[:], b[:]) }
@@ -313,6 +318,7 @@ func (r *streamReader) readID() (id [2]uint64, err error) {
 	return [2]uint64{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}, nil
 }
 
+// readGroup reads a consumer group with its pending entries and its consumers.
 func (r *streamReader) readGroup() error {
 	name, err := r.readString(nil)
 	if err != nil {
@@ -386,7 +392,10 @@ func (r *streamReader) readPendingEntries() (list []pendingEntry, err error) {
 		if d.time, err = r.readUint64(); err != nil {
 			break
 		}
-		if d.count, err = r.readLength(); err == nil && len(list) > 0 && compareID(list[len(list)-1].id, d.id) >= 0 {
+		if d.count, err = r.readLength(); err != nil {
+			break
+		}
+		if len(list) > 0 && compareID(list[len(list)-1].id, d.id) >= 0 {
 			err = r.formatError("pending entries of a stream are not in order")
 		}
 		list = append(list, d)

@@ -34,90 +34,90 @@ const flushThreshold = 64 << 10
 // NewWriter returns a Writer that writes to w. aux contains the names and values of the file's
 // auxiliary fields, alternating.
 func NewWriter(w io.Writer, aux ...string) *Writer {
-	f := &Writer{w: w}
-	f.buf = fmt.Appendf(f.buf, "%s%04d", magic, writtenVersion)
+	writer := &Writer{w: w}
+	writer.buf = fmt.Appendf(writer.buf, "%s%04d", magic, writtenVersion)
 	for i := 0; i+1 < len(aux); i += 2 {
-		f.buf = append(f.buf, opAux)
-		f.buf = appendString(appendString(f.buf, []byte(aux[i])), []byte(aux[i+1]))
+		writer.buf = append(writer.buf, opAux)
+		writer.buf = appendString(appendString(writer.buf, []byte(aux[i])), []byte(aux[i+1]))
 	}
-	return f
+	return writer
 }
 
 // Key begins a key. Exactly k.Len calls of Part must follow. k.Len is 1 for a string.
-func (f *Writer) Key(k Key) {
-	if f.partsLeft != 0 && f.err == nil {
-		f.err = errors.New("write RDB file: the number of elements differs from the announced length")
+func (w *Writer) Key(k Key) {
+	if w.partsLeft != 0 && w.err == nil {
+		w.err = errors.New("write RDB file: the number of elements differs from the announced length")
 	}
 	kind, ok := typeBytes[k.Kind]
-	if !ok && f.err == nil {
-		f.err = fmt.Errorf("write RDB file: unsupported type: %s", k.Kind)
+	if !ok && w.err == nil {
+		w.err = fmt.Errorf("write RDB file: unsupported type: %s", k.Kind)
 	}
-	f.appendKeyHeader(k.DB, kind, k.Name, k.ExpireAt)
-	f.buf = appendCount(f.buf, k.Kind, k.Len)
-	f.kind, f.partsLeft = k.Kind, k.Len
-	f.stream = nil
+	w.appendKeyHeader(k.DB, kind, k.Name, k.ExpireAt)
+	w.buf = appendCount(w.buf, k.Kind, k.Len)
+	w.kind, w.partsLeft = k.Kind, k.Len
+	w.stream = nil
 	if k.Kind == Stream || k.Kind == NewerStream {
-		f.stream = &streamWriter{newer: k.Kind == NewerStream}
+		w.stream = &streamWriter{newer: k.Kind == NewerStream}
 	}
 }
 
 // Part writes an element of the current key, in the form that Visitor.Part describes.
-func (f *Writer) Part(a, b []byte) {
-	f.partsLeft--
-	if f.stream == nil {
-		f.buf = appendPart(f.buf, f.kind, a, b)
+func (w *Writer) Part(a, b []byte) {
+	w.partsLeft--
+	if w.stream == nil {
+		w.buf = appendPart(w.buf, w.kind, a, b)
 	} else {
-		f.buf = f.stream.add(f.buf, a, b)
-		if f.partsLeft == 0 {
-			f.buf = f.stream.end(f.buf)
+		w.buf = w.stream.add(w.buf, a, b)
+		if w.partsLeft == 0 {
+			w.buf = w.stream.end(w.buf)
 		}
 	}
-	f.flush(flushThreshold)
+	w.flush(flushThreshold)
 }
 
-func (f *Writer) appendKeyHeader(db uint64, kind byte, name []byte, expireAt int64) {
-	if !f.dbSelected || db != f.db {
-		f.buf = appendLength(append(f.buf, opSelect), db)
-		f.db, f.dbSelected = db, true
+func (w *Writer) appendKeyHeader(db uint64, kind byte, name []byte, expireAt int64) {
+	if !w.dbSelected || db != w.db {
+		w.buf = appendLength(append(w.buf, opSelect), db)
+		w.db, w.dbSelected = db, true
 	}
 	if expireAt != 0 {
-		f.buf = append(f.buf, opExpireMS)
-		f.buf = binary.LittleEndian.AppendUint64(f.buf, uint64(expireAt))
+		w.buf = append(w.buf, opExpireMS)
+		w.buf = binary.LittleEndian.AppendUint64(w.buf, uint64(expireAt))
 	}
-	f.buf = appendString(append(f.buf, kind), name)
+	w.buf = appendString(append(w.buf, kind), name)
 }
 
 // flush writes the buffer if it has at least size bytes.
-func (f *Writer) flush(size int) {
-	if len(f.buf) < size || f.err != nil {
+func (w *Writer) flush(size int) {
+	if len(w.buf) < size || w.err != nil {
 		return
 	}
-	f.sum = checksum(f.sum, f.buf)
-	if _, err := f.w.Write(f.buf); err != nil {
-		f.err = fmt.Errorf("write RDB file: %w", err)
+	w.sum = checksum(w.sum, w.buf)
+	if _, err := w.w.Write(w.buf); err != nil {
+		w.err = fmt.Errorf("write RDB file: %w", err)
 	}
-	f.buf = f.buf[:0]
-	if cap(f.buf) > maxReusedBuffer {
-		f.buf = nil
+	w.buf = w.buf[:0]
+	if cap(w.buf) > maxReusedBuffer {
+		w.buf = nil
 	}
 }
 
 // Err returns the first error.
-func (f *Writer) Err() error { return f.err }
+func (w *Writer) Err() error { return w.err }
 
 // Close ends the file; it does not close the underlying writer.
-func (f *Writer) Close() error {
-	if f.partsLeft != 0 && f.err == nil {
-		f.err = errors.New("write RDB file: the number of elements differs from the announced length")
+func (w *Writer) Close() error {
+	if w.partsLeft != 0 && w.err == nil {
+		w.err = errors.New("write RDB file: the number of elements differs from the announced length")
 	}
-	f.buf = append(f.buf, opEOF)
-	f.flush(0)
-	if f.err != nil {
-		return f.err
+	w.buf = append(w.buf, opEOF)
+	w.flush(0)
+	if w.err != nil {
+		return w.err
 	}
-	f.buf = binary.LittleEndian.AppendUint64(f.buf[:0], f.sum)
-	f.flush(0)
-	return f.err
+	w.buf = binary.LittleEndian.AppendUint64(w.buf[:0], w.sum)
+	w.flush(0)
+	return w.err
 }
 
 // typeBytes maps each supported kind to its type byte.

@@ -12,15 +12,18 @@ func refusedCommands() handlers {
 		"failover": "use PINGD TRANSFER [name] or SENTINEL FAILOVER",
 	}
 	list := handlers{}
-	for name, why := range texts {
-		list[name] = refuse(notSupported(strings.ToUpper(name), why))
+	for name, advice := range texts {
+		list[name] = refuse(notSupported(strings.ToUpper(name), advice))
 	}
-	// Only the nodes themselves may put these commands into the log.
+	list["cluster"] = refuse("ERR This instance has cluster support disabled")
+
+	// Only the nodes themselves may put the following commands into the log. PINGD.FULL wraps a script
+	// that runs although memory is full, PINGD.FOLLOW carries the writes of a migration from Redis, and
+	// PINGD.USER and PINGD.USERS implement the ACL commands.
 	list["pingd.full"] = refuse("ERR send the script alone")
 	list["pingd.follow"] = refuse("ERR use REPLICAOF")
 	list["pingd.user"] = refuse("ERR use ACL SETUSER and ACL DELUSER")
 	list["pingd.users"] = refuse("ERR use ACL LIST")
-	list["cluster"] = refuse("ERR This instance has cluster support disabled")
 	return list
 }
 
@@ -30,6 +33,6 @@ func refuse(text string) handler {
 }
 
 // notSupported returns the error reply of a command that pingd does not support.
-func notSupported(what, why string) string {
-	return "ERR " + what + " is not supported: " + why
+func notSupported(what, advice string) string {
+	return "ERR " + what + " is not supported: " + advice
 }

@@ -16,13 +16,16 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const epoch = int64(1_800_000_000)
 
-// testEngine drives an engine over a ring in fake time.
+// testEngine runs an Engine in fake time, which starts at epoch. A history.Ring holds the values of
+// the series.
 type testEngine struct {
 	t      *testing.T
 	ring   *history.Ring
 	engine *Engine
 	now    int64
-	log    string // changes, as "second:rule/subject=severity "
+	// log lists the changes as "second:rule/subject=severity ". A trailing slash is omitted, so for
+	// the rule "full", the subject "/" appears as "full/" and the subject "/srv" as "full//srv".
+	log string
 }
 
 func newTestEngine(t *testing.T, lines ...string) *testEngine {
@@ -359,7 +362,7 @@ func TestClockSetBack(t *testing.T) {
 	te.advance(25, cpu(1))
 	te.expect("27:up=clear")
 	te.advance(lostAfter, cpu(1))
-	te.expect(fmt.Sprintf("%d:gone=clear(gone)", 9+lostAfter)) // two seconds in the ring still count
+	te.expect(fmt.Sprintf("%d:gone=clear(gone)", 9+lostAfter)) // a value counts as current for two more seconds
 	te.advance(5, cpu(99))
 	setClockBack()
 	began := te.now - epoch + 1

@@ -12,8 +12,9 @@ import (
 	"pingd/monitor/cluster"
 )
 
-// h1 is the leader, h2 follows, and the leader cannot reach h3. Whatever else responds, there are
-// three stores, and no further store may fail.
+// The cluster has three stores: h1 is the leader, h2 follows, and the leader cannot reach h3. In
+// each case one more process claims to be a store. The monitor must still show exactly these three
+// stores, and must warn that no further store may fail.
 func TestOnlyMembersCountAsStores(t *testing.T) {
 	members := []replica.Member{{Name: "h1", Voter: true, Alive: true}, {Name: "h2", Voter: true, Alive: true}, {Name: "h3", Voter: true}}
 	member := func(name, state string) replica.Status {
@@ -39,7 +40,8 @@ func TestOnlyMembersCountAsStores(t *testing.T) {
 		for i, status := range []replica.Status{extra, member("h1", "leader"), member("h2", "follower")} {
 			nodes, statuses = append(nodes, Announcement{Name: fmt.Sprint("process", i)}), append(statuses, storeStatus(status))
 		}
-		state := cluster.Merge(cluster.State{}, merge(mergeTime, nodes, statuses, make([]error, 3)), mergeTime)
+		collected := merge(mergeTime, nodes, statuses, make([]error, 3))
+		state := cluster.Merge(cluster.State{}, collected, mergeTime) // as in a monitor's first poll
 		var stores []string
 		for _, s := range state.Stores {
 			stores = append(stores, s.Name)

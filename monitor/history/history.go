@@ -17,8 +17,9 @@ type Config struct {
 	// Dir is the directory of the history on disk. It is created if it is missing, and only one
 	// process may use it. If Dir is empty, the history is kept only in memory.
 	Dir string
-	// Span is how long values are kept in memory at a resolution of one second. The ring is a few
-	// minutes longer, because an hour can be archived only after it has ended.
+	// Span is how long values are kept in memory at a resolution of one second. The default is an
+	// hour. The ring buffer is a few minutes longer, because an hour can be archived only after it
+	// has ended.
 	Span time.Duration
 	// Keep is how long one-minute points are kept on disk. The default is 30 days.
 	Keep time.Duration
@@ -56,13 +57,13 @@ type History struct {
 	syncBudget       int     // the fsyncs that are allowed now; grows by one each minute
 	caughtUp         bool    // the hours from before the restart have been archived
 
-	// queue holds the frames of callers that must not wait for the disk. Lock order: mu before
-	// queue.
+	// queue holds the events and saved state that Run has yet to write to the log, so that their
+	// callers do not wait for the disk. Lock order: mu before queue.
 	queue struct {
 		sync.Mutex
 		frames []frame
-		state  map[byte][]byte
-		signal chan struct{}
+		state  map[byte][]byte // the latest value that SaveState has stored under each tag
+		signal chan struct{}   // wakes Run when there are new frames
 	}
 
 	paused  atomic.Bool // writing is paused because the disk is nearly full
@@ -70,7 +71,7 @@ type History struct {
 	problem atomic.Pointer[string] // the last disk error; nil once writing succeeds again
 }
 
-// counters are the values of Stats.
+// counters holds the numbers that Stats reports.
 type counters struct {
 	syncs, frames, archivedHours, failures atomic.Uint64
 	bytes                                  atomic.Int64
@@ -109,7 +110,8 @@ func Open(cfg Config, now time.Time) (*History, error) {
 	}
 	h := &History{Ring: NewRing(int((cfg.Span + ringSlack) / time.Second)), cfg: cfg, syncBudget: 1}
 	h.queue.state, h.queue.signal = map[byte][]byte{}, make(chan struct{}, 1)
-	h.Ring.Begin(now.Unix()).Close() // gives the ring a current time, so that Fill can add the past
+	// Record an empty second. That gives the ring a current time, so that earlier values can be loaded.
+	h.Ring.Begin(now.Unix()).Close()
 	if cfg.Dir == "" {
 		return h, nil
 	}
@@ -173,6 +175,7 @@ func (h *History) Run(ctx context.Context) error {
 // writeDelay is how long after its end a minute is written, because cluster values arrive late.
 const writeDelay = 3 * time.Second
 
+// nextWrite returns the first time after now that is writeDelay past a full minute.
 func nextWrite(now time.Time) time.Time {
 	return now.Add(-writeDelay).Truncate(time.Minute).Add(time.Minute + writeDelay)
 }

@@ -81,6 +81,7 @@ func advance(d time.Duration) {
 	synctest.Wait()
 }
 
+// Notices that arrive within a second of the first one are sent in the same message.
 func TestGrouping(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := &fakeChannel{}
@@ -98,6 +99,8 @@ func TestGrouping(t *testing.T) {
 	})
 }
 
+// The first attempt is made after a second, and the delay doubles after each failure. A notice that
+// arrives in the meantime joins the message.
 func TestRetries(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		down := errors.New("down")
@@ -123,6 +126,7 @@ func TestRetries(t *testing.T) {
 	})
 }
 
+// A message is dropped if the receiver rejects it permanently, or after a day of failures.
 func TestGivesUp(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := &fakeChannel{results: []error{fmt.Errorf("%w: no such channel", ErrRefused)}}
@@ -141,12 +145,14 @@ func TestGivesUp(t *testing.T) {
 			f.results = append(f.results, errors.New("down"))
 		}
 		n := runNotifier(t, f, 26*time.Hour, func(n *Notifier) { n.Notify([]Notice{newNotice("a", alert.Clear, alert.Warn)}) })
-		if s := n.Status()[0]; s.Waiting != 0 || s.Failed > 320 {
+		const maxAttempts = 320 // about one every five minutes for a day
+		if s := n.Status()[0]; s.Waiting != 0 || s.Failed > maxAttempts {
 			t.Errorf("still trying after a day: %+v", s)
 		}
 	})
 }
 
+// The receiver can ask for a longer delay before the next attempt.
 func TestRetryAfter(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := &fakeChannel{results: []error{&RetryAfterError{2 * time.Minute, errors.New("slow down")}}}
@@ -157,6 +163,7 @@ func TestRetryAfter(t *testing.T) {
 	})
 }
 
+// A full queue drops its oldest notices.
 func TestQueueLimit(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := &fakeChannel{results: []error{errors.New("down")}}

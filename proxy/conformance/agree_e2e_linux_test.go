@@ -64,7 +64,7 @@ type conversation struct {
 	backendClosed bool // the backend has closed a connection
 }
 
-func newConversation(t *testing.T, k engine, options string) *conversation {
+func newConversation(t *testing.T, eng engine, options string) *conversation {
 	t.Helper()
 	x := &conversation{t: t}
 	x.backendAddr = startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
@@ -75,7 +75,7 @@ func newConversation(t *testing.T, k engine, options string) *conversation {
 		end.fill(r)
 		<-end.testDone
 	})
-	x.e = k.start(t, nil, x.backendAddr+options)
+	x.e = eng.start(t, nil, x.backendAddr+options)
 	x.e.awaitBackendsUp(1)
 	t.Cleanup(func() {
 		x.mu.Lock()
@@ -438,7 +438,7 @@ func TestEnginesAgreeOnTables(t *testing.T) {
 				header = "Connection: keep-alive\r\n"
 			}
 			x.clientSends(c.method + " / HTTP/" + version + "\r\nHost: h\r\n" + header + "\r\n")
-			x.conn(0).awaitReceives(headEnd).sends(c.server).disconnect(false)
+			x.conn(0).awaitReceives(headEnd).sends(c.sent).disconnect(false)
 			x.awaitClientReceives(headEnd)
 		})
 	}

@@ -42,7 +42,7 @@ func dying(seen *atomic.Int64) script {
 // TestReplay checks which methods are retried after a backend has died with the request.
 func TestReplay(t *testing.T) { onEveryEngineWithCases(t, testReplay) }
 
-func testReplay(t *testing.T, k engine) {
+func testReplay(t *testing.T, eng engine) {
 	for _, c := range []struct {
 		method, body, options, status string
 		attempts                      int64 // on the dying backend
@@ -59,7 +59,7 @@ func testReplay(t *testing.T, k engine) {
 		runCase(t, c.method+c.options, func(t *testing.T) {
 			var seen atomic.Int64
 			bad := startBackend(t, dying(&seen))
-			e := k.start(t, nil, bad+" weight=256"+c.options, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+			e := eng.start(t, nil, bad+" weight=256"+c.options, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 				for {
 					head, err := readHeaders(r)
 					if err != nil {
@@ -82,10 +82,10 @@ func testReplay(t *testing.T, k engine) {
 // whether its body arrives with the headers, later or in pieces.
 func TestKeyedPostIsRetried(t *testing.T) { onEveryEngine(t, testKeyedPostIsRetried) }
 
-func testKeyedPostIsRetried(t *testing.T, k engine) {
+func testKeyedPostIsRetried(t *testing.T, eng engine) {
 	for _, body := range [][]string{{"12345"}, {"", "12345"}, {"1", "23", "45"}} {
 		first := make(chan struct{})
-		e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, n int) {
+		e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, n int) {
 			if _, err := readHeaders(r); err != nil {
 				return
 			}
@@ -117,7 +117,7 @@ func testKeyedPostIsRetried(t *testing.T, k engine) {
 // the same key, and only on a backend that deduplicates by key.
 func TestReplayKeepsTheKey(t *testing.T) { onBothEngines(t, testReplayKeepsTheKey) }
 
-func testReplayKeepsTheKey(t *testing.T, k engine) {
+func testReplayKeepsTheKey(t *testing.T, eng engine) {
 	keys := make(chan string, 10)
 	recordKey := func(head string) {
 		_, after, _ := strings.Cut(head, "Idempotency-Key: ")
@@ -134,7 +134,7 @@ func testReplayKeepsTheKey(t *testing.T, k engine) {
 		_, _ = io.WriteString(c, hello)
 	})
 	plain := startBackend(t, replies(hello))
-	e := k.start(t, nil, bad+" weight=256 idempotency=key", plain+" weight=100", good+" weight=1 idempotency=key")
+	e := eng.start(t, nil, bad+" weight=256 idempotency=key", plain+" weight=100", good+" weight=1 idempotency=key")
 	e.awaitBackendsUp(3)
 	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	if head := p.readHeaders(); status(head) != "200" {
@@ -147,9 +147,9 @@ func testReplayKeepsTheKey(t *testing.T, k engine) {
 
 func TestNoBackend(t *testing.T) { onBothEngines(t, testNoBackend) }
 
-func testNoBackend(t *testing.T, k engine) {
+func testNoBackend(t *testing.T, eng engine) {
 	for _, values := range [][]string{nil, {testkit.Addr(t)}} {
-		e := k.start(t, nil, values...)
+		e := eng.start(t, nil, values...)
 		if testkit.Simulated(t) {
 			time.Sleep(time.Second) // for so long after the start, requests wait for a first backend
 		}
@@ -170,7 +170,7 @@ func testNoBackend(t *testing.T, k engine) {
 // TestQueue: a request waits for a backend's only slot, and gets 503 if the wait is too long.
 func TestQueue(t *testing.T) { onBothEngines(t, testQueue) }
 
-func testQueue(t *testing.T, k engine) {
+func testQueue(t *testing.T, eng engine) {
 	release := make(chan struct{})
 	var inFlight, peak atomic.Int64
 	server := startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
@@ -185,7 +185,7 @@ func testQueue(t *testing.T, k engine) {
 		}
 	}) + " maxconn=1"
 	const get = "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
-	e := k.start(t, nil, server)
+	e := eng.start(t, nil, server)
 	t.Cleanup(func() { close(release) })
 	e.awaitBackendsUp(1)
 	a := e.dial().send(get)
@@ -199,7 +199,7 @@ func testQueue(t *testing.T, k engine) {
 		t.Errorf("%q, %d at once", head, peak.Load())
 	}
 
-	short := k.startWith(t, func(c *upstream.Config) { c.Queue = 100 * time.Millisecond }, nil, server)
+	short := eng.startWith(t, func(c *upstream.Config) { c.Queue = 100 * time.Millisecond }, nil, server)
 	short.awaitBackendsUp(1)
 	a = short.dial().send(get)
 	testkit.Eventually(t, "a request that takes long", func() bool { return inFlight.Load() == 1 })
@@ -216,8 +216,8 @@ func testQueue(t *testing.T, k engine) {
 
 func TestTunnel(t *testing.T) { onEveryEngine(t, testTunnel) }
 
-func testTunnel(t *testing.T, k engine) {
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+func testTunnel(t *testing.T, eng engine) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		head, _ := readHeaders(r)
 		if !strings.Contains(head, "Upgrade: echo\r\n") || !strings.Contains(head, "Connection: Upgrade\r\n") {
 			t.Errorf("upgrade not forwarded: %q", head)
@@ -252,7 +252,7 @@ func testTunnel(t *testing.T, k engine) {
 // protocol begins after the body, but some backends switch before they have read it.
 func TestTunnelAfterABody(t *testing.T) { onEveryEngineWithCases(t, testTunnelAfterABody) }
 
-func testTunnelAfterABody(t *testing.T, k engine) {
+func testTunnelAfterABody(t *testing.T, eng engine) {
 	const head = "POST /exec HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n"
 	const length, chunked = "Content-Length: 4\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\n"
 	for _, c := range []struct {
@@ -265,7 +265,7 @@ func testTunnelAfterABody(t *testing.T, k engine) {
 		{"all of it after the switch", length, "bodynew", "bodynew"},
 	} {
 		runCase(t, c.name, func(t *testing.T) {
-			e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+			e := eng.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				if got, _ := readHeaders(r); !strings.Contains(got, "Upgrade: tcp\r\n") {
 					t.Errorf("upgrade not forwarded: %q", got)
 				}
@@ -283,7 +283,7 @@ func testTunnelAfterABody(t *testing.T, k engine) {
 		})
 	}
 	runCase(t, "declined", func(t *testing.T) {
-		e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+		e := eng.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 			for {
 				got, err := readHeaders(r)
 				if err != nil {
@@ -306,10 +306,10 @@ func testTunnelAfterABody(t *testing.T, k engine) {
 // finish.
 func TestDrain(t *testing.T) { onBothEngines(t, testDrain) }
 
-func testDrain(t *testing.T, k engine) {
+func testDrain(t *testing.T, eng engine) {
 	release := make(chan struct{})
 	started := make(chan struct{})
-	e := k.start(t, withLongGrace, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := eng.start(t, withLongGrace, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			if err != nil {
@@ -347,9 +347,9 @@ func withLongGrace(c *exchange.Config) { c.Timeouts.Grace = testkit.Patience }
 // TestGraceEnds: a shutdown aborts a request that outlasts the grace period.
 func TestGraceEnds(t *testing.T) { onEveryEngine(t, testGraceEnds) }
 
-func testGraceEnds(t *testing.T, k engine) {
+func testGraceEnds(t *testing.T, eng engine) {
 	hang := make(chan struct{})
-	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, startBackend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
+	e := eng.start(t, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, startBackend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
 		<-hang
 	}))
@@ -365,9 +365,9 @@ func testGraceEnds(t *testing.T, k engine) {
 // response of another backend.
 func TestDeathWithinAShortResponse(t *testing.T) { onEveryEngine(t, testDeathWithinAShortResponse) }
 
-func testDeathWithinAShortResponse(t *testing.T, k engine) {
+func testDeathWithinAShortResponse(t *testing.T, eng engine) {
 	head, _, _ := strings.Cut(hello, "hello")
-	e := k.start(t, nil, startBackend(t, respondOnce(head))+" weight=256", startBackend(t, replies(hello)))
+	e := eng.start(t, nil, startBackend(t, respondOnce(head))+" weight=256", startBackend(t, replies(hello)))
 	e.awaitBackendsUp(2)
 	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
 	p.readHeaders()

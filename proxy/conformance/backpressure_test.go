@@ -55,9 +55,9 @@ func TestSlowReaderSlowsTheBackend(t *testing.T) {
 	onBothEnginesSerially(t, testSlowReaderSlowsTheBackend)
 }
 
-func testSlowReaderSlowsTheBackend(t *testing.T, k engine) {
+func testSlowReaderSlowsTheBackend(t *testing.T, eng engine) {
 	var sent atomic.Int64
-	e := k.start(t, nil, startBackend(t, flood(&sent)))
+	e := eng.start(t, nil, startBackend(t, flood(&sent)))
 	e.awaitBackendsUp(1)
 	size := largeBody(t)
 	p := e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", size))
@@ -96,9 +96,9 @@ func TestBackendStopsReading(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) { testBackendStopsReading(t, goroutines) })
 }
 
-func testBackendStopsReading(t *testing.T, k engine) {
+func testBackendStopsReading(t *testing.T, eng engine) {
 	hang := make(chan struct{})
-	e := k.start(t, func(c *exchange.Config) {
+	e := eng.start(t, func(c *exchange.Config) {
 		c.Timeouts.Body, c.Timeouts.Response = time.Second, time.Second
 	}, startBackend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
@@ -128,9 +128,9 @@ func testBackendStopsReading(t *testing.T, k engine) {
 // Timeouts.Body.
 func TestClientStopsReading(t *testing.T) { onEveryEngine(t, testClientStopsReading) }
 
-func testClientStopsReading(t *testing.T, k engine) {
+func testClientStopsReading(t *testing.T, eng engine) {
 	var sent atomic.Int64
-	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Body = 300 * time.Millisecond }, startBackend(t, flood(&sent)))
+	e := eng.start(t, func(c *exchange.Config) { c.Timeouts.Body = 300 * time.Millisecond }, startBackend(t, flood(&sent)))
 	e.awaitBackendsUp(1)
 	began := time.Now()
 	p := e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", int64(1)<<40))
@@ -146,9 +146,9 @@ func testClientStopsReading(t *testing.T, k engine) {
 // a deadlock.
 func TestBothDirectionsAtOnce(t *testing.T) { onEveryEngine(t, testBothDirectionsAtOnce) }
 
-func testBothDirectionsAtOnce(t *testing.T, k engine) {
+func testBothDirectionsAtOnce(t *testing.T, eng engine) {
 	const size = 8 << 20
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		head, err := readHeaders(r)
 		if err != nil {
 			return
@@ -171,9 +171,9 @@ func testBothDirectionsAtOnce(t *testing.T, k engine) {
 // TestClientGoneDuringDownload: the backend connection is closed when the client leaves.
 func TestClientGoneDuringDownload(t *testing.T) { onEveryEngine(t, testClientGoneDuringDownload) }
 
-func testClientGoneDuringDownload(t *testing.T, k engine) {
+func testClientGoneDuringDownload(t *testing.T, eng engine) {
 	var sent atomic.Int64
-	e := k.start(t, nil, startBackend(t, flood(&sent)))
+	e := eng.start(t, nil, startBackend(t, flood(&sent)))
 	e.awaitBackendsUp(1)
 	p := e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", int64(1)<<40))
 	p.readHeaders()
@@ -191,9 +191,9 @@ func testClientGoneDuringDownload(t *testing.T, k engine) {
 // TestBackendByName: a backend may have a host name in place of an address.
 func TestBackendByName(t *testing.T) { onBothEngines(t, testBackendByName) }
 
-func testBackendByName(t *testing.T, k engine) {
+func testBackendByName(t *testing.T, eng engine) {
 	_, port, _ := net.SplitHostPort(startBackend(t, replies(hello)))
-	e := k.start(t, nil, "localhost:"+port)
+	e := eng.start(t, nil, "localhost:"+port)
 	e.awaitBackendsUp(1)
 	if head := e.dial().send("GET / HTTP/1.1\r\nHost: h\r\n\r\n").readHeaders(); status(head) != "200" {
 		t.Error(head)
@@ -224,10 +224,10 @@ func testConnectTimeout(t *testing.T) {
 // TestFairQueue: requests get free slots in the order in which they came.
 func TestFairQueue(t *testing.T) { onBothEngines(t, testFairQueue) }
 
-func testFairQueue(t *testing.T, k engine) {
+func testFairQueue(t *testing.T, eng engine) {
 	next := make(chan struct{})
 	served := make(chan string, 20)
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			if err != nil {
@@ -259,9 +259,9 @@ func testFairQueue(t *testing.T, k engine) {
 // TestWaitingClientLeaves: a client that disconnects while it waits does not keep a slot from others.
 func TestWaitingClientLeaves(t *testing.T) { onEveryEngine(t, testWaitingClientLeaves) }
 
-func testWaitingClientLeaves(t *testing.T, k engine) {
+func testWaitingClientLeaves(t *testing.T, eng engine) {
 	next := make(chan struct{})
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			if _, err := readHeaders(r); err != nil {
 				return
@@ -293,10 +293,10 @@ func testWaitingClientLeaves(t *testing.T, k engine) {
 // framed. The backend sends an event only after the client has received the previous event.
 func TestEventsPassAtOnce(t *testing.T) { onEveryEngine(t, testEventsPassAtOnce) }
 
-func testEventsPassAtOnce(t *testing.T, k engine) {
+func testEventsPassAtOnce(t *testing.T, eng engine) {
 	for _, framed := range []string{"Transfer-Encoding: chunked\r\n", "Content-Length: 50\r\n", ""} {
 		seen := make(chan struct{})
-		e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+		e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 			if _, err := readHeaders(r); err != nil {
 				return
 			}

@@ -20,8 +20,8 @@ func BenchmarkGet(b *testing.B) {
 	}
 }
 
-func benchmarkGet(b *testing.B, k engine) {
-	e := k.start(b, nil, startBackend(b, func(c net.Conn, _ *bufio.Reader, _ int) {
+func benchmarkGet(b *testing.B, eng engine) {
+	e := eng.start(b, nil, startBackend(b, func(c net.Conn, _ *bufio.Reader, _ int) {
 		response, buf := []byte(hello), make([]byte, 4096)
 		_, _ = c.Write(response)
 		for {

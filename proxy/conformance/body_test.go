@@ -19,8 +19,8 @@ import (
 
 func TestContinue(t *testing.T) { onEveryEngine(t, testContinue) }
 
-func testContinue(t *testing.T, k engine) {
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+func testContinue(t *testing.T, eng engine) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for { // a closed connection could fail the next POST
 			head, err := readHeaders(r)
 			if err != nil {
@@ -53,8 +53,8 @@ func testContinue(t *testing.T, k engine) {
 
 func TestEarlyResponse(t *testing.T) { onEveryEngine(t, testEarlyResponse) }
 
-func testEarlyResponse(t *testing.T, k engine) {
-	e := k.start(t, nil, startBackend(t, respondEarly("HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\nConnection: close\r\n\r\nbig")))
+func testEarlyResponse(t *testing.T, eng engine) {
+	e := eng.start(t, nil, startBackend(t, respondEarly("HTTP/1.1 413 Too Large\r\nContent-Length: 3\r\nConnection: close\r\n\r\nbig")))
 	p := e.dial().send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100000000\r\n\r\n")
 	go func() { _, _ = io.Copy(p, io.LimitReader(zeros{}, 4<<20)) }()
 	if head := p.readHeaders(); status(head) != "413" || !strings.Contains(head, "Connection: close") || p.readBody(3) != "big" {
@@ -167,9 +167,9 @@ func TestUploadStreamsInConstantMemory(t *testing.T) {
 	onBothEnginesSerially(t, testUploadStreamsInConstantMemory)
 }
 
-func testUploadStreamsInConstantMemory(t *testing.T, k engine) {
+func testUploadStreamsInConstantMemory(t *testing.T, eng engine) {
 	var got atomic.Int64
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		head, _ := readHeaders(r)
 		buf := make([]byte, 32<<10)
 		for left := contentLength(head); left > 0; {
@@ -202,9 +202,9 @@ func testUploadStreamsInConstantMemory(t *testing.T, k engine) {
 
 func TestClientGoneDuringUpload(t *testing.T) { onEveryEngine(t, testClientGoneDuringUpload) }
 
-func testClientGoneDuringUpload(t *testing.T, k engine) {
+func testClientGoneDuringUpload(t *testing.T, eng engine) {
 	ended := make(chan error, 1)
-	e := k.start(t, nil, startBackend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
+	e := eng.start(t, nil, startBackend(t, func(_ net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
 		_, err := io.Copy(io.Discard, r)
 		ended <- err

@@ -163,7 +163,7 @@ func eachEngine(t *testing.T, test func(*testing.T, engine), engines ...engine) 
 
 // inBothTiers returns a test that runs test in testkit.InBothTiers.
 func inBothTiers(test func(*testing.T, engine)) func(*testing.T, engine) {
-	return func(t *testing.T, k engine) { testkit.InBothTiers(t, func(t *testing.T) { test(t, k) }) }
+	return func(t *testing.T, eng engine) { testkit.InBothTiers(t, func(t *testing.T) { test(t, eng) }) }
 }
 
 // onBothEngines runs test with both engines, in parallel with other tests.
@@ -239,19 +239,19 @@ type env struct {
 
 // start runs an engine with these backends, in the notation of upstream.Parse, and waits for their first
 // checks.
-func (k engine) start(t testing.TB, change func(*exchange.Config), values ...string) *env {
+func (eng engine) start(t testing.TB, change func(*exchange.Config), values ...string) *env {
 	t.Helper()
-	return k.startWith(t, func(*upstream.Config) {}, change, values...)
+	return eng.startWith(t, func(*upstream.Config) {}, change, values...)
 }
 
 // startDialing is start with a function that connects to backends. Event loops ignore it.
-func (k engine) startDialing(t testing.TB, dial func(context.Context, string) (net.Conn, error), values ...string) *env {
+func (eng engine) startDialing(t testing.TB, dial func(context.Context, string) (net.Conn, error), values ...string) *env {
 	t.Helper()
-	return k.startWith(t, func(c *upstream.Config) { c.Dial = dial }, nil, values...)
+	return eng.startWith(t, func(c *upstream.Config) { c.Dial = dial }, nil, values...)
 }
 
 // startWith is like start, but lets tune change the configuration of the set of backends.
-func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func(*exchange.Config), values ...string) *env {
+func (eng engine) startWith(t testing.TB, tune func(*upstream.Config), change func(*exchange.Config), values ...string) *env {
 	t.Helper()
 	ln := listenReserved(t)
 	e := &env{t: t, addr: ln.Addr().String(), records: make(chan exchange.Record, 1000)}
@@ -296,7 +296,7 @@ func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func
 	var wg, serving sync.WaitGroup
 	wg.Go(func() { e.set.Run(checksCtx) })
 	general := perconn.New(cfg)
-	if k != goroutines {
+	if eng != goroutines {
 		adopt := func(c net.Conn, early []byte, on *exchange.Listener) bool {
 			e.adopted.Add(1)
 			return general.Adopt(c, early, on)
@@ -305,7 +305,7 @@ func (k engine) startWith(t testing.TB, tune func(*upstream.Config), change func
 		if err != nil {
 			t.Fatal(err)
 		}
-		if k == secure {
+		if eng == secure {
 			general.Offload(fast.Admit)
 			tlsListener := listenReserved(t)
 			e.addr, e.secure = tlsListener.Addr().String(), true

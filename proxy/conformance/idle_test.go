@@ -14,9 +14,9 @@ import (
 // TestLimitOfIdleConnections: a request that cannot be retried does not get a connection that has
 // been idle for so long that the backend may be about to close it.
 func TestLimitOfIdleConnections(t *testing.T) {
-	onBothEngines(t, func(t *testing.T, k engine) {
+	onBothEngines(t, func(t *testing.T, eng engine) {
 		connNumbers := make(chan int, 3) // the connections of the requests
-		e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, n int) {
+		e := eng.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, n int) {
 			for {
 				if _, err := readHeaders(r); err != nil {
 					return

@@ -27,7 +27,7 @@ var leavingAt = []struct{ name, sent string }{
 // response.
 func TestHalfClosedClient(t *testing.T) { onEveryEngineWithCases(t, testHalfClosedClient) }
 
-func testHalfClosedClient(t *testing.T, k engine) {
+func testHalfClosedClient(t *testing.T, eng engine) {
 	const chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
 	for _, c := range []struct{ name, sent, later, want string }{
 		{"before the response", "", hello, "200 hello"},
@@ -39,7 +39,7 @@ func testHalfClosedClient(t *testing.T, k engine) {
 		{"bad chunks", "", chunked + "x", "502 502 Bad Gateway: the backend sent an invalid response\n"},
 	} {
 		runCase(t, c.name, func(t *testing.T) {
-			e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+			e := eng.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				_, _ = readHeaders(r)
 				_, _ = io.WriteString(conn, c.sent)
 				time.Sleep(400 * time.Millisecond) // long enough for either engine to notice
@@ -77,7 +77,7 @@ func testHalfClosedClient(t *testing.T, k engine) {
 // gets the request, and there is no retry.
 func TestCancelledStream(t *testing.T) { onEveryEngineWithCases(t, testCancelledStream) }
 
-func testCancelledStream(t *testing.T, k engine) {
+func testCancelledStream(t *testing.T, eng engine) {
 	for _, c := range []struct {
 		name, method, options string
 		busy                  bool // the only slot is taken
@@ -89,7 +89,7 @@ func testCancelledStream(t *testing.T, k engine) {
 	} {
 		runCase(t, c.name, func(t *testing.T) {
 			methods, backendReadErr, release := make(chan string, 9), make(chan error, 9), make(chan struct{})
-			e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+			e := eng.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				head, _ := readHeaders(r)
 				methods <- head[:strings.IndexByte(head, ' ')]
 				if strings.HasPrefix(head, "POST") {

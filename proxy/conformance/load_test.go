@@ -105,11 +105,11 @@ func TestKilledBackendFailsNoRequest(t *testing.T) {
 	onBothEnginesSerially(t, testKilledBackendFailsNoRequest)
 }
 
-func testKilledBackendFailsNoRequest(t *testing.T, k engine) {
+func testKilledBackendFailsNoRequest(t *testing.T, eng engine) {
 	a, kill := killable(t)
 	b, _ := killable(t)
 	c, _ := killable(t)
-	e := k.start(t, nil, a, b, c)
+	e := eng.start(t, nil, a, b, c)
 	e.awaitBackendsUp(3)
 	load := startTraffic(e, 16)
 	victim := e.set.Servers()[0]
@@ -123,11 +123,11 @@ func testKilledBackendFailsNoRequest(t *testing.T, k engine) {
 
 func TestMembershipUnderLoad(t *testing.T) { onBothEnginesSerially(t, testMembershipUnderLoad) }
 
-func testMembershipUnderLoad(t *testing.T, k engine) {
+func testMembershipUnderLoad(t *testing.T, eng engine) {
 	a, _ := killable(t)
 	b, _ := killable(t)
 	c, killC := killable(t)
-	e := k.start(t, nil, a, b)
+	e := eng.start(t, nil, a, b)
 	e.awaitBackendsUp(2)
 	load := startTraffic(e, 8)
 	for range 5 {
@@ -161,9 +161,9 @@ func testMembershipUnderLoad(t *testing.T, k engine) {
 // TestMaxConn: a client waits to be accepted while the Gate is full.
 func TestMaxConn(t *testing.T) { onBothEnginesSerially(t, testMaxConn) }
 
-func testMaxConn(t *testing.T, k engine) {
+func testMaxConn(t *testing.T, eng engine) {
 	gate, open := closedGate(1)
-	e := k.start(t, func(c *exchange.Config) { c.Gate = gate }, startBackend(t, replies(hello)))
+	e := eng.start(t, func(c *exchange.Config) { c.Gate = gate }, startBackend(t, replies(hello)))
 	first := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	second := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	open()

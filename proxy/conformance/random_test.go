@@ -153,22 +153,22 @@ func isCompleteBody(b []byte, path string, size int) bool {
 // twice; and in the end no connection or slot may be in use.
 func TestRandomTraffic(t *testing.T) { onEveryEngine(t, testRandomTraffic) }
 
-func testRandomTraffic(t *testing.T, k engine) {
-	runRandomClients(t, k, func(e *env) func(*rand.Rand, string) error { return e.runRandomClient })
+func testRandomTraffic(t *testing.T, eng engine) {
+	runRandomClients(t, eng, func(e *env) func(*rand.Rand, string) error { return e.runRandomClient })
 }
 
 // TestRandomStreams is TestRandomTraffic with HTTP/2 clients, each of which has many requests at a time.
 func TestRandomStreams(t *testing.T) { onEveryEngine(t, testRandomStreams) }
 
-func testRandomStreams(t *testing.T, k engine) {
-	runRandomClients(t, k, func(e *env) func(*rand.Rand, string) error {
+func testRandomStreams(t *testing.T, eng engine) {
+	runRandomClients(t, eng, func(e *env) func(*rand.Rand, string) error {
 		clients := []*http.Transport{e.http2(), e.http2(), e.http2()}
 		return func(r *rand.Rand, id string) error { return e.sendRandomStream(clients[r.IntN(len(clients))], r, id) }
 	})
 }
 
 // runRandomClients runs many clients, each of which calls the function that prepare returns.
-func runRandomClients(t *testing.T, k engine, prepare func(*env) func(r *rand.Rand, id string) error) {
+func runRandomClients(t *testing.T, eng engine, prepare func(*env) func(r *rand.Rand, id string) error) {
 	t.Helper()
 	servers := []*erraticBackend{{seed: 1}, {seed: 2}, {seed: 3}}
 	var values []string
@@ -176,7 +176,7 @@ func runRandomClients(t *testing.T, k engine, prepare func(*env) func(r *rand.Ra
 		m.seen = map[string]int{}
 		values = append(values, startBackend(t, m.serve)+[]string{"", " maxconn=2", " maxconn=3"}[i])
 	}
-	e := k.start(t, nil, values...)
+	e := eng.start(t, nil, values...)
 	e.awaitBackendsUp(len(servers))
 	call := prepare(e)
 	var wg sync.WaitGroup

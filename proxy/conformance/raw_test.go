@@ -50,8 +50,8 @@ var rawRequests = []struct {
 // connection is kept.
 func TestRawRequests(t *testing.T) { onEveryEngine(t, testRawRequests) }
 
-func testRawRequests(t *testing.T, k engine) {
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+func testRawRequests(t *testing.T, eng engine) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			if err != nil {
@@ -142,10 +142,10 @@ var rawResponses = []struct {
 // whether the connection is kept.
 func TestRawResponses(t *testing.T) { onEveryEngineWithCases(t, testRawResponses) }
 
-func testRawResponses(t *testing.T, k engine) {
+func testRawResponses(t *testing.T, eng engine) {
 	for _, c := range rawResponses {
 		runCase(t, c.name, func(t *testing.T) {
-			e := k.start(t, nil, startBackend(t, respondOnce(c.raw)))
+			e := eng.start(t, nil, startBackend(t, respondOnce(c.raw)))
 			p := e.dial().send(c.method + " / HTTP/" + c.version + "\r\nHost: a\r\n\r\n")
 			head := p.readHeaders()
 			if status(head) != c.status {
@@ -194,8 +194,8 @@ func contentLength(head string) (n int64) {
 // complete when the backend's connection was reset.
 func TestBackendResetTruncatesBody(t *testing.T) { onEveryEngine(t, testBackendResetTruncatesBody) }
 
-func testBackendResetTruncatesBody(t *testing.T, k engine) {
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+func testBackendResetTruncatesBody(t *testing.T, eng engine) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\nabc")
 		_, _ = r.ReadByte() // until the client has the first part
@@ -223,9 +223,9 @@ func testBackendResetTruncatesBody(t *testing.T, k engine) {
 // response is complete.
 func TestShutdownTruncatesBody(t *testing.T) { onEveryEngine(t, testShutdownTruncatesBody) }
 
-func testShutdownTruncatesBody(t *testing.T, k engine) {
+func testShutdownTruncatesBody(t *testing.T, eng engine) {
 	hang := make(chan struct{})
-	e := k.start(t, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := eng.start(t, func(c *exchange.Config) { c.Timeouts.Grace = 50 * time.Millisecond }, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
 		_, _ = io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\nabc")
 		<-hang
@@ -242,8 +242,8 @@ func testShutdownTruncatesBody(t *testing.T, k engine) {
 
 func TestPipeline(t *testing.T) { onEveryEngine(t, testPipeline) }
 
-func testPipeline(t *testing.T, k engine) {
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+func testPipeline(t *testing.T, eng engine) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			if err != nil {
@@ -276,8 +276,8 @@ func testPipeline(t *testing.T, k engine) {
 
 func TestHalfClose(t *testing.T) { onEveryEngine(t, testHalfClose) }
 
-func testHalfClose(t *testing.T, k engine) {
-	e := k.start(t, nil, startBackend(t, replies(hello)))
+func testHalfClose(t *testing.T, eng engine) {
+	e := eng.start(t, nil, startBackend(t, replies(hello)))
 	p := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	if err := p.CloseWrite(); err != nil {
 		t.Fatal(err)
@@ -290,9 +290,9 @@ func testHalfClose(t *testing.T, k engine) {
 
 func TestForwardedRequest(t *testing.T) { onEveryEngine(t, testForwardedRequest) }
 
-func testForwardedRequest(t *testing.T, k engine) {
+func testForwardedRequest(t *testing.T, eng engine) {
 	seen := make(chan string, 10)
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		for {
 			head, err := readHeaders(r)
 			if err != nil {

@@ -214,9 +214,9 @@ var requestCases = []struct {
 
 func TestBothSidesOfARequest(t *testing.T) { onBothEngines(t, testBothSidesOfARequest) }
 
-func testBothSidesOfARequest(t *testing.T, k engine) {
+func testBothSidesOfARequest(t *testing.T, eng engine) {
 	r := &recorder{response: hello}
-	e := k.start(t, nil, startBackend(t, r.serve))
+	e := eng.start(t, nil, startBackend(t, r.serve))
 	e.awaitBackendsUp(1)
 	for _, c := range requestCases {
 		checkCase(t, c.name, func() {
@@ -253,9 +253,9 @@ func testBothSidesOfARequest(t *testing.T, k engine) {
 // already received a part of the request, and its connection is closed.
 func TestSplitRequests(t *testing.T) { onBothEngines(t, testSplitRequests) }
 
-func testSplitRequests(t *testing.T, k engine) {
+func testSplitRequests(t *testing.T, eng engine) {
 	r := &recorder{response: hello}
-	e := k.start(t, nil, startBackend(t, r.serve))
+	e := eng.start(t, nil, startBackend(t, r.serve))
 	e.awaitBackendsUp(1)
 	for i, c := range requestCases {
 		if len(c.request) > 2000 {

@@ -18,9 +18,11 @@ const ok = "HTTP/1.1 200 OK\r\nDate: d\r\n"
 // stands for the proxy's own response, and the version "1.0+" for HTTP/1.0 with keep-alive. After
 // its response the backend closes the connection, or resets it if reset is true.
 var responseCases = []struct {
-	name, method, version, server, client string
-	keeps                                 bool // the client's connection is kept
-	reset                                 bool // the backend's connection ends with a reset
+	name, method, version string // method and version are those of the request
+	sent                  string // the response that the backend sends
+	want                  string // the response that the client must receive
+	keeps                 bool   // the client's connection is kept
+	reset                 bool   // the backend's connection ends with a reset
 }{
 	// RFC 9112 section 4: the status line.
 	{"plain", "GET", "1.1", ok + "Content-Length: 2\r\n\r\nhi", ok + "Content-Length: 2\r\n\r\nhi", true, false},
@@ -107,17 +109,17 @@ var neverSplit = map[string]bool{
 
 func TestBothSidesOfAResponse(t *testing.T) { onBothEngines(t, testBothSidesOfAResponse) }
 
-func testBothSidesOfAResponse(t *testing.T, k engine) {
+func testBothSidesOfAResponse(t *testing.T, eng engine) {
 	r := &rawResponder{}
 	if testkit.Simulated(t) {
 		r.pause = time.Microsecond
 	}
 	// Two backends that behave the same, so that a retry gets the same response.
-	e := k.start(t, nil, startBackend(t, r.serve), startBackend(t, r.serve))
-	e.awaitBackendsUp(2)
+	proxy := eng.start(t, nil, startBackend(t, r.serve), startBackend(t, r.serve))
+	proxy.awaitBackendsUp(2)
 	for _, c := range responseCases {
 		for _, pieces := range []bool{false, true} {
-			if pieces && (len(c.server) > 300 || neverSplit[c.name]) {
+			if pieces && (len(c.sent) > 300 || neverSplit[c.name]) {
 				continue
 			}
 			name := c.name
@@ -125,19 +127,19 @@ func testBothSidesOfAResponse(t *testing.T, k engine) {
 				name += ", byte by byte"
 			}
 			checkCase(t, name, func() {
-				e.closeIdleBackendConns() // a POST is not retried if it gets a connection that the backend has closed
-				r.set(c.server, pieces, c.reset)
-				p := e.dial()
+				proxy.closeIdleBackendConns() // a POST is not retried if it gets a connection that the backend has closed
+				r.set(c.sent, pieces, c.reset)
+				client := proxy.dial()
 				version, keepAlive := c.version, ""
 				if strings.HasSuffix(version, "+") {
 					version, keepAlive = "1.0", "Connection: keep-alive\r\n"
 				}
-				p.send(c.method + " / HTTP/" + version + "\r\nHost: h\r\n" + keepAlive + "\r\n")
-				if truncated := r.compare(t, p, c.client, pieces); truncated {
+				client.send(c.method + " / HTTP/" + version + "\r\nHost: h\r\n" + keepAlive + "\r\n")
+				if truncated := r.compare(t, client, c.want, pieces); truncated {
 					return
 				}
 				if !c.keeps {
-					rest, err := p.readToEnd()
+					rest, err := client.readToEnd()
 					mayBeReset := c.reset || version == "1.0"
 					if rest != "" || (err != nil && !mayBeReset) {
 						t.Errorf("then %q, %v", rest, err)
@@ -145,8 +147,8 @@ func testBothSidesOfAResponse(t *testing.T, k engine) {
 					return
 				}
 				r.set(hello, false, false)
-				p.send("GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
-				if head := p.readHeaders(); status(head) != "200" || p.readBody(5) != "hello" {
+				client.send("GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
+				if head := client.readHeaders(); status(head) != "200" || client.readBody(5) != "hello" {
 					t.Errorf("the next response is %q", head)
 				}
 			})
@@ -157,21 +159,21 @@ func testBothSidesOfAResponse(t *testing.T, k engine) {
 // compare checks that the client receives want, in which "502" stands for the proxy's own response.
 // If the response is sent in pieces, some defects appear too late for a 502, and the response is
 // truncated instead.
-func (r *rawResponder) compare(t *testing.T, p *rawClient, want string, pieces bool) (truncated bool) {
+func (r *rawResponder) compare(t *testing.T, client *rawClient, want string, pieces bool) (truncated bool) {
 	t.Helper()
 	exact, own := strings.CutSuffix(want, "502")
-	got := p.readBody(len(exact))
+	got := client.readBody(len(exact))
 	close(r.seen)
 	if got != exact {
-		rest, _ := p.readToEnd()
+		rest, _ := client.readToEnd()
 		t.Fatalf("got %q\nwant %q", got+rest, exact)
 	}
 	if !own {
 		return false
 	}
-	head := p.readHeaders()
+	head := client.readHeaders()
 	if pieces && status(head) == "200" && strings.Contains(head, "chunked") {
-		rest, _ := p.readToEnd()
+		rest, _ := client.readToEnd()
 		if strings.HasSuffix(rest, "0\r\n\r\n") {
 			t.Fatalf("a truncated response looks complete: %q", rest)
 		}
@@ -180,7 +182,7 @@ func (r *rawResponder) compare(t *testing.T, p *rawClient, want string, pieces b
 	if status(head) != "502" {
 		t.Fatalf("got %q, want 502", head)
 	}
-	if !strings.HasPrefix(p.readBody(int(contentLength(head))), "502 Bad Gateway: ") {
+	if !strings.HasPrefix(client.readBody(int(contentLength(head))), "502 Bad Gateway: ") {
 		t.Error("no reason in the body")
 	}
 	return false

@@ -14,10 +14,10 @@ import (
 // switch.
 func TestRouting(t *testing.T) { onBothEngines(t, testRouting) }
 
-func testRouting(t *testing.T, k engine) {
+func testRouting(t *testing.T, eng engine) {
 	named := func(name string) script { return replies(strings.Replace(hello, "hello", name, 1)) }
 	const burst = 40
-	e := k.start(t, func(c *exchange.Config) {
+	e := eng.start(t, func(c *exchange.Config) {
 		pattern, err := router.ParsePattern("shop.example/cart")
 		if err != nil {
 			t.Fatal(err)

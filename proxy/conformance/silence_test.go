@@ -18,7 +18,7 @@ import (
 // an event stream may pause forever.
 func TestSilenceWithinAResponse(t *testing.T) { onEveryEngineWithCases(t, testSilenceWithinAResponse) }
 
-func testSilenceWithinAResponse(t *testing.T, k engine) {
+func testSilenceWithinAResponse(t *testing.T, eng engine) {
 	const limit = 100 * time.Millisecond
 	for _, c := range []struct {
 		name, fields string
@@ -30,7 +30,7 @@ func testSilenceWithinAResponse(t *testing.T, k engine) {
 		{"events", "Content-Type: Text/Event-Stream;charset=utf-8\r\n", limit, true},
 	} {
 		runCase(t, c.name, func(t *testing.T) {
-			e := k.start(t, func(cfg *exchange.Config) { cfg.Timeouts.Body, cfg.Timeouts.Silence = limit, c.silence },
+			e := eng.start(t, func(cfg *exchange.Config) { cfg.Timeouts.Body, cfg.Timeouts.Silence = limit, c.silence },
 				startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 					_, _ = readHeaders(r)
 					_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\n"+c.fields+"Transfer-Encoding: chunked\r\n\r\n3\r\none\r\n")

@@ -54,9 +54,9 @@ func listenWithoutAccepting(t *testing.T) (addr string, full func() bool) {
 // TestConnectTimeoutOfSockets: each engine gives up a connection that the kernel neither completes nor refuses.
 // TestConnectTimeout covers the retry, for which the same timeout would apply.
 func TestConnectTimeoutOfSockets(t *testing.T) {
-	onBothEngines(t, func(t *testing.T, k engine) {
+	onBothEngines(t, func(t *testing.T, eng engine) {
 		addr, full := listenWithoutAccepting(t)
-		e := k.start(t, func(c *exchange.Config) { c.Timeouts.Connect, c.Retry = shortTimeout, exchange.RetryPolicy{} }, addr)
+		e := eng.start(t, func(c *exchange.Config) { c.Timeouts.Connect, c.Retry = shortTimeout, exchange.RetryPolicy{} }, addr)
 		e.awaitBackendsUp(1)
 		testkit.Eventually(t, "the health check to fill the backlog", full)
 		began := time.Now()
@@ -77,8 +77,8 @@ func TestConnectTimeoutOfSockets(t *testing.T) {
 // the method.
 func TestStaleConnection(t *testing.T) { onEveryEngine(t, testStaleConnection) }
 
-func testStaleConnection(t *testing.T, k engine) {
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+func testStaleConnection(t *testing.T, eng engine) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		head, _ := readHeaders(r)
 		_, _ = r.Discard(int(contentLength(head)))
 		_, _ = io.WriteString(c, hello)
@@ -93,7 +93,7 @@ func testStaleConnection(t *testing.T, k engine) {
 		p.readBody(5)
 		<-e.records // the connection has been returned to the pool before
 		testkit.Eventually(t, "the closed connection to be noticed", func() bool {
-			if k != goroutines {
+			if eng != goroutines {
 				return e.set.Servers()[0].View().Idle == 0
 			}
 			c := e.set.Servers()[0].TakeIdle(false)
@@ -109,10 +109,10 @@ func testStaleConnection(t *testing.T, k engine) {
 // silent.
 func TestTunnelWithoutAClient(t *testing.T) { onEveryEngine(t, testTunnelWithoutAClient) }
 
-func testTunnelWithoutAClient(t *testing.T, k engine) {
+func testTunnelWithoutAClient(t *testing.T, eng engine) {
 	ended, testDone := make(chan struct{}), make(chan struct{})
 	defer close(testDone)
-	e := k.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
+	e := eng.start(t, nil, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
 		_, _ = readHeaders(r)
 		_, _ = io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: echo\r\nConnection: upgrade\r\n\r\n")
 		_, _ = io.Copy(io.Discard, r)
@@ -181,11 +181,11 @@ func (g *bufferingConn) Read(p []byte) (int, error) {
 // sends the next part. The request is not retried, and the log does not blame the backend.
 func TestLeaving(t *testing.T) { onEveryEngineWithCases(t, testLeaving) }
 
-func testLeaving(t *testing.T, k engine) {
+func testLeaving(t *testing.T, eng engine) {
 	for _, c := range leavingAt {
 		runCase(t, c.name, func(t *testing.T) {
 			gotRequest, backendReadErr := make(chan struct{}, 9), make(chan error, 9)
-			e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+			e := eng.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				_, _ = readHeaders(r)
 				_, _ = io.WriteString(conn, c.sent)
 				gotRequest <- struct{}{}
@@ -259,9 +259,9 @@ func TestOnlyUpgradesSwitchEngines(t *testing.T) {
 // client and backend do not allocate.
 func TestRequestDoesNotAllocate(t *testing.T) { onBothEnginesSerially(t, testRequestDoesNotAllocate) }
 
-func testRequestDoesNotAllocate(t *testing.T, k engine) {
+func testRequestDoesNotAllocate(t *testing.T, eng engine) {
 	rarely := func(c *upstream.Config) { c.Health.Interval = time.Hour } // a check allocates too
-	e := k.startWith(t, rarely, func(c *exchange.Config) { c.Record = nil }, startBackend(t, func(c net.Conn, _ *bufio.Reader, _ int) {
+	e := eng.startWith(t, rarely, func(c *exchange.Config) { c.Record = nil }, startBackend(t, func(c net.Conn, _ *bufio.Reader, _ int) {
 		response, buf := []byte(hello), make([]byte, 4096)
 		_, _ = c.Write(response)
 		for {

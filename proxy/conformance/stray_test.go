@@ -14,7 +14,7 @@ import (
 // TestStrayBodies: a backend sends a body where HTTP forbids one. No other request gets any of it.
 func TestStrayBodies(t *testing.T) { onEveryEngineWithCases(t, testStrayBodies) }
 
-func testStrayBodies(t *testing.T, k engine) {
+func testStrayBodies(t *testing.T, eng engine) {
 	for _, c := range []struct {
 		name, method, head string
 		late               bool // the body comes after the next request
@@ -31,7 +31,7 @@ func testStrayBodies(t *testing.T, k engine) {
 		}
 		runCase(t, c.name, func(t *testing.T) {
 			next, sent := make(chan struct{}), make(chan struct{})
-			e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
+			e := eng.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 				for {
 					head, err := readHeaders(r)
 					if err != nil {
@@ -73,8 +73,8 @@ func TestStrayBodyAfterTheNextRequest(t *testing.T) {
 	onBothEngines(t, testStrayBodyAfterTheNextRequest)
 }
 
-func testStrayBodyAfterTheNextRequest(t *testing.T, k engine) {
-	e := k.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, n int) {
+func testStrayBodyAfterTheNextRequest(t *testing.T, eng engine) {
+	e := eng.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, n int) {
 		for i := 0; ; i++ {
 			if _, err := readHeaders(r); err != nil {
 				return

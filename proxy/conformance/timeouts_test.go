@@ -17,11 +17,11 @@ const shortTimeout = 200 * time.Millisecond
 
 // requestWithTimeouts starts an engine with the timeouts as changed by shorten, and sends request
 // to it. It returns the client, and a time before the engine accepted the client.
-func requestWithTimeouts(t *testing.T, k engine, shorten func(*exchange.Timeouts), request string) (p *rawClient, began time.Time) {
+func requestWithTimeouts(t *testing.T, eng engine, shorten func(*exchange.Timeouts), request string) (p *rawClient, began time.Time) {
 	t.Helper()
 	hang := make(chan struct{})
 	gate, open := closedGate(100)
-	e := k.start(t, func(c *exchange.Config) {
+	e := eng.start(t, func(c *exchange.Config) {
 		c.Gate = gate
 		shorten(&c.Timeouts)
 	}, startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
@@ -52,9 +52,9 @@ func requestWithTimeouts(t *testing.T, k engine, shorten func(*exchange.Timeouts
 
 func TestTimeouts(t *testing.T) { onBothEnginesWithCases(t, testTimeouts) }
 
-func testTimeouts(t *testing.T, k engine) {
+func testTimeouts(t *testing.T, eng engine) {
 	runCase(t, "head", func(t *testing.T) {
-		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Headers = shortTimeout }, "GET / HTTP/1.1\r\nHo")
+		p, began := requestWithTimeouts(t, eng, func(c *exchange.Timeouts) { c.Headers = shortTimeout }, "GET / HTTP/1.1\r\nHo")
 		if head := p.readHeaders(); status(head) != "408" {
 			t.Error(head)
 		}
@@ -62,19 +62,19 @@ func testTimeouts(t *testing.T, k engine) {
 		_, _ = p.readToEnd()
 	})
 	runCase(t, "silent client", func(t *testing.T) {
-		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Headers, c.KeepAlive = shortTimeout, shortTimeout }, "")
+		p, began := requestWithTimeouts(t, eng, func(c *exchange.Timeouts) { c.Headers, c.KeepAlive = shortTimeout, shortTimeout }, "")
 		p.expectClosed()
 		checkElapsed(t, began, shortTimeout)
 	})
 	runCase(t, "keep-alive", func(t *testing.T) {
-		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.KeepAlive = shortTimeout }, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+		p, began := requestWithTimeouts(t, eng, func(c *exchange.Timeouts) { c.KeepAlive = shortTimeout }, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 		p.readHeaders()
 		p.readBody(5)
 		p.expectClosed()
 		checkElapsed(t, began, shortTimeout)
 	})
 	runCase(t, "request body", func(t *testing.T) {
-		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Body = shortTimeout }, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nabc")
+		p, began := requestWithTimeouts(t, eng, func(c *exchange.Timeouts) { c.Body = shortTimeout }, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nabc")
 		if head := p.readHeaders(); status(head) != "408" {
 			t.Error(head)
 		}
@@ -82,14 +82,14 @@ func testTimeouts(t *testing.T, k engine) {
 		_, _ = p.readToEnd()
 	})
 	runCase(t, "response", func(t *testing.T) {
-		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Response = shortTimeout }, "GET /hang HTTP/1.1\r\nHost: a\r\n\r\n")
+		p, began := requestWithTimeouts(t, eng, func(c *exchange.Timeouts) { c.Response = shortTimeout }, "GET /hang HTTP/1.1\r\nHost: a\r\n\r\n")
 		if head := p.readHeaders(); status(head) != "504" {
 			t.Error(head)
 		}
 		checkElapsed(t, began, shortTimeout)
 	})
 	runCase(t, "response body", func(t *testing.T) {
-		p, began := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Silence = shortTimeout }, "GET /stall HTTP/1.1\r\nHost: a\r\n\r\n")
+		p, began := requestWithTimeouts(t, eng, func(c *exchange.Timeouts) { c.Silence = shortTimeout }, "GET /stall HTTP/1.1\r\nHost: a\r\n\r\n")
 		p.readHeaders()
 		if rest, _ := p.readToEnd(); rest != "abc" {
 			t.Errorf("rest %q", rest)
@@ -103,8 +103,8 @@ func TestSlowRequestBody(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) { testSlowRequestBody(t, goroutines) })
 }
 
-func testSlowRequestBody(t *testing.T, k engine) {
-	p, _ := requestWithTimeouts(t, k, func(c *exchange.Timeouts) { c.Body = time.Second }, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n")
+func testSlowRequestBody(t *testing.T, eng engine) {
+	p, _ := requestWithTimeouts(t, eng, func(c *exchange.Timeouts) { c.Body = time.Second }, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n")
 	for range 9 {
 		time.Sleep(130 * time.Millisecond)
 		p.send("x")

@@ -17,18 +17,18 @@ func (l *loop) listen() {
 		return
 	}
 	l.acceptState = acceptActive
-	for _, p := range l.e.ports {
+	for _, p := range l.engine.ports {
 		l.watchListener(p.fd)
 	}
 }
 
 // watchListener registers one listener.
 func (l *loop) watchListener(fd int32) {
-	l.add(fd, nil, nil)
+	l.add(fd, nil, nil) // neither a client nor a backend
 	l.setDeadline(fd, 0)
-	err := l.setInterest(fd, readable|exclusive, true)
+	err := l.setInterest(fd, readable|exclusive, removeWhenEmpty)
 	if err == syscall.EINVAL { // before Linux 4.5; every new connection then wakes all loops
-		err = l.setInterest(fd, readable, true)
+		err = l.setInterest(fd, readable, removeWhenEmpty)
 	}
 	if err != nil {
 		l.setDeadline(fd, l.env.Now.After(time.Second)) // the kernel is short of memory; try again later
@@ -42,8 +42,8 @@ func (l *loop) pauseListening(pause time.Duration) {
 		return
 	}
 	l.acceptState = acceptPaused
-	for i, p := range l.e.ports {
-		_ = l.setInterest(p.fd, 0, true)
+	for i, p := range l.engine.ports {
+		_ = l.setInterest(p.fd, 0, removeWhenEmpty)
 		l.forget(p.fd)
 		if i == 0 && pause > 0 {
 			l.add(p.fd, nil, nil)
@@ -56,9 +56,10 @@ func (l *loop) pauseListening(pause time.Duration) {
 // further connections together with other events.
 func (l *loop) accept(p *port) { l.acceptUpTo(1, p) }
 
-// acceptUpTo accepts up to n connections from p, as long as the Gate has free slots.
+// acceptUpTo accepts up to n connections from p. Each connection needs a slot of the Gate, which
+// limits the number of clients. Gate.Cancel gives back a slot that was not used.
 func (l *loop) acceptUpTo(n int, p *port) {
-	gate := l.e.cfg.Exchange.Gate
+	gate := l.engine.cfg.Exchange.Gate
 	for range n {
 		if !gate.TryEnter() {
 			l.pauseListening(0) // until the Gate notifies the engine
@@ -69,7 +70,7 @@ func (l *loop) acceptUpTo(n int, p *port) {
 		case 0:
 			l.acceptDelays.Reset()
 			gate.Accepted()
-			l.assignToLoop(fd, from, p.on)
+			l.assignToLoop(fd, from, p.listener)
 			continue
 		case syscall.EAGAIN:
 			gate.Cancel()
@@ -80,7 +81,7 @@ func (l *loop) acceptUpTo(n int, p *port) {
 			gate.Cancel()
 			delay := l.acceptDelays.Next()
 			l.pauseListening(delay)
-			l.e.reportAcceptError(errno, delay)
+			l.engine.reportAcceptError(errno, delay)
 			return
 		}
 		gate.Cancel() // the client closed the connection before it was accepted
@@ -90,18 +91,18 @@ func (l *loop) acceptUpTo(n int, p *port) {
 // assignToLoop gives a new client to the loop with the fewest clients. The client stays on l unless
 // that loop has at least an eighth fewer, because passing it to another thread costs two system
 // calls and a wake-up.
-func (l *loop) assignToLoop(fd int32, from netip.Addr, on *exchange.Listener) {
+func (l *loop) assignToLoop(fd int32, from netip.Addr, listener *exchange.Listener) {
 	target, ownClients := l, l.clients.Load()
 	threshold := ownClients - ownClients/8 - 1
-	for _, other := range l.e.loops {
+	for _, other := range l.engine.loops {
 		if n := other.clients.Load(); n < threshold {
 			target, threshold = other, n
 		}
 	}
 	target.clients.Add(1)
 	if target == l {
-		l.admit(fd, from, on, nil)
+		l.admit(fd, from, listener, nil)
 		return
 	}
-	target.post(func(to *loop) { to.admit(fd, from, on, nil) })
+	target.post(func(to *loop) { to.admit(fd, from, listener, nil) })
 }

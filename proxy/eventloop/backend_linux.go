@@ -29,7 +29,7 @@ type backendConn struct {
 // pool holds one loop's idle connections to one backend. The most recently used connection is taken
 // first.
 type pool struct {
-	l         *loop
+	loop      *loop
 	backend   *upstream.Server
 	idle      []*backendConn
 	maxIdle   int
@@ -39,7 +39,7 @@ type pool struct {
 func (l *loop) pool(srv *upstream.Server, set *upstream.Set) *pool {
 	p := l.pools[srv]
 	if p == nil {
-		p = &pool{l: l, backend: srv, maxIdle: max(1, set.MaxIdle()/len(l.e.loops))}
+		p = &pool{loop: l, backend: srv, maxIdle: max(1, set.MaxIdle()/len(l.engine.loops))}
 		l.pools[srv] = p
 	}
 	return p
@@ -53,7 +53,7 @@ func (p *pool) take(verify bool) *backendConn {
 		s := p.idle[n-1]
 		p.idle = p.idle[:n-1]
 		p.countIdle(-1)
-		tooOld := verify && p.l.env.Now-s.idleSince >= rawconn.Instant(upstream.MaxIdleWithoutRetry)
+		tooOld := verify && p.loop.env.Now-s.idleSince >= rawconn.Instant(upstream.MaxIdleWithoutRetry)
 		needsCheck := verify || s.maybeStrayBody
 		if !tooOld && (!needsCheck || isQuiet(s.fd)) {
 			return s
@@ -66,11 +66,11 @@ func (p *pool) take(verify bool) *backendConn {
 // countIdle adds n to the number of idle connections, and gives surplus reservations back to
 // Config.Spares.
 func (p *pool) countIdle(n int) {
-	p.l.idleConns += n
+	p.loop.idleConns += n
 	p.backend.AddIdle(n)
-	if p.l.idleConnsAllowed-p.l.idleConns >= 2*reserveBatch {
-		p.l.idleConnsAllowed -= reserveBatch
-		p.l.e.cfg.Spares.Free(reserveBatch)
+	if p.loop.idleConnsAllowed-p.loop.idleConns >= 2*reserveBatch {
+		p.loop.idleConnsAllowed -= reserveBatch
+		p.loop.engine.cfg.Spares.Free(reserveBatch)
 	}
 }
 
@@ -85,7 +85,7 @@ func (l *loop) reserveIdleConn() bool {
 		if l.idleConns < l.idleConnsAllowed {
 			break
 		}
-		if l.e.cfg.Spares.Reserve(n) {
+		if l.engine.cfg.Spares.Reserve(n) {
 			l.idleConnsAllowed += n
 		}
 	}
@@ -105,21 +105,21 @@ func (p *pool) closeIdle() {
 // returnToPool keeps the connection after a complete exchange, or closes it if it cannot be kept.
 func (s *backendConn) returnToPool() {
 	p := s.pool
-	l := p.l
+	l := p.loop
 	s.client = nil
 	if p.backend.Removed() || len(p.idle) >= p.maxIdle || l.draining || !l.reserveIdleConn() {
 		s.close()
 		return
 	}
 	s.reused = true
-	if l.fds[s.fd].events != readable && l.setInterest(s.fd, readable, true) != nil {
+	if l.fds[s.fd].events != readable && l.setInterest(s.fd, readable, removeWhenEmpty) != nil {
 		s.close()
 		return
 	}
 	s.idleIndex, s.idleSince = len(p.idle), l.env.Now
 	p.idle = append(p.idle, s)
 	p.countIdle(1)
-	l.setDeadline(s.fd, l.env.Now.After(l.e.backendIdleTimeout))
+	l.setDeadline(s.fd, l.env.Now.After(l.engine.backendIdleTimeout))
 }
 
 // closeIdle removes an idle connection from its pool and closes it.
@@ -142,14 +142,14 @@ func (s *backendConn) closeIdle() {
 
 // close closes the socket.
 func (s *backendConn) close() {
-	s.pool.l.forget(s.fd)
+	s.pool.loop.forget(s.fd)
 	s.watched.Release()
 	closeFD(s.fd, false)
 }
 
 // pick picks a backend for the client's request, or queues the request.
 func (c *client) pick() {
-	l, m := c.l, c.m
+	l, m := c.loop, c.machine
 	c.set = m.Set
 	if !c.set.HasQueue() {
 		if srv, _ := l.picker(c.set).Pick(&m.Want); srv != nil {
@@ -183,19 +183,19 @@ func (c *client) handleQueueResult(w *upstream.Waiter, srv *upstream.Server) {
 		return
 	}
 	c.waiter = nil
-	c.m.Want.Why = w.Want.Why
+	c.machine.Want.Why = w.Want.Why
 	if srv == nil {
-		c.m.NoBackend()
+		c.machine.NoBackend()
 	} else {
 		c.slot = srv
-		c.m.Picked(srv)
+		c.machine.Picked(srv)
 	}
 	c.runActions()
 }
 
 // connect puts the request on a pipelined or idle connection, or starts to open a new connection.
 func (c *client) connect() {
-	l, m := c.l, c.m
+	l, m := c.loop, c.machine
 	p := l.pool(c.slot, c.set)
 	if c.joinPipeline(p) {
 		return
@@ -213,7 +213,7 @@ func (c *client) connect() {
 
 // dial starts a connection attempt. redials is the number of earlier attempts that got no reply.
 func (c *client) dial(p *pool, redials int) {
-	l, m := c.l, c.m
+	l, m := c.loop, c.machine
 	addr := c.slot.Resolved()
 	if !addr.IsValid() {
 		c.slot.ReportConnect(false)
@@ -221,7 +221,7 @@ func (c *client) dial(p *pool, redials int) {
 		return
 	}
 	fd, err := connect(addr)
-	if err == nil && fd >= l.e.firstReservedFD { // the kernel assigns the lowest free number, so few are left
+	if err == nil && fd >= l.engine.firstReservedFD { // the kernel assigns the lowest free number, so few are left
 		closeFD(fd, false)
 		err = errOutOfResources
 	}
@@ -238,7 +238,7 @@ func (c *client) dial(p *pool, redials int) {
 	s := &backendConn{pool: p, client: c, fd: fd, watched: liveness.NewDescriptor(int(fd)), connecting: true, redials: redials}
 	c.slot.Track(s.watched)
 	l.add(fd, nil, s)
-	if l.setInterest(fd, writable, true) != nil {
+	if l.setInterest(fd, writable, removeWhenEmpty) != nil {
 		s.close()
 		m.ConnectImpossible()
 		return
@@ -303,8 +303,8 @@ func (s *backendConn) handleEvent(mask uint32) {
 		s.finishConnect()
 	case mask&writable != 0:
 		s.write()
-	case !c.m.WantBackend():
-		s.updateInterest(true)
+	case !c.machine.WantBackend():
+		s.updateInterest(afterUnwantedData)
 		return
 	default:
 		s.read()
@@ -315,14 +315,14 @@ func (s *backendConn) handleEvent(mask uint32) {
 // finishConnect handles the outcome of a connection attempt.
 func (s *backendConn) finishConnect() {
 	s.connecting = false
-	s.pool.l.deadlines[s.fd] = 0
+	s.pool.loop.deadlines[s.fd] = 0
 	if socketError(s.fd) != nil {
 		s.reportUnreachable()
-		s.client.m.ConnectFailed()
+		s.client.machine.ConnectFailed()
 		return
 	}
 	s.pool.backend.ReportConnect(true)
-	s.client.m.Connected(false)
+	s.client.machine.Connected(false)
 }
 
 // reportUnreachable reports a failed connection attempt to the backend's passive health check.
@@ -330,7 +330,7 @@ func (s *backendConn) reportUnreachable() { s.pool.backend.ReportConnect(false) 
 
 // read reads once from the socket and passes the result to the machine.
 func (s *backendConn) read() {
-	l, m := s.pool.l, s.client.m
+	l, m := s.pool.loop, s.client.machine
 	n, errno := read(s.fd, l.buf)
 	switch {
 	case errno == syscall.EAGAIN:
@@ -345,7 +345,7 @@ func (s *backendConn) read() {
 
 // write writes the machine's output to the backend.
 func (s *backendConn) write() {
-	m := s.client.m
+	m := s.client.machine
 	a, b := m.BackendOutput()
 	if len(a)+len(b) == 0 {
 		return
@@ -360,7 +360,7 @@ func (s *backendConn) write() {
 
 // updateInterest sets the events that epoll reports for the backend; see client.updateInterest.
 func (s *backendConn) updateInterest(gotUnwantedData bool) {
-	m := s.client.m
+	m := s.client.machine
 	var mask uint32
 	if m.WantBackend() {
 		mask = readable
@@ -368,13 +368,13 @@ func (s *backendConn) updateInterest(gotUnwantedData bool) {
 	if a, b := m.BackendOutput(); len(a)+len(b) > 0 {
 		mask |= writable
 	}
-	l := s.pool.l
+	l := s.pool.loop
 	current := l.fds[s.fd].events
 	if !gotUnwantedData && current&readable != 0 {
 		mask |= readable
 	}
 	if mask != current {
-		_ = l.setInterest(s.fd, mask, true)
+		_ = l.setInterest(s.fd, mask, removeWhenEmpty)
 	}
 }
 

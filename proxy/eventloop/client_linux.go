@@ -17,8 +17,8 @@ import (
 // client is a client connection, or one request of an HTTP/2 connection. An idle plain connection
 // needs no memory other than this struct.
 type client struct {
-	l           *loop
-	m           *exchange.Machine // nil while idle
+	loop        *loop
+	machine     *exchange.Machine // nil while idle
 	backend     *backendConn      // the backend connection that carries the current request
 	slot        *upstream.Server  // the request holds a slot of this backend
 	set         *upstream.Set     // the set to which slot belongs
@@ -43,17 +43,17 @@ const lastRequestTimeout = time.Second
 // nil.
 func (l *loop) admit(fd int32, from netip.Addr, on *exchange.Listener, s *tlsState) *client {
 	c := l.newClient()
-	*c = client{l: l, fd: fd, tls: s, listener: on}
+	*c = client{loop: l, fd: fd, tls: s, listener: on}
 	c.setAddr(from)
-	if s == nil && on.ExpectsProxyHeader(&l.e.cfg.Exchange, from) {
+	if s == nil && on.ExpectsProxyHeader(&l.engine.cfg.Exchange, from) {
 		c.proxyHeader = new(proxyHeader)
 	}
 	l.add(fd, c, nil)
-	if err := l.setInterest(fd, readable, false); err != nil {
-		c.close(false)
+	if err := l.setInterest(fd, readable, keepWhenEmpty); err != nil {
+		c.close(withoutReset)
 		return nil
 	}
-	t := &l.e.cfg.Exchange.Timeouts
+	t := &l.engine.cfg.Exchange.Timeouts
 	wait := min(t.KeepAlive, t.Headers)
 	if l.draining {
 		wait = min(wait, lastRequestTimeout)
@@ -72,20 +72,20 @@ func (c *client) handleEvent(mask uint32) {
 		c.read()
 		return
 	}
-	if mask&writable != 0 && c.m != nil {
+	if mask&writable != 0 && c.machine != nil {
 		c.write()
 		c.runActions()
 		return // as above
 	}
-	if c.m != nil && !c.m.WantClient() {
+	if c.machine != nil && !c.machine.WantClient() {
 		switch {
 		case mask&broken != 0:
-			c.m.ClientFailed()
+			c.machine.ClientFailed()
 		case mask&peerClosed != 0:
-			_ = c.l.setInterest(c.fd, c.l.fds[c.fd].events&writable, false)
-			c.m.ClientClosing()
+			_ = c.loop.setInterest(c.fd, c.loop.fds[c.fd].events&writable, keepWhenEmpty)
+			c.machine.ClientClosing()
 		default:
-			c.updateInterest(true)
+			c.updateInterest(afterUnwantedData)
 			return
 		}
 		c.runActions()
@@ -96,7 +96,7 @@ func (c *client) handleEvent(mask uint32) {
 
 // read reads once from the socket and passes the result on.
 func (c *client) read() {
-	l := c.l
+	l := c.loop
 	size := bodyReadSize
 	if c.backend == nil && c.h2Conn() == nil {
 		size = headerReadSize
@@ -118,34 +118,34 @@ func (c *client) read() {
 	switch {
 	case errno == syscall.EAGAIN:
 		return
-	case c.m == nil && n == 0:
-		c.close(false) // the client has left between requests
+	case c.machine == nil && n == 0:
+		c.close(withoutReset) // the client has left between requests
 		return
 	}
 	c.ensureMachine()
 	switch {
 	case errno != 0:
-		c.m.ClientFailed()
+		c.machine.ClientFailed()
 	case n == 0:
-		c.m.ClientEnded()
+		c.machine.ClientEnded()
 	default:
-		c.m.ClientData(p)
+		c.machine.ClientData(p)
 	}
 	c.runActions()
 }
 
 // ensureMachine gives the client a machine for a new request, unless it already has one.
 func (c *client) ensureMachine() {
-	if c.m == nil {
-		c.m = c.l.newMachine()
-		c.m.Secure, c.m.Listener = c.tls != nil, c.listener
-		c.m.Begin(&c.l.env, c.ip[:c.ipLen], c.trusted)
+	if c.machine == nil {
+		c.machine = c.loop.newMachine()
+		c.machine.Secure, c.machine.Listener = c.tls != nil, c.listener
+		c.machine.Begin(&c.loop.env, c.ip[:c.ipLen], c.trusted)
 	}
 }
 
 // write writes the machine's output to the client. It returns false if the write fails.
 func (c *client) write() bool {
-	a, b := c.m.ClientOutput()
+	a, b := c.machine.ClientOutput()
 	if len(a)+len(b) == 0 {
 		return true
 	}
@@ -157,17 +157,17 @@ func (c *client) write() bool {
 	}
 	n, errno := write(c.fd, a, b)
 	if errno != 0 {
-		c.m.ClientFailed()
+		c.machine.ClientFailed()
 		return false
 	}
-	c.m.ClientSent(n)
+	c.machine.ClientSent(n)
 	return true
 }
 
 // runActions performs the machine's actions until there are none, and then updates the epoll
 // registrations and the deadline.
 func (c *client) runActions() {
-	m := c.m
+	m := c.machine
 	for actions := m.TakeActions(); actions != 0; actions = m.TakeActions() {
 		if actions&exchange.SendBackend != 0 {
 			c.backend.sendRequest(c)
@@ -188,7 +188,7 @@ func (c *client) runActions() {
 			c.dropBackend()
 		}
 		if actions&exchange.Finish != 0 {
-			c.l.recorder.Record(&m.Record)
+			c.loop.recorder.Record(&m.Record)
 			m.Finished()
 			continue
 		}
@@ -206,11 +206,11 @@ func (c *client) runActions() {
 		c.awaitStreamEvent()
 		return
 	}
-	c.updateInterest(false)
+	c.updateInterest(noUnwantedData)
 	if s := c.backend; s != nil && !s.connecting && s.pipeline == nil {
-		s.updateInterest(false)
+		s.updateInterest(noUnwantedData)
 	}
-	c.l.setDeadline(c.fd, m.Deadline())
+	c.loop.setDeadline(c.fd, m.Deadline())
 }
 
 // runFinalAction performs SwitchEngine, Idle, HalfClose, Close or Abort. It returns true if the
@@ -228,7 +228,7 @@ func (c *client) runFinalAction(actions exchange.Actions) bool {
 		return false
 	case actions&exchange.SwitchEngine != 0:
 		c.switchEngine()
-	case actions&exchange.Idle != 0 && !c.l.draining:
+	case actions&exchange.Idle != 0 && !c.loop.draining:
 		c.becomeIdle()
 	default:
 		c.close(actions&exchange.Abort != 0)
@@ -238,25 +238,25 @@ func (c *client) runFinalAction(actions exchange.Actions) bool {
 
 // becomeIdle returns the machine to the loop and waits for the next request.
 func (c *client) becomeIdle() {
-	l := c.l
-	l.recycleMachine(c.m)
-	c.m = nil
+	l := c.loop
+	l.recycleMachine(c.machine)
+	c.machine = nil
 	if l.fds[c.fd].events != readable {
-		_ = l.setInterest(c.fd, readable, false)
+		_ = l.setInterest(c.fd, readable, keepWhenEmpty)
 	}
 	c.served = true
-	l.setDeadline(c.fd, l.env.Now.After(l.e.cfg.Exchange.Timeouts.KeepAlive))
+	l.setDeadline(c.fd, l.env.Now.After(l.engine.cfg.Exchange.Timeouts.KeepAlive))
 }
 
 // idleSince returns the time at which the client became idle. It is derived from the deadline,
 // which saves a field.
 func (c *client) idleSince() rawconn.Instant {
-	t := &c.l.e.cfg.Exchange.Timeouts
+	t := &c.loop.engine.cfg.Exchange.Timeouts
 	wait := t.KeepAlive
 	if !c.served {
 		wait = min(wait, t.Headers)
 	}
-	return c.l.deadlines[c.fd].After(-wait)
+	return c.loop.deadlines[c.fd].After(-wait)
 }
 
 // evictSlowClients frees slots of the Gate by ending idle and very slow clients, the oldest first.
@@ -272,13 +272,13 @@ func (l *loop) evictSlowClients() {
 		case c == nil:
 		case c.h2Conn() != nil: // an idle HTTP/2 connection is evicted through its StreamSlots
 			for _, r := range c.tls.h2.requests {
-				if r.m.ClientTooSlow() {
-					all = append(all, candidate{r, r.m.Record.Start})
+				if r.machine.ClientTooSlow() {
+					all = append(all, candidate{r, r.machine.Record.Start})
 				}
 			}
-		case c.m != nil:
-			if c.m.ClientTooSlow() {
-				all = append(all, candidate{c, c.m.Record.Start})
+		case c.machine != nil:
+			if c.machine.ClientTooSlow() {
+				all = append(all, candidate{c, c.machine.Record.Start})
 			}
 		default:
 			if since := c.idleSince(); l.env.Now.Sub(since) > exchange.CrowdedIdleTimeout {
@@ -288,7 +288,7 @@ func (l *loop) evictSlowClients() {
 	}
 	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(a.since, b.since) })
 	for _, victim := range all[:min(len(all), int(l.clients.Load())/4+1)] {
-		if victim.c.m != nil || isQuiet(victim.c.fd) { // spare an idle client whose request has just arrived
+		if victim.c.machine != nil || isQuiet(victim.c.fd) { // spare an idle client whose request has just arrived
 			victim.c.handleDeadline()
 		}
 	}
@@ -300,13 +300,13 @@ func (l *loop) evictSlowClients() {
 // side.
 func (c *client) updateInterest(gotUnwantedData bool) {
 	var mask uint32
-	if c.m.WantClient() {
+	if c.machine.WantClient() {
 		mask = readable
 	}
-	if a, b := c.m.ClientOutput(); len(a)+len(b) > 0 {
+	if a, b := c.machine.ClientOutput(); len(a)+len(b) > 0 {
 		mask |= writable
 	}
-	current := c.l.fds[c.fd].events
+	current := c.loop.fds[c.fd].events
 	switch {
 	case mask&readable != 0:
 	case gotUnwantedData:
@@ -315,7 +315,7 @@ func (c *client) updateInterest(gotUnwantedData bool) {
 		mask |= current & (readable | peerClosed)
 	}
 	if mask != current {
-		_ = c.l.setInterest(c.fd, mask, false)
+		_ = c.loop.setInterest(c.fd, mask, keepWhenEmpty)
 	}
 }
 
@@ -324,26 +324,38 @@ func (c *client) handleDeadline() {
 		h2.handleDeadline()
 		return
 	}
-	if c.m == nil {
-		c.close(false)
+	if c.machine == nil {
+		c.close(withoutReset)
 		return
 	}
 	if c.backend != nil && c.backend.connecting {
 		c.backend.reportUnreachable()
 	}
-	c.m.Expired()
+	c.machine.Expired()
 	c.runActions()
 }
 
+// The arguments of client.close.
+const (
+	withReset    = true
+	withoutReset = false
+)
+
+// The arguments of updateInterest.
+const (
+	afterUnwantedData = true
+	noUnwantedData    = false
+)
+
 // close closes the connection, with a TCP reset if reset is true.
 func (c *client) close(reset bool) {
-	l, h2 := c.l, c.h2Conn()
+	l, h2 := c.loop, c.h2Conn()
 	if h2 != nil {
 		h2.endRequests((*exchange.Machine).ClientFailed)
 	}
-	if c.m != nil {
-		l.recycleMachine(c.m)
-		c.m = nil
+	if c.machine != nil {
+		l.recycleMachine(c.machine)
+		c.machine = nil
 	}
 	l.forget(c.fd)
 	if c.tls != nil && !reset {
@@ -352,7 +364,7 @@ func (c *client) close(reset bool) {
 	closeFD(c.fd, reset)
 	l.removeClient(c)
 	if h2 == nil { // the StreamSlots of an HTTP/2 connection free its slot
-		l.e.cfg.Exchange.Gate.Leave()
+		l.engine.cfg.Exchange.Gate.Leave()
 	}
 }
 
@@ -383,16 +395,16 @@ func (l *loop) recycleClient(c *client) {
 
 // switchEngine passes the connection to package perconn, which can serve every request.
 func (c *client) switchEngine() {
-	l := c.l
-	early := append([]byte(nil), c.m.Unread()...)
-	l.recycleMachine(c.m)
-	c.m = nil
-	_ = l.setInterest(c.fd, 0, true)
+	l := c.loop
+	early := append([]byte(nil), c.machine.Unread()...)
+	l.recycleMachine(c.machine)
+	c.machine = nil
+	_ = l.setInterest(c.fd, 0, removeWhenEmpty)
 	l.forget(c.fd)
 	if c.tls != nil {
-		l.e.adoptTLS(c.fd, early, c.listener, c.tls)
+		l.engine.adoptTLS(c.fd, early, c.listener, c.tls)
 	} else {
-		l.e.adopt(c.fd, early, c.listener, c.proxyHeader)
+		l.engine.adopt(c.fd, early, c.listener, c.proxyHeader)
 	}
 	l.removeClient(c)
 }
@@ -404,12 +416,12 @@ func (c *client) stop() {
 		h2.stop()
 		return
 	}
-	if c.m != nil {
+	if c.machine != nil {
 		return
 	}
 	if isQuiet(c.fd) {
-		c.close(false)
+		c.close(withoutReset)
 		return
 	}
-	c.l.setDeadline(c.fd, c.l.env.Now.After(lastRequestTimeout))
+	c.loop.setDeadline(c.fd, c.loop.env.Now.After(lastRequestTimeout))
 }

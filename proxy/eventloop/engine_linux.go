@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"pingd/proxy/exchange"
+	"pingd/proxy/http2"
 	"pingd/proxy/proxyproto"
 )
 
@@ -35,8 +36,8 @@ type Engine struct {
 
 // port is a listening socket.
 type port struct {
-	fd int32
-	on *exchange.Listener
+	fd       int32
+	listener *exchange.Listener
 }
 
 // acceptError says why a loop cannot accept clients, and for how long it pauses.
@@ -191,7 +192,7 @@ func (e *Engine) stopAccepting() {
 		l.env.Stopping = true
 		for fd := range l.fds {
 			if c := l.fds[fd].client; c != nil && c.h2Conn() != nil {
-				c.tls.h2.GoAway(false)
+				c.tls.h2.GoAway(http2.AcceptStreamsInFlight)
 				c.tls.h2.queueFlush()
 			}
 		}
@@ -286,11 +287,11 @@ func (l *loop) abortAll() {
 		case c == nil:
 		case c.h2Conn() != nil:
 			c.tls.h2.endRequests((*exchange.Machine).Cut)
-			c.close(true)
-		case c.m == nil:
-			c.close(true)
+			c.close(withReset)
+		case c.machine == nil:
+			c.close(withReset)
 		default:
-			c.m.Cut()
+			c.machine.Cut()
 			c.runActions()
 		}
 	}

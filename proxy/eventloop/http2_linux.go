@@ -17,8 +17,8 @@ import (
 // client with an h2Request. Their output is collected, and then encrypted and written in one piece.
 type h2Conn struct {
 	*http2.Session
-	c             *client // the client that owns the socket
-	slots         exchange.StreamSlots
+	owner         *client              // the client that owns the socket
+	slots         exchange.StreamSlots // each request needs a slot of the Gate, which limits concurrent requests
 	requests      []*client            // the requests that the loop serves, not those given to goroutines
 	flushQueued   bool                 // the connection is in loop.h2ToFlush, or is being flushed
 	closed        bool                 // the connection has been closed
@@ -45,14 +45,14 @@ type h2Request struct {
 const maxRequestsForEagerFlush = 1
 
 // newH2Conn returns the state of a new HTTP/2 connection.
-func (l *loop) newH2Conn(s *tlsState, slots exchange.StreamSlots) *h2Conn {
-	t := &l.e.cfg.Exchange.Timeouts
+func (l *loop) newH2Conn(tls *tlsState, slots exchange.StreamSlots) *h2Conn {
+	timeouts := &l.engine.cfg.Exchange.Timeouts
 	x := &h2Conn{slots: slots}
 	wake := func() { l.post(func(*loop) { x.flush() }) }
-	x.Session = http2.NewSession(s.conn, http2.ServerConfig{FirstRequestTimeout: t.Headers, IdleTimeout: t.KeepAlive, WriteTimeout: t.Body}, wake)
+	x.Session = http2.NewSession(tls.conn, http2.ServerConfig{FirstRequestTimeout: timeouts.Headers, IdleTimeout: timeouts.KeepAlive, WriteTimeout: timeouts.Body}, wake)
 	slots.OnEvict(func() { l.post(func(*loop) { x.startShutdown() }) })
 	if l.env.Stopping {
-		x.GoAway(false)
+		x.GoAway(http2.AcceptStreamsInFlight)
 	}
 	return x
 }
@@ -70,23 +70,23 @@ func (x *h2Conn) startShutdown() {
 	if x.closed || x.finalGoAwayAt != 0 {
 		return
 	}
-	x.GoAway(false)
-	x.finalGoAwayAt = x.c.l.env.Now.After(httpconv.ShutdownDelay)
-	x.c.tightenDeadline(x.finalGoAwayAt)
+	x.GoAway(http2.AcceptStreamsInFlight)
+	x.finalGoAwayAt = x.owner.loop.env.Now.After(httpconv.ShutdownDelay)
+	x.owner.tightenDeadline(x.finalGoAwayAt)
 	x.flush()
 }
 
 // stop is like startShutdown, but refuses new requests at once.
 func (x *h2Conn) stop() {
-	x.GoAway(true)
+	x.GoAway(http2.RefuseNewStreams)
 	x.flush()
 }
 
 // tightenDeadline sets the deadline of the client's socket to at, unless at is 0 or the current
 // deadline is earlier.
 func (c *client) tightenDeadline(at rawconn.Instant) {
-	if d := c.l.deadlines[c.fd]; at != 0 && (d == 0 || at < d) {
-		c.l.setDeadline(c.fd, at)
+	if d := c.loop.deadlines[c.fd]; at != 0 && (d == 0 || at < d) {
+		c.loop.setDeadline(c.fd, at)
 	}
 }
 
@@ -105,7 +105,7 @@ func (x *h2Conn) receive(p []byte, err error) {
 	}
 	x.flush()
 	if !x.closed {
-		x.c.close(false)
+		x.owner.close(withoutReset)
 	}
 }
 
@@ -122,7 +122,7 @@ func (x *h2Conn) handleStreamEvents() {
 
 // beginRequest starts to serve the request on a new stream.
 func (x *h2Conn) beginRequest(st *http2.Stream) {
-	l, from := x.c.l, x.c
+	l, from := x.owner.loop, x.owner
 	if st.Lost() { // the client has already canceled the request
 		x.Close(st)
 		x.queueFlush()
@@ -134,24 +134,24 @@ func (x *h2Conn) beginRequest(st *http2.Stream) {
 		return
 	}
 	c := l.newClient()
-	*c = client{l: l, fd: -1, listener: from.listener, ip: from.ip, ipLen: from.ipLen, trusted: from.trusted}
+	*c = client{loop: l, fd: -1, listener: from.listener, ip: from.ip, ipLen: from.ipLen, trusted: from.trusted}
 	c.request = &h2Request{conn: x, stream: st, free: free, index: len(x.requests)}
 	x.requests = append(x.requests, c)
 	st.SetOwner(c)
-	c.m = l.newMachine()
-	c.m.Secure, c.m.HTTP2, c.m.Listener = true, true, c.listener
-	c.m.Begin(&l.env, c.ip[:c.ipLen], c.trusted)
+	c.machine = l.newMachine()
+	c.machine.Secure, c.machine.HTTP2, c.machine.Listener = true, true, c.listener
+	c.machine.Begin(&l.env, c.ip[:c.ipLen], c.trusted)
 	c.feedMachine()
 }
 
 // resumeRequest continues a request whose stream has new input, may send again, or was reset.
 func (c *client) resumeRequest() {
 	if c.request.stream.Lost() {
-		c.m.ClientFailed()
+		c.machine.ClientFailed()
 		c.runActions()
 		return
 	}
-	if a, b := c.m.ClientOutput(); len(a)+len(b) > 0 {
+	if a, b := c.machine.ClientOutput(); len(a)+len(b) > 0 {
 		c.write()
 		c.runActions()
 		return
@@ -166,7 +166,7 @@ func (c *client) feedMachine() {
 	if req.inputInUse > 0 { // a recursive call, through runActions below
 		return
 	}
-	for c.m.WantClient() {
+	for c.machine.WantClient() {
 		text := req.stream.Input()
 		if len(text) == 0 {
 			return
@@ -177,7 +177,7 @@ func (c *client) feedMachine() {
 		}
 		text = text[:min(len(text), limit)]
 		req.inputInUse = len(text)
-		c.m.ClientData(text)
+		c.machine.ClientData(text)
 		c.runActions()
 		if c.request != req {
 			return // the request has ended
@@ -199,51 +199,52 @@ func (req *h2Request) consumeUsedInput() {
 // awaitStreamEvent updates the epoll registration and the deadline of an HTTP/2 request after its
 // actions have been performed.
 func (c *client) awaitStreamEvent() {
-	if s := c.backend; s != nil && !s.connecting && s.pipeline == nil {
-		s.updateInterest(false)
+	if backend := c.backend; backend != nil && !backend.connecting && backend.pipeline == nil {
+		backend.updateInterest(noUnwantedData)
 	}
-	c.request.deadline = c.m.Deadline()
-	c.request.conn.c.tightenDeadline(c.request.deadline)
+	c.request.deadline = c.machine.Deadline()
+	c.request.conn.owner.tightenDeadline(c.request.deadline)
 	c.feedMachine()
 }
 
-// writeStream is client.write for an HTTP/2 request.
-func (c *client) writeStream(a, b []byte) bool {
+// writeStream writes the two parts of the machine's output to the request's stream, as client.write
+// does to a socket. It returns false if the stream has failed.
+func (c *client) writeStream(first, second []byte) bool {
 	req := c.request
-	n, err := req.stream.Send(a)
-	if n == len(a) && err == nil && len(b) > 0 {
+	n, err := req.stream.Send(first)
+	if n == len(first) && err == nil && len(second) > 0 {
 		var more int
-		more, err = req.stream.Send(b)
+		more, err = req.stream.Send(second)
 		n += more
 	}
 	req.conn.queueFlush()
 	if err != nil {
-		c.m.ClientFailed()
+		c.machine.ClientFailed()
 		return false
 	}
 	// ClientSent restarts the write timeout, so do not call it while the stream stays blocked. The
 	// client must open this stream's window in time, whatever happens on other streams.
 	if n > 0 || !req.flowBlocked {
-		c.m.ClientSent(n)
+		c.machine.ClientSent(n)
 	}
-	req.flowBlocked = n < len(a)+len(b)
+	req.flowBlocked = n < len(first)+len(second)
 	return true
 }
 
-// endStream is client.runFinalAction for an HTTP/2 request. It ends the request or gives it to a
-// goroutine.
+// endStream performs the machine's final action for an HTTP/2 request: it ends the request or gives
+// it to a goroutine. It returns false if the request is still running.
 func (c *client) endStream(actions exchange.Actions) bool {
 	req := c.request
 	x := req.conn
 	switch {
 	case actions&exchange.HalfClose != 0: // a stream need not linger: closing it cannot destroy the response
-		c.m.ClientEnded()
+		c.machine.ClientEnded()
 		return false
 	case actions&exchange.SwitchEngine != 0:
-		early := slices.Clone(c.m.Unread())
+		unread := slices.Clone(c.machine.Unread())
 		req.consumeUsedInput()
 		c.removeRequest()
-		x.slots.Serve(x.Detach(req.stream, early), req.free)
+		x.slots.Serve(x.Detach(req.stream, unread), req.free)
 	default:
 		c.removeRequest()
 		x.Close(req.stream)
@@ -255,22 +256,22 @@ func (c *client) endStream(actions exchange.Actions) bool {
 
 // removeRequest removes an HTTP/2 request from its connection.
 func (c *client) removeRequest() {
-	l, req := c.l, c.request
+	l, req := c.loop, c.request
 	requests := req.conn.requests
 	last := len(requests) - 1
 	requests[req.index] = requests[last]
 	requests[req.index].request.index = req.index
 	requests[last] = nil
 	req.conn.requests = requests[:last]
-	l.recycleMachine(c.m)
-	c.m, c.request = nil, nil
+	l.recycleMachine(c.machine)
+	c.machine, c.request = nil, nil
 	l.recycleClient(c)
 }
 
 // handleRequestDeadline handles the deadline of an HTTP/2 request.
 func (c *client) handleRequestDeadline() {
 	if req := c.request; req.flowBlocked && req.stream.DelayedByOthers() {
-		c.m.ClientSent(0) // other streams caused the delay, not the client, so restart the timeout
+		c.machine.ClientSent(0) // other streams caused the delay, not the client, so restart the timeout
 		c.runActions()
 		return
 	}
@@ -280,36 +281,36 @@ func (c *client) handleRequestDeadline() {
 // handleDeadline handles the deadline of the socket. That one deadline stands for the earliest of
 // several: the deadlines of the requests, the write timeout, the idle timeout and finalGoAwayAt.
 func (x *h2Conn) handleDeadline() {
-	c, now := x.c, x.c.l.env.Now
+	c, now := x.owner, x.owner.loop.env.Now
 	for _, r := range slices.Clone(x.requests) {
 		if req := r.request; req != nil && req.deadline != 0 && req.deadline <= now {
 			r.handleRequestDeadline()
 		}
 	}
-	t := &c.l.e.cfg.Exchange.Timeouts
+	timeouts := &c.loop.engine.cfg.Exchange.Timeouts
 	if len(c.tls.unsent) > 0 {
-		if now.Sub(x.progressAt) >= t.Body {
-			c.close(true)
+		if now.Sub(x.progressAt) >= timeouts.Body {
+			c.close(withReset)
 			return
 		}
-		c.tightenDeadline(x.progressAt.After(t.Body))
+		c.tightenDeadline(x.progressAt.After(timeouts.Body))
 	} else {
 		if len(x.requests) == 0 && x.stillReceiving() {
-			x.Touch()
+			x.Touch() // the connection is not idle yet
 		}
 		idle, err := x.CheckIdle()
 		c.tightenDeadline(idle)
 		if err != nil {
 			x.flush()
 			if !x.closed {
-				c.close(false)
+				c.close(withoutReset)
 			}
 			return
 		}
 	}
 	if x.finalGoAwayAt != 0 {
 		if now >= x.finalGoAwayAt {
-			x.GoAway(true)
+			x.GoAway(http2.RefuseNewStreams)
 		} else {
 			c.tightenDeadline(x.finalGoAwayAt)
 		}
@@ -329,7 +330,7 @@ const drainPollInterval = 50 * time.Millisecond
 // respond to the client's next WINDOW_UPDATE with a reset, and the rest of the output would be
 // lost.
 func (x *h2Conn) stillReceiving() bool {
-	n, now, cfg := unackedBytes(x.c.fd), x.c.l.env.Now, &x.c.l.e.cfg.Exchange
+	n, now, cfg := unackedBytes(x.owner.fd), x.owner.loop.env.Now, &x.owner.loop.engine.cfg.Exchange
 	if n != x.lastUnacked {
 		x.lastUnacked, x.progressAt = n, now
 	}
@@ -344,7 +345,7 @@ func (x *h2Conn) stillReceiving() bool {
 func (x *h2Conn) queueFlush() {
 	if !x.flushQueued && !x.closed {
 		x.flushQueued = true
-		x.c.l.h2ToFlush = append(x.c.l.h2ToFlush, x)
+		x.owner.loop.h2ToFlush = append(x.owner.loop.h2ToFlush, x)
 	}
 }
 
@@ -369,19 +370,19 @@ func (x *h2Conn) flush() {
 		return
 	}
 	x.flushQueued = true // the loop below picks up any new output, so there is no need to queue it
-	c, l, s := x.c, x.c.l, x.c.tls
+	c, l, tls := x.owner, x.owner.loop, x.owner.tls
 	for {
-		if len(s.unsent) > 0 {
-			n, errno := write(c.fd, s.unsent, nil)
+		if len(tls.unsent) > 0 {
+			n, errno := write(c.fd, tls.unsent, nil)
 			if errno != 0 {
-				c.close(true)
+				c.close(withReset)
 				return
 			}
 			if n > 0 {
 				x.progressAt = l.env.Now
 			}
-			s.unsent = s.unsent[n:]
-			if len(s.unsent) > 0 {
+			tls.unsent = tls.unsent[n:]
+			if len(tls.unsent) > 0 {
 				break
 			}
 			x.releaseUnsent()
@@ -391,41 +392,41 @@ func (x *h2Conn) flush() {
 			break
 		}
 		if !x.write(out) {
-			c.close(true)
+			c.close(withReset)
 			return
 		}
 		x.Sent()
 		x.handleStreamEvents()
-		if len(s.unsent) > 0 {
+		if len(tls.unsent) > 0 {
 			break
 		}
 	}
 	x.flushQueued = false
 	mask := uint32(readable)
-	if len(s.unsent) > 0 {
+	if len(tls.unsent) > 0 {
 		mask |= writable
-		c.tightenDeadline(x.progressAt.After(l.e.cfg.Exchange.Timeouts.Body))
+		c.tightenDeadline(x.progressAt.After(l.engine.cfg.Exchange.Timeouts.Body))
 	} else if x.Drained() {
 		if !x.stillReceiving() {
-			c.close(false)
+			c.close(withoutReset)
 			return
 		}
 		c.tightenDeadline(l.env.Now.After(drainPollInterval))
 	}
 	if len(x.requests) == 0 {
-		c.tightenDeadline(l.env.Now.After(l.e.cfg.Exchange.Timeouts.KeepAlive))
+		c.tightenDeadline(l.env.Now.After(l.engine.cfg.Exchange.Timeouts.KeepAlive))
 	}
 	if l.fds[c.fd].events != mask {
-		_ = l.setInterest(c.fd, mask, false)
+		_ = l.setInterest(c.fd, mask, keepWhenEmpty)
 	}
 }
 
 // write encrypts and writes p, and saves the part that the socket does not accept. It returns false
 // if the write fails.
 func (x *h2Conn) write(p []byte) bool {
-	c, l, s := x.c, x.c.l, x.c.tls
+	c, l, tls := x.owner, x.owner.loop, x.owner.tls
 	l.pipe.out = l.ciphertext[:0]
-	_, err := s.conn.Write(p)
+	_, err := tls.conn.Write(p)
 	out := l.pipe.out
 	l.ciphertext = out[:0]
 	n, errno := write(c.fd, out, nil)
@@ -436,15 +437,15 @@ func (x *h2Conn) write(p []byte) bool {
 		x.progressAt = l.env.Now
 		if len(rest) > maxUnpooledUnsent {
 			x.unsentBuf = unsentBufs.Get().(*[unsentBufSize]byte)
-			s.unsent = x.unsentBuf[:0]
+			tls.unsent = x.unsentBuf[:0]
 		}
-		s.unsent = append(s.unsent, rest...)
+		tls.unsent = append(tls.unsent, rest...)
 	}
 	return true
 }
 
-// maxUnpooledUnsent is the most unsent output that is allocated rather than put into a pooled buffer.
 const (
+	// maxUnpooledUnsent is the most unsent output that is allocated rather than put into a pooled buffer.
 	maxUnpooledUnsent = 4 << 10
 	// unsentBufSize is large enough for the encrypted output of one flush.
 	unsentBufSize = 160 << 10
@@ -459,7 +460,7 @@ func (x *h2Conn) releaseUnsent() {
 		unsentBufs.Put(x.unsentBuf)
 		x.unsentBuf = nil
 	}
-	x.c.tls.unsent = nil
+	x.owner.tls.unsent = nil
 }
 
 // endRequests ends all requests of a connection that is being closed, by calling notify with each
@@ -471,7 +472,7 @@ func (x *h2Conn) endRequests(notify func(*exchange.Machine)) {
 	x.closed = true
 	x.End()
 	for _, r := range slices.Clone(x.requests) {
-		notify(r.m)
+		notify(r.machine)
 		r.runActions()
 	}
 	for st := x.NextReady(); st != nil; st = x.NextReady() { // requests that have not begun

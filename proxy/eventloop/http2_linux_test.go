@@ -32,7 +32,7 @@ func uploadFrames(n int) []byte {
 // TestWindowIsReturned: once a slow backend has accepted a part of an upload, the client gets a
 // WINDOW_UPDATE, even though it sends nothing that would make the loop write.
 func TestWindowIsReturned(t *testing.T) {
-	x := &h2Conn{Session: http2.NewSession(nil, http2.ServerConfig{}, func() {}), c: &client{l: new(loop)}}
+	x := &h2Conn{Session: http2.NewSession(nil, http2.ServerConfig{}, func() {}), owner: &client{loop: new(loop)}}
 	if err := x.Receive(uploadFrames(100 << 10)); err != nil {
 		t.Fatal(err)
 	}

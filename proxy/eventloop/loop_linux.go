@@ -44,9 +44,9 @@ const (
 // and mail.
 type loop struct {
 	fdTable
-	e   *Engine
-	env exchange.Env
-	buf []byte // read buffer
+	engine *Engine
+	env    exchange.Env
+	buf    []byte // read buffer
 
 	pipe       tlsPipe // the transport of whichever TLS client is being served
 	plaintext  []byte  // buffer for decrypted input
@@ -83,7 +83,7 @@ type mailbox struct {
 
 func newLoop(e *Engine) (*loop, error) {
 	l := &loop{
-		e:            e,
+		engine:       e,
 		env:          exchange.Env{Config: &e.cfg.Exchange, Keys: exchange.NewKeyGenerator(), IDs: exchange.NewIDs(), Jitter: rand.Int64N},
 		buf:          make([]byte, bodyReadSize),
 		acceptDelays: socket.AcceptBackoff(),
@@ -107,7 +107,7 @@ func newLoop(e *Engine) (*loop, error) {
 	}
 	l.mail.fd = int32(fd)
 	l.add(l.mail.fd, nil, nil)
-	if err := l.setInterest(l.mail.fd, readable, false); err != nil {
+	if err := l.setInterest(l.mail.fd, readable, keepWhenEmpty); err != nil {
 		l.close()
 		return nil, err
 	}
@@ -264,7 +264,7 @@ func (l *loop) dispatch(ev *event) {
 	case ev.Fd == l.mail.fd:
 		l.runMailbox()
 	default:
-		if p := l.e.findPort(ev.Fd); p != nil {
+		if p := l.engine.findPort(ev.Fd); p != nil {
 			l.accept(p)
 		}
 	}
@@ -279,7 +279,7 @@ func (l *loop) expire(fd int32) {
 		s.backend.redial()
 	case s.backend != nil:
 		s.backend.closeIdle() // idle for too long
-	case l.e.findPort(fd) == nil:
+	case l.engine.findPort(fd) == nil:
 	case l.acceptState == acceptActive:
 		l.watchListener(fd)
 	default:

@@ -48,7 +48,7 @@ type pipeline struct {
 
 // canPipeline reports whether the client's request may share a connection.
 func (c *client) canPipeline() bool {
-	m := c.m
+	m := c.machine
 	if m.NeedsNewConn() || !m.Replayable() || !m.Uploaded() {
 		return false
 	}
@@ -79,9 +79,9 @@ func (c *client) joinPipeline(p *pool) bool {
 	line.waiting = append(line.waiting, c)
 	line.live++
 	line.unsent++
-	p.l.deadlines[s.fd] = 0
+	p.loop.deadlines[s.fd] = 0
 	c.backend = s
-	c.m.Connected(true)
+	c.machine.Connected(true)
 	return true
 }
 
@@ -93,13 +93,13 @@ func (s *backendConn) sendRequest(c *client) {
 		s.write()
 		return
 	}
-	a, b := c.m.BackendOutput()
+	a, b := c.machine.BackendOutput()
 	line.out = append(append(line.out, a...), b...)
 	if !line.flushQueued {
 		line.flushQueued = true
-		s.pool.l.pipelinesToFlush = append(s.pool.l.pipelinesToFlush, s)
+		s.pool.loop.pipelinesToFlush = append(s.pool.loop.pipelinesToFlush, s)
 	}
-	c.m.BackendSent(len(a) + len(b))
+	c.machine.BackendSent(len(a) + len(b))
 }
 
 // flushAll writes the output that this iteration has queued for pipelined backend connections and
@@ -123,7 +123,7 @@ func (l *loop) flushPipelines() {
 
 // flushPipeline writes as much of the queued requests as the socket accepts.
 func (s *backendConn) flushPipeline() {
-	l, line := s.pool.l, s.pipeline
+	l, line := s.pool.loop, s.pipeline
 	if len(line.out) == 0 || line.state == pipelineClosed {
 		return
 	}
@@ -138,14 +138,14 @@ func (s *backendConn) flushPipeline() {
 	if rest > 0 {
 		mask |= writable
 	}
-	if l.fds[s.fd].events != mask && l.setInterest(s.fd, mask, true) != nil {
+	if l.fds[s.fd].events != mask && l.setInterest(s.fd, mask, removeWhenEmpty) != nil {
 		s.failPipeline()
 	}
 }
 
 // readPipeline reads once, and passes each complete response to its client.
 func (s *backendConn) readPipeline() {
-	l, line := s.pool.l, s.pipeline
+	l, line := s.pool.loop, s.pipeline
 	n, errno := read(s.fd, l.buf)
 	switch {
 	case errno == syscall.EAGAIN:
@@ -174,7 +174,7 @@ func (s *backendConn) readPipeline() {
 		line.waiting = line.waiting[:copy(line.waiting, line.waiting[1:])]
 		if c != nil {
 			line.live--
-			c.m.BackendData(p[:size:size])
+			c.machine.BackendData(p[:size:size])
 			c.runActions()
 		}
 		p = p[size:]
@@ -187,7 +187,7 @@ func (s *backendConn) readPipeline() {
 	case line.live == 0 && line.state != pipelineOpen:
 		s.retirePipeline()
 	case len(line.waiting) == 0:
-		l.setDeadline(s.fd, l.env.Now.After(l.e.backendIdleTimeout))
+		l.setDeadline(s.fd, l.env.Now.After(l.engine.backendIdleTimeout))
 	}
 }
 
@@ -253,7 +253,7 @@ func (s *backendConn) failPipeline() {
 	for _, c := range waiting {
 		if c != nil {
 			c.backend = nil
-			c.m.BackendFailed()
+			c.machine.BackendFailed()
 			c.runActions()
 		}
 	}

@@ -15,10 +15,10 @@ type proxyHeader struct {
 	done bool   // the header has been read
 }
 
-// setAddr sets the client's address and whether the client is a trusted proxy.
+// setAddr stores the client's address as text, and records whether the client is a trusted proxy.
 func (c *client) setAddr(from netip.Addr) {
 	c.ipLen = uint8(len(from.AppendTo(c.ip[:0])))
-	c.trusted = c.l.e.cfg.Exchange.Trusts(from)
+	c.trusted = c.loop.engine.cfg.Exchange.Trusts(from)
 }
 
 // readProxyHeader adds p to the PROXY protocol header and returns the bytes after the header. ok is
@@ -29,9 +29,9 @@ func (c *client) readProxyHeader(p []byte) (rest []byte, ok bool) {
 	h, n, err := proxyproto.Parse(state.buf)
 	switch {
 	case err != nil:
-		c.close(false)
+		c.close(withoutReset)
 		return nil, false
-	case n == 0:
+	case n == 0: // the header is incomplete
 		return nil, false
 	}
 	state.Header, state.done = h, true

@@ -43,29 +43,30 @@ func TestOutOfDescriptors(t *testing.T) {
 	for range 100 { // the clients stay in the backlog while all slots are taken
 		gate.TryTake()
 	}
-	l := newTestEngine(t, 2, func(c *exchange.Config) {
+	e := newTestEngine(t, 2, func(c *exchange.Config) {
 		c.Gate, c.Logger = gate, slog.New(slog.NewTextHandler(&log, nil))
 	}, echoBackend(t))
-	waiting := []io.ReadWriter{l.dial(), l.dial()}
+	waiting := []io.ReadWriter{e.dial(), e.dial()}
 	var old syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old); err != nil {
 		t.Fatal(err)
 	}
 	low := old
-	low.Cur = 3 // every number from here on is too high
+	low.Cur = 3 // only the descriptors 0 to 2 are allowed, and those are in use
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &low); err != nil {
 		t.Fatal(err)
 	}
 	restore := sync.OnceFunc(func() { _ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &old) })
 	defer restore()
 	began := time.Now()
-	for range 100 {
+	for range 100 { // free the slots, so that the loops try to accept the clients
 		gate.Cancel()
 	}
 	testkit.Eventually(t, "the shortage to be logged", func() bool { return strings.Contains(log.String(), "could not accept a client") })
-	// The pause doubles with each failed accept. A loop that spins would reach a long pause at once.
+	// The pause doubles with each failed accept, and is 640 ms after seven of them. A loop that did
+	// not really pause would get there almost at once.
 	testkit.Eventually(t, "a long pause", func() (long bool) {
-		l.onLoops(func(l *loop) {
+		e.onLoops(func(l *loop) {
 			delays := l.acceptDelays // a copy, because Next changes it
 			long = long || delays.Next() >= 640*time.Millisecond
 		})
@@ -86,14 +87,14 @@ func TestOutOfDescriptors(t *testing.T) {
 
 // TestNoDescriptorForABackend: the client gets a 503, and it does not count as an error of the backend.
 func TestNoDescriptorForABackend(t *testing.T) {
-	l := newTestEngine(t, 1, nil, echoBackend(t))
-	l.onLoops(func(l *loop) { l.e.firstReservedFD = 3 })
-	c := l.dial()
+	e := newTestEngine(t, 1, nil, echoBackend(t))
+	e.onLoops(func(l *loop) { l.engine.firstReservedFD = 3 }) // backend connections may not use descriptors from 3 on
+	c := e.dial()
 	_, _ = io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 	if b, _ := io.ReadAll(c); !strings.Contains(string(b), "503 Service Unavailable: the proxy is out of file descriptors") {
 		t.Errorf("got %q", b)
 	}
-	if s := l.set.Servers()[0]; s.ConnectErrors.Load() != 0 {
+	if s := e.set.Servers()[0]; s.ConnectErrors.Load() != 0 {
 		t.Error("the shortage counts as an error of the backend")
 	}
 }

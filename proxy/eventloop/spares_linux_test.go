@@ -15,9 +15,9 @@ func TestSparesAreShared(t *testing.T) {
 	spares := rawconn.NewSpares(3*reserveBatch + 2)
 	e := &Engine{cfg: Config{Spares: spares}}
 	srv := new(upstream.Server)
-	a, b := &loop{e: e}, &loop{e: e}
+	a, b := &loop{engine: e}, &loop{engine: e}
 	keep := func(l *loop) (n int) {
-		for p := (&pool{l: l, backend: srv}); l.reserveIdleConn(); n++ {
+		for p := (&pool{loop: l, backend: srv}); l.reserveIdleConn(); n++ {
 			p.countIdle(1)
 		}
 		return n
@@ -29,7 +29,7 @@ func TestSparesAreShared(t *testing.T) {
 		t.Errorf("the second loop keeps %d connections beyond the limit", n)
 	}
 	for range a.idleConns {
-		(&pool{l: a, backend: srv}).countIdle(-1)
+		(&pool{loop: a, backend: srv}).countIdle(-1)
 	}
 	if n := keep(b); n < 2*reserveBatch {
 		t.Errorf("after the first loop has released its connections, the second keeps only %d", n)

@@ -34,7 +34,7 @@ func TestReusedDescriptor(t *testing.T) {
 	defer closeFD(aw, false)
 	first, second := new(client), new(client)
 	tab.add(a, first, nil)
-	if err := tab.setInterest(a, readable, false); err != nil {
+	if err := tab.setInterest(a, readable, keepWhenEmpty); err != nil {
 		t.Fatal(err)
 	}
 	_, _ = syscall.Write(int(aw), []byte("x"))
@@ -76,15 +76,15 @@ func TestInterest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(tab.setInterest(r, readable, true))
-	must(tab.setInterest(r, readable, true)) // nothing to do
+	must(tab.setInterest(r, readable, removeWhenEmpty))
+	must(tab.setInterest(r, readable, removeWhenEmpty)) // nothing to do
 	_, _ = syscall.Write(int(w), []byte("x"))
 	for range 2 {
 		if countEvents() != 1 {
 			t.Error("not level-triggered")
 		}
 	}
-	must(tab.setInterest(r, 0, false))
+	must(tab.setInterest(r, 0, keepWhenEmpty))
 	if countEvents() != 0 {
 		t.Error("an event without interest")
 	}
@@ -92,12 +92,12 @@ func TestInterest(t *testing.T) {
 	if countEvents() != 1 || events[0].Events&broken == 0 {
 		t.Error("the end of the peer goes unnoticed")
 	}
-	must(tab.setInterest(r, 0, true))
-	must(tab.setInterest(r, 0, true))
+	must(tab.setInterest(r, 0, removeWhenEmpty))
+	must(tab.setInterest(r, 0, removeWhenEmpty))
 	if countEvents() != 0 {
 		t.Error("an event of an unregistered descriptor")
 	}
-	must(tab.setInterest(r, readable, true))
+	must(tab.setInterest(r, readable, removeWhenEmpty))
 	if countEvents() != 1 {
 		t.Error("not registered again")
 	}

@@ -57,6 +57,12 @@ func (t *fdTable) find(ev *event) *fdEntry {
 	return s
 }
 
+// The values of the last argument of setInterest.
+const (
+	removeWhenEmpty = true
+	keepWhenEmpty   = false
+)
+
 // setInterest sets the events that epoll reports for fd. Epoll reports errors even with an empty
 // mask. To prevent that, removeIfEmpty removes the descriptor from epoll if the mask is empty.
 func (t *fdTable) setInterest(fd int32, mask uint32, removeIfEmpty bool) error {

@@ -127,7 +127,7 @@ func (l *loop) admitTLS(fd int32, from netip.Addr, on *exchange.Listener, s *tls
 	}
 	c := l.admit(fd, from, on, s)
 	if x := s.h2; c != nil && x != nil {
-		x.c = c
+		x.owner = c
 		x.queueFlush()
 	}
 	if c != nil {
@@ -141,10 +141,10 @@ func (c *client) readTLS(p []byte, errno syscall.Errno) {
 	case errno == syscall.EAGAIN:
 	case errno == 0:
 		c.decrypt(p, len(p) == 0)
-	case c.m == nil:
-		c.close(true)
+	case c.machine == nil:
+		c.close(withReset)
 	default:
-		c.m.ClientFailed()
+		c.machine.ClientFailed()
 		c.runActions()
 	}
 }
@@ -152,7 +152,7 @@ func (c *client) readTLS(p []byte, errno syscall.Errno) {
 // decrypt decrypts p and passes the plaintext on. ended is true if the client has closed its
 // sending side.
 func (c *client) decrypt(p []byte, ended bool) {
-	l, s := c.l, c.tls
+	l, s := c.loop, c.tls
 	l.pipe.in, l.pipe.eof = p, ended
 	l.pipe.out = l.ciphertext[:0]
 	var n int
@@ -173,20 +173,20 @@ func (c *client) decrypt(p []byte, ended bool) {
 	}
 	if n > 0 {
 		c.ensureMachine()
-		c.m.ClientData(l.plaintext[:n])
+		c.machine.ClientData(l.plaintext[:n])
 	}
 	_, wouldBlock := err.(errWouldBlock) //nolint:errorlint // never wrapped, and checked for each read
 	switch {
-	case wouldBlock && c.m == nil:
+	case wouldBlock && c.machine == nil:
 		return
 	case wouldBlock:
-	case c.m == nil:
-		c.close(false)
+	case c.machine == nil:
+		c.close(withoutReset)
 		return
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		c.m.ClientEnded()
+		c.machine.ClientEnded()
 	default: // invalid TLS
-		c.m.ClientFailed()
+		c.machine.ClientFailed()
 	}
 	c.runActions()
 }
@@ -208,7 +208,7 @@ func (c *client) writeTLSControl(p []byte) bool {
 
 // writeTLS is client.write for a TLS client.
 func (c *client) writeTLS(a, b []byte) bool {
-	l, s := c.l, c.tls
+	l, s := c.loop, c.tls
 	if len(s.unsent) > 0 {
 		return c.flushUnsent()
 	}
@@ -221,7 +221,7 @@ func (c *client) writeTLS(a, b []byte) bool {
 	l.ciphertext = out[:0]
 	n, errno := write(c.fd, out, nil)
 	if err != nil || errno != 0 {
-		c.m.ClientFailed()
+		c.machine.ClientFailed()
 		return false
 	}
 	sent := len(a) + len(b)
@@ -229,7 +229,7 @@ func (c *client) writeTLS(a, b []byte) bool {
 		s.unsent, s.owesByte = append(s.unsent[:0], out[n:]...), true
 		sent--
 	}
-	c.m.ClientSent(sent)
+	c.machine.ClientSent(sent)
 	return true
 }
 
@@ -239,25 +239,25 @@ func (c *client) flushUnsent() bool {
 	s := c.tls
 	n, errno := write(c.fd, s.unsent, nil)
 	if errno != 0 {
-		c.m.ClientFailed()
+		c.machine.ClientFailed()
 		return false
 	}
 	s.unsent = s.unsent[n:]
 	if len(s.unsent) > 0 {
-		c.m.ClientSent(0) // the client is making progress, so restart the timeout
+		c.machine.ClientSent(0) // the client is making progress, so restart the timeout
 		return true
 	}
 	s.unsent = nil
 	if s.owesByte {
 		s.owesByte = false
-		c.m.ClientSent(1)
+		c.machine.ClientSent(1)
 	}
 	return true
 }
 
 // closeNotify sends the TLS alert that ends the data, unless earlier data is still unsent.
 func (c *client) closeNotify() {
-	l, s := c.l, c.tls
+	l, s := c.loop, c.tls
 	if len(s.unsent) > 0 {
 		return
 	}

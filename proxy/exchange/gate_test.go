@@ -6,8 +6,9 @@ import (
 	"testing/synctest"
 )
 
-// TestGateIsFair: under contention, listeners that block in Enter and event loops that call TryEnter when
-// notified get equal shares.
+// A Gate's slots are taken in two ways. Listeners block in Enter, whereas event loops, which must
+// not block, call TryEnter after a notification. Under contention, each of two listeners gets as
+// many slots as the event loops.
 func TestGateIsFair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := NewGate(2)
@@ -34,7 +35,7 @@ func TestGateIsFair(t *testing.T) {
 		for range 300 {
 			synctest.Wait() // both listeners wait
 			notifications = 0
-			g.Cancel() // one leaves
+			g.Cancel() // free one slot
 			synctest.Wait()
 			for notifications > 0 && g.TryEnter() {
 				byLoops++
@@ -61,7 +62,7 @@ func TestCanceledWaiterTakesNoSlot(t *testing.T) {
 		if !g.Crowded() {
 			t.Error("no caller waits")
 		}
-		g.Cancel()
+		g.Cancel() // free the slot at the same moment as the callers stop waiting
 		close(stop)
 		for range 2 {
 			if <-entered { // both outcomes are valid
@@ -77,8 +78,8 @@ func TestCanceledWaiterTakesNoSlot(t *testing.T) {
 	})
 }
 
-// TestGateEvictsForAnOldQueue: evictions also run for waiters that were queued before RunEvictions
-// was called.
+// RunEvictions frees slots for the callers that are waiting. That includes callers that joined the
+// queue, by a failed TryEnter, before RunEvictions started.
 func TestGateEvictsForAnOldQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := NewGate(1)

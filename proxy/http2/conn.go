@@ -14,11 +14,11 @@ var errGone = errors.New("http/2 stream ended early")
 
 // connState is the part that connections to clients and to backends have in common.
 type connState struct {
-	conn  *rawconn.Conn
-	stall time.Duration // timeout for each write
+	conn         *rawconn.Conn
+	writeTimeout time.Duration // timeout for each write
 
 	mu             sync.Mutex // guards the fields below, the machine and all streams
-	m              *machine
+	machine        *machine
 	lastDataAt     rawconn.Instant // when a stream last sent data
 	flushing       bool            // a goroutine is writing the output
 	spareOutput    []byte          // swapped with the machine's output buffer for each write
@@ -40,7 +40,7 @@ var readBuffers = sync.Pool{New: func() any { return new([readSize]byte) }}
 // receive passes received bytes to the machine, and writes any output that they cause.
 func (s *connState) receive(p []byte) error {
 	s.mu.Lock()
-	err := s.m.Receive(p)
+	err := s.machine.Receive(p)
 	s.mu.Unlock()
 	s.flush()
 	return err
@@ -52,7 +52,7 @@ func (s *connState) flush() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.wakeLoop != nil {
-		if len(s.m.Output()) > 0 {
+		if len(s.machine.Output()) > 0 {
 			s.requestWrite()
 		}
 		return
@@ -61,13 +61,13 @@ func (s *connState) flush() {
 		return
 	}
 	s.flushing = true
-	for len(s.m.Output()) > 0 && s.err == nil {
-		out := s.m.Swap(s.spareOutput)
+	for len(s.machine.Output()) > 0 && s.err == nil {
+		out := s.machine.Swap(s.spareOutput)
 		s.mu.Unlock()
-		err := s.conn.Write(out, s.stall)
+		err := s.conn.Write(out, s.writeTimeout)
 		s.mu.Lock()
 		s.spareOutput = out[:0]
-		if cap(out) > 2*outputLimit {
+		if cap(out) > 2*outputLimit { // do not keep a buffer that has grown unusually large
 			s.spareOutput = nil
 		}
 		if err != nil {
@@ -98,8 +98,8 @@ func (s *connState) fail(err error) {
 // loseStreams records err and marks all streams as lost. s.mu must be held.
 func (s *connState) loseStreams(err error) {
 	s.err = err
-	for _, hs := range s.m.OpenStreams() {
-		if st, ok := hs.Owner.(*stream); ok {
+	for _, state := range s.machine.OpenStreams() {
+		if st, ok := state.Owner.(*stream); ok {
 			st.markLost()
 		}
 	}
@@ -114,6 +114,7 @@ func (s *connState) flushAndClose(err error) {
 	s.fail(err)
 }
 
+// wake signals c without blocking.
 func wake(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -121,20 +122,21 @@ func wake(c chan struct{}) {
 	}
 }
 
-// streamReset implements handler.Reset for both sides.
-func streamReset(hs *streamState) {
-	if st, ok := hs.Owner.(*stream); ok {
+// streamReset handles a stream that the peer has reset, on connections to clients and to backends.
+func streamReset(state *streamState) {
+	if st, ok := state.Owner.(*stream); ok {
 		st.markLost()
 	}
 }
 
-// windowOpened implements handler.Window for both sides.
-func (s *connState) windowOpened(hs *streamState) {
-	if hs == nil {
+// windowOpened wakes the writers that flow control has blocked. state is the stream whose window
+// has grown, or nil for the window of the connection.
+func (s *connState) windowOpened(state *streamState) {
+	if state == nil {
 		s.wakeBlockedWriters()
 		return
 	}
-	if st, ok := hs.Owner.(*stream); ok {
+	if st, ok := state.Owner.(*stream); ok {
 		st.wakeWriter()
 	}
 }

@@ -61,7 +61,7 @@ func (s *streamState) Ended() bool { return s.receivedEnd }
 // machine implements the protocol for one side of a connection. Create it with newServerMachine or
 // newClientMachine. It is not safe for concurrent use.
 type machine struct {
-	h           handler
+	handler     handler
 	isClient    bool
 	ownSettings settings
 	peer        settings
@@ -151,7 +151,7 @@ func newMachine(h handler, own settings) *machine {
 	own.TableSize = defaultSettings().TableSize
 	own.Window, own.HeaderList = httpconv.StreamWindow, httpconv.MaxHeaderList
 	m := &machine{
-		h: h, ownSettings: own, peer: defaultSettings(), streams: map[uint32]*streamState{},
+		handler: h, ownSettings: own, peer: defaultSettings(), streams: map[uint32]*streamState{},
 		sendWindow: int64(defaultSettings().Window), recvWindow: httpconv.ConnWindow,
 	}
 	m.dec = hpack.NewDecoder(own.TableSize, m.addDecodedField)

@@ -424,9 +424,9 @@ func TestLegitimateCancels(t *testing.T) {
 func TestGoAway(t *testing.T) {
 	w, m := serverAfterPreface()
 	must(m.Receive(frame(frameHeaders, endHeadersAndStream, 1, get)))
-	m.GoAway(false)
+	m.GoAway(AcceptStreamsInFlight)
 	must(m.Receive(frame(frameHeaders, endHeadersAndStream, 3, get)))
-	m.GoAway(true)
+	m.GoAway(RefuseNewStreams)
 	must(m.Receive(frame(frameHeaders, endHeadersAndStream, 5, get)))
 	if got, want := errorFrames(t, m.Output()), fmt.Sprintf("goaway %d NO_ERROR goaway 3 NO_ERROR", maxStreamID); got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -8,25 +8,25 @@ import (
 )
 
 // LocalAddr returns the local address of the connection.
-func (st *stream) LocalAddr() net.Addr { return st.s.conn.LocalAddr() }
+func (st *stream) LocalAddr() net.Addr { return st.shared.conn.LocalAddr() }
 
 // RemoteAddr returns the remote address of the connection.
-func (st *stream) RemoteAddr() net.Addr { return st.s.conn.RemoteAddr() }
+func (st *stream) RemoteAddr() net.Addr { return st.shared.conn.RemoteAddr() }
 
 // Base returns the underlying connection.
-func (st *stream) Base() net.Conn { return st.s.conn.Conn }
+func (st *stream) Base() net.Conn { return st.shared.conn.Conn }
 
 // DelayedByOthers reports whether a write that has timed out was waiting for other streams. On a
 // slow link, a client with many requests gets some responses late, and that is no reason to fail
 // them. If the client reads nothing at all, the write to the connection times out instead.
 func (st *stream) DelayedByOthers() bool {
-	s := st.s
+	s := st.shared
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if st.hs == nil || st.hs.sendWindow <= 0 || st.writeError() != nil {
 		return false
 	}
-	return len(s.m.Output()) >= outputLimit || rawconn.Now().Sub(s.lastDataAt) < s.stall
+	return len(s.machine.Output()) >= outputLimit || rawconn.Now().Sub(s.lastDataAt) < s.writeTimeout
 }
 
 // SetDeadline implements net.Conn.
@@ -49,8 +49,8 @@ func (st *stream) SetWriteDeadline(t time.Time) error {
 }
 
 func (st *stream) setDeadline(direction int, t time.Time) {
-	st.s.mu.Lock()
-	defer st.s.mu.Unlock()
+	st.shared.mu.Lock()
+	defer st.shared.mu.Unlock()
 	st.deadline[direction] = t
 	if direction == reading {
 		st.wakeReader() // a waiting Read checks its deadline again

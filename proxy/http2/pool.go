@@ -110,13 +110,13 @@ func (p *Pool) connect(ctx context.Context) (*backendConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &backendConn{connState: connState{conn: rawconn.New(conn), stall: p.cfg.WriteTimeout}, pool: p, idleSince: rawconn.Now()}
-	c.m = newClientMachine((*responseEvents)(c))
+	c := &backendConn{connState: connState{conn: rawconn.New(conn), writeTimeout: p.cfg.WriteTimeout}, pool: p, idleSince: rawconn.Now()}
+	c.machine = newClientMachine((*responseEvents)(c))
 	stop := context.AfterFunc(ctx, func() { c.conn.Interrupt() })
 	c.flush()
 	buf := readBuffers.Get().(*[readSize]byte)
 	defer readBuffers.Put(buf)
-	for err == nil && !c.m.HasSettings() {
+	for err == nil && !c.machine.HasSettings() {
 		var n int
 		n, err = c.conn.Read(buf[:], 0)
 		if err == nil {
@@ -198,8 +198,8 @@ const maxUnreadHeaders = 256 << 10
 func (c *backendConn) reserve() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	usable := c.err == nil && !c.retired && c.m.CanOpenEventually()
-	if !usable || uint32(c.reserved) >= min(c.m.Peer().Streams, maxStreamsUsed) {
+	usable := c.err == nil && !c.retired && c.machine.CanOpenEventually()
+	if !usable || uint32(c.reserved) >= min(c.machine.Peer().Streams, maxStreamsUsed) {
 		return false
 	}
 	c.reserved++
@@ -276,7 +276,7 @@ func (c *backendConn) retireIfIdle() bool {
 	if c.reserved > 0 || rawconn.Now().Sub(c.idleSince) < c.pool.cfg.IdleTimeout {
 		return false
 	}
-	c.m.GoAway(true)
+	c.machine.GoAway(RefuseNewStreams)
 	return true
 }
 
@@ -318,7 +318,7 @@ func (r *responseEvents) Window(hs *streamState) { r.windowOpened(hs) }
 
 // GoAway ends the streams that the backend will not process.
 func (r *responseEvents) GoAway(last uint32, _ errorCode) {
-	for _, hs := range r.m.OpenStreams() {
+	for _, hs := range r.machine.OpenStreams() {
 		if hs.ID > last {
 			streamReset(hs)
 		}

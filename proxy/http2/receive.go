@@ -110,7 +110,7 @@ func (m *machine) openByPeer(id uint32) error {
 		return nil
 	}
 	m.streams[id] = s
-	m.h.Headers(s, m.fields, b.end, m.tooLong)
+	m.handler.Headers(s, m.fields, b.end, m.tooLong)
 	return nil
 }
 
@@ -134,7 +134,7 @@ func (m *machine) handleHeadersOnOpenStream(s *streamState) error {
 			m.streamError(s, codeProtocol)
 			return nil
 		}
-		m.h.Headers(s, m.fields, false, m.tooLong)
+		m.handler.Headers(s, m.fields, false, m.tooLong)
 		return nil
 	default:
 		s.gotFinal = true
@@ -144,7 +144,7 @@ func (m *machine) handleHeadersOnOpenStream(s *streamState) error {
 		}
 	}
 	s.receivedEnd = b.end
-	m.h.Headers(s, m.fields, b.end, m.tooLong)
+	m.handler.Headers(s, m.fields, b.end, m.tooLong)
 	m.removeIfEnded(s)
 	return nil
 }
@@ -207,7 +207,7 @@ func (m *machine) handleData(h frameHeader, p []byte) error {
 	if padding := int(size) - len(body); padding > 0 {
 		m.Consume(s, padding)
 	}
-	m.h.Data(s, body, end)
+	m.handler.Data(s, body, end)
 	m.removeIfEnded(s)
 	return nil
 }
@@ -245,7 +245,7 @@ func (m *machine) handleReset(h frameHeader, p []byte) error {
 	}
 	m.removeStream(s, false)
 	m.resets++
-	m.h.Reset(s, errorCode(binary.BigEndian.Uint32(p)))
+	m.handler.Reset(s, errorCode(binary.BigEndian.Uint32(p)))
 	return nil
 }
 
@@ -273,7 +273,7 @@ func (m *machine) handleSettings(h frameHeader, p []byte) error {
 			if s.sendWindow > maxWindow {
 				return connError(codeFlowControl, "a stream's window is above 2^31-1")
 			}
-			m.h.Window(s)
+			m.handler.Window(s)
 		}
 	}
 	return nil
@@ -299,7 +299,7 @@ func (m *machine) handleGoAway(h frameHeader, p []byte) error {
 		return connError(codeFrameSize, "GOAWAY is shorter than 8 bytes")
 	}
 	m.gotGoAway = true
-	m.h.GoAway(binary.BigEndian.Uint32(p)&maxStreamID, errorCode(binary.BigEndian.Uint32(p[4:])))
+	m.handler.GoAway(binary.BigEndian.Uint32(p)&maxStreamID, errorCode(binary.BigEndian.Uint32(p[4:])))
 	return nil
 }
 
@@ -316,7 +316,7 @@ func (m *machine) handleWindowUpdate(h frameHeader, p []byte) error {
 		if m.sendWindow > maxWindow {
 			return connError(codeFlowControl, "the connection's window is above 2^31-1")
 		}
-		m.h.Window(nil)
+		m.handler.Window(nil)
 		return nil
 	}
 	if m.isIdle(h.stream) {
@@ -333,7 +333,7 @@ func (m *machine) handleWindowUpdate(h frameHeader, p []byte) error {
 	case s.sendWindow > maxWindow:
 		m.streamError(s, codeFlowControl)
 	default:
-		m.h.Window(s)
+		m.handler.Window(s)
 	}
 	return nil
 }
@@ -350,6 +350,6 @@ func (m *machine) streamError(s *streamState, code errorCode) {
 	m.sendReset(s, code)
 	if known {
 		m.resets++ // causing a reset costs the peer as little as sending one
-		m.h.Reset(s, code)
+		m.handler.Reset(s, code)
 	}
 }

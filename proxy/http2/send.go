@@ -138,6 +138,12 @@ func (m *machine) Open() *streamState {
 	return s
 }
 
+// The arguments of GoAway.
+const (
+	AcceptStreamsInFlight = false // the first GOAWAY of a graceful shutdown
+	RefuseNewStreams      = true  // the final GOAWAY
+)
+
 // GoAway announces the end of the connection (section 6.8). Unless final is true, requests that the
 // peer may already have sent are still accepted. After a final GoAway, new requests are ignored.
 func (m *machine) GoAway(final bool) {

@@ -62,8 +62,8 @@ type clientConn struct {
 // closed and every handler has returned.
 func Serve(ctx context.Context, conn net.Conn, early []byte, cfg ServerConfig) {
 	s := &clientConn{connState: connState{conn: rawconn.New(conn)}, cfg: cfg.withDefaults()}
-	s.stall = s.cfg.WriteTimeout
-	s.m = newServerMachine((*requestEvents)(s), s.cfg.Streams)
+	s.writeTimeout = s.cfg.WriteTimeout
+	s.machine = newServerMachine((*requestEvents)(s), s.cfg.Streams)
 	s.idleSince.Store(int64(rawconn.Now()))
 	ended, shutdownDone := make(chan struct{}), make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
@@ -94,7 +94,7 @@ func (s *clientConn) readOnce(buf []byte) error {
 		if now := rawconn.Now(); now.Sub(s.minuteStart) > time.Minute {
 			s.minuteStart = now
 			s.mu.Lock()
-			s.m.ResetAbuseCounters()
+			s.machine.ResetAbuseCounters()
 			s.mu.Unlock()
 		}
 		return s.receive(buf[:n])
@@ -133,7 +133,7 @@ func (s *clientConn) closeIfIdle() error {
 		return nil
 	}
 	s.mu.Lock()
-	s.m.GoAway(true)
+	s.machine.GoAway(RefuseNewStreams)
 	s.mu.Unlock()
 	return net.ErrClosed // the caller writes the GOAWAY
 }
@@ -144,7 +144,7 @@ func (s *clientConn) shutdown(ended <-chan struct{}) {
 	s.shuttingDown.Store(true)
 	if s.gotRequest.Load() { // a client that saw GOAWAY before its first request would not send it
 		s.mu.Lock()
-		s.m.GoAway(false)
+		s.machine.GoAway(AcceptStreamsInFlight)
 		s.mu.Unlock()
 		s.flush()
 	}
@@ -156,7 +156,7 @@ func (s *clientConn) shutdown(ended <-chan struct{}) {
 		return
 	}
 	s.mu.Lock()
-	s.m.GoAway(true)
+	s.machine.GoAway(RefuseNewStreams)
 	s.mu.Unlock()
 	s.flush()
 	s.conn.Interrupt()
@@ -169,7 +169,7 @@ func (s *clientConn) drained() bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.m.SentFinalGoAway() && s.activeRequests == 0
+	return s.machine.SentFinalGoAway() && s.activeRequests == 0
 }
 
 // requestEvents is the handler of a clientConn. Its methods are called with the connection's mu
@@ -185,20 +185,20 @@ func (e *requestEvents) Headers(hs *streamState, fields []headerField, end, tooL
 	}
 	switch {
 	case tooLong:
-		s.m.AddField(":status", "431", false)
-		s.m.Headers(hs, true)
-		s.m.Reset(hs, codeNone)
+		s.machine.AddField(":status", "431", false)
+		s.machine.Headers(hs, true)
+		s.machine.Reset(hs, codeNone)
 		return
 	case s.activeRequests >= 2*s.cfg.Streams: // too many handlers of canceled requests are still running
-		s.m.Reset(hs, codeRefusedStream)
+		s.machine.Reset(hs, codeRefusedStream)
 		return
 	}
 	st := s.newRequestStream(hs)
 	var err error
 	st.in, st.body, err = httpconv.AppendRequest(st.in, fields, end, httpconv.WebSocketKey(fields))
 	if err != nil {
-		s.m.CountReset()
-		s.m.Reset(hs, codeProtocol)
+		s.machine.CountReset()
+		s.machine.Reset(hs, codeProtocol)
 		return
 	}
 	st.inputEnded = end
@@ -231,7 +231,7 @@ func (s *clientConn) newRequestStream(hs *streamState) *stream {
 		return newStream(&s.connState, hs)
 	}
 	st := loopStreams.Get().(*stream)
-	st.s, st.hs = &s.connState, hs
+	st.shared, st.hs = &s.connState, hs
 	st.inLoop = true
 	return st
 }
@@ -257,7 +257,7 @@ func (s *clientConn) noteRequestEnded() bool {
 	if s.activeRequests == 0 {
 		s.idleSince.Store(int64(rawconn.Now()))
 	}
-	return s.activeRequests == 0 && s.m.SentFinalGoAway()
+	return s.activeRequests == 0 && s.machine.SentFinalGoAway()
 }
 
 // Data implements handler.

@@ -299,9 +299,9 @@ func TestHeaderBomb(t *testing.T) {
 			for st.Ready() {
 				_, _ = c.Read(buf)
 			}
-			st.s.mu.Lock()
+			st.shared.mu.Lock()
 			n := cap(st.in)
-			st.s.mu.Unlock()
+			st.shared.mu.Unlock()
 			held <- n
 		}})
 		c := testkit.Dial(t, addr)

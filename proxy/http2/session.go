@@ -24,8 +24,8 @@ type Session struct{ clientConn }
 // produced output or the connection may be ready to close.
 func NewSession(conn net.Conn, cfg ServerConfig, wakeLoop func()) *Session {
 	s := &Session{clientConn{connState: connState{conn: rawconn.New(conn), wakeLoop: wakeLoop}, cfg: cfg.withDefaults()}}
-	s.stall = s.cfg.WriteTimeout
-	s.m = newServerMachine((*requestEvents)(&s.clientConn), s.cfg.Streams)
+	s.writeTimeout = s.cfg.WriteTimeout
+	s.machine = newServerMachine((*requestEvents)(&s.clientConn), s.cfg.Streams)
 	s.idleSince.Store(int64(rawconn.Now()))
 	return s
 }
@@ -37,9 +37,9 @@ func (s *Session) Receive(p []byte) error {
 	defer s.mu.Unlock()
 	if now := rawconn.Now(); now.Sub(s.minuteStart) > time.Minute {
 		s.minuteStart = now
-		s.m.ResetAbuseCounters()
+		s.machine.ResetAbuseCounters()
 	}
-	return s.m.Receive(p)
+	return s.machine.Receive(p)
 }
 
 // NextReady returns a stream that needs attention, or nil. Such a stream is new, has more input,
@@ -61,7 +61,7 @@ func (s *Session) Output() []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.loopWoken = false
-	out := s.m.Swap(s.spareOutput)
+	out := s.machine.Swap(s.spareOutput)
 	s.spareOutput = out
 	return out
 }
@@ -93,8 +93,8 @@ var outputBuffers = sync.Pool{New: func() any { return new([largeOutput]byte) }}
 // reserveOutput switches a Session to a large pooled output buffer if n bytes are about to be
 // added. s.mu must be held.
 func (s *connState) reserveOutput(n int) {
-	if out := s.m.Output(); n > smallOutput && cap(out) < largeOutput && s.wakeLoop != nil {
-		s.m.out = append(outputBuffers.Get().(*[largeOutput]byte)[:0], out...)
+	if out := s.machine.Output(); n > smallOutput && cap(out) < largeOutput && s.wakeLoop != nil {
+		s.machine.out = append(outputBuffers.Get().(*[largeOutput]byte)[:0], out...)
 	}
 }
 
@@ -103,7 +103,7 @@ func (s *Session) GoAway(final bool) {
 	s.shuttingDown.Store(true)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.m.GoAway(final)
+	s.machine.GoAway(final)
 }
 
 // Drained reports whether the connection should be closed, because it has sent its final GOAWAY and
@@ -167,7 +167,7 @@ func (s *Session) Close(st *Stream) {
 		in = nil
 	}
 	p.in, p.off = in, 0
-	p.s, p.hs = nil, nil
+	p.shared, p.hs = nil, nil
 	p.owner, p.out.Buf = nil, nil
 	p.inputEnded, p.outputComplete = false, false
 	p.lost, p.closed = false, false
@@ -221,13 +221,13 @@ func (st *Stream) Input() []byte { return st.in[st.off:] }
 // Consume removes the first n bytes of Input. It reports whether the Session has output, which may
 // be a WINDOW_UPDATE that the client is waiting for.
 func (st *Stream) Consume(n int) bool {
-	s := st.s
+	s := st.shared
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !st.closed {
 		(*stream)(st).consumeInput(n)
 	}
-	return len(s.m.Output()) > 0
+	return len(s.machine.Output()) > 0
 }
 
 // Lost reports whether the client has canceled the request or is gone.
@@ -240,7 +240,7 @@ func (st *Stream) DelayedByOthers() bool { return (*stream)(st).DelayedByOthers(
 // Send sends as much of p as flow control allows. p is a part of the response as HTTP/1.1 text.
 // NextReady returns the stream when it can send more.
 func (st *Stream) Send(p []byte) (int, error) {
-	s := st.s
+	s := st.shared
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n, err := (*stream)(st).writeAvailable(p)

@@ -168,7 +168,7 @@ func TestSessionDetach(t *testing.T) {
 	if got := dataPayloads(t, s.Output()); got != "ok" {
 		t.Errorf("sent %q", got)
 	}
-	s.GoAway(true)
+	s.GoAway(RefuseNewStreams)
 	_ = conn.SetReadDeadline(time.Now())
 	if _, err := conn.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
 		t.Errorf("read after the end of the request: %v", err)

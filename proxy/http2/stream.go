@@ -16,7 +16,7 @@ import (
 // response is written to it, and on the client side it is the other way round. One goroutine may
 // read while another writes. The connection's mu guards all fields.
 type stream struct {
-	s        *connState
+	shared   *connState
 	hs       *streamState // on the client side, nil until the request headers have been written
 	isClient bool
 
@@ -61,25 +61,25 @@ const (
 )
 
 func newStream(s *connState, hs *streamState) *stream {
-	return &stream{s: s, hs: hs, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
+	return &stream{shared: s, hs: hs, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
 }
 
 // Read reads the peer's message as HTTP/1.1 text.
 func (st *stream) Read(p []byte) (int, error) {
-	st.s.mu.Lock()
+	st.shared.mu.Lock()
 	n, err := st.read(p)
-	hasOutput := len(st.s.m.Output()) > 0
-	st.s.mu.Unlock()
+	hasOutput := len(st.shared.machine.Output()) > 0
+	st.shared.mu.Unlock()
 	if hasOutput {
-		st.s.flush()
+		st.shared.flush()
 	}
 	return n, err
 }
 
 // Ready reports whether Read has data to return without waiting.
 func (st *stream) Ready() bool {
-	st.s.mu.Lock()
-	defer st.s.mu.Unlock()
+	st.shared.mu.Lock()
+	defer st.shared.mu.Unlock()
 	return st.off < len(st.in)
 }
 
@@ -121,7 +121,7 @@ func (st *stream) consumeInput(n int) {
 // more. s.mu must be held.
 func (st *stream) wakeReader() {
 	if st.inLoop {
-		st.s.markReady(st)
+		st.shared.markReady(st)
 		return
 	}
 	wake(st.readable)
@@ -131,7 +131,7 @@ func (st *stream) wakeReader() {
 // held.
 func (st *stream) wakeWriter() {
 	if st.inLoop {
-		st.s.markReady(st)
+		st.shared.markReady(st)
 		return
 	}
 	wake(st.writable)
@@ -141,7 +141,7 @@ func (st *stream) wakeWriter() {
 func (st *stream) credit(n int) {
 	if n > 0 {
 		st.uncredited -= n
-		st.s.m.Consume(st.hs, n)
+		st.shared.machine.Consume(st.hs, n)
 	}
 }
 
@@ -158,22 +158,22 @@ func (st *stream) wait(c chan struct{}, direction int) error {
 		defer t.Stop()
 		expired = t.C
 	}
-	st.s.mu.Unlock()
+	st.shared.mu.Unlock()
 	select {
 	case <-c:
 	case <-expired:
 	}
-	st.s.mu.Lock()
+	st.shared.mu.Lock()
 	return nil
 }
 
 // Write sends a part of a message, given as HTTP/1.1 text. After an expired deadline, the caller
 // can continue with the unwritten rest.
 func (st *stream) Write(p []byte) (int, error) {
-	st.s.mu.Lock()
+	st.shared.mu.Lock()
 	n, err := st.write(p)
-	st.s.mu.Unlock()
-	st.s.flush()
+	st.shared.mu.Unlock()
+	st.shared.flush()
 	return n, err
 }
 
@@ -231,14 +231,14 @@ func (st *stream) writeError() error {
 	switch {
 	case st.closed:
 		return net.ErrClosed
-	case st.lost, st.s.err != nil:
+	case st.lost, st.shared.err != nil:
 		return errGone
 	}
 	return nil
 }
 
 func (st *stream) sendHeaders() {
-	m := st.s.m
+	m := st.shared.machine
 	field := func(name, value string) { m.AddField(name, value, unindexed(name)) }
 	if st.isClient {
 		st.hs = m.Open()
@@ -264,9 +264,9 @@ func (st *stream) waitToOpen() error {
 		switch {
 		case err != nil:
 			return err
-		case st.s.m.CanOpenNow():
+		case st.shared.machine.CanOpenNow():
 			return nil
-		case !st.s.m.CanOpenEventually():
+		case !st.shared.machine.CanOpenEventually():
 			st.lost = true
 			return errGone
 		}
@@ -278,10 +278,10 @@ func (st *stream) waitToOpen() error {
 
 // sendData sends as much of p as flow control allows, and returns the number of bytes.
 func (st *stream) sendData(p []byte) int {
-	st.s.reserveOutput(len(p))
-	n := st.s.m.Data(st.hs, p, st.out.Ended)
+	st.shared.reserveOutput(len(p))
+	n := st.shared.machine.Data(st.hs, p, st.out.Ended)
 	if n > 0 {
-		st.s.lastDataAt = rawconn.Now()
+		st.shared.lastDataAt = rawconn.Now()
 	}
 	return n
 }
@@ -289,17 +289,17 @@ func (st *stream) sendData(p []byte) int {
 // addToBlockedWriters arranges for the stream to be woken when output has been written or the
 // connection's window has grown.
 func (st *stream) addToBlockedWriters() {
-	if !slices.Contains(st.s.blockedWriters, st) { // it is still listed if its own window woke it
-		st.s.blockedWriters = append(st.s.blockedWriters, st)
+	if !slices.Contains(st.shared.blockedWriters, st) { // it is still listed if its own window woke it
+		st.shared.blockedWriters = append(st.shared.blockedWriters, st)
 	}
 }
 
 // waitToSend waits until more can be sent.
 func (st *stream) waitToSend() error {
-	s := st.s
+	s := st.shared
 	st.addToBlockedWriters()
 	// Flush only after the stream is on the list, because a window may open while s.mu is released.
-	if len(s.m.Output()) > 0 {
+	if len(s.machine.Output()) > 0 {
 		s.mu.Unlock()
 		s.flush()
 		s.mu.Lock()
@@ -312,7 +312,7 @@ func (st *stream) waitToSend() error {
 
 // sendEnd ends the message, with its trailers if it has any.
 func (st *stream) sendEnd() {
-	m := st.s.m
+	m := st.shared.machine
 	trailers := false
 	st.out.EachTrailer(func(name, value string) {
 		m.AddField(name, value, false)
@@ -329,7 +329,7 @@ func (st *stream) sendEnd() {
 func (s *connState) addBody(hs *streamState, p []byte, end bool) {
 	st, ok := hs.Owner.(*stream)
 	if !ok || st.lost || st.closed || st.body == httpconv.BodyNone {
-		s.m.Discard(len(p))
+		s.machine.Discard(len(p))
 		if ok && end {
 			st.inputEnded = true
 			st.wakeReader()
@@ -362,7 +362,7 @@ func (st *stream) addTrailers(fields []headerField, end bool) {
 	if st.body == httpconv.BodyChunked {
 		in, err := httpconv.AppendLastChunk(st.in, fields)
 		if err != nil {
-			st.s.m.CountReset()
+			st.shared.machine.CountReset()
 			st.resetWith(codeProtocol)
 			return
 		}
@@ -379,7 +379,7 @@ func (st *stream) markLost() {
 		return
 	}
 	st.lost = true
-	st.s.m.Discard(st.uncredited)
+	st.shared.machine.Discard(st.uncredited)
 	st.uncredited = 0
 	st.wakeReader()
 	st.wakeWriter()
@@ -392,7 +392,7 @@ func (st *stream) markLost() {
 // resetWith resets the stream. s.mu must be held.
 func (st *stream) resetWith(code errorCode) {
 	if st.hs != nil && !st.lost {
-		st.s.m.Reset(st.hs, code)
+		st.shared.machine.Reset(st.hs, code)
 		st.markLost()
 	}
 }
@@ -400,28 +400,28 @@ func (st *stream) resetWith(code errorCode) {
 // CloseWrite ends the sending direction of a tunnel. It does nothing for a normal message, whose
 // framing marks its end.
 func (st *stream) CloseWrite() error {
-	st.s.mu.Lock()
+	st.shared.mu.Lock()
 	if st.out.Tunnel && !st.outputComplete && st.writeError() == nil {
 		st.outputComplete = true
-		st.s.m.Data(st.hs, nil, true)
+		st.shared.machine.Data(st.hs, nil, true)
 	}
-	st.s.mu.Unlock()
-	st.s.flush()
+	st.shared.mu.Unlock()
+	st.shared.flush()
 	return nil
 }
 
 // Close closes the stream. If the message is incomplete, it resets the stream, so that the peer can
 // detect the truncation.
 func (st *stream) Close() error {
-	st.s.mu.Lock()
+	st.shared.mu.Lock()
 	if st.closed {
-		st.s.mu.Unlock()
+		st.shared.mu.Unlock()
 		return nil
 	}
 	st.close()
 	finished := st.finished
-	st.s.mu.Unlock()
-	st.s.flush()
+	st.shared.mu.Unlock()
+	st.shared.flush()
 	if finished != nil {
 		finished()
 	}
@@ -441,20 +441,20 @@ func (st *stream) close() {
 		st.resetWith(codeNone) // RFC 9113 section 8.1: a response before the end of the request
 	}
 	st.closed = true
-	st.s.m.Discard(st.uncredited)
+	st.shared.machine.Discard(st.uncredited)
 	st.uncredited, st.in = 0, nil
 	st.wakeReader()
 	st.wakeWriter()
 	if st.isClient {
-		st.s.wakeBlockedWriters() // another request may open a stream now
+		st.shared.wakeBlockedWriters() // another request may open a stream now
 	}
 }
 
 // OnGone registers fn, which is called in a goroutine if the peer resets the stream, or the
 // connection ends, before the message is complete.
 func (st *stream) OnGone(fn func()) {
-	st.s.mu.Lock()
-	defer st.s.mu.Unlock()
+	st.shared.mu.Lock()
+	defer st.shared.mu.Unlock()
 	if st.lost && !st.closed {
 		go fn()
 		return

@@ -13,8 +13,8 @@ func TestWaitingStreamIsListedOnce(t *testing.T) {
 	a, b := net.Pipe()
 	defer a.Close()
 	defer b.Close()
-	s := &connState{conn: rawconn.New(a), m: newServerMachine(nil, 1)}
-	s.m.Swap(nil) // the server's settings
+	s := &connState{conn: rawconn.New(a), machine: newServerMachine(nil, 1)}
+	s.machine.Swap(nil) // the server's settings
 	st := newStream(s, &streamState{ID: 1})
 	s.mu.Lock()
 	defer s.mu.Unlock()

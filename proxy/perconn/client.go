@@ -17,7 +17,7 @@ import (
 // client is one client connection, or one stream of an HTTP/2 or HTTP/3 connection. The fields
 // above mu belong to the client's goroutine.
 type client struct {
-	e      *Engine
+	engine *Engine
 	conn   *rawconn.Conn   // replaced under mu, before the first request
 	cutoff context.Context // ends when the grace period of a shutdown is over
 
@@ -46,7 +46,7 @@ type client struct {
 // newClient returns the client for conn, which was accepted on the listener on. early holds the
 // bytes that have already been read from conn.
 func newClient(e *Engine, conn net.Conn, early []byte, on *exchange.Listener) *client {
-	c := &client{e: e, conn: rawconn.New(conn), cutoff: e.cutoff, listener: on, first: true, secure: isSecure(conn), early: early}
+	c := &client{engine: e, conn: rawconn.New(conn), cutoff: e.cutoff, listener: on, first: true, secure: isSecure(conn), early: early}
 	c.setAddr(conn.RemoteAddr())
 	return c
 }
@@ -56,7 +56,7 @@ func (c *client) setAddr(a net.Addr) {
 	c.from = addrPort(a)
 	if c.from.IsValid() {
 		c.ip = c.from.Addr().AppendTo(nil)
-		c.trusted = c.e.cfg.Trusts(c.from.Addr())
+		c.trusted = c.engine.cfg.Trusts(c.from.Addr())
 	}
 }
 
@@ -88,13 +88,13 @@ func (c *client) waitForRequest() []byte {
 	c.mu.Lock()
 	c.betweenRequests = true
 	c.mu.Unlock()
-	draining := c.e.draining.Load() && !c.isStream
+	draining := c.engine.draining.Load() && !c.isStream
 	if draining && !c.first {
 		return nil
 	}
-	wait := c.e.cfg.Timeouts.KeepAlive
+	wait := c.engine.cfg.Timeouts.KeepAlive
 	if c.first {
-		wait = min(wait, c.e.cfg.Timeouts.Headers)
+		wait = min(wait, c.engine.cfg.Timeouts.Headers)
 	}
 	if draining { // the connection was accepted just before the shutdown; its request is on the way
 		wait = min(wait, exchange.ShutdownIdleGrace)

@@ -69,7 +69,7 @@ func (c *client) evictIfSlow() {
 		// continue, so the request cannot end while the machine is being examined.
 		if c.machineMu.TryLock() {
 			c.updateTime()
-			slow := c.m.ClientTooSlow()
+			slow := c.machine.ClientTooSlow()
 			c.machineMu.Unlock()
 			if slow {
 				c.conn.Abort()

@@ -6,20 +6,22 @@ import (
 	"os"
 )
 
-// sendFile performs exchange.SendFile.
+// sendFile performs the machine's action SendFile: it writes a static file to the client, and
+// reports the outcome to the machine.
 func (c *client) sendFile() {
-	f := &c.m.File
-	n, err := c.conn.SendFile(f.Source, f.Size, c.e.cfg.Timeouts.Body, &c.buf)
-	c.buf.Return()
+	file := &c.machine.File
+	n, err := c.conn.SendFile(file.Source, file.Size, c.engine.cfg.Timeouts.Body, &c.buf)
+	c.buf.Return() // SendFile may have borrowed a buffer from the pool
 	c.updateTime()
-	c.m.FileSent(n)
+	c.machine.FileSent(n)
 	switch {
-	case n == f.Size:
+	case n == file.Size: // success
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		c.m.Expired()
-	case errors.Is(err, io.ErrUnexpectedEOF): // the file was truncated while it was being sent
-		c.m.Cut()
+		c.machine.Expired()
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		// The file was truncated while it was being sent. Only aborting the connection tells the client.
+		c.machine.Cut()
 	default:
-		c.reportFailure(c.m.ClientFailed)
+		c.reportFailure(c.machine.ClientFailed)
 	}
 }

@@ -30,16 +30,16 @@ func (e *Engine) TLSStats() TLSStats {
 // handshake reads the PROXY protocol header and performs the TLS handshake, if the client is
 // expected to send them. It returns false if the client must not be served.
 func (c *client) handshake(secure *tls.Config) bool {
-	deadline := time.Now().Add(c.e.cfg.Timeouts.Headers)
+	deadline := time.Now().Add(c.engine.cfg.Timeouts.Headers)
 	c.setWaitReason(waitHandshake)
 	defer c.setWaitReason(notWaiting)
 	conn := c.conn.Conn
 	_, hasHeader := conn.(*proxyproto.Conn)
-	expectsHeader := c.from.IsValid() && c.listener.ExpectsProxyHeader(&c.e.cfg, c.from.Addr())
+	expectsHeader := c.from.IsValid() && c.listener.ExpectsProxyHeader(&c.engine.cfg, c.from.Addr())
 	if expectsHeader && !hasHeader && len(c.early) == 0 {
 		p, err := proxyproto.Accept(conn, deadline)
 		if err != nil {
-			c.e.log.Debug("refused a connection", "from", c.from, "err", err)
+			c.engine.log.Debug("refused a connection", "from", c.from, "err", err)
 			return false
 		}
 		c.setAddr(p.RemoteAddr())
@@ -54,8 +54,8 @@ func (c *client) handshake(secure *tls.Config) bool {
 		conn = carrier
 	}
 	tlsConn := tls.Server(conn, secure)
-	ctx, cancel := context.WithDeadline(c.e.cutoff, deadline)
-	stopWatching := c.e.afterIdleGrace(ctx, func() {
+	ctx, cancel := context.WithDeadline(c.engine.cutoff, deadline)
+	stopWatching := c.engine.afterIdleGrace(ctx, func() {
 		if carrier == nil || !carrier.ReceivedData() { // a handshake that has begun may finish; the link may just be slow
 			cancel()
 		}
@@ -64,13 +64,13 @@ func (c *client) handshake(secure *tls.Config) bool {
 	stopWatching()
 	cancel()
 	if err != nil {
-		c.e.tlsStats.failed.Add(1)
-		c.e.log.Debug("TLS handshake failed", "from", c.from, "err", err)
+		c.engine.tlsStats.failed.Add(1)
+		c.engine.log.Debug("TLS handshake failed", "from", c.from, "err", err)
 		return false
 	}
-	c.e.tlsStats.handshakes.Add(1)
+	c.engine.tlsStats.handshakes.Add(1)
 	if tlsConn.ConnectionState().DidResume {
-		c.e.tlsStats.resumed.Add(1)
+		c.engine.tlsStats.resumed.Add(1)
 	}
 	if tlsConn.ConnectionState().NegotiatedProtocol == tlscert.ProtocolACME {
 		_ = tlsConn.Close()
@@ -84,7 +84,7 @@ func (c *client) handshake(secure *tls.Config) bool {
 // tryOffload offers a client to the event loops after its handshake, and reports whether they have
 // taken it over.
 func (c *client) tryOffload() bool {
-	e := c.e
+	e := c.engine
 	tlsConn, ok := c.conn.Conn.(*tls.Conn)
 	if e.offload == nil || !ok || e.draining.Load() {
 		return false

@@ -19,9 +19,9 @@ import (
 // requestState is the state of a client with a request in progress. It is pooled, so that idle
 // connections need little memory.
 type requestState struct {
-	m   exchange.Machine
-	env exchange.Env
-	out []byte // buffer for concat
+	machine exchange.Machine
+	env     exchange.Env
+	out     []byte // buffer for concat
 
 	// machineMu guards the machine and the fields below. It matters only while a helper goroutine
 	// runs.
@@ -44,9 +44,9 @@ var requestStates = sync.Pool{New: func() any {
 // it. It reports whether the connection stays open.
 func (c *client) serveRequests(p []byte) (keepAlive bool) {
 	c.requestState = requestStates.Get().(*requestState)
-	state, m := c.requestState, &c.requestState.m
-	state.env.Config = &c.e.cfg
-	if c.e.cfg.Compress != nil {
+	state, m := c.requestState, &c.requestState.machine
+	state.env.Config = &c.engine.cfg
+	if c.engine.cfg.Compress != nil {
 		state.env.BackendHasMore = c.backendHasMore
 	}
 	state.machineMu.Lock()
@@ -82,7 +82,7 @@ func (c *client) serveRequests(p []byte) (keepAlive bool) {
 
 // updateTime prepares the machine's environment for the next event.
 func (c *client) updateTime() {
-	c.env.Now, c.env.Stopping = rawconn.Now(), c.e.draining.Load()
+	c.env.Now, c.env.Stopping = rawconn.Now(), c.engine.draining.Load()
 }
 
 // backendHasMore implements exchange.Env.BackendHasMore.
@@ -91,7 +91,7 @@ func (c *client) backendHasMore() bool { return c.backend.HasInput() }
 // runActions performs the machine's actions until there are none, and then returns 0. If an action
 // ends the machine's work (SwitchEngine, Idle, Close or Abort), it returns that action instead.
 func (c *client) runActions() exchange.Actions {
-	m := &c.m
+	m := &c.machine
 	for {
 		actions := m.TakeActions() | c.pendingActions
 		c.pendingActions = 0
@@ -109,7 +109,7 @@ func (c *client) runActions() exchange.Actions {
 		}
 		switch {
 		case actions&exchange.Finish != 0:
-			if record := c.e.cfg.Record; record != nil {
+			if record := c.engine.cfg.Record; record != nil {
 				record(&m.Record)
 			}
 			m.Finished()
@@ -132,29 +132,29 @@ func (c *client) runActions() exchange.Actions {
 // waitForEvent waits for the next event and passes it to the machine.
 func (c *client) waitForEvent() {
 	switch {
-	case c.m.WantBackend():
-		if a, b := c.m.BackendOutput(); c.upload == nil && (c.m.WantClient() || len(a)+len(b) > 0) {
+	case c.machine.WantBackend():
+		if a, b := c.machine.BackendOutput(); c.upload == nil && (c.machine.WantClient() || len(a)+len(b) > 0) {
 			c.startUpload()
 		}
 		c.readBackend()
-	case c.m.WantClient():
+	case c.machine.WantClient():
 		if c.conn.LeasesCheaply() { // do not hold a buffer while waiting for a slow client
 			c.buf.Return()
 		}
 		c.setWaitReason(waitHeaders)
-		n, err := c.buf.read(c.conn, c.m.Deadline())
+		n, err := c.buf.read(c.conn, c.machine.Deadline())
 		c.setWaitReason(notWaiting)
 		c.updateTime()
 		c.handleClientRead(n, err)
 	default: // a pause before the next attempt
-		t := time.NewTimer(c.m.Deadline().Sub(rawconn.Now()))
+		t := time.NewTimer(c.machine.Deadline().Sub(rawconn.Now()))
 		defer t.Stop()
 		select {
 		case <-t.C:
 			c.updateTime()
-			c.m.Expired()
+			c.machine.Expired()
 		case <-c.cutoff.Done():
-			c.m.Cut()
+			c.machine.Cut()
 		}
 	}
 }
@@ -163,16 +163,16 @@ func (c *client) waitForEvent() {
 func (c *client) handleClientRead(n int, err error) {
 	switch {
 	case err == nil:
-		c.m.ClientData(c.buf.b[:n])
+		c.machine.ClientData(c.buf.b[:n])
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		c.m.Expired()
+		c.machine.Expired()
 	case errors.Is(err, rawconn.ErrInterrupted): // by an eviction
 		c.conn.Resume()
-		c.m.Expired()
+		c.machine.Expired()
 	case errors.Is(err, io.EOF):
-		c.m.ClientEnded()
+		c.machine.ClientEnded()
 	default:
-		c.reportFailure(c.m.ClientFailed)
+		c.reportFailure(c.machine.ClientFailed)
 	}
 }
 
@@ -182,9 +182,9 @@ func (c *client) handleClientRead(n int, err error) {
 func (c *client) reportFailure(failed func()) {
 	switch {
 	case c.cutoff.Err() != nil:
-		c.m.Cut()
+		c.machine.Cut()
 	case c.cancelled.Load():
-		c.m.ClientFailed()
+		c.machine.ClientFailed()
 	default:
 		failed()
 	}
@@ -193,7 +193,7 @@ func (c *client) reportFailure(failed func()) {
 // readBackend waits for the next part of the response.
 func (c *client) readBackend() {
 	s := c.backend
-	c.readDeadline = c.m.Deadline()
+	c.readDeadline = c.machine.Deadline()
 	deadline, watch := c.readDeadline, false
 	// If the backend takes long, wake up early and start to watch whether the client leaves. A
 	// stream needs no such watch, because it reports a cancellation itself; see serveStream.
@@ -211,7 +211,7 @@ func (c *client) readBackend() {
 	case errors.Is(err, rawconn.ErrInterrupted): // by the helper goroutine
 		s.Resume()
 		return
-	case errors.Is(err, os.ErrDeadlineExceeded) && c.env.Now < c.m.Deadline():
+	case errors.Is(err, os.ErrDeadlineExceeded) && c.env.Now < c.machine.Deadline():
 		if watch {
 			c.startClientWatch()
 		}
@@ -220,66 +220,66 @@ func (c *client) readBackend() {
 	// The upload continues while parts of the response arrive. It must stop before any other event,
 	// and once the body has been read completely, because the machine has to know how much was
 	// written in order to decide whether the connection can be reused.
-	if err != nil || c.m.Uploaded() {
+	if err != nil || c.machine.Uploaded() {
 		c.stopUpload()
 		c.updateTime()
 	}
 	switch {
 	case err == nil:
-		c.m.BackendData(c.buf.b[:n])
+		c.machine.BackendData(c.buf.b[:n])
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		if c.env.Now >= c.m.Deadline() { // the upload's last write may have moved the deadline
-			c.m.Expired()
+		if c.env.Now >= c.machine.Deadline() { // the upload's last write may have moved the deadline
+			c.machine.Expired()
 		}
 	case errors.Is(err, io.EOF):
-		c.m.BackendEnded()
+		c.machine.BackendEnded()
 	default:
-		c.reportFailure(c.m.BackendFailed)
+		c.reportFailure(c.machine.BackendFailed)
 	}
 }
 
 // writeBackend writes the request headers and the part of the body that the machine already has.
 func (c *client) writeBackend() {
-	a, b := c.m.BackendOutput()
+	a, b := c.machine.BackendOutput()
 	p := c.concat(a, b)
-	err := c.backend.Write(p, c.e.cfg.Timeouts.Body)
+	err := c.backend.Write(p, c.engine.cfg.Timeouts.Body)
 	c.updateTime()
 	switch {
 	case err == nil:
-		c.m.BackendSent(len(p))
+		c.machine.BackendSent(len(p))
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		c.m.Expired()
+		c.machine.Expired()
 	default:
-		c.reportFailure(c.m.BackendSendFailed)
+		c.reportFailure(c.machine.BackendSendFailed)
 	}
 }
 
 // writeClient writes the machine's output to the client. It returns false if the write fails.
 func (c *client) writeClient() bool {
-	a, b := c.m.ClientOutput()
+	a, b := c.machine.ClientOutput()
 	p := c.concat(a, b)
 	if len(p) == 0 {
 		return true
 	}
 	c.machineMu.Unlock()
 	c.setWaitReason(waitWrite)
-	err := c.conn.Write(p, c.e.cfg.Timeouts.Body)
+	err := c.conn.Write(p, c.engine.cfg.Timeouts.Body)
 	c.setWaitReason(notWaiting)
 	c.machineMu.Lock()
 	c.updateTime()
-	if a, b := c.m.ClientOutput(); len(a)+len(b) == 0 {
+	if a, b := c.machine.ClientOutput(); len(a)+len(b) == 0 {
 		return true // the helper goroutine has ended the exchange in the meantime
 	}
 	switch {
 	case err == nil:
-		c.m.ClientSent(len(p))
+		c.machine.ClientSent(len(p))
 		return true
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.stopUpload()
-		c.m.Expired()
+		c.machine.Expired()
 	default:
 		c.stopUpload()
-		c.reportFailure(c.m.ClientFailed)
+		c.reportFailure(c.machine.ClientFailed)
 	}
 	return false
 }
@@ -298,28 +298,28 @@ func (c *client) concat(a, b []byte) []byte {
 
 // pick waits for a backend with a free slot.
 func (c *client) pick() {
-	set := c.m.Set
+	set := c.machine.Set
 	var err error
-	s := set.TryAcquire(&c.m.Want)
+	s := set.TryAcquire(&c.machine.Want)
 	if s == nil {
 		ctx, done := c.waitContext()
-		s, err = set.Acquire(ctx, &c.m.Want)
+		s, err = set.Acquire(ctx, &c.machine.Want)
 		done()
 	}
 	c.updateTime()
 	switch {
 	case err == nil:
 		c.set, c.slot = set, s
-		c.m.Picked(s)
+		c.machine.Picked(s)
 	case c.cutoff.Err() != nil:
-		c.m.Cut()
+		c.machine.Cut()
 	case c.cancelled.Load():
-		c.m.ClientFailed()
+		c.machine.ClientFailed()
 	case errors.Is(err, upstream.ErrQueue):
-		c.m.Queued(0) // Acquire has already waited for as long as the queue allows
-		c.m.Expired()
+		c.machine.Queued(0) // Acquire has already waited for as long as the queue allows
+		c.machine.Expired()
 	default:
-		c.m.NoBackend()
+		c.machine.NoBackend()
 	}
 }
 
@@ -327,27 +327,27 @@ func (c *client) pick() {
 func (c *client) connect() {
 	c.buf.Return()
 	var s *upstream.Conn
-	if !c.m.NeedsNewConn() {
-		s = c.slot.TakeIdle(!c.m.Replayable())
+	if !c.machine.NeedsNewConn() {
+		s = c.slot.TakeIdle(!c.machine.Replayable())
 	}
 	if s == nil {
 		ctx, done := c.waitContext()
 		defer done()
 		var err error
-		s, err = c.slot.Dial(ctx, c.e.cfg.Timeouts.Connect, c.clientAddrForBackend(), addrPort(c.conn.LocalAddr()))
+		s, err = c.slot.Dial(ctx, c.engine.cfg.Timeouts.Connect, c.clientAddrForBackend(), addrPort(c.conn.LocalAddr()))
 		if err != nil {
 			c.updateTime()
 			if isOutOfResources(err) {
-				c.m.ConnectImpossible()
+				c.machine.ConnectImpossible()
 			} else {
-				c.reportFailure(c.m.ConnectFailed)
+				c.reportFailure(c.machine.ConnectFailed)
 			}
 			return
 		}
 	}
 	c.setBackend(s)
 	c.updateTime()
-	c.m.Connected(s.Reused)
+	c.machine.Connected(s.Reused)
 }
 
 // clientAddrForBackend returns the client address to report when connecting to the backend.
@@ -357,7 +357,7 @@ func (c *client) clientAddrForBackend() netip.AddrPort {
 	if !c.trusted || !c.slot.Backend().FastCGI {
 		return c.from
 	}
-	original, err := netip.ParseAddr(string(c.m.Record.Client))
+	original, err := netip.ParseAddr(string(c.machine.Record.Client))
 	if err != nil || original == c.from.Addr() {
 		return c.from
 	}
@@ -409,15 +409,15 @@ func (c *client) releaseBackend(keep bool) {
 // tunnel copies bytes in both directions until both have ended or one fails. It returns the number
 // of bytes from the client and from the backend.
 func (c *client) tunnel() (in, out int64) {
-	t := &c.e.cfg.Timeouts
+	t := &c.engine.cfg.Timeouts
 	c.stopUpload() // the backend may switch protocols before it has the complete request body
-	a, b := c.m.BackendOutput()
-	for _, early := range [][]byte{a, b, c.m.AfterRequest()} {
+	a, b := c.machine.BackendOutput()
+	for _, early := range [][]byte{a, b, c.machine.AfterRequest()} {
 		if len(early) > 0 && c.backend.Write(early, t.Body) != nil {
 			return 0, 0
 		}
 	}
-	defer context.AfterFunc(c.e.tunnels, c.abort)()
+	defer context.AfterFunc(c.engine.tunnels, c.abort)()
 	in, out = rawconn.Tunnel(c.conn, c.backend.Conn, exchange.Forever, t.Body)
 	c.updateTime()
 	return in, out

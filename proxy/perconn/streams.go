@@ -21,20 +21,20 @@ import (
 func (c *client) serveHTTP2(early []byte) {
 	// At the limit, HTTP/2 is no longer offered in TLS handshakes. A client can still get here
 	// without TLS, or if the limit was reached during its handshake.
-	if !c.e.cfg.HTTP2.TryTake() {
-		wait, cancel := context.WithTimeout(c.e.stopping, c.e.cfg.Queue)
-		entered := c.e.cfg.HTTP2.Enter(wait.Done())
+	if !c.engine.cfg.HTTP2.TryTake() {
+		wait, cancel := context.WithTimeout(c.engine.stopping, c.engine.cfg.Queue)
+		entered := c.engine.cfg.HTTP2.Enter(wait.Done())
 		cancel()
 		if !entered {
 			return
 		}
 	}
-	defer c.e.cfg.HTTP2.Cancel()
-	t := &c.e.cfg.Timeouts
-	slots, ctx := c.e.openSlots()
-	defer c.e.closeSlots(slots)
+	defer c.engine.cfg.HTTP2.Cancel()
+	t := &c.engine.cfg.Timeouts
+	slots, ctx := c.engine.openSlots()
+	defer c.engine.closeSlots(slots)
 	http2.Serve(ctx, c.conn.Conn, early, http2.ServerConfig{
-		Handle: func(conn net.Conn) { c.e.serveStream(conn, slots, c.listener, nil) }, FirstRequestTimeout: t.Headers, IdleTimeout: t.KeepAlive, WriteTimeout: t.Body,
+		Handle: func(conn net.Conn) { c.engine.serveStream(conn, slots, c.listener, nil) }, FirstRequestTimeout: t.Headers, IdleTimeout: t.KeepAlive, WriteTimeout: t.Body,
 	})
 }
 

@@ -26,7 +26,7 @@ func (c *client) startUpload() {
 		c.forwardBody()
 		// Wake the client's goroutine if it has actions to perform, or if the deadline is now
 		// earlier than the deadline of its read.
-		if c.pendingActions != 0 || c.m.Deadline() < c.readDeadline {
+		if c.pendingActions != 0 || c.machine.Deadline() < c.readDeadline {
 			c.backend.Interrupt()
 		}
 	}()
@@ -55,7 +55,7 @@ func (c *client) startClientWatch() {
 		}
 		c.updateTime()
 		event()
-		c.pendingActions |= c.m.TakeActions()
+		c.pendingActions |= c.machine.TakeActions()
 		if c.pendingActions != 0 {
 			c.backend.Interrupt()
 		}
@@ -63,9 +63,9 @@ func (c *client) startClientWatch() {
 	go func() {
 		defer close(u.done)
 		if presence.WaitClosing() {
-			report(c.m.ClientClosing)
+			report(c.machine.ClientClosing)
 			if presence.WaitGone() {
-				report(c.m.ClientFailed)
+				report(c.machine.ClientFailed)
 			}
 		}
 	}()
@@ -98,8 +98,8 @@ func (c *client) stopUpload() {
 func (c *client) forwardBody() {
 	buf := buffers.Get().(*[bufSize]byte)
 	defer buffers.Put(buf)
-	for c.flushBody() && c.m.WantClient() {
-		if !c.m.IsStreaming() {
+	for c.flushBody() && c.machine.WantClient() {
+		if !c.machine.IsStreaming() {
 			c.setWaitReason(waitBody)
 		}
 		c.machineMu.Unlock()
@@ -108,18 +108,18 @@ func (c *client) forwardBody() {
 		c.machineMu.Lock()
 		c.updateTime()
 		switch {
-		case err == nil && c.e.cfg.Gate.Crowded() && c.m.ClientTooSlow():
-			c.m.Expired()
+		case err == nil && c.engine.cfg.Gate.Crowded() && c.machine.ClientTooSlow():
+			c.machine.Expired()
 		case err == nil:
-			c.m.ClientData(buf[:n])
+			c.machine.ClientData(buf[:n])
 		case errors.Is(err, rawconn.ErrInterrupted):
 			return
 		case errors.Is(err, io.EOF):
-			c.m.ClientEnded()
+			c.machine.ClientEnded()
 		default:
-			c.reportFailure(c.m.ClientFailed)
+			c.reportFailure(c.machine.ClientFailed)
 		}
-		if actions := c.m.TakeActions() &^ exchange.SendBackend; actions != 0 {
+		if actions := c.machine.TakeActions() &^ exchange.SendBackend; actions != 0 {
 			c.pendingActions |= actions
 			return
 		}
@@ -129,7 +129,7 @@ func (c *client) forwardBody() {
 // flushBody writes the machine's output to the backend. It returns false if it was interrupted.
 func (c *client) flushBody() bool {
 	for {
-		a, b := c.m.BackendOutput()
+		a, b := c.machine.BackendOutput()
 		if len(a) == 0 {
 			a = b
 		}
@@ -140,16 +140,16 @@ func (c *client) flushBody() bool {
 		n, err := c.backend.WriteSome(a)
 		c.machineMu.Lock()
 		c.updateTime()
-		if a, b := c.m.BackendOutput(); len(a)+len(b) == 0 {
+		if a, b := c.machine.BackendOutput(); len(a)+len(b) == 0 {
 			return true // the exchange has ended in the meantime
 		}
-		c.m.BackendSent(n)
+		c.machine.BackendSent(n)
 		switch {
 		case err == nil:
 		case errors.Is(err, rawconn.ErrInterrupted):
 			return false
 		default:
-			c.m.BackendSendFailed()
+			c.machine.BackendSendFailed()
 		}
 	}
 }

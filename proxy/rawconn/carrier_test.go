@@ -18,7 +18,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// carrierOf is NewCarrier that also accepts a connection without raw system calls, such as a simulated one.
+// carrierOf returns a Carrier for c. A Carrier is the net.Conn underneath a TLS connection, and can
+// combine several writes into one. Unlike NewCarrier, carrierOf also accepts a connection without
+// raw system calls, such as a simulated connection.
 func carrierOf(c *Conn) *Carrier {
 	if carrier := NewCarrier(c); carrier != nil {
 		return carrier
@@ -26,7 +28,8 @@ func carrierOf(c *Conn) *Carrier {
 	return &Carrier{Conn: c.Conn, conn: c}
 }
 
-// tlsPair returns both ends of a TLS connection, the first one over a Carrier.
+// tlsPair returns the server's and the client's end of a TLS connection. The server's end uses a
+// Carrier.
 func tlsPair(t *testing.T) (*Conn, *tls.Conn) {
 	t.Helper()
 	c, peer := pair(t)

@@ -19,16 +19,18 @@ const wishSuffix = "/wish"
 // that has seen the same value for WaitMS milliseconds may replace it, so no two clocks are ever
 // compared.
 type Lease struct {
-	Holder string    `json:"holder,omitempty"` // empty if the address is free
-	Run    string    `json:"run,omitempty"`    // random; distinguishes this tenure from earlier ones of the same holder
-	N      int       `json:"n,omitempty"`      // counts the renewals
-	WaitMS int64     `json:"wait_ms,omitempty"`
-	Since  time.Time `json:"since"`
-	Why    string    `json:"why,omitempty"`   // why the address last moved
-	Rival  string    `json:"rival,omitempty"` // hardware address of a rival to which the holder has left the address
-	For    string    `json:"for,omitempty"`   // the machine for which a free address is reserved
+	Holder string    `json:"holder,omitempty"`  // empty if the address is free
+	Run    string    `json:"run,omitempty"`     // random; distinguishes this tenure from earlier ones of the same holder
+	N      int       `json:"n,omitempty"`       // counts the renewals
+	WaitMS int64     `json:"wait_ms,omitempty"` // the duration of the lease
+	Since  time.Time `json:"since"`             // when the holder took the address
+	Why    string    `json:"why,omitempty"`     // why the address last moved
+	Rival  string    `json:"rival,omitempty"`   // hardware address of a rival to which the holder has left the address
+	For    string    `json:"for,omitempty"`     // the machine for which a free address is reserved
 
-	// The remaining fields are for --vip-notify. Nodes of 0.2 ignore them, and do not pass them on.
+	// The remaining fields are for clouds, where ARP cannot move an address. There the new holder
+	// runs the command given by --vip-notify, which tells the cloud to send the address's packets
+	// to it. Nodes of 0.2 ignore these fields, and do not pass them on.
 
 	// Pending is true until the holder's command has succeeded: the move is not complete.
 	Pending bool `json:"pending,omitempty"`
@@ -90,7 +92,7 @@ type observedLease struct {
 	value      string
 	changedAt  time.Time // when this machine first saw value; zero before the first read
 	wish       string    // the machine that has asked for the address, if any
-	valuesSeen int
+	valuesSeen int       // how many different values this machine has seen
 }
 
 func (s *observedLease) set(value, wish string) {
@@ -101,7 +103,8 @@ func (s *observedLease) set(value, wish string) {
 }
 
 // advance records a value from a reply of the store, unless a value other than old has arrived in
-// the meantime. Replies keep the value current while the watch waits for a lost node.
+// the meantime. Values normally come from a watch on the key, but the watch stalls for a while if
+// its store node is lost.
 func (s *observedLease) advance(old, value string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +136,8 @@ func (s *observedLease) recentlyInUse() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := ParseLease(s.value)
-	return s.valuesSeen > 1 && l.Rival == "" && time.Since(s.changedAt) < l.Wait()+defendInterval
+	sawChange := s.valuesSeen > 1 // the age of the first value is unknown
+	return sawChange && l.Rival == "" && time.Since(s.changedAt) < l.Wait()+defendInterval
 }
 
 // nextRenewalDue returns the time by which the holder's next renewal should have arrived.

@@ -8,6 +8,11 @@ import (
 	"testing"
 )
 
+// With --data-slots, several store nodes share one data directory. Each process locks a numbered
+// subdirectory, its slot, and is named after it. The node in the first slot is the founder, which
+// starts the cluster that the other nodes join.
+//
+// claim claims the lowest free slot in dir, as a starting process does.
 func claim(t *testing.T, dir string) *dataSlot {
 	t.Helper()
 	s, err := claimSlot(dir)
@@ -42,6 +47,8 @@ func writeMark(t *testing.T, s *dataSlot) (existed bool) {
 	return existed
 }
 
+// A process that takes over a slot finds the data of its predecessor, and the founder stays the
+// same.
 func TestSlotsAreFoundAgain(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data") // absent at first
 	a, b, c := claim(t, dir), claim(t, dir), claim(t, dir)
@@ -89,6 +96,7 @@ func TestLostFounderJoins(t *testing.T) {
 	}
 }
 
+// The data of a node that was removed from the cluster is set aside, so its slot is empty again.
 func TestRemovedNodeStartsAsNew(t *testing.T) {
 	dir := t.TempDir()
 	a := claim(t, dir)

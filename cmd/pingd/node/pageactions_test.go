@@ -18,8 +18,9 @@ import (
 	"pingd/proxy"
 )
 
-// Two services have backends with the same name, and one service's name contains the separator
-// between service and backend.
+// The monitor page drains backends and sets their weights through the API of the proxies. It names
+// a backend as "name" or "service/name". In this test two services have a backend with the same
+// name, and the name of one service contains a slash.
 func TestPageActions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var got []proxy.Action
@@ -35,18 +36,18 @@ func TestPageActions(t *testing.T) {
 			got = append(got, a)
 		}))
 		var announced atomic.Pointer[clusterstatus.Announcement]
-		s := clusterstatus.New(clusterstatus.Self(&announced), nil, nil, slog.New(slog.DiscardHandler))
-		a := pageActions{cluster: s, proxies: proxyadmin.Client{Dial: testkit.Dialer(t).DialContext}}
-		if err := a.Drain(t.Context(), "b", true); !errors.Is(err, clusterstatus.ErrNoList) {
+		collector := clusterstatus.New(clusterstatus.Self(&announced), nil, nil, slog.New(slog.DiscardHandler))
+		actions := pageActions{cluster: collector, proxies: proxyadmin.Client{Dial: testkit.Dialer(t).DialContext}}
+		if err := actions.Drain(t.Context(), "b", true); !errors.Is(err, clusterstatus.ErrNoList) {
 			t.Errorf("before the list of processes is known: %v", err)
 		}
 		announced.Store(&clusterstatus.Announcement{Name: "one", Admin: strings.TrimPrefix(srv.URL, "http://"), Roles: []string{"proxy"}})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
-		go func() { done <- s.Follow(ctx) }()
+		go func() { done <- collector.Follow(ctx) }()
 		synctest.Wait()
 		for _, err := range []error{
-			a.Drain(ctx, "b", true), a.Drain(ctx, "api/a", false), a.SetWeight(ctx, "app/servers/a", 5),
+			actions.Drain(ctx, "b", true), actions.Drain(ctx, "api/a", false), actions.SetWeight(ctx, "app/servers/a", 5),
 		} {
 			if err != nil {
 				t.Error(err)
@@ -58,10 +59,10 @@ func TestPageActions(t *testing.T) {
 				t.Fatalf("got %+v, want %+v", got, want)
 			}
 		}
-		if err := a.Drain(ctx, "a", true); !errors.Is(err, proxyadmin.ErrAmbiguousBackend) {
+		if err := actions.Drain(ctx, "a", true); !errors.Is(err, proxyadmin.ErrAmbiguousBackend) {
 			t.Errorf("a backend name in two services: %v", err)
 		}
-		if err := a.SetWeight(ctx, "api/none", 1); !errors.Is(err, proxyadmin.ErrNoBackend) {
+		if err := actions.SetWeight(ctx, "api/none", 1); !errors.Is(err, proxyadmin.ErrNoBackend) {
 			t.Errorf("an unknown backend: %v", err)
 		}
 		cancel()
@@ -79,8 +80,11 @@ func TestPageRequest(t *testing.T) {
 		Attempts: []proxy.Attempt{{Server: "c1", What: "no connection could be made"}},
 	})
 	text, err := json.Marshal(got)
-	if err != nil || strings.Contains(string(text), "KEY") || strings.Contains(string(text), "192.0.2.7") || strings.Contains(strings.Join(got.Steps, ""), "request 7") {
+	if err != nil || strings.Contains(string(text), "KEY") || strings.Contains(string(text), "192.0.2.7") {
 		t.Errorf("%s, %v", text, err)
+	}
+	if strings.Contains(strings.Join(got.Steps, ""), "request 7") {
+		t.Errorf("the steps repeat the ID of the request: %s", text)
 	}
 	if got.Path != "/reset" || got.MS != 12.5 || got.Why != "c1: no connection could be made" || !strings.Contains(got.Steps[len(got.Steps)-1], "status 502") {
 		t.Errorf("%s", text)

@@ -2,14 +2,17 @@ package keyspace
 
 import "pingd/kv/engine/value"
 
-// updateFieldExpiry updates the position of a hash in fieldExpiries. It must be called after every
-// change of a value. removed is set if the entry is being removed.
+// updateFieldExpiry keeps the index of hashes with expiring fields (HEXPIRE) up to date. The queue
+// fieldExpiries orders these hashes by their earliest field expiry, and the map fieldExpiryOf
+// records the time under which each hash is queued.
+//
+// It must be called after every change of a value. removed is set if the entry is being removed.
 func (d *database) updateFieldExpiry(ent *Entry, removed bool) {
-	at := int64(0)
+	at := int64(0) // the earliest field expiry of the entry, or 0 if there is none
 	if h, ok := ent.Val.(*value.Hash); ok && !removed {
 		at = h.NextExpiry()
 	}
-	if at == 0 && len(d.fieldExpiryOf) == 0 {
+	if at == 0 && len(d.fieldExpiryOf) == 0 { // the common case needs no lookup
 		return
 	}
 	old := d.fieldExpiryOf[ent]
@@ -30,8 +33,9 @@ func (d *database) updateFieldExpiry(ent *Entry, removed bool) {
 	d.fieldExpiryOf[ent] = at
 }
 
-// nextFieldExpiry returns the hash whose field expires first. It returns false while there is a
-// Source, because the source then decides when fields expire.
+// nextFieldExpiry returns the hash whose field expires first. It returns false while expiry is
+// suspended because the store is copying a Redis server (the Source), which then decides when
+// fields expire.
 func (d *database) nextFieldExpiry() (expiry, bool) {
 	if d == nil || len(d.fieldExpiryOf) == 0 || d.suspended != nil {
 		return expiry{}, false
@@ -41,11 +45,12 @@ func (d *database) nextFieldExpiry() (expiry, bool) {
 
 // nextExpiry returns the earliest expiry of a key or a hash field.
 func (d *database) nextExpiry() (expiry, bool) {
-	key, ok := d.nextKeyExpiry()
-	if field, has := d.nextFieldExpiry(); has && (!ok || field.at < key.at) {
+	key, hasKey := d.nextKeyExpiry()
+	field, hasField := d.nextFieldExpiry()
+	if hasField && (!hasKey || field.at < key.at) {
 		return field, true
 	}
-	return key, ok
+	return key, hasKey
 }
 
 // NextExpiringField returns the hash whose field expires first, and the expiry time of that field.

@@ -82,7 +82,7 @@ func (c *Checker) awaitLeaderChange(ctx context.Context, leader string) {
 // coordinate runs one comparison as the leader and announces its report.
 func (c *Checker) coordinate(ctx context.Context) (*Report, error) {
 	select {
-	case c.coordinating <- struct{}{}:
+	case c.coordinating <- struct{}{}: // only one comparison runs at a time
 		defer func() { <-c.coordinating }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -110,7 +110,8 @@ func (c *Checker) confirmedReport(ctx context.Context, members []Member) (*Repor
 		report, err := c.runRound(ctx, members)
 		if err != nil {
 			if previous != nil {
-				c.noteRequest(c.cfg.Name) // the mismatch must not wait for the next period
+				// settle the unconfirmed mismatch soon, not at the next periodic comparison
+				c.scheduleComparison(c.cfg.Name)
 			}
 			return nil, err
 		}
@@ -249,6 +250,6 @@ func (c *Checker) announce(ctx context.Context, report *Report) {
 	all.Wait()
 	c.acceptReport(report)
 	for _, name := range uninformed {
-		c.noteRequest(name) // the node is still serving diverged data
+		c.scheduleComparison(name) // the node has missed the report and still serves diverged data, so try again
 	}
 }

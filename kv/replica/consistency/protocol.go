@@ -68,7 +68,7 @@ func (c *Checker) handleRequest(ctx context.Context, q request) response {
 		c.acceptReport(q.Report)
 		return response{}
 	case q.Op == opRequest:
-		c.noteRequest(q.From)
+		c.scheduleComparison(q.From)
 		return response{}
 	case q.Op == opUpdate:
 		c.noteStatus(q.From, q.Status)

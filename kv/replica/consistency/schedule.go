@@ -120,8 +120,8 @@ func (c *Checker) requestIfNeeded(ctx context.Context, leader string, tick time.
 	s.requests++
 }
 
-// noteRequest records on the leader that the named member needs a comparison.
-func (c *Checker) noteRequest(name string) {
+// scheduleComparison records on the leader that the named member needs a comparison.
+func (c *Checker) scheduleComparison(name string) {
 	if !slices.ContainsFunc(c.cfg.Members(), func(m Member) bool { return m.Name == name }) {
 		return
 	}

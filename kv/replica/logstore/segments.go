@@ -250,10 +250,10 @@ func rewriteAndSync(f types.WritableFile, info types.SegmentInfo) error {
 		offset += int64(n)
 	}
 	end, err := walfile.VerifyTail(f, dataEnd, walfile.Segment{ID: info.ID, Base: info.BaseIndex, Codec: info.Codec, Max: info.MaxIndex})
-	if err != nil && !errors.Is(err, io.EOF) {
+	if err != nil {
 		return err
 	}
-	if err == nil && end.TornWrite {
+	if end.TornWrite {
 		if _, err := f.WriteAt(make([]byte, dataEnd-end.At), end.At); err != nil {
 			return err
 		}

@@ -101,7 +101,7 @@ func (d *disk) has(index uint64) (found bool) {
 // mount is a disk as one process sees it.
 type mount struct {
 	*simdisk.Mount
-	d *disk
+	disk *disk
 }
 
 // mount mounts the disk for a new process. onPowerCut ends the process at a planned power cut.
@@ -119,7 +119,7 @@ func (m *mount) end(powerCut bool) {
 // waitForLogSync is WaitForSync for a write to the log, which also waits after freezeLog.
 func (m *mount) waitForLogSync() {
 	var thawed chan struct{}
-	m.d.Locked(func() { thawed = m.d.logThawed })
+	m.disk.Locked(func() { thawed = m.disk.logThawed })
 	if thawed != nil {
 		select {
 		case <-thawed:
@@ -136,11 +136,11 @@ const segmentSize = 16 << 10
 func (m *mount) open(logger hclog.Logger) (*logstore.Store, error) {
 	log := &timedLog{m: m, writing: make(chan struct{}, 1)}
 	parts := logstore.Parts{
-		Logs: log, Stable: &stableStore{m}, Snapshots: &snapshotStore{m: m}, DirIdentity: m.d.identity,
-		Free: func() (int64, error) { return m.d.Free(), nil },
+		Logs: log, Stable: &stableStore{m}, Snapshots: &snapshotStore{m: m}, DirIdentity: m.disk.identity,
+		Free: func() (int64, error) { return m.disk.Free(), nil },
 	}
-	if m.d.kind == logstore.Bolt {
-		m.d.Locked(func() { log.LogStore = &boltLog{m: m, memLog: m.d.logs.clone()} })
+	if m.disk.kind == logstore.Bolt {
+		m.disk.Locked(func() { log.LogStore = &boltLog{m: m, memLog: m.disk.logs.clone()} })
 	} else {
 		w, err := logstore.OpenSegments("wal", walFiles{m}, walIndex{m}, segmentSize, logger)
 		if err != nil {
@@ -179,9 +179,9 @@ func (t *timedLog) DeleteRange(from, to uint64) error {
 // recordSynced records the last entry that is on the disk.
 func (t *timedLog) recordSynced() error {
 	last, err := t.LogStore.LastIndex()
-	t.m.d.Locked(func() {
+	t.m.disk.Locked(func() {
 		if !t.m.Ended() {
-			t.m.d.synced = last
+			t.m.disk.synced = last
 		}
 	})
 	return err
@@ -202,13 +202,13 @@ func (s *stableStore) Set(key, value []byte) error {
 	if !bytes.HasPrefix(key, []byte("pingd/")) { // facts are written with a mutex held
 		s.m.WaitForSync()
 	}
-	s.m.Commit(func() { s.m.d.stable[string(key)] = bytes.Clone(value) })
+	s.m.Commit(func() { s.m.disk.stable[string(key)] = bytes.Clone(value) })
 	return nil
 }
 
 func (s *stableStore) Get(key []byte) (value []byte, err error) {
 	found := false
-	s.m.d.Locked(func() { value, found = s.m.d.stable[string(key)] })
+	s.m.disk.Locked(func() { value, found = s.m.disk.stable[string(key)] })
 	if !found {
 		return nil, errNotFound
 	}

@@ -8,25 +8,27 @@ import (
 	"pingd/integration/testkit/simdisk"
 )
 
-// walFiles implements types.VFS for one process. The disk has only one directory.
-type walFiles struct{ m *mount }
+// walFiles gives raft-wal the files of a simulated disk, as one process sees them. It implements
+// types.VFS, and ignores directory names because the disk has only one directory.
+type walFiles struct{ mount *mount }
 
-func (v walFiles) ListDir(string) ([]string, error) { return v.m.List(), nil }
-func (v walFiles) Delete(_, name string) error      { return v.m.Remove(name) }
+func (v walFiles) ListDir(string) ([]string, error) { return v.mount.List(), nil }
+func (v walFiles) Delete(_, name string) error      { return v.mount.Remove(name) }
 
 func (v walFiles) Create(_, name string, size uint64) (types.WritableFile, error) {
-	return writable(v.m.Create(name, int(size)))
+	return writable(v.mount.Create(name, int(size)))
 }
 
 func (v walFiles) OpenReader(_, name string) (types.ReadableFile, error) {
-	return writable(v.m.Open(name))
+	return writable(v.mount.Open(name))
 }
 
 func (v walFiles) OpenWriter(_, name string) (types.WritableFile, error) {
-	return writable(v.m.Open(name))
+	return writable(v.mount.Open(name))
 }
 
-// writable converts a file to an interface that is nil after an error.
+// writable returns f as an interface. After an error it returns a nil interface, not an interface
+// that holds a nil pointer.
 func writable(f *simdisk.File, err error) (types.WritableFile, error) {
 	if err != nil {
 		return nil, err
@@ -34,19 +36,20 @@ func writable(f *simdisk.File, err error) (types.WritableFile, error) {
 	return f, nil
 }
 
-// walIndex implements types.MetaStore for one process. Its writes are atomic and synced.
-type walIndex struct{ m *mount }
+// walIndex stores raft-wal's list of segments on a simulated disk, in place of a bbolt file. It
+// implements types.MetaStore. Its writes are atomic and synced.
+type walIndex struct{ mount *mount }
 
 func (x walIndex) Load(string) (s types.PersistentState, err error) {
-	x.m.d.Locked(func() { s = cloneState(x.m.d.walIndex) })
+	x.mount.disk.Locked(func() { s = cloneState(x.mount.disk.walIndex) })
 	return s, nil
 }
 
 func (x walIndex) CommitState(s types.PersistentState) error {
-	if err := x.m.SyncError(); err != nil {
+	if err := x.mount.SyncError(); err != nil {
 		return err
 	}
-	x.m.Commit(func() { x.m.d.walIndex = cloneState(s) })
+	x.mount.Commit(func() { x.mount.disk.walIndex = cloneState(s) })
 	return nil
 }
 

@@ -99,7 +99,7 @@ func (b *boltLog) writeBoth(write func(*memLog) error) error {
 	if err := b.m.SyncError(); err != nil {
 		return err
 	}
-	b.m.Commit(func() { _ = write(b.m.d.logs) }) // a memLog returns no errors
+	b.m.Commit(func() { _ = write(b.m.disk.logs) }) // a memLog returns no errors
 	return write(b.memLog)
 }
 
@@ -126,7 +126,7 @@ func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf 
 }
 
 func (s *snapshotStore) list() (all []*snapshot) {
-	s.m.d.Locked(func() { all = slices.Concat(s.afterDeath, s.m.d.snaps) })
+	s.m.disk.Locked(func() { all = slices.Concat(s.afterDeath, s.m.disk.snaps) })
 	return all
 }
 
@@ -176,8 +176,8 @@ func (k *sink) Close() error {
 	if err := cmp.Or(m.SyncError(), m.SpaceError()); err != nil {
 		return err
 	}
-	if !m.Commit(func() { m.d.addSnapshot(k.snap) }) {
-		m.d.Locked(func() { k.s.afterDeath = slices.Insert(k.s.afterDeath, 0, k.snap) })
+	if !m.Commit(func() { m.disk.addSnapshot(k.snap) }) {
+		m.disk.Locked(func() { k.s.afterDeath = slices.Insert(k.s.afterDeath, 0, k.snap) })
 	}
 	return nil
 }

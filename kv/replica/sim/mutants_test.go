@@ -5,7 +5,9 @@ import (
 	"testing"
 )
 
-// mutant is a version of pingd that breaks one rule.
+// mutant is a version of pingd that breaks one rule. Its name describes the bug. Each of its edits
+// lists a source file, a text that occurs once in that file, and the text that replaces it.
+// Replacements such as 0*term keep a variable in use, so that the mutant still compiles.
 type mutant struct {
 	name  string
 	edits []edit
@@ -137,7 +139,8 @@ var mutants = []mutant{
 	}},
 }
 
-// aheadMutants break the rules of logstore.writeAhead, one each. Scripted tests have to find them.
+// aheadMutants each break one of the rules that make it safe for a leader to send entries before it
+// has synced them (see logstore.writeAhead). Scripted tests have to find them.
 var aheadMutants = []mutant{
 	{"entries are applied before they are on the leader's disk", []edit{
 		{"kv/replica/fsm/aftersync.go", "a.await(index) != nil", "index == 0"},

@@ -33,8 +33,8 @@ const goMessage = "go\n"
 // next process.
 type Offer struct {
 	ln      *net.UnixListener
-	names   []string
-	packets map[string]*Packets
+	names   []string            // the names of the TCP listeners
+	packets map[string]*Packets // the UDP sockets, by name
 
 	mu  sync.Mutex
 	fds []int // duplicates of the listeners, in the order of names; nil after Close
@@ -124,6 +124,8 @@ func (o *Offer) serve(ctx context.Context, conn *net.UnixConn) error {
 	if err != nil {
 		return fmt.Errorf("send listeners: %w", err)
 	}
+	// From now on the new process may have QUIC connections of its own on the UDP sockets. Marking
+	// the sockets as offered keeps this process from resetting those connections.
 	taken := false
 	for _, p := range o.packets {
 		p.offered.Store(true)
@@ -137,6 +139,7 @@ func (o *Offer) serve(ctx context.Context, conn *net.UnixConn) error {
 	if err != nil {
 		return err
 	}
+	// If the new process takes over, stop reading the UDP sockets and use the relays instead.
 	defer func() {
 		for name, relay := range relays {
 			if taken {
@@ -165,7 +168,8 @@ type offeredUDP struct {
 	Tag  tag
 }
 
-// sendPackets sends the UDP sockets, and returns this process's ends of their relays.
+// sendPackets sends the UDP sockets, each with one end of a new relay, which is the socket pair
+// over which the new process passes packets back. It returns this process's ends of the relays.
 func (o *Offer) sendPackets(conn *net.UnixConn) (relays map[string]*net.UnixConn, err error) {
 	if len(o.packets) == 0 {
 		return nil, nil
