@@ -9,6 +9,10 @@ import (
 	"pingd/integration/testkit"
 )
 
+// This file imitates StackExchange.Redis, the client library for .NET. It sends the commands that the
+// library sends, and checks the parts of the replies on which the library relies.
+
+// stackExchangeSentinel connects to a Sentinel as the library does.
 func stackExchangeSentinel(t *testing.T, target Target, addr string) *libraryConn {
 	t.Helper()
 	c := dial(t, addr)
@@ -48,7 +52,7 @@ func stackExchangeNode(t *testing.T, target Target, addr string) (c *libraryConn
 		"INFO server: %v", server)
 	c.callExpectingError("CLUSTER NODES") // only a node of a Redis Cluster accepts this
 	c.check(c.callText("ECHO id-of-mine") == "id-of-mine", "ECHO did not return its argument")
-	tie := c.call("GET __Booksleeve_TieBreak")
+	tie := c.call("GET __Booksleeve_TieBreak") // the library reads this key to choose among several masters
 	c.check(tie.Nil, "the tie breaker is set: %+v", tie)
 	return c, role
 }
@@ -56,7 +60,9 @@ func stackExchangeNode(t *testing.T, target Target, addr string) (c *libraryConn
 // simulateStackExchange connects as StackExchange.Redis 2 does with serviceName in its
 // configuration. The returned function checks that the library would follow a failover.
 func simulateStackExchange(t *testing.T, target Target) (checkFailover func(t *testing.T)) {
-	sentinel, listener := stackExchangeSentinel(t, target, target.Sentinels[0]), stackExchangeSentinel(t, target, target.Sentinels[1])
+	// The library queries one Sentinel, and listens for failovers on another connection.
+	sentinel := stackExchangeSentinel(t, target, target.Sentinels[0])
+	listener := stackExchangeSentinel(t, target, target.Sentinels[1])
 	listener.call("SUBSCRIBE +switch-master")
 	listener.call("SUBSCRIBE +sentinel")
 	others := sentinel.call("SENTINEL SENTINELS", target.Master).Items
@@ -75,17 +81,19 @@ func simulateStackExchange(t *testing.T, target Target) (checkFailover func(t *t
 		}
 		return rolesMatch
 	})
+	// The library has two connections to the master: one for commands and one for subscriptions.
 	node := connectToLeader(t, func() *libraryConn { return connect(t) })
-	// the library's connection for subscriptions
 	changes := connectToLeader(t, func() *libraryConn { return connect(t) })
 	changes.call("SUBSCRIBE __Booksleeve_MasterChanged")
 	before := incrOnNewConn(t, "replay:stackexchange", func() *libraryConn { return connect(t) })
 	return func(t *testing.T) {
-		listener.t, sentinel.t, node.t, changes.t = t, t, t, t
-		for switched := false; !switched; {
+		listener.t, sentinel.t, node.t, changes.t = t, t, t, t // report failures to the current test
+		for {
 			channel, words := listener.readEvent()
-			switched = channel == "+switch-master"
-			listener.check(!switched || (words[0] == target.Master && len(words) == 5), "%s %v", channel, words)
+			if channel == "+switch-master" { // name, old host and port, new host and port
+				listener.check(words[0] == target.Master && len(words) == 5, "%s %v", channel, words)
+				break
+			}
 		}
 		node.awaitClose()
 		changes.awaitClose()

@@ -20,6 +20,7 @@ import (
 func TestImagesAreReproducible(t *testing.T) {
 	t.Parallel()
 	needDocker(t)
+	// Build the images' root file system twice: from this checkout, and from a copy in another directory.
 	first, err := rootfs()
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +77,8 @@ func TestImages(t *testing.T) {
 			c.Labels["org.opencontainers.image.version"] != "1.2.3" {
 			t.Errorf("%s: %+v", role, info[0])
 		}
-		if durable := role == "store" || role == "monitor" || role == "all"; (c.Volumes["/data"] != nil) != durable {
+		wantVolume := role == "store" || role == "monitor" || role == "all"
+		if hasVolume := c.Volumes["/data"] != nil; hasVolume != wantVolume {
 			t.Errorf("%s: volumes %v", role, c.Volumes)
 		}
 		// Without settings, the container exits with a hint about the missing setting.
@@ -106,7 +108,7 @@ func TestImageOfWholeStack(t *testing.T) {
 		_ = exec.Command(dockerCLI, "rm", "-f", "-v", id).Run()
 	})
 	url := func() string { return "http://" + strings.Split(docker(t, "port", id, "8080"), "\n")[0] + "/" }
-	awaitBody(t, url(), "1")
+	awaitBody(t, url(), "1") // the first visit
 	testkit.Await(t, func(ctx context.Context) error {
 		if state := docker(t, "inspect", "-f", "{{.State.Health.Status}}", id); state != "healthy" {
 			return fmt.Errorf("container is %s", state)
@@ -118,5 +120,5 @@ func TestImageOfWholeStack(t *testing.T) {
 		t.Errorf("status in the container:\n%s", out)
 	}
 	docker(t, "restart", "--time=30", id)
-	awaitBody(t, url(), "2")
+	awaitBody(t, url(), "2") // the count has survived the restart
 }

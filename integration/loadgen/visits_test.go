@@ -16,6 +16,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
+// Visits accepts only valid http:// URLs.
 func TestVisitsRefuseURLs(t *testing.T) {
 	for _, url := range []string{"https://127.0.0.1/", "127.0.0.1:80", "http://", "http://[", "redis://127.0.0.1"} {
 		_, err := Visits{URLs: []string{url}, Clients: 1, For: time.Millisecond}.Run(t.Context(), NewRecorder(0))
@@ -25,6 +26,8 @@ func TestVisitsRefuseURLs(t *testing.T) {
 	}
 }
 
+// A Recorder counts errors by their text. Beyond maxKinds different texts, it counts the rest
+// together. It also refuses a counter value that no run could have reached.
 func TestRecorderBoundsKinds(t *testing.T) {
 	rec := NewRecorder(0)
 	for i := range 100 {
@@ -38,6 +41,8 @@ func TestRecorderBoundsKinds(t *testing.T) {
 	}
 }
 
+// The function that AckedSince returns waits until a response has been recorded, and fails if none
+// arrives.
 func TestAckedSince(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		rec := NewRecorder(0)
@@ -55,6 +60,7 @@ func TestAckedSince(t *testing.T) {
 	})
 }
 
+// InTurn gives a Writer its next address: the one after the address that it used last.
 func TestInTurn(t *testing.T) {
 	locate := InTurn([]string{"a", "b", "c"})
 	last := ""

@@ -120,25 +120,27 @@ func (s *selector) addCommands(sign byte, name string) error {
 			return errUnknownName
 		}
 	} else if at := strings.LastIndexByte(name, '|'); sign == '+' && at >= 0 {
+		// The rule is +command|subcommand or +command|argument.
 		cmd := spec.Named(name[:at])
 		switch {
 		case cmd == nil:
 			return errUnknownName
-		case strings.Contains(cmd.Name, "|"):
+		case strings.Contains(cmd.Name, "|"): // the first argument of a subcommand cannot be restricted
 			return errFirstArg
-		case at == len(name)-1:
+		case at == len(name)-1: // nothing follows the bar
 			return errSyntax
-		case len(cmd.Subs) > 0 && spec.Named(name) == nil:
+		case len(cmd.Subs) > 0 && spec.Named(name) == nil: // no such subcommand
 			return errUnknownName
 		}
 	} else if spec.Named(name) == nil {
 		return errUnknownName
 	}
+	// Drop the earlier rules that this rule overrides.
 	s.commands = slices.DeleteFunc(s.commands, func(earlier string) bool {
-		earlier = earlier[1:]
+		earlier = earlier[1:] // without its sign
 		return name == "@all" || earlier == name || strings.HasPrefix(earlier, name+"|")
 	})
-	if sign == '+' || name != "@all" {
+	if sign == '+' || name != "@all" { // -@all is the same as having no rule
 		s.commands = append(s.commands, string(sign)+name)
 	}
 	return nil
@@ -173,6 +175,7 @@ func (s *selector) compileRule(permit bool, name string) {
 		s.setPermitted(cmd, permit)
 		return
 	}
+	// The name is not a command, so the rule may permit a first argument, as in +select|0.
 	if container, arg, ok := strings.Cut(name, "|"); ok && permit {
 		if cmd = spec.Named(container); cmd != nil && len(cmd.Subs) == 0 {
 			if s.firstArgs == nil {

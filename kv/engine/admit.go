@@ -56,7 +56,7 @@ func (e *Engine) Admit(cmds []Command, level uint8) Admission {
 // A script is not refused, but runs with the knowledge that memory is full, so that it can still
 // remove data. Only before scriptLevel is a script refused if it names a command that needs memory.
 func (e *Engine) AdmitWithDisk(cmds []Command, level uint8, disk Disk) Admission {
-	g := admissionCheck{e: e, level: level, disk: disk, memoryFull: e.RefusesGrowth()}
+	g := admissionCheck{engine: e, level: level, disk: disk, memoryFull: e.RefusesGrowth()}
 	if !g.memoryFull && disk.Policy == AllWrites {
 		return Admission{Cmds: cmds}
 	}
@@ -65,7 +65,7 @@ func (e *Engine) AdmitWithDisk(cmds []Command, level uint8, disk Disk) Admission
 
 // admissionCheck holds the conditions under which one batch of commands is admitted.
 type admissionCheck struct {
-	e          *Engine
+	engine     *Engine
 	level      uint8
 	disk       Disk
 	memoryFull bool
@@ -137,13 +137,13 @@ func (g *admissionCheck) decide(c *Command) decision {
 	if cmd == nil || !cmd.ArityOK(len(c.Args)) || !cmd.Writes() {
 		return admitted
 	}
-	if g.e.chargeReserve(c, g.disk.Policy != AllWrites) {
+	if g.engine.chargeReserve(c, g.disk.Policy != AllWrites) {
 		return admitted
 	}
 	switch {
 	case !g.diskAllows(c):
 		return lacksDisk
-	case !g.memoryFull || !g.e.needsMemory(c):
+	case !g.memoryFull || !g.engine.needsMemory(c):
 		return admitted
 	case g.level >= scriptLevel && runsWritingScript(c.WithoutOnce()) && assignedPairs(c) == nil:
 		return admittedAsFull
@@ -162,13 +162,13 @@ func (g *admissionCheck) diskAllows(c *Command) bool {
 		// with ONCE, and their replies are no larger than what they remove.
 		inner := once.Inner.Spec
 		isPop := inner != nil && inner.Is(spec.Blocking) && inner.Writes() && !inner.Is(spec.DenyOOM)
-		return (isPop && g.disk.Policy == NoGrowth) || g.e.knowsToken(dedup.Hash(onceNamespace, once.Token))
+		return (isPop && g.disk.Policy == NoGrowth) || g.engine.knowsToken(dedup.Hash(onceNamespace, once.Token))
 	case g.disk.Policy == NoGrowth:
-		return !cmd.Is(spec.DenyOOM) && assignedPairs(c) == nil && !g.e.leavesReserve(c.DB, cmd, c.Args)
+		return !cmd.Is(spec.DenyOOM) && assignedPairs(c) == nil && !g.engine.leavesReserve(c.DB, cmd, c.Args)
 	case g.disk.Policy == OnlyDeletes && cmd.Is(spec.DeletesKeys):
 		return true
 	}
-	return g.e.keepsReservedKey(c.DB, cmd, c.Args)
+	return g.engine.keepsReservedKey(c.DB, cmd, c.Args)
 }
 
 // RefusesCommand reports whether a full memory makes Admit refuse a command, however much of the

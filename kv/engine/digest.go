@@ -119,7 +119,7 @@ func (d *DatasetDigest) Add(k keyspace.Stored, now int64) {
 
 // DigestOfDump returns the Digest of a value from the reply of DUMP.
 func DigestOfDump(dump []byte, expires bool) (d Digest, err error) {
-	r := dumpLoader{c: &Call{Level: math.MaxUint8}}
+	r := dumpLoader{call: &Call{Level: math.MaxUint8}}
 	if err := rdb.ReadDump(dump, &r); err != nil {
 		return d, err
 	}

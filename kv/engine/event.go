@@ -33,7 +33,8 @@ type Event struct {
 	Name  string
 	Key   []byte
 
-	// Client is Command.Client if the command came from this node, else 0.
+	// Client is the ID of the client that caused the event if it is connected to this node, and
+	// otherwise 0.
 	Client uint64
 }
 
@@ -44,7 +45,9 @@ func (c *Call) Notify(class EventClass, name string, key []byte) {
 
 // NotifyIn records an event in the given database.
 func (c *Call) NotifyIn(db uint8, class EventClass, name string, key []byte) {
-	if class != ClassNew { // whether these are reported differs between replicas
+	// The memory of an event counts toward the command's budget. "new" events are exempt: each node
+	// decides for itself whether to report them, but all replicas must compute the same cost.
+	if class != ClassNew {
 		c.meter.bytes += int64(eventBytes + len(key))
 	}
 	if c.Events != nil {
@@ -52,8 +55,8 @@ func (c *Call) NotifyIn(db uint8, class EventClass, name string, key []byte) {
 	}
 }
 
-// noteCreated checks that the client may create the key, and records the "new" event. It must
-// precede the event of the command that creates the key.
+// noteCreated checks that the client's ACL rules allow it to create the key, and records the "new"
+// event. It must precede the event of the command that creates the key.
 func (c *Call) noteCreated(db uint8, key []byte) {
 	c.guardCreate(key)
 	if c.newKeys {
@@ -102,8 +105,9 @@ type ScriptObserver interface {
 	// Called reports a command after it has run.
 	Called(ScriptCall)
 	// Working is called every few milliseconds while a script runs, and returns true to kill the
-	// script. The script is killed only if mayEnd is set, because otherwise replicas would diverge.
-	// started is not nil in the first call for each run.
+	// script. mayEnd is set if the script can be killed without making the replicas diverge;
+	// otherwise the result is ignored. started describes the run in the first call for each run,
+	// and is nil in later calls.
 	Working(started *ScriptRun, mayEnd bool) (end bool)
 	// Ended is called when a run that was reported to Working finishes.
 	Ended()

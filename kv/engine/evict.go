@@ -47,7 +47,7 @@ func (e *Engine) Evictions(now int64, entrySize int, seed uint64) []Command {
 	}
 	e.store.RLock()
 	defer e.store.RUnlock()
-	ev := evictor{e: e, limit: l, now: max(now, e.store.Now), seed: seed, chosen: map[*keyspace.Entry]bool{}}
+	ev := evictor{engine: e, limit: l, now: max(now, e.store.Now), seed: seed, chosen: map[*keyspace.Entry]bool{}}
 	var cmds []Command
 	for need > 0 && len(cmds) < maxEvictions {
 		db, ent := ev.next()
@@ -64,7 +64,7 @@ func (e *Engine) Evictions(now int64, entrySize int, seed uint64) []Command {
 
 // evictor chooses keys for one call of Evictions, while the store does not change.
 type evictor struct {
-	e          *Engine
+	engine     *Engine
 	limit      *Limit
 	now        int64
 	seed       uint64
@@ -100,7 +100,7 @@ func (ev *evictor) next() (db uint8, ent *keyspace.Entry) {
 // collectCandidates samples keys and keeps the best of them in memoryLimit.candidates, which is
 // sorted by ascending score.
 func (ev *evictor) collectCandidates() {
-	m := &ev.e.memory
+	m := &ev.engine.memory
 	for range max(1, min(ev.limit.Samples, 64)) {
 		db, ent := ev.sample()
 		if ent == nil || !ev.removable(db, ent) {
@@ -123,11 +123,11 @@ func (ev *evictor) collectCandidates() {
 // takeBest removes and returns the candidate with the highest score that can be evicted and was not
 // used since it was sampled.
 func (ev *evictor) takeBest() (db uint8, ent *keyspace.Entry) {
-	m := &ev.e.memory
+	m := &ev.engine.memory
 	for len(m.candidates) > 0 {
 		c := m.candidates[len(m.candidates)-1]
 		m.candidates = m.candidates[:len(m.candidates)-1]
-		ent := ev.e.store.Lookup(c.db, c.name)
+		ent := ev.engine.store.Lookup(c.db, c.name)
 		if ent != nil && ev.removable(c.db, ent) && ev.score(c.db, ent) >= c.score {
 			return c.db, ent
 		}
@@ -140,9 +140,9 @@ func (ev *evictor) sample() (db uint8, ent *keyspace.Entry) {
 	for range Databases {
 		ev.db = (ev.db + 1) % Databases
 		if ev.volatile() {
-			ent, _ = ev.e.store.RandomExpiring(ev.db, ev.random())
+			ent, _ = ev.engine.store.RandomExpiring(ev.db, ev.random())
 		} else {
-			ent, _ = ev.e.store.Random(ev.db, ev.random)
+			ent, _ = ev.engine.store.Random(ev.db, ev.random)
 		}
 		if ent != nil {
 			return ev.db, ent
@@ -163,7 +163,7 @@ func (ev *evictor) removable(db uint8, ent *keyspace.Entry) bool {
 	if ev.chosen[ent] || (ev.volatile() && ent.ExpireAt == 0) {
 		return false
 	}
-	return db != 0 || (!isStateKey(ent.Name()) && !ev.e.isRegistration(ent.Name()))
+	return db != 0 || (!isStateKey(ent.Name()) && !ev.engine.isRegistration(ent.Name()))
 }
 
 // score rates a key under the eviction policy. Keys with higher scores are evicted first.
@@ -171,8 +171,8 @@ func (ev *evictor) score(db uint8, ent *keyspace.Entry) int64 {
 	switch {
 	case ev.limit.Policy == "volatile-ttl":
 		return math.MaxInt64 - ent.ExpireAt
-	case ev.e.usage.lfu:
-		return maxFrequency - int64(ev.e.usage.frequency(db, ent.Name(), ev.now))
+	case ev.engine.usage.lfu:
+		return maxFrequency - int64(ev.engine.usage.frequency(db, ent.Name(), ev.now))
 	}
-	return ev.e.usage.idle(db, ent.Name(), ev.now)
+	return ev.engine.usage.idle(db, ent.Name(), ev.now)
 }

@@ -16,23 +16,23 @@ import (
 // commandRunner runs commands on a store of its own, through a Call and without an Engine.
 type commandRunner struct {
 	t      *testing.T
-	c      Call
+	call   Call
 	events []Event
 }
 
 func newCommandRunner(t *testing.T) *commandRunner {
-	s := &commandRunner{t: t, c: Call{Store: keyspace.New(0), Now: 1000, Writes: true, Level: spec.Level, Writer: resp.Writer{Proto: 2}, implementations: implementations}}
-	s.c.Events = &s.events
+	s := &commandRunner{t: t, call: Call{Store: keyspace.New(0), Now: 1000, Writes: true, Level: spec.Level, Writer: resp.Writer{Proto: 2}, implementations: implementations}}
+	s.call.Events = &s.events
 	return s
 }
 
 // do runs a command as the engine does and returns its reply.
 func (s *commandRunner) do(words ...string) string {
 	s.t.Helper()
-	s.c.Out = nil
-	s.c.Begin(maxReply)
-	s.c.Execute(args(words...))
-	return string(s.c.Out)
+	s.call.Out = nil
+	s.call.Begin(maxReply)
+	s.call.Execute(args(words...))
+	return string(s.call.Out)
 }
 
 // fill adds fields f<from> to f<to-1>.
@@ -70,20 +70,20 @@ func TestHashCommands(t *testing.T) {
 		}
 		s := newCommandRunner(t)
 		s.fill("h", 0, 3)
-		before := s.c.Store.Digest()
+		before := s.call.Store.Digest()
 		if reply := s.do(words...); reply[0] == '-' {
 			t.Errorf("%q: %s", words, reply)
 		}
-		if changed := s.c.Store.Digest() != before; changed != writes {
+		if changed := s.call.Store.Digest() != before; changed != writes {
 			t.Errorf("%q: changed %v", words, changed)
 		}
 		words[1] = "string"
-		s.c.Create([]byte("string"), value.NewString([]byte("x")))
-		before, s.events = s.c.Store.Digest(), nil
+		s.call.Create([]byte("string"), value.NewString([]byte("x")))
+		before, s.events = s.call.Store.Digest(), nil
 		if reply := s.do(words...); reply != wrongType {
 			t.Errorf("%q of a string: %q", words, reply)
 		}
-		if s.c.Store.Digest() != before || len(s.events) > 0 {
+		if s.call.Store.Digest() != before || len(s.events) > 0 {
 			t.Errorf("%q of a string changed something, events %v", words, s.events)
 		}
 	}
@@ -112,7 +112,7 @@ func TestRefusedHashCommandChangesNothing(t *testing.T) {
 		words := strings.Fields(command)
 		s := newCommandRunner(t)
 		s.do("HSET", "h", "max", "9223372036854775807", "min", "-9223372036854775808", "word", "x")
-		before := s.c.Store.Digest()
+		before := s.call.Store.Digest()
 		s.events = nil
 		if command == "HSET h a" {
 			words = append(words, "1", "b") // the fewest arguments that the arity allows
@@ -120,7 +120,7 @@ func TestRefusedHashCommandChangesNothing(t *testing.T) {
 		if got := s.do(words...); got != want {
 			t.Errorf("%s: %q, want %q", command, got, want)
 		}
-		if s.c.Store.Digest() != before || len(s.events) > 0 || s.c.Store.Size(0) != 1 {
+		if s.call.Store.Digest() != before || len(s.events) > 0 || s.call.Store.Size(0) != 1 {
 			t.Errorf("%s changed something, events %v", command, s.events)
 		}
 	}
@@ -194,14 +194,14 @@ func TestHashAgainstGoMap(t *testing.T) {
 			}
 		}
 		s.compare(model)
-		if s.c.Store.Lookup(0, []byte("h")).Val.Encoding() != "hashtable" {
+		if s.call.Store.Lookup(0, []byte("h")).Val.Encoding() != "hashtable" {
 			t.Errorf("seed %d never produced a large hash", seed)
 		}
 		for f := range model {
 			s.do("HDEL", "h", f)
 		}
-		if s.c.Store.Size(0) != 0 || s.c.Store.Bytes(0) != 0 {
-			t.Errorf("seed %d: empty at the end, and %d keys with %d bytes are counted", seed, s.c.Store.Size(0), s.c.Store.Bytes(0))
+		if s.call.Store.Size(0) != 0 || s.call.Store.Bytes(0) != 0 {
+			t.Errorf("seed %d: empty at the end, and %d keys with %d bytes are counted", seed, s.call.Store.Size(0), s.call.Store.Bytes(0))
 		}
 	}
 }
@@ -219,8 +219,8 @@ func (s *commandRunner) compare(model map[string]string) {
 			s.t.Fatalf("field %d is %s %s in HGETALL, %s in HKEYS, %s in HVALS, want %s", i, all[2*i], all[2*i+1], f, vals[i], model[f])
 		}
 	}
-	if ent := s.c.Store.Lookup(0, []byte("h")); ent != nil {
-		if got, want := s.c.Store.Bytes(0), ent.Size(); got != want {
+	if ent := s.call.Store.Lookup(0, []byte("h")); ent != nil {
+		if got, want := s.call.Store.Bytes(0), ent.Size(); got != want {
 			s.t.Fatalf("%d bytes counted, %d taken", got, want)
 		}
 	}

@@ -29,7 +29,8 @@ const (
 // hllRegisterArray holds the decoded registers of a HyperLogLog.
 type hllRegisterArray [hllRegisters]uint8
 
-// hllNew returns the header of a HyperLogLog with the given encoding.
+// hllNew returns the header of a HyperLogLog with the given encoding. The last byte marks the
+// cached cardinality as invalid.
 func hllNew(encoding byte) []byte {
 	return []byte{'H', 'Y', 'L', 'L', encoding, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80}
 }
@@ -52,8 +53,12 @@ func isHLL(b []byte) bool {
 
 // hllElement hashes an element. Adding the element raises the returned register to at least v.
 func hllElement(element []byte) (register int, v uint8) {
-	hash := murmur(element, 0xadc83b19)
-	return int(hash % hllRegisters), uint8(bits.TrailingZeros64(hash/hllRegisters|1<<50) + 1)
+	// As in Redis, the low 14 bits of the hash select the register. The value is the position of the
+	// lowest set bit among the other 50 bits, or 51 if none is set.
+	const redisSeed = 0xadc83b19
+	hash := murmur(element, redisSeed)
+	rest := hash / hllRegisters
+	return int(hash % hllRegisters), uint8(bits.TrailingZeros64(rest|1<<50) + 1)
 }
 
 // murmur is MurmurHash64A.
@@ -91,13 +96,13 @@ func eachHLLRun(b []byte, fn func(v uint8, n int)) (ok bool) {
 	}
 	for b = b[hllHeaderSize:]; len(b) > 0 && left > 0; b = b[1:] {
 		switch op := b[0]; {
-		case op&0x80 != 0:
-			run(op>>2&31+1, int(op&3)+1)
-		case op&0x40 == 0:
+		case op&0x80 != 0: // 1vvvvvnn
+			run((op>>2)&31+1, int(op&3)+1)
+		case op&0x40 == 0: // 00nnnnnn
 			run(0, int(op)+1)
-		case len(b) == 1:
+		case len(b) == 1: // the second byte is missing
 			return false
-		default:
+		default: // 01nnnnnn nnnnnnnn
 			run(0, int(op&63)<<8|int(b[1])+1)
 			b = b[1:]
 		}
@@ -109,12 +114,13 @@ func eachHLLRun(b []byte, fn func(v uint8, n int)) (ok bool) {
 func denseAt(b []byte, i int) uint8 {
 	at, shift := hllHeaderSize+i*6/8, i*6%8
 	v := b[at] >> shift
-	if shift > 2 {
+	if shift > 2 { // the register continues in the next byte
 		v |= b[at+1] << (8 - shift)
 	}
 	return v & 63
 }
 
+// setDense sets register i of a HyperLogLog in the dense encoding.
 func setDense(b []byte, i int, v uint8) {
 	at, shift := hllHeaderSize+i*6/8, i*6%8
 	b[at] = b[at]&^(63<<shift) | v<<shift
@@ -130,6 +136,7 @@ type hllRunWriter struct {
 	n int   // length of the pending run
 }
 
+// add appends n registers with the value v.
 func (w *hllRunWriter) add(v uint8, n int) {
 	if v != w.v {
 		w.flush()
@@ -143,12 +150,12 @@ func (w *hllRunWriter) flush() []byte {
 	for w.n > 0 {
 		n := min(w.n, hllRegisters)
 		switch {
-		case w.v > 0:
+		case w.v > 0: // 1vvvvvnn
 			n = min(n, 4)
 			w.b = append(w.b, 0x80|(w.v-1)<<2|byte(n-1))
-		case n > 64:
+		case n > 64: // 01nnnnnn nnnnnnnn
 			w.b = append(w.b, 0x40|byte((n-1)>>8), byte(n-1))
-		default:
+		default: // 00nnnnnn
 			w.b = append(w.b, byte(n-1))
 		}
 		w.n -= n
@@ -170,7 +177,9 @@ func hllSet(b []byte, register int, v uint8, owned bool) (changed []byte, ok boo
 		setDense(b, register, v)
 		return b, true
 	}
-	old, first := uint8(0), 0
+	// Write the sparse encoding anew, and split the run that contains the register.
+	var old uint8 // the register's previous value
+	first := 0    // the first register of the current run
 	w := hllRunWriter{b: append(make([]byte, 0, len(b)+8), hllNew(hllSparse)...)}
 	ok = eachHLLRun(b, func(current uint8, n int) {
 		if before := register - first; before >= 0 && before < n {
@@ -191,6 +200,7 @@ func hllSet(b []byte, register int, v uint8, owned bool) (changed []byte, ok boo
 			return sparse, true
 		}
 	}
+	// The result does not fit in the sparse encoding.
 	if b, ok = hllToDense(b); ok {
 		setDense(b, register, v)
 	}
@@ -243,7 +253,8 @@ type hllHistogram [64]int
 
 // estimate returns the number of different elements by the improved estimator of Otmar Ertl, "New
 // cardinality estimation algorithms for HyperLogLog sketches" (arXiv:1702.01284), as Redis does.
-// Products are rounded before they are added, so that replicas agree.
+// The seemingly redundant float64 conversions keep the compiler from fusing a multiplication with
+// an addition, which would make replicas on different CPUs disagree.
 func (h *hllHistogram) estimate() int64 {
 	const m, last = float64(hllRegisters), 50
 	z := float64(m * hllTau(float64((m-float64(h[last+1]))/m)))
@@ -251,10 +262,12 @@ func (h *hllHistogram) estimate() int64 {
 		z = (z + float64(h[j])) / 2
 	}
 	z += float64(m * hllSigma(float64(h[0])/m))
-	return int64(math.Round(0.721347520444481703680 * m * m / z))
+	const alpha = 0.721347520444481703680 // 1 / (2 ln 2)
+	return int64(math.Round(alpha * m * m / z))
 }
 
-// hllSigma and hllTau are the functions σ and τ of Ertl's paper.
+// hllSigma and hllTau are the functions σ and τ of Ertl's paper. Each sums a series until the sum
+// stops changing.
 func hllSigma(x float64) float64 {
 	if x == 1 {
 		return math.Inf(1)

@@ -28,7 +28,7 @@ func cmdDump(c *Call) {
 
 // dumpLoader is an rdb.Visitor that builds the value of a dump.
 type dumpLoader struct {
-	c    *Call
+	call *Call
 	val  value.Value
 	size int
 }
@@ -38,7 +38,7 @@ var errDumpKind = errors.New("ERR RESTORE: this store has no such type")
 // Key implements rdb.Visitor.
 func (r *dumpLoader) Key(k rdb.Key) error {
 	t := value.TypeOfRDB(k.Kind)
-	if t == nil || t.Level > r.c.Level {
+	if t == nil || t.Level > r.call.Level {
 		return errDumpKind
 	}
 	r.val = t.New()
@@ -47,7 +47,7 @@ func (r *dumpLoader) Key(k rdb.Key) error {
 
 // Part implements rdb.Visitor.
 func (r *dumpLoader) Part(a, b []byte) error {
-	r.c.require(2*elementSteps+(len(a)+len(b))/encodedPerStep, elementBytes/2+len(a)+len(b))
+	r.call.require(2*elementSteps+(len(a)+len(b))/encodedPerStep, elementBytes/2+len(a)+len(b))
 	r.size += len(a) + len(b)
 	if r.size > maxString || !r.val.AddElement(a, b) {
 		return rdb.ErrFormat
@@ -56,7 +56,7 @@ func (r *dumpLoader) Part(a, b []byte) error {
 }
 
 // Expand implements rdb.Expander.
-func (r *dumpLoader) Expand(size int) { r.c.require(size/encodedPerStep, size) }
+func (r *dumpLoader) Expand(size int) { r.call.require(size/encodedPerStep, size) }
 
 // End implements rdb.Visitor.
 func (r *dumpLoader) End() error {
@@ -159,7 +159,7 @@ func parseRestoreOptions(c *Call) (o restoreOptions, ok bool) {
 
 // readDump decodes the value of a dump. On failure it replies with the error.
 func readDump(c *Call, dump []byte) (value.Value, bool) {
-	r := dumpLoader{c: c}
+	r := dumpLoader{call: c}
 	err := rdb.ReadDump(dump, &r)
 	switch {
 	case errors.Is(err, rdb.ErrChecksum), errors.Is(err, rdb.ErrVersion):

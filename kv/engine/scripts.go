@@ -97,7 +97,7 @@ func (c *Call) newScriptHost(flags lua.Flags, declared, readOnly bool) *scriptHo
 		return nil
 	}
 	host := &c.scriptHost
-	*host = scriptHost{c: c, readOnly: readOnly || flags&lua.NoWrites != 0, user: c.user()}
+	*host = scriptHost{call: c, readOnly: readOnly || flags&lua.NoWrites != 0, user: c.user()}
 	host.mayGrow = !c.storeFull || flags&lua.AllowOOM != 0
 	if !host.mayGrow && !host.readOnly && declared {
 		c.Fail(OutOfMemory)
@@ -109,7 +109,7 @@ func (c *Call) newScriptHost(flags lua.Flags, declared, readOnly bool) *scriptHo
 // run calls the given function, which runs a script or a library function, and does the bookkeeping
 // around it: the savepoint, the budget and the reports to the observer.
 func (h *scriptHost) run(call lua.Call, run func(lua.Call, *resp.Writer)) {
-	c := h.c
+	c := h.call
 	spec, args, db := c.Spec, c.Args, c.DB
 	if !h.readOnly {
 		c.beginAtomic()
@@ -179,7 +179,7 @@ func parseShebang(source []byte) (flags lua.Flags, body []byte, problem string) 
 // scriptHost implements lua.Host. It runs the commands of a script within the Call of EVAL or
 // FCALL.
 type scriptHost struct {
-	c               *Call
+	call            *Call
 	readOnly        bool
 	mayGrow         bool      // the script may add data: the store is not full, or the script is exempt
 	user            *acl.User // the client's user; nil means all permissions
@@ -194,7 +194,7 @@ type scriptHost struct {
 // Permits implements lua.Host.
 func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 	cmd := spec.Find(args)
-	if cmd != nil && cmd.Level >= accessLevel && cmd.Level > h.c.Level { // 0.2 does not know the command
+	if cmd != nil && cmd.Level >= accessLevel && cmd.Level > h.call.Level { // 0.2 does not know the command
 		return false, false
 	}
 	if cmd == nil {
@@ -209,7 +209,7 @@ func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 // Stop implements lua.Host. A script in a log entry may be killed on one node alone only if it
 // neither reads nor changes data (isolated), and its reply is not stored by ONCE.
 func (h *scriptHost) Stop(isolated bool) bool {
-	c := h.c
+	c := h.call
 	c.meter.readTurn.takeIfLarge(largeRead) // a script that has run this long may allocate a lot
 	mayEnd := !c.Writes || (isolated && !c.inOnce)
 	if c.Writes && c.meter.hasBudget() {
@@ -240,7 +240,7 @@ const workSteps = 10
 
 // Command implements lua.Host.
 func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, cost lua.Cost) {
-	c := h.c
+	c := h.call
 	outer := c.Writer // its size limit applies to the client's reply
 	defer func() { c.Writer = outer }()
 	c.Writer, c.work = resp.Writer{Out: outer.Out[len(outer.Out):], Proto: proto}, 0
@@ -265,8 +265,8 @@ func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, cost lua
 
 // report passes a command and its outcome to the observer.
 func (h *scriptHost) report(cmd *spec.Command, args [][]byte, refused bool, reply []byte) {
-	call := ScriptCall{DB: h.c.DB, Spec: cmd, Args: args, Refused: refused, Failed: reply[0] == '-'}
-	h.c.scriptObserver.Called(call)
+	call := ScriptCall{DB: h.call.DB, Spec: cmd, Args: args, Refused: refused, Failed: reply[0] == '-'}
+	h.call.scriptObserver.Called(call)
 	if call.Failed {
 		h.reportCaughtError(nil)
 		h.failure = string(bytes.TrimRight(reply[1:], "\r\n"))
@@ -277,7 +277,7 @@ func (h *scriptHost) report(cmd *spec.Command, args [][]byte, refused bool, repl
 // become the script's reply.
 func (h *scriptHost) reportCaughtError(reply []byte) {
 	if h.failure != "" && !bytes.HasPrefix(reply, []byte("-"+h.failure)) {
-		h.c.scriptObserver.Caught(h.failure)
+		h.call.scriptObserver.Caught(h.failure)
 	}
 	h.failure = ""
 }
@@ -285,15 +285,15 @@ func (h *scriptHost) reportCaughtError(reply []byte) {
 // checkCommand returns the error reply if the script may not run a command, and otherwise "".
 func (h *scriptHost) checkCommand(cmd *spec.Command, args [][]byte) string {
 	switch {
-	case cmd == nil || cmd.Level > h.c.Level: // reply as an older release would
+	case cmd == nil || cmd.Level > h.call.Level: // reply as an older release would
 		return "ERR Unknown Redis command called from script"
-	case !h.c.arityOK(cmd, args):
+	case !h.call.arityOK(cmd, args):
 		return "ERR Wrong number of args calling Redis command from script"
-	case cmd.Is(spec.NoScript) && !(h.c.Level >= scriptLevel && isDebugProtocol(cmd, args)):
+	case cmd.Is(spec.NoScript) && !(h.call.Level >= scriptLevel && isDebugProtocol(cmd, args)):
 		return msgNotFromScript
 	case h.user != nil && h.user.Check(cmd, args).Reason != acl.Permitted:
 		return h.user.Check(cmd, args).InScript()
-	case h.readOnly && (cmd.Writes() || (cmd.Name == "publish" && (!h.c.Writes || h.c.Level >= scriptLevel))):
+	case h.readOnly && (cmd.Writes() || (cmd.Name == "publish" && (!h.call.Writes || h.call.Level >= scriptLevel))):
 		return "ERR Write commands are not allowed from read-only scripts."
 	case !Runs(cmd) && !emulatedCommands[cmd.Name] && !isDebugProtocol(cmd, args):
 		return msgNotFromScript
@@ -319,7 +319,7 @@ func isDebugProtocol(cmd *spec.Command, args [][]byte) bool {
 // runEmulated runs a command that has a separate implementation for scripts. It returns false for
 // all other commands.
 func (h *scriptHost) runEmulated(cmd *spec.Command, args [][]byte) bool {
-	c := h.c
+	c := h.call
 	switch cmd.Name {
 	case "time": // log time, which is the same on every replica
 		c.Array(2)

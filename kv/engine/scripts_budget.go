@@ -14,25 +14,25 @@ import (
 // beginCounting returns the budget of the script that is about to run, or the zero Cost if there is
 // no budget.
 func (h *scriptHost) beginCounting() lua.Cost {
-	m := &h.c.meter
+	m := &h.call.meter
 	if !m.hasBudget() {
 		return lua.Cost{}
 	}
-	h.c.checkBudget()
+	h.call.checkBudget()
 	h.before.steps, h.before.bytes = m.steps, m.bytes
 	return m.remaining()
 }
 
 // updateMeter sets the meter to the interpreter's count.
 func (h *scriptHost) updateMeter() {
-	spent := h.c.runtime.Spent()
-	h.c.meter.steps = h.before.steps + int64(spent.Steps)
-	h.c.meter.bytes = h.before.bytes + int64(spent.Bytes)
+	spent := h.call.runtime.Spent()
+	h.call.meter.steps = h.before.steps + int64(spent.Steps)
+	h.call.meter.bytes = h.before.bytes + int64(spent.Bytes)
 }
 
 // endCounting charges for the finished script, and aborts if it has exceeded the budget.
 func (h *scriptHost) endCounting() {
-	c := h.c
+	c := h.call
 	if !c.meter.hasBudget() {
 		return
 	}
@@ -55,11 +55,11 @@ func (c *Call) abortIfInterpreterExceeded() {
 
 // beginCommand must precede each command of the script. It returns the size limit for the reply.
 func (h *scriptHost) beginCommand() (replyLimit int) {
-	if !h.c.meter.hasBudget() {
+	if !h.call.meter.hasBudget() {
 		return scriptReplyMax
 	}
 	h.updateMeter()
-	return min(scriptReplyMax, h.c.meter.remaining().Bytes/replyCopies+1)
+	return min(scriptReplyMax, h.call.meter.remaining().Bytes/replyCopies+1)
 }
 
 // keptArguments is how many bytes of a command's arguments its events may keep in memory. The
@@ -68,7 +68,7 @@ const keptArguments = 1024
 
 // endCommand returns the cost of the command that the script has just run.
 func (h *scriptHost) endCommand(cmd *spec.Command, args [][]byte) lua.Cost {
-	c, m := h.c, &h.c.meter
+	c, m := h.call, &h.call.meter
 	if !m.hasBudget() {
 		return lua.Cost{Steps: c.work * workSteps}
 	}
@@ -89,7 +89,7 @@ func (h *scriptHost) endCommand(cmd *spec.Command, args [][]byte) lua.Cost {
 // runFunction runs function i of a library. It also charges for loading the library, unless this
 // log entry has already paid for that.
 func (h *scriptHost) runFunction(lib *lua.Library, i int, call lua.Call) {
-	c := h.c
+	c := h.call
 	first := c.chargeCompilation(lib, len(lib.Source))
 	var load lua.Cost
 	changed := false

@@ -10,7 +10,7 @@ import (
 // TestScriptsFindNoCommandOfAHigherLevel checks that a script gets the same error from releases
 // that know a command and from releases that do not.
 func TestScriptsFindNoCommandOfAHigherLevel(t *testing.T) {
-	h := scriptHost{c: &Call{Level: 2}}
+	h := scriptHost{call: &Call{Level: 2}}
 	refuse := func(words ...string) string { return h.checkCommand(spec.Find(args(words...)), args(words...)) }
 	if known, unknown := refuse("LPUSH", "l", "x"), refuse("NOSUCH", "l", "x"); known != unknown || known == "" {
 		t.Errorf("%q, for an unknown command %q", known, unknown)

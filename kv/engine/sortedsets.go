@@ -333,7 +333,7 @@ func (c *Call) replyScannedScore(z *value.SortedSet, score float64) {
 // memberWriter replies with members and, if scores is set, their scores. RESP2 has a flat array,
 // and RESP3 has an array for each pair.
 type memberWriter struct {
-	c      *Call
+	call   *Call
 	scores bool
 }
 
@@ -347,11 +347,11 @@ func beginMembers(c *Call, n int, scores bool) memberWriter {
 }
 
 func (p memberWriter) add(name []byte, score float64) {
-	if p.scores && p.c.Proto >= resp.RESP3 {
-		p.c.Array(2)
+	if p.scores && p.call.Proto >= resp.RESP3 {
+		p.call.Array(2)
 	}
-	p.c.Bulk(name)
+	p.call.Bulk(name)
 	if p.scores {
-		p.c.Double(score)
+		p.call.Double(score)
 	}
 }

@@ -9,10 +9,15 @@ import (
 	"pingd/kv/engine/value"
 )
 
+// Redis 8 makes XADD safe to retry. With "IDMP producer id", the stream remembers the idempotent ID
+// and does not add a second entry for it. With "IDMPAUTO producer", that ID is a hash of the entry.
+// XCFGSET sets how many IDs the stream remembers, and for how long.
+
 // parseProducer parses the option IDMPAUTO or IDMP at argument i. It returns the number of
-// arguments that it consumed, as parseTrim expects of its callback.
+// arguments that it consumed, 0 if there is no such option, or -1 after replying with an error.
 func (c *Call) parseProducer(a *xaddArgs, i int) (words int) {
-	option, more := "IDMPAUTO", len(c.Args)-1-i
+	option := "IDMPAUTO"
+	more := len(c.Args) - 1 - i // the number of arguments after the option
 	switch arg := c.Args[i]; {
 	case c.Level < redis8Level || c.Spec.Name != "xadd":
 		return 0
@@ -31,7 +36,7 @@ func (c *Call) parseProducer(a *xaddArgs, i int) (words int) {
 		return -1
 	case len(c.Args[i+1]) == 0:
 		missing = "producer"
-	case words == 3 && len(a.idempotentID) == 0:
+	case option == "IDMP" && len(a.idempotentID) == 0:
 		missing = "idempotent"
 	}
 	if missing != "" {
@@ -54,7 +59,7 @@ func autoIdempotentID(fields [][]byte) []byte {
 	return sum[:16]
 }
 
-// cmdXCfgSet implements XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE names].
+// cmdXCfgSet implements XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE count].
 func cmdXCfgSet(c *Call) {
 	v, ok := view[*value.Stream](c, c.Args[1])
 	if !ok {
@@ -68,13 +73,13 @@ func cmdXCfgSet(c *Call) {
 		c.Fail("ERR At least one parameter must be specified")
 		return
 	}
-	var seconds, names int64
+	var seconds, maxIDs int64
 	for i := 2; i < len(c.Args); i += 2 {
 		switch arg := c.Args[i]; {
 		case isWord(arg, "IDMP-DURATION") && i+1 < len(c.Args):
 			ok = c.argProducerLimit(i, &seconds, value.MaxSeconds, "seconds")
 		case isWord(arg, "IDMP-MAXSIZE") && i+1 < len(c.Args):
-			ok = c.argProducerLimit(i, &names, value.MaxNames, "entries")
+			ok = c.argProducerLimit(i, &maxIDs, value.MaxNames, "entries")
 		default:
 			c.Fail(msgSyntax)
 			return
@@ -83,8 +88,9 @@ func cmdXCfgSet(c *Call) {
 			return
 		}
 	}
-	edit(c, c.Args[1], "", func(v *value.Stream) bool {
-		v.Producers.Configure(seconds, names)
+	const noEvent = "" // XCFGSET causes no keyspace event
+	edit(c, c.Args[1], noEvent, func(v *value.Stream) bool {
+		v.Producers.Configure(seconds, maxIDs)
 		return true
 	})
 	c.OK()

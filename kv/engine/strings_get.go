@@ -19,7 +19,8 @@ func cmdGet(c *Call) {
 
 // cmdGetEX implements GETEX key [EX|PX|EXAT|PXAT time|PERSIST].
 func cmdGetEX(c *Call) {
-	o, ok := parseSet(c, 2, syntaxGetEX)
+	const firstOption = 2
+	o, ok := parseSet(c, firstOption, syntaxGetEX)
 	if !ok {
 		return
 	}
@@ -32,7 +33,7 @@ func cmdGetEX(c *Call) {
 		c.Null()
 		return
 	}
-	at, ok := expireAt(c, o)
+	at, ok := expireAt(c, o) // 0 if no option sets an expiry time
 	if !ok {
 		return
 	}
@@ -102,7 +103,7 @@ func cmdGetRange(c *Call) {
 		c.Bulk(nil)
 		return
 	}
-	var buf [20]byte
+	var buf [20]byte // room for the digits of a value that is stored as an integer
 	b := value.Bytes(ent.Val, buf[:])
 	n := int64(len(b))
 	if start < 0 {
@@ -122,13 +123,13 @@ func cmdGetRange(c *Call) {
 // lcsMax is the largest table that LCS may build, in cells of 4 bytes.
 const lcsMax = 64 << 20
 
-// lcsCellsPerWork is the number of cells that LCS fills per unit of Call.work.
+// lcsCellsPerWork is the number of cells that count as one unit of work in the command's budget.
 const lcsCellsPerWork = 64
 
 // lcsOptions are the options of LCS.
 type lcsOptions struct {
 	length, runs, runLength bool  // LEN, IDX, WITHMATCHLEN
-	shortest                int64 // MINMATCHLEN
+	minRunLength            int64 // MINMATCHLEN
 }
 
 func (c *Call) parseLCSOptions(from int) (o lcsOptions, ok bool) {
@@ -142,7 +143,7 @@ func (c *Call) parseLCSOptions(from int) (o lcsOptions, ok bool) {
 			o.runLength = true
 		case isWord(arg, "MINMATCHLEN") && i+1 < len(c.Args):
 			i++
-			if o.shortest, ok = c.ArgInt(i); !ok {
+			if o.minRunLength, ok = c.ArgInt(i); !ok {
 				return o, false
 			}
 		default:
@@ -160,7 +161,7 @@ func (c *Call) parseLCSOptions(from int) (o lcsOptions, ok bool) {
 // cmdLCS implements LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]. It replies with
 // the longest common subsequence, its length, or the positions of its runs.
 func cmdLCS(c *Call) {
-	var bufs [2][20]byte
+	var bufs [2][20]byte // room for the digits of values that are stored as integers
 	var strs [2][]byte
 	for i := range strs {
 		if ent := c.Get(c.Args[1+i]); ent != nil {
@@ -180,7 +181,9 @@ func cmdLCS(c *Call) {
 		return
 	}
 	c.work += len(strs[0]) * len(strs[1]) / lcsCellsPerWork
-	c.require(len(strs[0])+len(strs[1]), 4*(len(strs[0])+1)*(len(strs[1])+1))
+	steps := len(strs[0]) + len(strs[1])
+	tableBytes := 4 * (len(strs[0]) + 1) * (len(strs[1]) + 1)
+	c.require(steps, tableBytes)
 	common, runs := value.LCS(strs[0], strs[1])
 	switch {
 	case o.runs:
@@ -192,8 +195,9 @@ func cmdLCS(c *Call) {
 	}
 }
 
+// replyRuns writes the reply to LCS IDX. total is the length of the subsequence.
 func (c *Call) replyRuns(runs []value.Match, total int, o lcsOptions) {
-	runs = slices.DeleteFunc(runs, func(r value.Match) bool { return int64(r.Len) < o.shortest })
+	runs = slices.DeleteFunc(runs, func(r value.Match) bool { return int64(r.Len) < o.minRunLength })
 	c.Map(2)
 	c.BulkString("matches")
 	c.Array(len(runs))

@@ -160,13 +160,13 @@ func (r *Runtime) baseLibrary() library {
 		"rawequal":       func(l *nativeCall) []value { return valueList(l.checkAny(1) == l.checkAny(2)) },
 		"rawget":         func(l *nativeCall) []value { return valueList(l.checkTable(1).get(l.checkAny(2))) },
 		"rawset": func(l *nativeCall) []value {
-			l.r.rawSet(0, l.checkTable(1), l.checkAny(2), l.checkAny(3))
+			l.runtime.rawSet(0, l.checkTable(1), l.checkAny(2), l.checkAny(3))
 			return valueList(l.arg(1))
 		},
 		"select":       selectValues,
 		"setmetatable": setMetatable,
 		"tonumber":     convertNumber,
-		"tostring":     func(l *nativeCall) []value { return l.returnOne(l.r.toString(l.checkAny(1))) },
+		"tostring":     func(l *nativeCall) []value { return l.returnOne(l.runtime.toString(l.checkAny(1))) },
 		"type":         func(l *nativeCall) []value { return l.returnOne(typeName(l.checkAny(1))) },
 		"unpack":       unpack,
 		"xpcall":       protectedCallWithHandler,
@@ -176,7 +176,7 @@ func (r *Runtime) baseLibrary() library {
 func next(l *nativeCall) []value {
 	key, v, passed, ok := l.checkTable(1).next(l.arg(2))
 	if !ok {
-		l.r.fail(0, "invalid key to 'next'")
+		l.runtime.fail(0, "invalid key to 'next'")
 	}
 	l.charge(passed / 8)
 	if key == nil {
@@ -226,12 +226,12 @@ func (r *Runtime) where(at *callSite, level int) string {
 // protectedCall implements pcall. As in Redis, it returns the error of a command as a string.
 func protectedCall(l *nativeCall) []value {
 	fn := l.checkAny(1)
-	list, failure := l.r.catch(func() []value { return l.r.call(fn, l.args[1:]...) })
+	list, failure := l.runtime.catch(func() []value { return l.runtime.call(fn, l.args[1:]...) })
 	if failure == nil {
 		return append([]value{true}, list...)
 	}
 	if t, ok := failure.v.(*table); ok {
-		err := l.r.index(0, t, "err", "")
+		err := l.runtime.index(0, t, "err", "")
 		if _, ok := toText(err); ok {
 			return valueList(false, err)
 		}
@@ -247,7 +247,7 @@ const maxHandlerErrors = 200
 // protectedCallWithHandler implements xpcall(function, handler).
 func protectedCallWithHandler(l *nativeCall) []value {
 	fn, handler := l.checkAny(1), l.checkAny(2)
-	list, failure := l.r.catch(func() []value { return l.r.call(fn) })
+	list, failure := l.runtime.catch(func() []value { return l.runtime.call(fn) })
 	if failure == nil {
 		return append([]value{true}, list...)
 	}
@@ -255,7 +255,7 @@ func protectedCallWithHandler(l *nativeCall) []value {
 		if _, ok := handler.(*function); !ok {
 			break
 		}
-		list, failure = l.r.catch(func() []value { return l.r.call(handler, failure.v) })
+		list, failure = l.runtime.catch(func() []value { return l.runtime.call(handler, failure.v) })
 		if failure == nil {
 			return valueList(false, valueAt(list, 0))
 		}
@@ -265,7 +265,7 @@ func protectedCallWithHandler(l *nativeCall) []value {
 
 func getMetatable(l *nativeCall) []value {
 	v := l.checkAny(1)
-	if m := l.r.metafield(v, "__metatable"); m != nil {
+	if m := l.runtime.metafield(v, "__metatable"); m != nil {
 		return valueList(m)
 	}
 	switch v := v.(type) {
@@ -274,7 +274,7 @@ func getMetatable(l *nativeCall) []value {
 			return valueList(v.meta)
 		}
 	case string:
-		return valueList(l.r.stringMeta)
+		return valueList(l.runtime.stringMeta)
 	}
 	return valueList(nil)
 }
@@ -285,11 +285,11 @@ func setMetatable(l *nativeCall) []value {
 	if !ok && (l.arg(2) != nil || l.argCount() < 2) {
 		l.argError(2, "nil or table expected")
 	}
-	if l.r.metafield(t, "__metatable") != nil {
+	if l.runtime.metafield(t, "__metatable") != nil {
 		l.fail("cannot change a protected metatable")
 	}
-	if l.r.checkReadOnly(t) {
-		l.r.fail(0, "Attempt to modify a readonly table")
+	if l.runtime.checkReadOnly(t) {
+		l.runtime.fail(0, "Attempt to modify a readonly table")
 	}
 	t.meta = meta
 	return valueList(t)
@@ -317,13 +317,13 @@ func convertNumber(l *nativeCall) []value {
 		if _, ok := v.(float64); ok {
 			return l.returnOne(v)
 		}
-		l.r.chargeNumber(v)
+		l.runtime.chargeNumber(v)
 		if f, ok := toNumber(v); ok {
 			return l.returnOne(f)
 		}
 		return l.returnOne(nil)
 	}
-	l.r.chargeExtra(len(l.checkString(1)) / 2)
+	l.runtime.chargeExtra(len(l.checkString(1)) / 2)
 	s := strings.ToLower(strings.Trim(cString(l.checkString(1)), whitespace))
 	if base < 2 || base > 36 {
 		l.argError(2, "base out of range")
@@ -379,7 +379,7 @@ func load(l *nativeCall) []value {
 	fn := l.checkFunction(1)
 	var b strings.Builder
 	for {
-		s, ok := toText(valueAt(l.r.call(fn), 0))
+		s, ok := toText(valueAt(l.runtime.call(fn), 0))
 		if !ok || s == "" {
 			return loadText(l, b.String())
 		}
@@ -393,8 +393,8 @@ func load(l *nativeCall) []value {
 func loadText(l *nativeCall, source string) []value {
 	cost := CompileCost(len(source))
 	l.charge(1000 + cost.Steps)
-	l.r.allocate(1000 + cost.Bytes)
-	p, err := compile([]byte(source), l.r.chunk, l.r.old)
+	l.runtime.allocate(1000 + cost.Bytes)
+	p, err := compile([]byte(source), l.runtime.chunk, l.runtime.old)
 	if err != nil {
 		return valueList(nil, err.Error())
 	}

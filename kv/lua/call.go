@@ -7,7 +7,7 @@ import (
 
 // frame is the state of one call of a Lua function.
 type frame struct {
-	r           *Runtime
+	runtime     *Runtime
 	fn          *function
 	slots       []value // local variables; a variable that a closure captures is held in a *cell
 	varargs     []value
@@ -111,7 +111,7 @@ func (r *Runtime) invoke(v value, args []value, at *callSite) []value {
 		r.charge(callSteps)
 		return r.callNative(fn, args, at)
 	}
-	f := &frame{r: r, caller: r.top, site: at}
+	f := &frame{runtime: r, caller: r.top, site: at}
 	f.cannotYield = r.top != nil && (r.top.cannotYield || at == nil || at.fromGo)
 	r.top = f
 	stackUsed, bytesHeld := 0, 0 // this frame's share of r.stack and r.bytes
@@ -155,7 +155,7 @@ func (r *Runtime) invoke(v value, args []value, at *callSite) []value {
 func (f *frame) enter(fn *function, args []value) {
 	p := fn.proto
 	f.fn, f.varargs, f.result = fn, nil, nil
-	f.r.charge(callSteps + p.slots/8)
+	f.runtime.charge(callSteps + p.slots/8)
 	if len(args) > p.params {
 		if p.variadic {
 			f.varargs = append([]value(nil), args[p.params:]...)

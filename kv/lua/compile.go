@@ -192,7 +192,7 @@ func (c *compiler) statements(list []ast.Stmt) []statement {
 // runBlock runs the statements of a block.
 func runBlock(f *frame, code []statement) outcome {
 	for i := range code {
-		f.r.charge(code[i].steps)
+		f.runtime.charge(code[i].steps)
 		if result := code[i].run(f); result != continues {
 			return result
 		}
@@ -260,7 +260,7 @@ func (c *compiler) whileLoop(s *ast.WhileStmt) execute {
 	c.locals = c.locals[:scope]
 	return func(f *frame) outcome {
 		for isTruthy(condition(f)) {
-			f.r.charge(steps)
+			f.runtime.charge(steps)
 			if result := runBlock(f, body); result != continues {
 				return result & returns
 			}
@@ -277,7 +277,7 @@ func (c *compiler) repeatLoop(s *ast.RepeatStmt) execute {
 	c.locals = c.locals[:scope]
 	return func(f *frame) outcome {
 		for {
-			f.r.charge(steps)
+			f.runtime.charge(steps)
 			if result := runBlock(f, body); result != continues {
 				return result & returns
 			}
@@ -300,11 +300,11 @@ func (c *compiler) numericFor(s *ast.NumberForStmt) execute {
 	line := s.Line()
 	return func(f *frame) outcome {
 		a, b, by := init(f), limit(f), step(f)
-		from, to, step := f.r.forOperand(line, a, "initial value"), f.r.forOperand(line, b, "limit"), f.r.forOperand(line, by, "step")
+		from, to, step := f.runtime.forOperand(line, a, "initial value"), f.runtime.forOperand(line, b, "limit"), f.runtime.forOperand(line, by, "step")
 		// Lua subtracts the step and adds it again before the first iteration, which can round a
 		// fractional start.
 		for i := from - step + step; (step > 0 && i <= to) || (step <= 0 && i >= to); i += step {
-			f.r.charge(1)
+			f.runtime.charge(1)
 			f.define(v, number(i))
 			if result := runBlock(f, body); result != continues {
 				return result & returns
@@ -339,8 +339,8 @@ func (c *compiler) genericFor(s *ast.GenericForStmt) execute {
 		start := append(source(f, nil), nil, nil, nil)
 		next, state, key := start[0], start[1], start[2]
 		for {
-			f.r.charge(1)
-			values := f.r.callAt(f, next, []value{state, key}, at)
+			f.runtime.charge(1)
+			values := f.runtime.callAt(f, next, []value{state, key}, at)
 			if len(values) == 0 || values[0] == nil {
 				return continues
 			}
@@ -450,12 +450,12 @@ func (c *compiler) target(e ast.Expr) assignTarget {
 		case up >= 0:
 			return assignTarget{store: func(f *frame, x value) {
 				c := f.fn.upvalues[up]
-				f.r.libraryChanged = f.r.libraryChanged || c.libraryState
+				f.runtime.libraryChanged = f.runtime.libraryChanged || c.libraryState
 				c.v = x
 			}}
 		}
 		name, line := e.Value, e.Line()
-		return assignTarget{store: func(f *frame, x value) { f.r.setIndex(line, f.r.globals, name, x, "") }}
+		return assignTarget{store: func(f *frame, x value) { f.runtime.setIndex(line, f.runtime.globals, name, x, "") }}
 	}
 	c.fail(e, "unexpected symbol near '='")
 	return assignTarget{}
@@ -472,7 +472,7 @@ func (c *compiler) assignment(s *ast.AssignStmt) execute {
 		}
 		return func(f *frame) outcome {
 			object, key := target.object(f), target.key(f)
-			f.r.setIndex(target.line, object, key, source(f), target.name)
+			f.runtime.setIndex(target.line, object, key, source(f), target.name)
 			return continues
 		}
 	}
@@ -495,7 +495,7 @@ func (c *compiler) assignment(s *ast.AssignStmt) execute {
 			if t := &targets[i]; t.store != nil {
 				t.store(f, valueAt(values, i))
 			} else {
-				f.r.setIndex(t.line, places[2*i], places[2*i+1], valueAt(values, i), t.name)
+				f.runtime.setIndex(t.line, places[2*i], places[2*i+1], valueAt(values, i), t.name)
 			}
 		}
 		return continues
@@ -513,7 +513,7 @@ func (c *compiler) functionDefinition(s *ast.FuncDefStmt) execute {
 	object, name, line := c.expr(s.Name.Receiver), s.Name.Method, s.Line()
 	method := c.function(s.Func, "self")
 	return func(f *frame) outcome {
-		f.r.setIndex(line, object(f), name, method(f), "")
+		f.runtime.setIndex(line, object(f), name, method(f), "")
 		return continues
 	}
 }

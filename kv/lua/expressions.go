@@ -43,7 +43,7 @@ func (c *compiler) multiValueExpr(e ast.Expr) evaluateAll {
 			c.depth--
 			return func(f *frame, list []value) []value {
 				results := all(f)
-				f.r.chargeExtra(len(results) / 4)
+				f.runtime.chargeExtra(len(results) / 4)
 				return append(list, results...)
 			}
 		}
@@ -51,7 +51,7 @@ func (c *compiler) multiValueExpr(e ast.Expr) evaluateAll {
 		if !e.AdjustRet {
 			c.checkVariadic(e)
 			return func(f *frame, list []value) []value {
-				f.r.charge(len(f.varargs))
+				f.runtime.charge(len(f.varargs))
 				return append(list, f.varargs...)
 			}
 		}
@@ -103,8 +103,8 @@ func (c *compiler) expr(e ast.Expr) evaluate {
 
 // argTable is the value of argExpr.
 func argTable(f *frame) value {
-	f.r.charge(len(f.varargs))
-	f.r.allocate(tableBytes + itemBytes + len(f.varargs)*slotBytes)
+	f.runtime.charge(len(f.varargs))
+	f.runtime.allocate(tableBytes + itemBytes + len(f.varargs)*slotBytes)
 	t := &table{list: slices.Clone(f.varargs)}
 	t.trim()
 	t.set("n", number(float64(len(f.varargs))))
@@ -130,10 +130,10 @@ func (c *compiler) variable(e *ast.IdentExpr) evaluate {
 	var name value = e.Value
 	line, keyHint := e.Line(), new(hint)
 	return func(f *frame) value {
-		if x := f.r.globals.getHinted(name, keyHint); x != nil {
+		if x := f.runtime.globals.getHinted(name, keyHint); x != nil {
 			return x
 		}
-		return f.r.index(line, f.r.globals, name, "")
+		return f.runtime.index(line, f.runtime.globals, name, "")
 	}
 }
 
@@ -179,7 +179,7 @@ func (c *compiler) function(e *ast.FunctionExpr, self string) evaluate {
 	p := inner.proto
 	c.steps += 1 + len(p.upvalues)
 	return func(f *frame) value {
-		f.r.allocate(closureBytes + len(p.upvalues)*cellBytes)
+		f.runtime.allocate(closureBytes + len(p.upvalues)*cellBytes)
 		fn := &function{proto: p, upvalues: make([]*cell, len(p.upvalues))}
 		for i, u := range p.upvalues {
 			if u.local != nil {
@@ -199,7 +199,7 @@ func (c *compiler) call(e *ast.FuncCallExpr, discards bool) (one evaluate, all f
 	at.discards = discards
 	all = func(f *frame) []value {
 		fn, args := prepare(f)
-		return f.r.callAt(f, fn, args, at)
+		return f.runtime.callAt(f, fn, args, at)
 	}
 	return func(f *frame) value { return valueAt(all(f), 0) }, all
 }
@@ -222,7 +222,7 @@ func (c *compiler) callOperands(e *ast.FuncCallExpr) (prepare func(f *frame) (fn
 	at = &callSite{line: line, name: "method '" + name + "'"}
 	return func(f *frame) (value, []value) {
 		self := object(f)
-		callee := f.r.index(line, self, name, receiverName)
+		callee := f.runtime.index(line, self, name, receiverName)
 		return callee, args(f, append(make([]value, 0, argCapacity(callee, n)), self))
 	}, at
 }
@@ -263,7 +263,7 @@ func (c *compiler) operation(e ast.Expr) evaluate {
 			if x, ok := v.(float64); ok {
 				return number(-x)
 			}
-			return f.r.arithmetic(line, operators["unary -"], v, v, name, name)
+			return f.runtime.arithmetic(line, operators["unary -"], v, v, name, name)
 		}
 	case *ast.UnaryNotOpExpr:
 		a := c.expr(e.Expr)
@@ -277,7 +277,7 @@ func (c *compiler) operation(e ast.Expr) evaluate {
 			case string:
 				return number(float64(len(v)))
 			default:
-				f.r.wrongType(line, "get length of", v, name)
+				f.runtime.wrongType(line, "get length of", v, name)
 				return nil
 			}
 		}
@@ -297,12 +297,12 @@ func (c *compiler) indexing(e *ast.AttrGetExpr) evaluate {
 		if t, ok := o.(*table); ok {
 			if v := t.get(k); v != nil {
 				if s, ok := k.(string); ok {
-					f.r.chargeCompare(len(s))
+					f.runtime.chargeCompare(len(s))
 				}
 				return v
 			}
 		}
-		return f.r.index(line, o, k, name)
+		return f.runtime.index(line, o, k, name)
 	}
 }
 
@@ -314,11 +314,11 @@ func constantIndex(object evaluate, key, name string, line int) evaluate {
 		o := object(f)
 		if t, ok := o.(*table); ok {
 			if v := t.getHinted(k, keyHint); v != nil {
-				f.r.chargeCompare(len(key))
+				f.runtime.chargeCompare(len(key))
 				return v
 			}
 		}
-		return f.r.index(line, o, k, name)
+		return f.runtime.index(line, o, k, name)
 	}
 }
 
@@ -341,15 +341,15 @@ func (c *compiler) constructor(e *ast.TableExpr) evaluate {
 		if len(listed) > 0 {
 			t.list = list(f, make([]value, 0, len(listed)))
 		}
-		f.r.allocate(tableBytes + len(t.list)*slotBytes + len(keys)*itemBytes)
+		f.runtime.allocate(tableBytes + len(t.list)*slotBytes + len(keys)*itemBytes)
 		t.trim()
 		if len(keys) > 0 {
 			t.items = make([]item, 0, len(keys))
 		}
 		for i := range keys {
 			key, v := keys[i](f), values[i](f)
-			f.r.checkKey(line, key)
-			f.r.chargeKey(key)
+			f.runtime.checkKey(line, key)
+			f.runtime.chargeKey(key)
 			if n, ok := key.(float64); !ok || listIndex(n, len(listed)) == 0 { // positional fields win over explicit keys
 				t.set(key, v)
 			}
@@ -378,7 +378,7 @@ func (c *compiler) concatenation(e *ast.StringConcatOpExpr) evaluate {
 		for i, o := range operands {
 			list[i] = o(f)
 		}
-		return f.r.concat(line, list, names)
+		return f.runtime.concat(line, list, names)
 	}
 }
 
@@ -389,32 +389,32 @@ func (c *compiler) comparison(e *ast.RelationalOpExpr) evaluate {
 	case "==":
 		return func(f *frame) value {
 			x, y := a(f), b(f)
-			return f.r.equal(x, y)
+			return f.runtime.equal(x, y)
 		}
 	case "~=":
 		return func(f *frame) value {
 			x, y := a(f), b(f)
-			return !f.r.equal(x, y)
+			return !f.runtime.equal(x, y)
 		}
 	case "<":
 		return func(f *frame) value {
 			x, y := a(f), b(f)
-			return f.r.less(line, x, y)
+			return f.runtime.less(line, x, y)
 		}
 	case ">":
 		return func(f *frame) value {
 			x, y := a(f), b(f)
-			return f.r.less(line, y, x)
+			return f.runtime.less(line, y, x)
 		}
 	case "<=":
 		return func(f *frame) value {
 			x, y := a(f), b(f)
-			return f.r.lessEqual(line, x, y)
+			return f.runtime.lessEqual(line, x, y)
 		}
 	}
 	return func(f *frame) value {
 		x, y := a(f), b(f)
-		return f.r.lessEqual(line, y, x)
+		return f.runtime.lessEqual(line, y, x)
 	}
 }
 
@@ -431,7 +431,7 @@ func (c *compiler) arithmetic(e *ast.ArithmeticOpExpr) evaluate {
 					return number(p + q)
 				}
 			}
-			return f.r.arithmetic(line, op, x, y, nameA, nameB)
+			return f.runtime.arithmetic(line, op, x, y, nameA, nameB)
 		}
 	}
 	return func(f *frame) value {
@@ -441,6 +441,6 @@ func (c *compiler) arithmetic(e *ast.ArithmeticOpExpr) evaluate {
 				return number(op.apply(p, q))
 			}
 		}
-		return f.r.arithmetic(line, op, x, y, nameA, nameB)
+		return f.runtime.arithmetic(line, op, x, y, nameA, nameB)
 	}
 }

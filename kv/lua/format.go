@@ -21,7 +21,7 @@ const (
 // format implements string.format.
 func format(l *nativeCall) []value {
 	layout := l.checkString(1)
-	l.r.allocate(len(layout))
+	l.runtime.allocate(len(layout))
 	var b strings.Builder
 	arg := 1
 	for layout != "" {
@@ -51,8 +51,8 @@ func format(l *nativeCall) []value {
 		d.write(l, &b, verb, arg)
 		longString := (verb == 's' || verb == 'q') && b.Len()-before > longFormatString
 		if !longString { // write has already charged for a long string
-			l.r.chargeExtra(b.Len() - before)
-			l.r.allocate(b.Len() - before)
+			l.runtime.chargeExtra(b.Len() - before)
+			l.runtime.allocate(b.Len() - before)
 		}
 	}
 	l.chargeRead(b.Len())
@@ -144,8 +144,8 @@ func (d *directive) write(l *nativeCall, b *strings.Builder, verb byte, arg int)
 		d.pad(b, "", s)
 	case 'q':
 		s := l.checkString(arg)
-		l.r.chargeExtra(len(s) / 4)
-		l.r.allocate(len(`\000`) * len(s))
+		l.runtime.chargeExtra(len(s) / 4)
+		l.runtime.allocate(len(`\000`) * len(s))
 		quote(b, s)
 	default:
 		l.fail("invalid option '%%%s' to 'format'", cString(string([]byte{verb})))

@@ -83,21 +83,21 @@ func (r *Runtime) encodeJSON(l *nativeCall) []value {
 	if l.argCount() != 1 {
 		l.argError(1, "expected 1 argument")
 	}
-	w := jsonWriter{r: r, l: l}
+	w := jsonWriter{runtime: r, call: l}
 	w.value(l.arg(1), 0)
 	return valueList(w.b.String())
 }
 
 // jsonWriter encodes a Lua value as JSON.
 type jsonWriter struct {
-	r *Runtime
-	l *nativeCall
-	b strings.Builder
+	runtime *Runtime
+	call    *nativeCall
+	b       strings.Builder
 }
 
 func (w *jsonWriter) value(v value, depth int) {
-	w.r.charge(1)
-	w.r.allocate(scalarBytes)
+	w.runtime.charge(1)
+	w.runtime.allocate(scalarBytes)
 	switch v := v.(type) {
 	case string:
 		w.string(v)
@@ -107,8 +107,8 @@ func (w *jsonWriter) value(v value, depth int) {
 		w.b.WriteString(rawToString(v))
 	case *table:
 		depth++
-		if depth > w.r.jsonSettings.encodeDepth {
-			w.l.fail("Cannot serialise, excessive depth (%d)", depth)
+		if depth > w.runtime.jsonSettings.encodeDepth {
+			w.call.fail("Cannot serialise, excessive depth (%d)", depth)
 		}
 		if n := w.arrayLength(v); n > 0 {
 			w.array(v, n, depth)
@@ -117,26 +117,26 @@ func (w *jsonWriter) value(v value, depth int) {
 		}
 	default:
 		if v != nil && v != value(null) {
-			w.l.fail("Cannot serialise %s: type not supported", typeName(v))
+			w.call.fail("Cannot serialise %s: type not supported", typeName(v))
 		}
 		w.b.WriteString("null")
 	}
 }
 
 func (w *jsonWriter) number(f float64) {
-	w.r.chargeExtra(4)
+	w.runtime.chargeExtra(4)
 	if math.IsNaN(f) || math.IsInf(f, 0) {
-		switch w.r.jsonSettings.encodeInvalid {
+		switch w.runtime.jsonSettings.encodeInvalid {
 		case "null":
 			w.b.WriteString("null")
 		case "true":
 			w.b.WriteString(formatG(f, 14))
 		default:
-			w.l.fail("Cannot serialise number: must not be NaN or Inf")
+			w.call.fail("Cannot serialise number: must not be NaN or Inf")
 		}
 		return
 	}
-	w.b.WriteString(formatG(f, w.r.jsonSettings.digits))
+	w.b.WriteString(formatG(f, w.runtime.jsonSettings.digits))
 }
 
 // arrayLength returns the length of the JSON array for a table, or 0 if the table must be encoded
@@ -144,7 +144,7 @@ func (w *jsonWriter) number(f float64) {
 func (w *jsonWriter) arrayLength(t *table) int {
 	maxIndex, n := 0.0, 0
 	isArray := true
-	w.r.chargeTraversal(t)
+	w.runtime.chargeTraversal(t)
 	t.each(func(key, _ value) bool {
 		f, ok := key.(float64)
 		isArray = ok && f >= 1 && math.Trunc(f) == f
@@ -152,16 +152,16 @@ func (w *jsonWriter) arrayLength(t *table) int {
 			maxIndex = max(maxIndex, f)
 			n++
 		}
-		w.r.charge(1)
+		w.runtime.charge(1)
 		return isArray
 	})
-	s := &w.r.jsonSettings
+	s := &w.runtime.jsonSettings
 	if !isArray || n == 0 {
 		return 0
 	}
 	if s.sparseRatio > 0 && maxIndex > float64(n*s.sparseRatio) && maxIndex > float64(s.sparseSafe) {
 		if !s.convertSparse {
-			w.l.fail("Cannot serialise table: excessively sparse array")
+			w.call.fail("Cannot serialise table: excessively sparse array")
 		}
 		return 0
 	}
@@ -195,7 +195,7 @@ func (w *jsonWriter) object(t *table, depth int) {
 		case string:
 			w.string(key)
 		default:
-			w.l.fail("Cannot serialise %s: table key must be a number or string", typeName(key))
+			w.call.fail("Cannot serialise %s: table key must be a number or string", typeName(key))
 		}
 		w.b.WriteByte(':')
 		w.value(v, depth)
@@ -205,13 +205,13 @@ func (w *jsonWriter) object(t *table, depth int) {
 }
 
 func (w *jsonWriter) string(s string) {
-	w.r.chargeBytes(len(s))
-	w.r.chargeExtra(len(s) / 8)
+	w.runtime.chargeBytes(len(s))
+	w.runtime.chargeExtra(len(s) / 8)
 	w.b.WriteByte('"')
 	for _, c := range []byte(s) {
 		if c < ' ' || c == 0x7f || c == '"' || c == '\\' || c == '/' {
-			w.r.chargeExtra(2)
-			w.r.allocate(len(`\u000`))
+			w.runtime.chargeExtra(2)
+			w.runtime.allocate(len(`\u000`))
 		}
 		switch c {
 		case '"', '\\', '/':
@@ -242,7 +242,7 @@ func (r *Runtime) decodeJSON(l *nativeCall) []value {
 	if l.argCount() != 1 {
 		l.argError(1, "expected 1 argument")
 	}
-	d := jsonReader{r: r, l: l, s: l.checkString(1)}
+	d := jsonReader{runtime: r, call: l, s: l.checkString(1)}
 	r.chargeBytes(len(d.s))
 	r.chargeExtra(len(d.s) / 8)
 	if len(d.s) > 1 && (d.s[0] == 0 || d.s[1] == 0) {
@@ -258,10 +258,10 @@ func (r *Runtime) decodeJSON(l *nativeCall) []value {
 
 // jsonReader decodes the JSON text s into Lua values.
 type jsonReader struct {
-	r   *Runtime
-	l   *nativeCall
-	s   string
-	pos int
+	runtime *Runtime
+	call    *nativeCall
+	s       string
+	pos     int
 }
 
 func (d *jsonReader) skipSpace() {
@@ -272,7 +272,7 @@ func (d *jsonReader) skipSpace() {
 
 // expected raises an error that names the expected token and the actual token.
 func (d *jsonReader) expected(what string) {
-	d.l.fail("Expected %s but found %s at character %d", what, tokenAt(d.s[d.pos:]), d.pos+1)
+	d.call.fail("Expected %s but found %s at character %d", what, tokenAt(d.s[d.pos:]), d.pos+1)
 }
 
 // tokenAt returns cjson's name for the token at the start of s.
@@ -308,7 +308,7 @@ func (d *jsonReader) accept(c byte) bool {
 }
 
 func (d *jsonReader) value(depth int) value {
-	d.r.charge(itemSteps)
+	d.runtime.charge(itemSteps)
 	d.skipSpace()
 	if d.pos == len(d.s) {
 		d.expected("value")
@@ -318,8 +318,8 @@ func (d *jsonReader) value(depth int) value {
 		return d.string()
 	case '[', '{':
 		depth++
-		if depth > d.r.jsonSettings.decodeDepth {
-			d.l.fail("Found too many nested data structures (%d) at character %d", depth, d.pos+1)
+		if depth > d.runtime.jsonSettings.decodeDepth {
+			d.call.fail("Found too many nested data structures (%d) at character %d", depth, d.pos+1)
 		}
 		d.pos++
 		if c == '[' {
@@ -337,13 +337,13 @@ func (d *jsonReader) value(depth int) value {
 }
 
 func (d *jsonReader) array(depth int) value {
-	d.r.allocate(tableBytes)
+	d.runtime.allocate(tableBytes)
 	t := &table{}
 	if d.accept(']') {
 		return t
 	}
 	for i := 1; ; i++ {
-		d.r.allocate(slotBytes)
+		d.runtime.allocate(slotBytes)
 		t.set(number(float64(i)), d.value(depth))
 		if d.accept(']') {
 			return t
@@ -355,13 +355,13 @@ func (d *jsonReader) array(depth int) value {
 }
 
 func (d *jsonReader) object(depth int) value {
-	d.r.allocate(tableBytes)
+	d.runtime.allocate(tableBytes)
 	t := &table{}
 	if d.accept('}') {
 		return t
 	}
 	for {
-		d.r.allocate(itemBytes)
+		d.runtime.allocate(itemBytes)
 		d.skipSpace()
 		if d.pos == len(d.s) || d.s[d.pos] != '"' {
 			d.expected("object key string")
@@ -395,7 +395,7 @@ func (d *jsonReader) number() value {
 	startsWithDigit := digits != "" && isDigit(digits[0])
 	// Strict JSON allows a leading zero only before a fraction or an exponent.
 	strict := startsWithDigit && (digits[0] != '0' || len(digits) == 1 || strings.IndexByte(".eE", digits[1]) >= 0)
-	if !ok || word[0] == '.' || (!strict && !d.r.jsonSettings.decodeInvalid) {
+	if !ok || word[0] == '.' || (!strict && !d.runtime.jsonSettings.decodeInvalid) {
 		d.pos = start
 		d.expected("value")
 	}
@@ -452,12 +452,12 @@ func (d *jsonReader) string() string {
 		}
 		if c != 'u' {
 			d.pos--
-			d.l.fail("Expected value but found invalid escape code at character %d", d.pos)
+			d.call.fail("Expected value but found invalid escape code at character %d", d.pos)
 		}
 		b = utf8.AppendRune(b, d.codepoint())
 	}
 	d.pos = start
-	d.l.fail("Expected value but found unexpected end of string at character %d", len(d.s)+1)
+	d.call.fail("Expected value but found unexpected end of string at character %d", len(d.s)+1)
 	return ""
 }
 
@@ -474,7 +474,7 @@ func (d *jsonReader) codepoint() rune {
 			return 0x10000 + (c&0x3ff)<<10 | low&0x3ff
 		}
 	}
-	d.l.fail("Expected value but found invalid unicode escape code at character %d", escape+1)
+	d.call.fail("Expected value but found invalid unicode escape code at character %d", escape+1)
 	return 0
 }
 

@@ -15,9 +15,9 @@ type library map[string]func(l *nativeCall) []value
 // the luaL_check functions of Lua's C API: they count arguments from 1, and raise a Lua error if an
 // argument has the wrong type.
 type nativeCall struct {
-	r    *Runtime
-	args []value
-	at   *callSite // nil if the caller is another library function
+	runtime *Runtime
+	args    []value
+	at      *callSite // nil if the caller is another library function
 }
 
 // callNative calls a library function. The function must not retain its nativeCall, which is
@@ -31,7 +31,7 @@ func (r *Runtime) callNative(fn *function, args []value, at *callSite) []value {
 	if l == nil {
 		l = new(nativeCall)
 	}
-	*l = nativeCall{r: r, args: args, at: at}
+	*l = nativeCall{runtime: r, args: args, at: at}
 	list := fn.native(l)
 	l.args = nil
 	r.spareCall = l
@@ -51,9 +51,9 @@ func (l *nativeCall) argCount() int { return len(l.args) }
 // arg returns argument i, or nil if it is missing.
 func (l *nativeCall) arg(i int) value { return valueAt(l.args, i-1) }
 
-func (l *nativeCall) charge(n int)      { l.r.charge(n) }
-func (l *nativeCall) chargeRead(n int)  { l.r.chargeRead(n) }
-func (l *nativeCall) chargeBytes(n int) { l.r.chargeBytes(n) }
+func (l *nativeCall) charge(n int)      { l.runtime.charge(n) }
+func (l *nativeCall) chargeRead(n int)  { l.runtime.chargeRead(n) }
+func (l *nativeCall) chargeBytes(n int) { l.runtime.chargeBytes(n) }
 
 // fail raises an error, prefixed with the position of the call.
 func (l *nativeCall) fail(format string, args ...any) {
@@ -61,7 +61,7 @@ func (l *nativeCall) fail(format string, args ...any) {
 	if l.at != nil {
 		line = l.at.line
 	}
-	l.r.fail(line, fmt.Sprintf(format, args...))
+	l.runtime.fail(line, fmt.Sprintf(format, args...))
 }
 
 // argError raises the error for a bad argument i.
@@ -123,7 +123,7 @@ func (l *nativeCall) checkString(i int) string {
 
 // checkNumber returns argument i as a number. It converts a string.
 func (l *nativeCall) checkNumber(i int) float64 {
-	l.r.chargeNumber(l.arg(i))
+	l.runtime.chargeNumber(l.arg(i))
 	f, ok := toNumber(l.arg(i))
 	if !ok {
 		l.typeError(i, "number")

@@ -131,7 +131,7 @@ func (r *Runtime) unpackMessage(l *nativeCall, limit, offset int) []value {
 		l.fail("Start offset %d greater than input length %d.", offset, len(s))
 	}
 	r.chargeRead(len(s) - offset)
-	m := msgpackReader{r: r, l: l, b: s[offset:]}
+	m := msgpackReader{runtime: r, call: l, b: s[offset:]}
 	var list []value
 	for len(m.b) > 0 && len(list) != limit {
 		list = append(list, m.value(0))
@@ -151,14 +151,14 @@ func (r *Runtime) unpackMessage(l *nativeCall, limit, offset int) []value {
 
 // msgpackReader decodes MessagePack.
 type msgpackReader struct {
-	r *Runtime
-	l *nativeCall
-	b string
+	runtime *Runtime
+	call    *nativeCall
+	b       string
 }
 
 func (m *msgpackReader) take(n uint64) string {
 	if n > uint64(len(m.b)) {
-		m.l.fail("Missing bytes in input.")
+		m.call.fail("Missing bytes in input.")
 	}
 	s := m.b[:n]
 	m.b = m.b[n:]
@@ -174,9 +174,9 @@ func (m *msgpackReader) uint(bytes uint64) (n uint64) {
 }
 
 func (m *msgpackReader) value(depth int) value {
-	m.r.charge(1)
+	m.runtime.charge(1)
 	if depth > 1000 {
-		m.l.fail("Found too many nested data structures")
+		m.call.fail("Found too many nested data structures")
 	}
 	c := byte(m.uint(1))
 	switch {
@@ -214,16 +214,16 @@ func (m *msgpackReader) value(depth int) value {
 	case 0xde, 0xdf:
 		return m.mapping(m.uint(2<<(c-0xde)), depth)
 	}
-	m.l.fail("Bad data format in input.")
+	m.call.fail("Bad data format in input.")
 	return nil
 }
 
 func (m *msgpackReader) array(n uint64, depth int) value {
-	m.r.chargeExtra(tableSteps)
-	m.r.allocate(tableBytes)
+	m.runtime.chargeExtra(tableSteps)
+	m.runtime.allocate(tableBytes)
 	t := &table{}
 	for i := 1; n > 0; n-- {
-		m.r.allocate(slotBytes)
+		m.runtime.allocate(slotBytes)
 		t.set(number(float64(i)), m.value(depth+1))
 		i++
 	}
@@ -231,15 +231,15 @@ func (m *msgpackReader) array(n uint64, depth int) value {
 }
 
 func (m *msgpackReader) mapping(n uint64, depth int) value {
-	m.r.chargeExtra(tableSteps)
-	m.r.allocate(tableBytes)
+	m.runtime.chargeExtra(tableSteps)
+	m.runtime.allocate(tableBytes)
 	t := &table{}
 	for ; n > 0; n-- {
-		m.r.chargeExtra(tableSteps)
-		m.r.allocate(itemBytes)
+		m.runtime.chargeExtra(tableSteps)
+		m.runtime.allocate(itemBytes)
 		key, v := m.value(depth+1), m.value(depth+1)
 		if f, ok := key.(float64); key == nil || (ok && math.IsNaN(f)) {
-			m.l.fail("table index is nil or NaN")
+			m.call.fail("table index is nil or NaN")
 		}
 		t.set(key, v)
 	}

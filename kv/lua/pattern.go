@@ -23,7 +23,7 @@ type capture struct{ start, length int }
 // offset into the subject and p is an offset into the pattern. A result of -1 means that there is
 // no match.
 type matcher struct {
-	l                *nativeCall
+	call             *nativeCall
 	subject, pattern string
 	captures         []capture
 	depth            int
@@ -35,12 +35,12 @@ type matcher struct {
 func (m *matcher) step() {
 	m.work++
 	if m.work == 16 {
-		m.l.charge(4)
+		m.call.charge(4)
 		m.work = 0
 	}
 }
 
-func (m *matcher) fail(text string) { m.l.fail("%s", text) }
+func (m *matcher) fail(text string) { m.call.fail("%s", text) }
 
 // match matches the pattern from offset p at offset s of the string, and returns the end of the
 // match.
@@ -159,7 +159,7 @@ func (m *matcher) classEnd(p int) int {
 // chargeSet counts the work of reading a set of n characters in the pattern.
 func (m *matcher) chargeSet(n int) {
 	if n > 16 {
-		m.l.r.chargeExtra(n / 16)
+		m.call.runtime.chargeExtra(n / 16)
 	}
 }
 
@@ -352,7 +352,7 @@ func (m *matcher) matchBackReference(s int, digit byte) int {
 		return -1
 	}
 	text := m.subject[c.start : c.start+c.length]
-	m.l.chargeRead(len(text))
+	m.call.chargeRead(len(text))
 	if len(m.subject)-s < len(text) || m.subject[s:s+len(text)] != text {
 		return -1
 	}

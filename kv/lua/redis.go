@@ -69,7 +69,7 @@ func (r *Runtime) aclCheck(l *nativeCall) []value {
 
 func sha1hex(l *nativeCall) []value {
 	if l.argCount() != 1 {
-		l.r.raiseRedisError("wrong number of arguments")
+		l.runtime.raiseRedisError("wrong number of arguments")
 	}
 	s, _ := toText(l.arg(1))
 	l.charge(len(s)/8 + 1)
@@ -121,7 +121,7 @@ func (r *Runtime) command(l *nativeCall, raise bool) []value {
 		if len(reply) > smallString {
 			r.allocate(len(reply))
 		}
-		p := replyReader{r: r, b: reply}
+		p := replyReader{runtime: r, b: reply}
 		v = p.value()
 	}
 	if t, ok := v.(*table); ok && raise && t.get("err") != nil {

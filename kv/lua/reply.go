@@ -10,13 +10,13 @@ import (
 // replyReader converts the reply of a Redis command to Lua values, by the same rules as Redis. It
 // charges the script for each element. The store wrote the reply, so it is well-formed.
 type replyReader struct {
-	r *Runtime
-	b []byte // the part of the reply that has not been converted yet
+	runtime *Runtime
+	b       []byte // the part of the reply that has not been converted yet
 }
 
 // value converts the next element, including its children.
 func (p *replyReader) value() value {
-	p.r.charge(1)
+	p.runtime.charge(1)
 	e, rest, ok := resp.CutElement(p.b)
 	if !ok {
 		return nil
@@ -41,7 +41,7 @@ func (p *replyReader) value() value {
 	}
 
 	// All other kinds become a table with one field, whose name says which kind it is.
-	p.r.allocate(fieldBytes)
+	p.runtime.allocate(fieldBytes)
 	text := string(e.Text)
 	switch e.Kind {
 	case '+':
@@ -73,7 +73,7 @@ func (p *replyReader) value() value {
 }
 
 func (p *replyReader) list(n int) *table {
-	p.r.allocate(tableBytes + n*slotBytes)
+	p.runtime.allocate(tableBytes + n*slotBytes)
 	t := &table{list: make([]value, 0, min(n, 1024))}
 	for i := range n {
 		t.set(number(float64(i+1)), p.value())
@@ -83,7 +83,7 @@ func (p *replyReader) list(n int) *table {
 
 // mapOrSet converts a RESP3 map or set. The members of a set become keys with the value true.
 func (p *replyReader) mapOrSet(kind byte, n int) *table {
-	p.r.allocate(tableBytes + n*itemBytes)
+	p.runtime.allocate(tableBytes + n*itemBytes)
 	t := &table{}
 	for range n {
 		key, v := p.value(), value(true)

@@ -97,7 +97,7 @@ func byteValues(l *nativeCall) []value {
 }
 
 func char(l *nativeCall) []value {
-	l.r.allocate(l.argCount())
+	l.runtime.allocate(l.argCount())
 	b := make([]byte, l.argCount())
 	for i := range b {
 		n := l.checkInt(i + 1)
@@ -114,8 +114,8 @@ func rep(l *nativeCall) []value {
 	if n <= 0 || s == "" {
 		return valueList("")
 	}
-	if n > l.r.stepLimit*bytesPerStep/len(s) {
-		l.charge(l.r.stepLimit)
+	if n > l.runtime.stepLimit*bytesPerStep/len(s) {
+		l.charge(l.runtime.stepLimit)
 	}
 	l.chargeBytes(n * len(s))
 	return valueList(strings.Repeat(s, n))
@@ -138,7 +138,7 @@ func find(l *nativeCall, positions bool) []value {
 	if positions && (isTruthy(l.arg(4)) || !strings.ContainsAny(cString(p), "^$*+?.([%-")) {
 		l.chargeRead(len(s) - init)
 		if len(p) > longNeedle {
-			l.r.chargeExtra((len(s) - init) / 8)
+			l.runtime.chargeExtra((len(s) - init) / 8)
 		}
 		i := strings.Index(s[init:], p)
 		if i < 0 {
@@ -146,7 +146,7 @@ func find(l *nativeCall, positions bool) []value {
 		}
 		return valueList(float64(init+i+1), float64(init+i+len(p)))
 	}
-	m := matcher{l: l, subject: s, pattern: cString(p)}
+	m := matcher{call: l, subject: s, pattern: cString(p)}
 	start, end := m.search(init)
 	if start < 0 {
 		return valueList(nil)
@@ -160,9 +160,9 @@ func find(l *nativeCall, positions bool) []value {
 func gmatch(l *nativeCall) []value {
 	s, p := l.checkString(1), l.checkString(2)
 	at, p := 0, cString(p)
-	l.r.allocate(closureBytes + 2*cellBytes)
+	l.runtime.allocate(closureBytes + 2*cellBytes)
 	return valueList(&function{native: func(l *nativeCall) []value {
-		m := matcher{l: l, subject: s, pattern: p}
+		m := matcher{call: l, subject: s, pattern: p}
 		for ; at <= len(s); at++ {
 			m.captures = m.captures[:0]
 			end := m.match(at, 0)
@@ -191,9 +191,9 @@ func gsub(l *nativeCall) []value {
 		l.argError(3, "string/function/table expected")
 	}
 	limit := int(int32(l.optInteger(4, len(s)+1)))
-	l.r.allocate(len(s)) // for the parts that are not replaced
+	l.runtime.allocate(len(s)) // for the parts that are not replaced
 	var b strings.Builder
-	m := matcher{l: l, subject: s, pattern: cString(p)}
+	m := matcher{call: l, subject: s, pattern: cString(p)}
 	patternStart := 0
 	if strings.HasPrefix(p, "^") {
 		patternStart = 1
@@ -228,16 +228,16 @@ func gsub(l *nativeCall) []value {
 
 // writeReplacement writes the replacement for one match of gsub.
 func writeReplacement(m *matcher, b *strings.Builder, replacement value, start, end int) {
-	l, matched := m.l, m.subject[start:end]
+	l, matched := m.call, m.subject[start:end]
 	var v value
 	switch with := replacement.(type) {
 	case string:
 		expandReplacement(m, b, with, start, end)
 		return
 	case *table:
-		v = l.r.index(0, with, m.capture(0, start, end), "")
+		v = l.runtime.index(0, with, m.capture(0, start, end), "")
 	case *function:
-		v = valueAt(l.r.call(with, m.captureValues(max(len(m.captures), 1), start, end)...), 0)
+		v = valueAt(l.runtime.call(with, m.captureValues(max(len(m.captures), 1), start, end)...), 0)
 	}
 	if !isTruthy(v) {
 		b.WriteString(matched)
@@ -269,15 +269,15 @@ func expandReplacement(m *matcher, b *strings.Builder, replacement string, start
 		default:
 			b.WriteByte(c)
 		}
-		m.l.chargeBytes(end - start)
+		m.call.chargeBytes(end - start)
 	}
-	m.l.chargeBytes(len(replacement))
+	m.call.chargeBytes(len(replacement))
 }
 
 // dump implements string.dump. It returns only a header, because, as in Redis, a script cannot load
 // bytecode anyway.
 func dump(l *nativeCall) []value {
-	if l.checkFunction(1).proto == nil || l.r.old {
+	if l.checkFunction(1).proto == nil || l.runtime.old {
 		l.fail("unable to dump given function")
 	}
 	return valueList("\x1bLuaQ")

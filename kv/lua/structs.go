@@ -12,7 +12,7 @@ var structLibrary = library{"pack": packStruct, "unpack": unpackStruct, "size": 
 // structFormat is a reader of a format string. The characters <, > and = set the byte order, !n
 // sets the alignment, and each letter is a field.
 type structFormat struct {
-	l         *nativeCall
+	call      *nativeCall
 	format    string // the unread rest of the format
 	bigEndian bool
 	align     int
@@ -31,7 +31,7 @@ func (f *structFormat) readSize(fallback int) int {
 		n = n*10 + int(f.format[0]-'0')
 		found = true
 		if n > 1<<30 {
-			f.l.fail("integral size overflow")
+			f.call.fail("integral size overflow")
 		}
 		f.format = f.format[1:]
 	}
@@ -44,7 +44,7 @@ func (f *structFormat) readSize(fallback int) int {
 // next returns the next field, or false at the end of the format.
 func (f *structFormat) next() (structField, bool) {
 	for f.format != "" {
-		f.l.r.chargeExtra(1)
+		f.call.runtime.chargeExtra(1)
 		c := f.format[0]
 		f.format = f.format[1:]
 		switch c {
@@ -56,7 +56,7 @@ func (f *structFormat) next() (structField, bool) {
 		case '!':
 			f.align = f.readSize(8)
 			if f.align == 0 || f.align&(f.align-1) != 0 {
-				f.l.fail("alignment is not a power of 2")
+				f.call.fail("alignment is not a power of 2")
 			}
 		case 'b', 'B', 'x':
 			return structField{c, 1}, true
@@ -69,7 +69,7 @@ func (f *structFormat) next() (structField, bool) {
 		case 'i', 'I':
 			n := f.readSize(4)
 			if n > 32 {
-				f.l.fail("integral size %d is larger than limit of %d", n, 32)
+				f.call.fail("integral size %d is larger than limit of %d", n, 32)
 			}
 			return structField{c, n}, true
 		case 'c':
@@ -77,7 +77,7 @@ func (f *structFormat) next() (structField, bool) {
 		case 's':
 			return structField{c, 0}, true
 		default:
-			f.l.argError(1, fmt.Sprintf("invalid format option '%c'", c))
+			f.call.argError(1, fmt.Sprintf("invalid format option '%c'", c))
 		}
 	}
 	return structField{}, false
@@ -97,11 +97,11 @@ func (f *structFormat) padding(fd structField, at int) int {
 
 // packStruct implements struct.pack(format, value ...).
 func packStruct(l *nativeCall) []value {
-	f := structFormat{l: l, format: l.checkString(1), align: 1}
+	f := structFormat{call: l, format: l.checkString(1), align: 1}
 	var b []byte
 	arg := 2
 	for fd, ok := f.next(); ok; fd, ok = f.next() {
-		l.r.allocate(f.padding(fd, len(b)) + 1)
+		l.runtime.allocate(f.padding(fd, len(b)) + 1)
 		b = append(b, make([]byte, f.padding(fd, len(b)))...)
 		l.chargeBytes(fd.size)
 		switch fd.kind {
@@ -171,7 +171,7 @@ func (f *structFormat) decodeUint(s string) (n uint64) {
 // unpackStruct implements struct.unpack(format, data [, position]). It returns the fields, followed
 // by the position after them.
 func unpackStruct(l *nativeCall) []value {
-	f := structFormat{l: l, format: l.checkString(1), align: 1}
+	f := structFormat{call: l, format: l.checkString(1), align: 1}
 	data := l.checkString(2)
 	at := l.optInteger(3, 1) - 1
 	if at == -1 {
@@ -189,7 +189,7 @@ func unpackStruct(l *nativeCall) []value {
 			for at+size < len(data) && data[at+size] != 0 {
 				size++
 			}
-			l.r.chargeExtra(size / bytesPerStep)
+			l.runtime.chargeExtra(size / bytesPerStep)
 			if at+size >= len(data) {
 				l.fail("unfinished string in data")
 			}
@@ -235,7 +235,7 @@ func (f *structFormat) decodeField(fd structField, s string) value {
 
 // structSize implements struct.size(format).
 func structSize(l *nativeCall) []value {
-	f := structFormat{l: l, format: l.checkString(1), align: 1}
+	f := structFormat{call: l, format: l.checkString(1), align: 1}
 	n := 0
 	for fd, ok := f.next(); ok; fd, ok = f.next() {
 		if fd.kind == 's' || (fd.kind == 'c' && fd.size == 0) {

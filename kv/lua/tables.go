@@ -27,7 +27,7 @@ func tableConcat(l *nativeCall) []value {
 	from, to := int(int32(l.optInteger(3, 1))), int(int32(l.optInteger(4, len(t.list))))
 	var b strings.Builder
 	for i := from; i <= to; i++ {
-		l.r.chargeText(t.at(i))
+		l.runtime.chargeText(t.at(i))
 		s, ok := toText(t.at(i))
 		if !ok {
 			l.fail("invalid value (%s) at index %d in table for 'concat'", typeName(t.at(i)), i)
@@ -54,16 +54,16 @@ func tableInsert(l *nativeCall) []value {
 	if l.argCount() == 3 {
 		at = l.checkInt(2)
 	}
-	if at < 1 || at > n || v == nil || l.r.checkReadOnly(t) { // the general case; rawSet rejects a read-only table
+	if at < 1 || at > n || v == nil || l.runtime.checkReadOnly(t) { // the general case; rawSet rejects a read-only table
 		for i := n + 1; i > at; i-- {
 			l.charge(1)
-			l.r.rawSet(0, t, float64(i), t.at(i-1))
+			l.runtime.rawSet(0, t, float64(i), t.at(i-1))
 		}
-		l.r.rawSet(0, t, float64(at), v)
+		l.runtime.rawSet(0, t, float64(at), v)
 		return nil
 	}
 	l.charge((n - at) / movesPerStep) // the following values shift up
-	l.r.allocate(slotBytes)
+	l.runtime.allocate(slotBytes)
 	t.list = append(t.list, nil)
 	copy(t.list[at:], t.list[at-1:])
 	t.list[at-1] = v
@@ -79,8 +79,8 @@ func tableRemove(l *nativeCall) []value {
 		return nil
 	}
 	v := t.list[at-1]
-	if l.r.checkReadOnly(t) {
-		l.r.rawSet(0, t, float64(at), nil) // raises the error for a read-only table
+	if l.runtime.checkReadOnly(t) {
+		l.runtime.rawSet(0, t, float64(at), nil) // raises the error for a read-only table
 	}
 	l.charge((n - at) / movesPerStep)
 	copy(t.list[at-1:], t.list[at:])
@@ -91,7 +91,7 @@ func tableRemove(l *nativeCall) []value {
 
 func maxN(l *nativeCall) []value {
 	largest := 0.0
-	l.r.chargeTraversal(l.checkTable(1))
+	l.runtime.chargeTraversal(l.checkTable(1))
 	l.checkTable(1).each(func(key, _ value) bool {
 		if n, ok := key.(float64); ok && n > largest {
 			largest = n
@@ -106,10 +106,10 @@ func maxN(l *nativeCall) []value {
 // than nil.
 func forEach(l *nativeCall) []value {
 	t, fn := l.checkTable(1), l.checkFunction(2)
-	l.r.chargeTraversal(t)
+	l.runtime.chargeTraversal(t)
 	for key, v, _, _ := t.next(nil); key != nil; key, v, _, _ = t.next(key) {
-		l.r.chargeKey(key)
-		if list := l.r.call(fn, key, v); valueAt(list, 0) != nil {
+		l.runtime.chargeKey(key)
+		if list := l.runtime.call(fn, key, v); valueAt(list, 0) != nil {
 			return list[:1]
 		}
 	}
@@ -119,7 +119,7 @@ func forEach(l *nativeCall) []value {
 func forEachInList(l *nativeCall) []value {
 	t, fn := l.checkTable(1), l.checkFunction(2)
 	for i := 1; i <= len(t.list); i++ {
-		if list := l.r.call(fn, float64(i), t.at(i)); valueAt(list, 0) != nil {
+		if list := l.runtime.call(fn, float64(i), t.at(i)); valueAt(list, 0) != nil {
 			return list[:1]
 		}
 	}
@@ -130,19 +130,19 @@ func forEachInList(l *nativeCall) []value {
 // result of an inconsistent comparison function, and scripts may rely on where equal elements end
 // up.
 type sorter struct {
-	l    *nativeCall
+	call *nativeCall
 	list []value
 	less value
 }
 
 func sortTable(l *nativeCall) []value {
 	t := l.checkTable(1)
-	s := sorter{l: l, list: t.list}
+	s := sorter{call: l, list: t.list}
 	if l.arg(2) != nil {
 		s.less = l.checkFunction(2)
 	}
-	if l.r.checkReadOnly(t) {
-		l.r.rawSet(0, t, 1.0, nil) // raises the error for a read-only table
+	if l.runtime.checkReadOnly(t) {
+		l.runtime.rawSet(0, t, 1.0, nil) // raises the error for a read-only table
 	}
 	s.sort(0, len(t.list)-1)
 	t.trim() // the comparison function may have changed the table
@@ -150,11 +150,11 @@ func sortTable(l *nativeCall) []value {
 }
 
 func (s *sorter) sortsBefore(a, b value) bool {
-	s.l.charge(1)
+	s.call.charge(1)
 	if s.less == nil {
-		return s.l.r.less(0, a, b)
+		return s.call.runtime.less(0, a, b)
 	}
-	return isTruthy(valueAt(s.l.r.call(s.less, a, b), 0))
+	return isTruthy(valueAt(s.call.runtime.call(s.less, a, b), 0))
 }
 
 // orderPair swaps two elements if the second sorts before the first.
@@ -197,12 +197,12 @@ func (s *sorter) sort(low, high int) {
 		for {
 			for i++; s.sortsBefore(s.at(i), pivot); i++ {
 				if i > high {
-					s.l.fail("invalid order function for sorting")
+					s.call.fail("invalid order function for sorting")
 				}
 			}
 			for j--; s.sortsBefore(pivot, s.at(j)); j-- {
 				if j < low {
-					s.l.fail("invalid order function for sorting")
+					s.call.fail("invalid order function for sorting")
 				}
 			}
 			if j < i {
@@ -211,7 +211,7 @@ func (s *sorter) sort(low, high int) {
 			s.swap(i, j)
 		}
 		if i > high {
-			s.l.fail("invalid order function for sorting")
+			s.call.fail("invalid order function for sorting")
 		}
 		s.swap(high-1, i)
 		if i-low < high-i {

@@ -34,17 +34,21 @@ func (r *Replica) Start(ctx context.Context, list []*Request) {
 		}
 	}
 	if len(writes) > 0 {
+		// The leader may postpone the last commands of a request. Resume then runs them.
 		resume := func(q *Request, from int) { r.resumePostponed(ctx, q, from) }
 		for _, q := range writes {
 			q.Resume = resume
 		}
-		r.proposer.Start(writes, false)
+		r.proposer.StartWrites(writes)
 	}
-	switch {
-	case len(reads) == 0:
-	case !isLeader:
-		r.proposer.Start(reads, true)
-	case !r.spawn(func() { r.readBatch(ctx, reads) }):
+	if len(reads) == 0 {
+		return
+	}
+	if !isLeader {
+		r.proposer.StartReads(reads) // forwards them to the leader
+		return
+	}
+	if started := r.spawn(func() { r.readBatch(ctx, reads) }); !started {
 		for _, q := range reads {
 			q.Finish(ErrClosed)
 		}
@@ -68,11 +72,12 @@ func (r *Replica) classifyRequest(ctx context.Context, q *Request, isLeader bool
 	if r.checker.Diverged() {
 		return separately, ErrDiverged
 	}
-	first, last := writeSpan(q.Cmds)
+	firstWrite, lastWrite := writeSpan(q.Cmds)
+	readOnly := firstWrite < 0
 	size := 0
 	for i := range q.Cmds {
 		c := &q.Cmds[i]
-		slowLocalRead := first < 0 && isLeader && !isFast(c)
+		slowLocalRead := readOnly && isLeader && !isFast(c)
 		if c.Txn != nil || slowLocalRead {
 			return separately, nil
 		}
@@ -83,17 +88,19 @@ func (r *Replica) classifyRequest(ctx context.Context, q *Request, isLeader bool
 	switch {
 	case size > largeRequest:
 		return separately, nil
-	case first < 0:
-		q.Level = 1
+	case readOnly:
+		q.Level = 1 // reads do not enter the log, so the oldest log format version will do
 		return batchedRead, nil
-	case first > 0 || (isLeader && last < len(q.Cmds)-1): // some reads stay out of the log; see Replica.do
+	case firstWrite > 0 || (isLeader && lastWrite < len(q.Cmds)-1):
+		// Do keeps the reads before the first write out of the log, and on the leader also the reads
+		// after the last write. That takes several steps.
 		return separately, nil
 	}
-	a, err := r.admitWrite(ctx, q.Cmds, fromStart)
+	admission, err := r.admitWrite(ctx, q.Cmds, fromStart)
 	if err != nil {
 		return separately, nil // Do may wait for the admission, and returns its error
 	}
-	q.Level = a.level
+	q.Level = admission.level
 	return batchedWrite, nil
 }
 

@@ -12,7 +12,7 @@ import (
 	"testing/iotest"
 )
 
-// readAll reads commands until an error, releasing after each.
+// readAll reads commands until an error, and releases the reader's buffer after each command.
 func readAll(r *Reader) (cmds [][]string, err error) {
 	for {
 		args, err := r.ReadCommand()
@@ -308,7 +308,7 @@ func BenchmarkReadCommand(b *testing.B) {
 	src := &repeatingReader{data: []byte(strings.Repeat("*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nvalue\r\n", 100))}
 	r := NewReader(src, Limits{})
 	b.ReportAllocs()
-	b.SetBytes(34)
+	b.SetBytes(34) // about the size of one command
 	for b.Loop() {
 		if _, err := r.ReadCommand(); err != nil {
 			b.Fatal(err)
@@ -319,12 +319,15 @@ func BenchmarkReadCommand(b *testing.B) {
 	}
 }
 
-// checkRefused reads in again, with a size limit for the commands whose names begin with s or S. A
-// command that exceeds the limit must be reduced to its name. All other commands must equal those
-// in unlimited, which were read without the limit.
+// checkRefused tests the limit on the size of commands that go into the Raft log
+// (Limits.MaxLogged). Here these are the commands whose names begin with s or S. checkRefused reads
+// the input again with that limit. A command that exceeds the limit must be refused and reduced to
+// its name. All other commands must equal the commands in unlimited, which were read without the
+// limit.
 func checkRefused(t *testing.T, in []byte, unlimited [][]string) {
 	t.Helper()
-	lim := Limits{MaxLogged: 5, Logged: func(name []byte) bool { return len(name) > 0 && name[0]|0x20 == 's' }}
+	beginsWithS := func(name []byte) bool { return len(name) > 0 && (name[0] == 's' || name[0] == 'S') }
+	lim := Limits{MaxLogged: 5, Logged: beginsWithS}
 	for _, src := range []io.Reader{bytes.NewReader(in), iotest.OneByteReader(bytes.NewReader(in))} {
 		r := NewReader(src, lim)
 		for i := 0; ; i++ {
@@ -334,7 +337,9 @@ func checkRefused(t *testing.T, in []byte, unlimited [][]string) {
 				t.Fatalf("command %d: %v", i, err)
 			case err != nil:
 				return
-			case i == len(unlimited) && r.Refused(): // and then the input ends or is invalid
+			case i == len(unlimited) && r.Refused():
+				// A command is refused as soon as its length is announced, so this may be a last command
+				// that is incomplete or invalid.
 				continue
 			case i >= len(unlimited):
 				t.Fatalf("%q has one command too many: %q", in, args)

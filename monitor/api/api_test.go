@@ -26,22 +26,23 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// newTestState returns a state with five minutes of the demo cluster.
+// newTestState returns a monitor's state with five minutes of data from the simulated cluster of
+// package demo, which has the stores h1 to h3. It also returns that cluster.
 func newTestState(t testing.TB) (*state.State, *demo.Cluster) {
 	t.Helper()
 	now := time.Now().Truncate(time.Second)
-	h, err := history.Open(history.Config{}, now)
+	hist, err := history.Open(history.Config{}, now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := state.New("h1", "test", h, func() any { return map[string]int{"series": h.Len()} })
-	b.HasCluster = true
-	c := demo.New(now.Add(-300 * time.Second))
-	newest, events := c.RecordPast(h.Ring, now.Add(time.Second))
-	b.UpdateCluster(newest, now)
-	b.Events.Add(events)
-	b.SetSlow(state.Slow{Warnings: []string{"no \x1b[2Jescape"}, Count: 7})
-	return b, c
+	st := state.New("h1", "test", hist, func() any { return map[string]int{"series": hist.Len()} })
+	st.HasCluster = true
+	demoCluster := demo.New(now.Add(-300 * time.Second))
+	newest, events := demoCluster.RecordPast(hist.Ring, now.Add(time.Second))
+	st.UpdateCluster(newest, now)
+	st.Events.Add(events)
+	st.SetSlow(state.Slow{Warnings: []string{"no \x1b[2Jescape"}, Count: 7})
+	return st, demoCluster
 }
 
 func newTestServer(t testing.TB, cfg Config) *Server {
@@ -135,6 +136,7 @@ func TestTooManySeries(t *testing.T) {
 	})
 }
 
+// Series.Unpack turns the JSON of /api/v1/series back into points.
 func TestUnpack(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		st, _ := newTestState(t)
@@ -170,6 +172,8 @@ func TestEventsCSVEscapesFormulas(t *testing.T) {
 	})
 }
 
+// Requests are refused for an unknown Host, for a method that changes something, and without the
+// secret.
 func TestGuard(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		st, _ := newTestState(t)
@@ -197,6 +201,7 @@ func TestGuard(t *testing.T) {
 	})
 }
 
+// The plain-text page for curl shows the state, and replaces control characters in names.
 func TestText(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		st, c := newTestState(t)
@@ -242,7 +247,7 @@ func TestTextWithoutCluster(t *testing.T) {
 	})
 }
 
-// fakeOperator records its calls.
+// fakeOperator records its calls. Draining the backend "none" fails, and is recorded as "fail".
 type fakeOperator struct{ calls []string }
 
 func (o *fakeOperator) record(format string, args ...any) error {
@@ -286,7 +291,7 @@ func TestActions(t *testing.T) {
 			method, url, body string
 			headers           []string
 			code              int
-			call              string
+			call              string // the call that the Operator must get; a silence's ID is node/rule/subject
 		}{
 			{"POST", "/api/v1/silences", `{"rule":"full","subject":"/","until":"` + until + `"}`, jsonType, 204, "silence /full//"},
 			{"DELETE", "/api/v1/silences?id=/full//", "", jsonType, 204, "unsilence /full//"},
@@ -294,7 +299,8 @@ func TestActions(t *testing.T) {
 			{"POST", "/api/v1/notes", `{"text":" "}`, jsonType, 400, ""},
 			{"POST", "/api/v1/backends/drain", `{"backend":"c1","drain":true}`, jsonType, 204, "drain c1 true"},
 			{"POST", "/api/v1/backends/drain", `{"backend":"none"}`, jsonType, 409, "fail"},
-			{"POST", "/api/v1/backends/weight", `{"backend":"c1","weight":3}`, jsonType, 404, ""}, // not allowed
+			// st.Actions does not allow weights
+			{"POST", "/api/v1/backends/weight", `{"backend":"c1","weight":3}`, jsonType, 404, ""},
 			{"POST", "/api/v1/silences", `{"rule":"full","until":"2001-01-01T00:00:00Z"}`, jsonType, 400, ""},
 			{"POST", "/api/v1/silences", `{"rule":"full","unknown":1}`, jsonType, 400, ""},
 			{"POST", "/api/v1/silences", `{} {}`, jsonType, 400, ""},
@@ -376,8 +382,9 @@ func TestForwardToNode(t *testing.T) {
 		if name, _, data := in.next(t); name != "hello" || !strings.Contains(data, `"name":"h2"`) {
 			t.Errorf("greeting %q %.100s", name, data)
 		}
-		remote.Publish(time.Now(), false)
-		if name, _, _ := in.next(t); name != "names" {
+		const withDetails = false
+		remote.Publish(time.Now(), withDetails)
+		if name, _, _ := in.next(t); name != "names" { // the first tick begins with the names of the series
 			t.Errorf("a forwarded tick is %q", name)
 		}
 		cancel()

@@ -98,7 +98,7 @@ func TestIdleBackendConnections(t *testing.T) {
 		{"unsolicited data", func(_ *testEngine, conn net.Conn) { _, _ = io.WriteString(conn, "HTTP/1.1 408 Late\r\n\r\n") }},
 		{"backend removed", func(l *testEngine, _ net.Conn) { l.set.Update(nil) }},
 		{"idle timeout", func(l *testEngine, _ net.Conn) {
-			l.e.postToAll(func(l *loop) {
+			l.engine.postToAll(func(l *loop) {
 				for _, p := range l.pools {
 					for _, s := range p.idle {
 						l.setDeadline(s.fd, l.env.Now)
@@ -219,7 +219,7 @@ func TestResponseSeenAfterDeadline(t *testing.T) {
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 	<-gotRequest
-	l.e.loops[0].post(func(l *loop) {
+	l.engine.loops[0].post(func(l *loop) {
 		close(respond)
 		for fd := range l.fds {
 			if c := l.fds[fd].client; c != nil && c.backend != nil {

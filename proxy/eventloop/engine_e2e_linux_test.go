@@ -26,7 +26,7 @@ import (
 // testEngine is a running Engine with backends that echo paths.
 type testEngine struct {
 	t       *testing.T
-	e       *Engine
+	engine  *Engine
 	addr    string
 	set     *upstream.Set
 	gate    *exchange.Gate
@@ -118,7 +118,7 @@ func newTestEngine(t *testing.T, loops int, change func(*exchange.Config), backe
 	}
 	l.gate = cfg.Gate
 	var err error
-	l.e, err = New(Config{Exchange: cfg, Loops: loops, Sets: []*upstream.Set{l.set}, Adopt: l.adopt}, Port{Listener: ln})
+	l.engine, err = New(Config{Exchange: cfg, Loops: loops, Sets: []*upstream.Set{l.set}, Adopt: l.adopt}, Port{Listener: ln})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func newTestEngine(t *testing.T, loops int, change func(*exchange.Config), backe
 	checksCtx, stopChecks := context.WithCancel(context.Background())
 	var wg, serving sync.WaitGroup
 	wg.Go(func() { l.set.Run(checksCtx) })
-	serving.Go(func() { _ = l.e.Serve(ctx) })
+	serving.Go(func() { _ = l.engine.Serve(ctx) })
 	l.stop = sync.OnceFunc(func() {
 		cancel()
 		serving.Wait()
@@ -142,7 +142,7 @@ func newTestEngine(t *testing.T, loops int, change func(*exchange.Config), backe
 
 // onLoops calls do on the thread of each loop, one after the other, and waits for it.
 func (l *testEngine) onLoops(do func(*loop)) {
-	for _, each := range l.e.loops {
+	for _, each := range l.engine.loops {
 		done := make(chan struct{})
 		each.post(func(each *loop) { do(each); close(done) })
 		<-done
@@ -267,13 +267,13 @@ func TestClientsAreSpreadEvenly(t *testing.T) {
 		// Loops that accept at the same time may choose the same loop.
 		testkit.Eventually(t, "the client to get a loop", func() bool {
 			var assigned int64
-			for _, loop := range l.e.loops {
+			for _, loop := range l.engine.loops {
 				assigned += loop.clients.Load()
 			}
 			return assigned == i+1
 		})
 	}
-	for i, loop := range l.e.loops {
+	for i, loop := range l.engine.loops {
 		if n := loop.clients.Load(); n < 8 || n > 12 {
 			t.Errorf("loop %d has %d of 40", i, n)
 		}

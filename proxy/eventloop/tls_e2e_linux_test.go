@@ -58,15 +58,17 @@ func tlsPair(t *testing.T) (server *tls.Conn, carrier *rawconn.Carrier, client *
 	return server, carrier, client, a.(*net.TCPConn)
 }
 
-// dialTLS is dial with TLS.
+// dialTLS connects a TLS client to the engine. It does the work of package perconn: it performs the
+// handshake, takes a slot of the Gate, which limits the number of clients, and passes the
+// connection to Admit.
 func (l *testEngine) dialTLS() (*tls.Conn, *net.TCPConn) {
 	l.t.Helper()
 	server, carrier, client, tcp := tlsPair(l.t)
 	if !l.gate.TryEnter() {
-		l.t.Fatal("no room")
+		l.t.Fatal("the Gate has no free slot")
 	}
 	l.gate.Accepted()
-	if !l.e.Admit(server, carrier, netip.MustParseAddr("192.0.2.7"), nil, nil) {
+	if !l.engine.Admit(server, carrier, netip.MustParseAddr("192.0.2.7"), nil, nil) {
 		l.t.Fatal("not admitted")
 	}
 	return client, tcp
@@ -173,13 +175,15 @@ func TestTLSCloseNotify(t *testing.T) {
 	if b, err := io.ReadAll(idle); len(b) != 0 || err != nil {
 		t.Errorf("%q, %v at the end", b, err)
 	}
-	if l.e.Admit(late, carrier, netip.Addr{}, nil, nil) {
+	if l.engine.Admit(late, carrier, netip.Addr{}, nil, nil) {
 		t.Error("admitted after the end")
 	}
 	_ = late.Close()
 }
 
-// TestTLSEngineSwitch: the other engine gets the TLS connection and the part of the request that was read.
+// TestTLSEngineSwitch: a WebSocket upgrade moves the TLS connection to package perconn, together
+// with the part of the request that was read. The test's stand-in for perconn writes "adopted" to
+// the client, and sends the bytes that it was given to the channel adopted.
 func TestTLSEngineSwitch(t *testing.T) {
 	l := newTestEngine(t, 1, nil, echoBackend(t))
 	c, _ := l.dialTLS()

@@ -39,7 +39,7 @@ func parseDirectBackend(text string) (netip.Addr, bool) {
 
 // checkDirectReturn validates --direct-backend and the --proxy-tcp listeners with return=direct.
 func (v *validator) checkDirectReturn() {
-	o := v.o
+	o := v.options
 	for _, text := range o.DirectBackend {
 		if ip, ok := parseDirectBackend(text); !ok {
 			v.invalid("direct-backend", strings.Join(o.DirectBackend, ","), "must be a virtual address, without a port", "10.0.0.100")

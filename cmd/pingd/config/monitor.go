@@ -38,7 +38,7 @@ const maxHistory = 400 * 24 * time.Hour
 
 // checkMonitor validates the settings of the monitor role.
 func (v *validator) checkMonitor() {
-	o := v.o
+	o := v.options
 	if !o.Starts(Monitor) {
 		return
 	}
@@ -91,7 +91,7 @@ func SplitPost(line string) (address, body string) {
 
 // checkMail validates the settings for alert emails.
 func (v *validator) checkMail() {
-	o := v.o
+	o := v.options
 	for _, to := range o.MonitorMailTo {
 		if _, err := mail.ParseAddress(to); err != nil {
 			v.invalid("monitor-mail-to", strings.Join(o.MonitorMailTo, ","), "is not a list of mail addresses", "ops@example.org")

@@ -54,7 +54,7 @@ func (o *Options) HTTP3() (port string, on bool) {
 
 // checkHTTP3 validates --proxy-http3.
 func (v *validator) checkHTTP3() {
-	o := v.o
+	o := v.options
 	switch {
 	case o.ProxyHTTP3 == Off:
 	case o.ProxyHTTP3 != "on" && checkPort(o.ProxyHTTP3, 1) != "":
@@ -148,7 +148,7 @@ func checkHTTPAddr(addr string) string {
 
 // checkHTTPListeners validates the options of --proxy-addr and --proxy-tls-addr.
 func (v *validator) checkHTTPListeners() {
-	for flag, texts := range map[string][]string{"proxy-addr": v.o.ProxyAddr, "proxy-tls-addr": v.o.ProxyTLSAddr} {
+	for flag, texts := range map[string][]string{"proxy-addr": v.options.ProxyAddr, "proxy-tls-addr": v.options.ProxyTLSAddr} {
 		if len(texts) == 0 {
 			v.invalid(flag, "", "must be host:port", defaultOf(flag))
 		}

@@ -134,7 +134,7 @@ func parseNetwork(text string) (netip.Prefix, bool) {
 }
 
 func (v *validator) checkProxy() {
-	o := v.o
+	o := v.options
 	if !o.Starts(Proxy) {
 		return
 	}
@@ -203,7 +203,7 @@ func (v *validator) checkBackendFiles(flag, text string, backends ...upstream.Ba
 
 // checkRegisteredFiles checks that the files of --proxy-registered-files are readable.
 func (v *validator) checkRegisteredFiles() {
-	for _, file := range v.o.ProxyRegisteredFiles {
+	for _, file := range v.options.ProxyRegisteredFiles {
 		if _, err := os.ReadFile(file); err != nil {
 			v.invalid("proxy-registered-files", file, err.Error(), "/etc/pingd/backend-ca.crt")
 		}
@@ -221,7 +221,7 @@ func (v *validator) checkNetworks(flag string, list []string) {
 
 // checkProxyTLS validates the proxy's certificate, ACME and redirect settings.
 func (v *validator) checkProxyTLS() {
-	o := v.o
+	o := v.options
 	v.checkRange("redirect-https", o.RedirectHTTPS, 0, 65535, "443")
 	for _, name := range o.ProxyACME {
 		if !isPublicHostName(name) {
@@ -275,7 +275,7 @@ func (o *Options) Compression() (c compress.Options, on bool) {
 
 // checkCompression validates --proxy-compress.
 func (v *validator) checkCompression() {
-	o := v.o
+	o := v.options
 	if o.ProxyCompress == "off" {
 		return
 	}
@@ -290,7 +290,7 @@ func (v *validator) checkCompression() {
 
 // checkHealthChecks validates the health check settings.
 func (v *validator) checkHealthChecks() {
-	o := v.o
+	o := v.options
 	v.checkDuration("check-interval", o.CheckInterval, 10*time.Millisecond, time.Hour, "2s")
 	v.checkDuration("check-fast-interval", o.CheckFastInterval, 10*time.Millisecond, time.Hour, "500ms")
 	v.checkDuration("check-down-interval", o.CheckDownInterval, 0, time.Hour, "2s")
@@ -305,7 +305,7 @@ func (v *validator) checkHealthChecks() {
 
 // checkServices validates the routes and the other settings that select a backend.
 func (v *validator) checkServices() {
-	o := v.o
+	o := v.options
 	if _, err := router.ParseBalance(o.Balance); err != nil {
 		v.invalid("balance", o.Balance, router.BalanceRule(), "roundrobin")
 	}
@@ -331,7 +331,7 @@ func (v *validator) checkServices() {
 
 // checkRoutes validates each route and checks that no two routes conflict.
 func (v *validator) checkRoutes() {
-	o := v.o
+	o := v.options
 	seen := map[string]router.Spec{}
 	unconditional := map[string]bool{} // the patterns that have a route without a condition
 	for _, text := range o.Route {
@@ -380,7 +380,7 @@ func (v *validator) checkRoutes() {
 // checkRouteListeners checks that the listeners named by a route exist.
 func (v *validator) checkRouteListeners(text string, s *router.Spec) {
 	for _, name := range s.If.Listeners() {
-		if v.o.hasListener(name) {
+		if v.options.hasListener(name) {
 			continue
 		}
 		missing := ":8081 name=" + name
@@ -388,6 +388,6 @@ func (v *validator) checkRouteListeners(text string, s *router.Spec) {
 			missing = ":" + name
 		}
 		v.report(v.format("route", text), "if-listener="+name+": no listener has this name or port",
-			v.formatLike("route", "proxy-addr", strings.Join(append(slices.Clip(v.o.ProxyAddr), missing), ",")))
+			v.formatLike("route", "proxy-addr", strings.Join(append(slices.Clip(v.options.ProxyAddr), missing), ",")))
 	}
 }

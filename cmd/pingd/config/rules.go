@@ -13,9 +13,11 @@ import (
 // maxNameLength is the maximum length of a node's name. It is the limit for a DNS label.
 const maxNameLength = 63
 
-// checkGeneral validates the settings that apply to every process.
+// checkGeneral validates the settings that apply to every process. In this file, the last argument
+// of v.invalid, v.checkRange and v.checkDuration is an example of a valid value, which the hint
+// shows.
 func (v *validator) checkGeneral() {
-	o := v.o
+	o := v.options
 	if !isValidName(o.Name) {
 		v.invalid("name", o.Name, "must be 1 to 63 letters, digits, dots, dashes and underscores, and begin with a letter or digit", "node1")
 	}
@@ -35,7 +37,9 @@ func (v *validator) checkGeneral() {
 		v.invalid("advertise", o.Advertise, rule, example)
 	}
 	for _, a := range o.Join {
-		if host, ok := strings.CutSuffix(a, ":"+DefaultRedisPort); ok && strings.Contains(host, ":") && checkHost(host) == "" {
+		// In "::1:6379", the last part may be the port or may belong to the IPv6 address.
+		host, endsInPort := strings.CutSuffix(a, ":"+DefaultRedisPort)
+		if endsInPort && strings.Contains(host, ":") && checkHost(host) == "" {
 			v.invalid("join", strings.Join(o.Join, ","), strconv.Quote(a)+" is ambiguous; write an IPv6 address with a port in brackets", "["+host+"]:"+DefaultRedisPort)
 			continue
 		}
@@ -84,7 +88,7 @@ type Listener struct {
 // several addresses.
 func (l Listener) Key() string {
 	switch {
-	case l.Flag == "proxy-tcp":
+	case l.Flag == "proxy-tcp": // its values are told apart by address, not by position
 		return l.Flag + " " + l.Addr
 	case l.index > 0:
 		return l.Flag + " " + strconv.Itoa(l.index+1)
@@ -122,8 +126,8 @@ func (o *Options) listenerSettings() []listenerSetting {
 		// catch-all value for an address is listed again, so that checkListeners reports the conflict.
 		hasNamed, hasCatchAll := map[string]bool{}, map[string]bool{}
 		for _, l := range o.TCPListeners() {
-			if l.Direct.IsValid() {
-				continue // the kernel forwards its packets
+			if l.Direct.IsValid() { // direct server return
+				continue // the kernel forwards its packets, so there is no listener
 			}
 			named := len(l.ServerNames) > 0
 			isNew := !hasNamed[l.Addr] && !hasCatchAll[l.Addr]
@@ -146,7 +150,7 @@ func (o *Options) listenerSettings() []listenerSetting {
 // checkListeners validates the listen addresses and checks that no two are the same.
 func (v *validator) checkListeners() {
 	taken := map[string]listenerSetting{}
-	for _, l := range v.o.listenerSettings() {
+	for _, l := range v.options.listenerSettings() {
 		if l.addr == Off && l.mayBeOff {
 			continue
 		}
@@ -156,22 +160,23 @@ func (v *validator) checkListeners() {
 		}
 		if rule := check(l.addr); rule != "" {
 			example := defaultOf(l.flag)
-			if checkPort(l.addr, 0) == "" {
+			if checkPort(l.addr, 0) == "" { // a bare port number lacks only the colon
 				example = ":" + l.addr
 			}
 			v.invalid(l.flag, l.addr, rule, example)
 			continue
 		}
-		addr := v.o.HostPort(l.addr)
+		addr := v.options.HostPort(l.addr)
 		if strings.HasSuffix(addr, ":0") {
 			continue // any free port
 		}
-		if other, ok := taken[addr]; ok && v.o.Command == "" {
+		isDaemon := v.options.Command == "" // a subcommand does not listen
+		if other, ok := taken[addr]; ok && isDaemon {
 			v.report(v.format(l.flag, l.addr), "is the same address as --"+other.flag+", "+addr, v.format(l.flag, defaultOf(l.flag)))
 		}
 		taken[addr] = l
 	}
-	if v.o.AdminAddr == Off && slices.Contains(v.o.Role, Monitor) {
+	if v.options.AdminAddr == Off && slices.Contains(v.options.Role, Monitor) {
 		v.invalid("admin-addr", Off, "the monitor page needs the admin listener", defaultOf("admin-addr"))
 	}
 }
@@ -185,16 +190,17 @@ func defaultOf(flag string) string {
 // checkExposure reports private listeners that other machines can use without a secret or a client
 // certificate.
 func (v *validator) checkExposure() {
-	o := v.o
+	o := v.options
 	flags, exposed := v.exposedListeners()
-	if len(o.OperatorPasswords()) > 0 || o.AuthClients() == AuthYes || o.Insecure || len(exposed) == 0 {
+	protected := len(o.OperatorPasswords()) > 0 || o.AuthClients() == AuthYes
+	if protected || o.Insecure || len(exposed) == 0 {
 		return
 	}
 	where := flags[0]
 	hint := "--secret-file=pingd.secret, created with " + createSecretCommand("pingd.secret") + "; or --tls-cert, --tls-key and --tls-ca; or --insecure in a closed network"
-	if at, ok := o.Given["bind"]; ok {
+	if source, ok := o.Given["bind"]; ok { // blame --bind if the user has set it
 		where = v.format("bind", o.Bind)
-		if at.Kind == FromEnv {
+		if source.Kind == FromEnv { // then the hint suggests variables instead of flags
 			hint = secretSettings[0].variable() + "=..., generated with: " + printSecretCommand + "; or " + envName("insecure") + "=true in a closed network"
 		}
 	}
@@ -204,11 +210,11 @@ func (v *validator) checkExposure() {
 // exposedListeners returns the private listeners that other machines can reach. A subcommand has
 // none.
 func (v *validator) exposedListeners() (flags, addrs []string) {
-	if v.o.Command != "" {
+	if v.options.Command != "" {
 		return nil, nil
 	}
-	for _, l := range v.o.listenerSettings() {
-		addr := v.o.HostPort(l.addr)
+	for _, l := range v.options.listenerSettings() {
+		addr := v.options.HostPort(l.addr)
 		if l.private && l.addr != Off && checkAddr(addr) == "" && !isLoopback(addr) {
 			flags, addrs = append(flags, "--"+l.flag), append(addrs, addr)
 		}
@@ -217,7 +223,7 @@ func (v *validator) exposedListeners() (flags, addrs []string) {
 }
 
 func (v *validator) checkStore() {
-	o := v.o
+	o := v.options
 	if !o.Starts(Store) {
 		return
 	}
@@ -249,7 +255,7 @@ func (v *validator) checkStore() {
 // checkDataSlots validates --data-slots, which decides the node's name and which node starts the
 // cluster.
 func (v *validator) checkDataSlots() {
-	o := v.o
+	o := v.options
 	if !o.DataSlots {
 		return
 	}
@@ -276,20 +282,20 @@ func checkToken(s string) string {
 
 // checkPrefix validates the key prefix under which counters register and which proxies watch.
 func (v *validator) checkPrefix() {
-	if rule := checkToken(v.o.Prefix); rule != "" {
-		v.invalid("prefix", v.o.Prefix, rule, "/app/servers/")
+	if rule := checkToken(v.options.Prefix); rule != "" {
+		v.invalid("prefix", v.options.Prefix, rule, "/app/servers/")
 	}
 }
 
 func (v *validator) checkCounter() {
-	if v.o.Starts(Proxy) || v.o.Starts(Counter) {
+	if v.options.Starts(Proxy) || v.options.Starts(Counter) {
 		v.checkPrefix()
 	}
-	if !v.o.Starts(Counter) {
+	if !v.options.Starts(Counter) {
 		return
 	}
-	if rule := checkToken(v.o.CounterKey); rule != "" {
-		v.invalid("counter-key", v.o.CounterKey, rule, "hits")
+	if rule := checkToken(v.options.CounterKey); rule != "" {
+		v.invalid("counter-key", v.options.CounterKey, rule, "hits")
 	}
-	v.checkDuration("counter-timeout", v.o.CounterTimeout, 100*time.Millisecond, time.Hour, "5s")
+	v.checkDuration("counter-timeout", v.options.CounterTimeout, 100*time.Millisecond, time.Hour, "5s")
 }

@@ -14,7 +14,7 @@ const maxCopies = 500
 
 // checkRun validates the settings of "pingd run".
 func (v *validator) checkRun() {
-	o := v.o
+	o := v.options
 	if !o.Run {
 		return
 	}

@@ -140,7 +140,7 @@ const minSecretLength = 16
 
 // checkSecrets validates the passwords.
 func (v *validator) checkSecrets() {
-	o := v.o
+	o := v.options
 	_, reachable := v.exposedListeners()
 	for i := range secretSettings {
 		s := &secretSettings[i]
@@ -169,19 +169,19 @@ func (v *validator) checkSecrets() {
 // AppsUseClusterSecret reports whether applications on other machines have to log in to this store
 // with the cluster secret, because there is no application secret.
 func (o *Options) AppsUseClusterSecret() bool {
-	v := validator{o: o}
+	v := validator{options: o}
 	_, reachable := v.exposedListeners()
 	return o.Starts(Store) && o.Secret.IsSet() && !o.AppSecret.IsSet() && len(reachable) > 0
 }
 
 // checkRoleRights reports roles that cannot work with only the rights of an application.
 func (v *validator) checkRoleRights() {
-	if !v.o.HasOnlyAppRights() || v.o.Command != "" || v.o.Starts(Store) {
+	if !v.options.HasOnlyAppRights() || v.options.Command != "" || v.options.Starts(Store) {
 		return
 	}
 	for _, role := range []string{Sentinel, Monitor} {
-		if v.o.Starts(role) {
-			v.report(v.format("role", strings.Join(v.o.Role, ",")), "the application secret does not allow the "+role+" to read the cluster's state", "--admin-secret-file=FILE with the operators' secret")
+		if v.options.Starts(role) {
+			v.report(v.format("role", strings.Join(v.options.Role, ",")), "the application secret does not allow the "+role+" to read the cluster's state", "--admin-secret-file=FILE with the operators' secret")
 		}
 	}
 }
@@ -191,7 +191,7 @@ const printSecretCommand = "head -c 24 /dev/urandom | base64"
 
 // secretWarnings returns the problems with the cluster secret that do not prevent a start.
 func (o *Options) secretWarnings() (warnings []string) {
-	v := validator{o: o}
+	v := validator{options: o}
 	_, reachable := v.exposedListeners()
 	short := slices.ContainsFunc(o.Secret.lines, func(s string) bool { return len(s) < minSecretLength })
 	if short && len(reachable) > 0 && !o.Insecure {

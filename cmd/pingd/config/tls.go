@@ -27,7 +27,7 @@ func (o *Options) AuthClients() string {
 
 // checkTLS validates the TLS settings of the cluster, but not the contents of the files.
 func (v *validator) checkTLS() {
-	o := v.o
+	o := v.options
 	v.checkOneOf("tls-auth-clients", o.TLSAuthClients, AuthAuto, AuthYes, AuthNo, AuthOptional)
 	if !o.UsesTLS() {
 		for _, f := range []struct{ flag, value string }{{"tls-auth-clients", o.TLSAuthClients}, {"tls-name", o.TLSName}} {
@@ -62,7 +62,7 @@ func (v *validator) checkTLS() {
 
 // hasPrivateListener reports whether this process has a listener that uses --tls-cert.
 func (v *validator) hasPrivateListener() bool {
-	for _, l := range v.o.listenerSettings() {
+	for _, l := range v.options.listenerSettings() {
 		if l.private && l.addr != Off {
 			return true
 		}

@@ -10,7 +10,7 @@ import (
 // Validate returns all problems in o. It changes nothing, but it reads some of the files that the
 // proxy settings name.
 func Validate(o Options) []Problem {
-	v := &validator{o: &o}
+	v := &validator{options: &o}
 	v.checkGeneral()
 	if v.checkRole() {
 		v.checkUnusedFlags()
@@ -34,13 +34,13 @@ func Validate(o Options) []Problem {
 // validator collects the problems in a set of options. It has a check method for each group of
 // settings.
 type validator struct {
-	o        *Options
+	options  *Options
 	problems []Problem
 }
 
 // invalid records that a flag's value is invalid. rule says why, and example is a valid value.
 func (v *validator) invalid(flag string, value any, rule, example string) {
-	at := v.o.Given[flag]
+	at := v.options.Given[flag]
 	v.problems = append(v.problems, Problem{at.format(flag, fmt.Sprint(value)), rule, at.format(flag, example)})
 }
 
@@ -52,13 +52,13 @@ func (v *validator) report(where, rule, hint string) {
 
 // format returns a setting in the notation of the source that set it.
 func (v *validator) format(flag string, value any) string {
-	return v.o.Given[flag].format(flag, fmt.Sprint(value))
+	return v.options.Given[flag].format(flag, fmt.Sprint(value))
 }
 
 // formatLike returns a setting of flag as an environment variable if the flag other was set by a
 // variable, and otherwise as a command-line flag.
 func (v *validator) formatLike(other, flag, value string) string {
-	if v.o.Given[other].Kind == FromEnv {
+	if v.options.Given[other].Kind == FromEnv {
 		return envName(flag) + "=" + quoteShell(value)
 	}
 	return "--" + flag + "=" + quoteShell(value)
@@ -115,15 +115,15 @@ func formatDuration(d time.Duration) string {
 // checkRole validates --role and reports whether it is valid, which the checks that depend on the
 // roles require.
 func (v *validator) checkRole() bool {
-	ok := len(v.o.Role) > 0 || v.o.Run
+	ok := len(v.options.Role) > 0 || v.options.Run
 	if !ok {
 		v.invalid("role", "", "must name a role", All)
 	}
 	roles := append(Roles(), All)
-	for _, r := range v.o.Role {
+	for _, r := range v.options.Role {
 		if !slices.Contains(roles, r) {
 			ok = false
-			v.invalid("role", strings.Join(v.o.Role, ","), fmt.Sprintf("%q is not a role; must be any of %s, separated by commas", r, strings.Join(roles, ", ")), orFirst(closestMatch(strings.ToLower(r), roles), []string{All}))
+			v.invalid("role", strings.Join(v.options.Role, ","), fmt.Sprintf("%q is not a role; must be any of %s, separated by commas", r, strings.Join(roles, ", ")), orFirst(closestMatch(strings.ToLower(r), roles), []string{All}))
 		}
 	}
 	return ok
@@ -133,35 +133,35 @@ func (v *validator) checkRole() bool {
 // settings are allowed in the environment or a file, because several processes often share those.
 func (v *validator) checkUnusedFlags() {
 	for _, f := range allSettings().settings() {
-		at, given := v.o.Given[f.Name]
+		at, given := v.options.Given[f.Name]
 		roles := rolesOf(f)
 		if !given || at.Kind != FromFlag || len(roles) == 0 {
 			continue
 		}
 		if roles[0] == runCommand {
-			if !v.o.Run {
+			if !v.options.Run {
 				v.report("--"+f.Name, "belongs to pingd run", "pingd run --"+f.Name+"="+f.Default+" -- gunicorn app.wsgi -b '0.0.0.0:$PORT'")
 			}
 			continue
 		}
-		if v.o.Command != "" {
-			v.report("--"+f.Name, "is not used by pingd "+v.o.Command, "leave --"+f.Name+" out; pingd "+v.o.Command+" --help lists its flags")
+		if v.options.Command != "" {
+			v.report("--"+f.Name, "is not used by pingd "+v.options.Command, "leave --"+f.Name+" out; pingd "+v.options.Command+" --help lists its flags")
 			continue
 		}
-		started := v.o.Run && f.Name == "prefix"
+		started := v.options.Run && f.Name == "prefix"
 		for _, r := range roles {
-			started = started || v.o.Starts(r)
+			started = started || v.options.Starts(r)
 		}
 		if !started {
 			v.report("--"+f.Name, "belongs to role "+strings.Join(roles, " or ")+", which is not started",
-				"--role="+strings.Join(append(append([]string{}, v.o.Role...), roles[0]), ",")+", or leave --"+f.Name+" out")
+				"--role="+strings.Join(append(append([]string{}, v.options.Role...), roles[0]), ",")+", or leave --"+f.Name+" out")
 		}
 	}
 }
 
 // checkDependencies reports roles that lack a store or backends.
 func (v *validator) checkDependencies() {
-	o := v.o
+	o := v.options
 	if o.Command != "" || o.Starts(Store) || len(o.Join) > 0 {
 		return
 	}

@@ -36,7 +36,7 @@ func listensOnAllAddresses(l HTTPListener) bool {
 
 // checkVirtualAddresses validates --vip and --vip-notify.
 func (v *validator) checkVirtualAddresses() {
-	o := v.o
+	o := v.options
 	if _, err := o.VirtualAddresses(); err != nil {
 		v.invalid("vip", strings.Join(o.VIP, ","), err.Error(), "10.0.0.100/24")
 	} else if len(o.VIP) > 0 && !o.Starts(Store) && len(o.Join) == 0 {

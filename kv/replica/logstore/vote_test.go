@@ -21,15 +21,17 @@ func (s *interruptedStable) Set(key, value []byte) error {
 	return s.StableStore.Set(key, value)
 }
 
-// A node has voted for one candidate, and crashes while it stores its vote for another candidate in
-// the next term. After its restart it must not mistake the first candidate's request for a
-// duplicate, which Raft grants without comparing the logs.
+// Raft stores a vote with two writes, one for its term and one for the candidate. Here a node has
+// voted for one candidate, and crashes between the two writes of its vote for another candidate in
+// the next term. After its restart it must not take the first candidate's request in that term for
+// a duplicate, which Raft would grant without comparing the logs.
 func TestInterruptedVoteIsNoVoteForFormerCandidate(t *testing.T) {
 	requestVote := func(from *raft.InmemTransport, candidate string, term, lastIndex uint64) bool {
 		req := &raft.RequestVoteRequest{RPCHeader: leaderHeader, Term: term, LastLogIndex: lastIndex, LastLogTerm: 1}
 		req.ID, req.Addr = []byte(candidate), []byte(candidate)
 		var resp raft.RequestVoteResponse
-		must(t, from.RequestVote("f", "f", req, &resp))
+		const follower = "f" // the ID and the address that startFollower uses
+		must(t, from.RequestVote(follower, follower, req, &resp))
 		return resp.Granted
 	}
 	disk := raft.NewInmemStore()
@@ -45,12 +47,12 @@ func TestInterruptedVoteIsNoVoteForFormerCandidate(t *testing.T) {
 		t.Fatal("the first vote was refused")
 	}
 	must(t, s.Logs.StoreLogs(entries(6, 9, "x")))
-	stable.writesLeft.Store(2) // the new term, and one half of the vote
+	stable.writesLeft.Store(2) // enough for the new term and the first of the vote's two writes
 	if requestVote(candidates, "next", 3, 9) {
 		t.Fatal("a vote was granted that is not stored")
 	}
 
-	_, candidates = start(disk)
+	_, candidates = start(disk) // restart
 	if requestVote(candidates, "former", 3, 5) {
 		t.Error("a candidate that lacks entries got the vote")
 	}

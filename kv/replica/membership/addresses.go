@@ -60,11 +60,11 @@ func (b *addressBook) set(id, addr string) {
 	b.moved.Store(&m)
 }
 
-// findMoved asks the nodes at the join addresses for the current addresses of the other members.
+// searchForMovedMembers asks the nodes at the join addresses for the current addresses of the other members.
 //
 // It also stops a node that has formed a cluster of one and was later configured to join another
 // cluster, because that node would serve different data than its operator expects.
-func (m *Manager) findMoved(ctx context.Context) {
+func (m *Manager) searchForMovedMembers(ctx context.Context) {
 	if len(m.cfg.Join) == 0 {
 		return
 	}

@@ -24,21 +24,22 @@ func (m *Manager) announce(ctx context.Context, n fsm.NodeInfo) error {
 func (m *Manager) KeepAnnounced(ctx context.Context) {
 	lastLeaderSeen := time.Now()
 	lost := false // there has been no leader for longer than searchAfter
-	m.findMoved(ctx)
+	m.searchForMovedMembers(ctx)
 	for more := ctx.Err() == nil; more; more = Tick(ctx, announceInterval) {
-		if to := m.cfg.Route(); to.Self || to.Addr != "" {
+		leader := m.cfg.Route()
+		if leaderKnown := leader.Self || leader.Addr != ""; leaderKnown {
 			lastLeaderSeen = time.Now()
 			m.forgetObsoleteAddresses()
 			lost = false
 		} else {
 			lost = time.Since(lastLeaderSeen) > searchAfter
 			if lost {
-				m.findMoved(ctx)
+				m.searchForMovedMembers(ctx)
 			}
 		}
 		stored, ok := m.cfg.FSM.Member(m.cfg.Self.Name)
 		if ok && stored.Instance == m.cfg.Self.Instance {
-			m.confirmInstance()
+			m.confirmInstance() // matters only for a copied directory, which has a new instance
 		}
 		// A node that was removed while it was down never hears from a leader again. It finds out
 		// by announcing itself.
@@ -59,11 +60,12 @@ func (m *Manager) hasOldAddress() bool {
 func (m *Manager) announceSelf(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*ChangeWait)
 	defer cancel()
+	// A copied directory has a new instance, so it must join like a new node instead of rejoining.
 	q := JoinRequest{Cluster: m.cfg.Bootstrapper.Cluster(), Member: m.cfg.Self, Rejoin: !m.copied.Load()}
-	if m.cfg.Route().Self {
+	if m.cfg.Route().Self { // this node is the leader
 		if resp, err := m.Admit(ctx, q); err != nil {
 			m.cfg.Logger.Debug("could not record this node's addresses", "err", err)
-		} else if resp.Conflict {
+		} else if resp.Conflict { // another member has this node's address
 			m.logConflict(addressConflict(resp.Retry))
 		}
 		return
@@ -90,8 +92,8 @@ func (m *Manager) announceSelf(ctx context.Context) {
 // and of the nodes found through the join addresses, which helps a node that was down while all
 // others moved.
 func (m *Manager) leaderAddrs(ctx context.Context) []string {
-	if to := m.cfg.Route(); to.Addr != "" {
-		return []string{to.Addr}
+	if leader := m.cfg.Route(); leader.Addr != "" {
+		return []string{leader.Addr}
 	}
 	var addrs []string
 	for _, s := range m.Others() {

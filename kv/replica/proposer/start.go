@@ -10,14 +10,14 @@ import (
 	"pingd/kv/engine"
 )
 
-// Request holds the commands of one client for Start.
+// Request holds the commands of one client for StartWrites or StartReads.
 type Request struct {
 	Cmds  []engine.Command
 	Level uint8 // log format version that the commands need; see Write
 	// Replies holds the replies once Done is called with a nil Err.
 	Replies engine.Replies
 	Err     error // the error that Write or Read would return
-	// Done is called once, either before Start returns or later. It must not block or call the
+	// Done is called once, possibly before the start call returns. It must not block or call the
 	// Proposer.
 	Done func(*Request)
 	// Resume is called instead of Done if Cmds[from:] were postponed. It is responsible for
@@ -57,9 +57,15 @@ type PanicError struct {
 // Error implements error.
 func (e *PanicError) Error() string { return fmt.Sprint(e.Value) }
 
-// Start is an asynchronous Write, or Read if read is set, for several clients at once. The commands
-// of each request must fit into one log entry.
-func (pr *Proposer) Start(list []*Request, read bool) {
+// StartWrites is an asynchronous Write for several clients at once. The commands of each request
+// must fit into one log entry.
+func (pr *Proposer) StartWrites(list []*Request) { pr.startRequests(list, false) }
+
+// StartReads is an asynchronous Read for several clients at once, with the same limit.
+func (pr *Proposer) StartReads(list []*Request) { pr.startRequests(list, true) }
+
+// startRequests implements StartWrites, or StartReads if read is set.
+func (pr *Proposer) startRequests(list []*Request, read bool) {
 	now := time.Now()
 	for _, q := range list {
 		q.pending, q.read = &pr.pending, read

@@ -22,13 +22,13 @@ func freezeNodes(t *testing.T, seed uint64, d time.Duration, frozen func(leader 
 		w.healedAt = time.Now()
 		w.awaitRecovery()
 		time.Sleep(time.Second) // the election timeouts return to their minimum
-		leader := slices.IndexFunc(w.nodes, func(n *node) bool { return n.proc.r.IsLeader() })
+		leader := slices.IndexFunc(w.nodes, func(n *node) bool { return n.proc.replica.IsLeader() })
 		if leader < 0 {
 			w.fail("no node leads")
 			w.shutdown()
 			return
 		}
-		before = w.nodes[leader].proc.r.Status().Term
+		before = w.nodes[leader].proc.replica.Status().Term
 		awake := -1
 		for i, n := range w.nodes {
 			if frozen(leader, i) {
@@ -46,7 +46,7 @@ func freezeNodes(t *testing.T, seed uint64, d time.Duration, frozen func(leader 
 		w.net.ThawAll()
 		time.Sleep(time.Second)
 		for _, n := range w.nodes {
-			after = max(after, n.proc.r.Status().Term)
+			after = max(after, n.proc.replica.Status().Term)
 		}
 		w.shutdown()
 	}).report(t, scenarioCommand(t))

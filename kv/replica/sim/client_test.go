@@ -279,7 +279,7 @@ func (c *client) readLocal(p *process) {
 	}
 	begun := time.Now()
 	var out engine.Replies
-	if err := p.r.ReadLocal([]engine.Command{command("GET", key)}, &out); err != nil || p.isGone() {
+	if err := p.replica.ReadLocal([]engine.Command{command("GET", key)}, &out); err != nil || p.isGone() {
 		return
 	}
 	c.w.hist.addLocalRead(localRead{key: key, process: p, begun: begun, number: numberText(string(out.At(0)))})

@@ -48,8 +48,8 @@ func replaceMember(w *world, suffix string, empty bool) {
 		next.start()
 	})
 	successorVotes := func() bool {
-		return slices.ContainsFunc(w.process(leader).r.Members(), func(m replica.Member) bool {
-			return m.Name == next.name && m.Voter && m.Alive && w.process(next).r.Status().Voters == 3
+		return slices.ContainsFunc(w.process(leader).replica.Members(), func(m replica.Member) bool {
+			return m.Name == next.name && m.Voter && m.Alive && w.process(next).replica.Status().Voters == 3
 		})
 	}
 	for !successorVotes() {

@@ -40,15 +40,15 @@ func killWinner(w *world) {
 			n.proc.kill("kill -9")
 		})
 	}
-	before := w.process(loser).r.Status().Term
+	before := w.process(loser).replica.Status().Term
 	old := w.process(leader)
-	w.procs.Go(func() { _ = old.r.Transfer(context.Background(), loser.name) })
-	for w.process(loser).r.Status().Term == before {
+	w.procs.Go(func() { _ = old.replica.Transfer(context.Background(), loser.name) })
+	for w.process(loser).replica.Status().Term == before {
 		time.Sleep(20 * time.Microsecond)
 	}
 	kill(leader)
 	winner := w.leaderWithin(time.Minute)
-	if winner == nil || winner == loser || w.process(winner).r.Status().Term != w.process(loser).r.Status().Term {
+	if winner == nil || winner == loser || w.process(winner).replica.Status().Term != w.process(loser).replica.Status().Term {
 		w.fail("the scenario is broken: another node should have won the loser's election")
 		return
 	}
@@ -69,7 +69,7 @@ func killWinner(w *world) {
 func (w *world) leaderWithin(limit time.Duration) *node {
 	for began := time.Now(); time.Since(began) < limit; time.Sleep(time.Millisecond) {
 		for _, n := range w.nodes {
-			if p := w.process(n); p != nil && p.r.IsLeader() {
+			if p := w.process(n); p != nil && p.replica.IsLeader() {
 				return n
 			}
 		}
@@ -100,7 +100,7 @@ func TestReturningNodeVotesForMemberThatItDoesNotKnow(t *testing.T) {
 		setAbsent(returning, true)
 		setAbsent(joining, false)
 		time.Sleep(3 * time.Second)
-		if err := w.process(leader).r.Remove(context.Background(), removed.name); err != nil {
+		if err := w.process(leader).replica.Remove(context.Background(), removed.name); err != nil {
 			w.fail("remove %s: %v", removed.name, err)
 		}
 		setAbsent(removed, true)

@@ -6,7 +6,9 @@ import (
 	"time"
 )
 
-// runImages runs a script that restores old images of disks.
+// runImages runs a script that restores old images of disks. The scripts assert nothing themselves.
+// They set up a situation in which a node with an outdated disk could cause a lost write or a stale
+// read, which the checks at the end of every run would find.
 func runImages(t *testing.T, script func(*world)) {
 	for seed := uint64(1); seed <= 2; seed++ { // these seeds cover both kinds of log store
 		p := healthyPlan(seed)
@@ -26,7 +28,7 @@ func restoreFirstImage(w *world) {
 	images := map[*node]diskImage{}
 	for empty := true; empty; time.Sleep(time.Millisecond) {
 		for _, n := range w.nodes {
-			if p := w.process(n); p.r.Status().LastIndex > 0 {
+			if p := w.process(n); p.replica.Status().LastIndex > 0 {
 				empty = false
 			} else if empty {
 				images[n] = n.disk.image()
@@ -37,13 +39,15 @@ func restoreFirstImage(w *world) {
 	time.Sleep(time.Second) // the other nodes see the progress of the node that will be restored
 	w.isolateOnly(lagging)
 	w.sendIncrement(leader)
+	// Both nodes that have the increment go down. The restored node returns first, without the
+	// increment, and could then form a majority with the lagging node.
 	w.locked(func() {
 		w.downUntil[leader], w.downUntil[restored] = time.Now().Add(2*time.Second), time.Now().Add(20*time.Millisecond)
 		leader.proc.cutPower("power cut")
 		restored.proc.cutPower("the first image of its disk is restored")
 		restored.disk.restore(images[restored])
 	})
-	w.isolateOnly()
+	w.isolateOnly() // restore all links
 	time.Sleep(2 * time.Second)
 }
 
@@ -54,11 +58,11 @@ func TestImageWithoutPresentMember(t *testing.T) {
 }
 
 func restoreImageWithoutMember(w *world) {
-	lagging, restored, rejoined := w.awaitRoles()
+	lagging, restored, rejoined := w.awaitRoles() // the leader will be the lagging node
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	w.trace("remove %s: %v", rejoined.name, w.process(lagging).r.Remove(ctx, rejoined.name))
-	for w.process(restored).r.Status().Voters != 2 {
+	w.trace("remove %s: %v", rejoined.name, w.process(lagging).replica.Remove(ctx, rejoined.name))
+	for w.process(restored).replica.Status().Voters != 2 {
 		time.Sleep(time.Millisecond)
 	}
 	before := restored.disk.image()
@@ -69,6 +73,7 @@ func restoreImageWithoutMember(w *world) {
 		w.sendIncrement(restored)
 	}
 	time.Sleep(time.Second) // the rejoined node sees the progress of the node that will be restored
+	// Neither of the two nodes that restart has the increments. Only the rejoined node does.
 	w.locked(func() {
 		w.downUntil[lagging], w.downUntil[restored] = time.Now().Add(20*time.Millisecond), time.Now().Add(20*time.Millisecond)
 		lagging.proc.cutPower("power cut")
@@ -92,7 +97,7 @@ func restoreImageOfFormerTerm(w *world) {
 	w.sendIncrement(former)
 	time.Sleep(time.Second) // the other nodes see the progress of the node that will be restored
 	w.net.Freeze(former.name)
-	for !w.process(restored).r.IsLeader() && !w.process(other).r.IsLeader() {
+	for !w.process(restored).replica.IsLeader() && !w.process(other).replica.IsLeader() {
 		time.Sleep(time.Millisecond)
 	}
 	w.sendRecorded(w.process(restored), "INCR", "f")
@@ -102,10 +107,10 @@ func restoreImageOfFormerTerm(w *world) {
 		restored.proc.cutPower("an old image of its disk is restored")
 		restored.disk.restore(before)
 	})
-	for w.process(restored) == nil {
+	for w.process(restored) == nil { // until it has restarted
 		time.Sleep(time.Millisecond)
 	}
-	w.net.ThawAll()
+	w.net.ThawAll() // the former leader wakes up, and still believes that it leads
 	for range 50 {
 		w.procs.Go(func() { w.sendRecorded(w.process(former), "GET", "f") })
 		time.Sleep(10 * time.Millisecond)

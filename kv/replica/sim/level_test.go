@@ -40,13 +40,13 @@ func TestJoinInterruptsNoWrite(t *testing.T) {
 			var via *node
 			w.locked(func() {
 				for _, p := range w.procsUp() {
-					if p.r.IsLeader() == throughLeader {
+					if p.replica.IsLeader() == throughLeader {
 						via = p.node
 					}
 				}
 				w.downUntil[w.nodes[3]] = time.Time{}
 			})
-			for len(w.process(via).r.Members()) < 4 {
+			for len(w.process(via).replica.Members()) < 4 {
 				time.Sleep(100 * time.Microsecond)
 			}
 			began := time.Now()
@@ -63,7 +63,7 @@ func TestFounderThatNeverAnnouncedIsNotOlder(t *testing.T) {
 	p := calmPlan()
 	p.clients = 0
 	runScenario(t, 1, p, func(w *world) {
-		for w.process(w.nodes[0]).r.Status().Cluster == "" {
+		for w.process(w.nodes[0]).replica.Status().Cluster == "" {
 			time.Sleep(100 * time.Microsecond)
 		}
 		w.locked(func() {
@@ -85,13 +85,13 @@ func TestMemberThatNeverAnnouncedBlocksNoOldCommand(t *testing.T) {
 		var leader *process
 		w.locked(func() {
 			for _, p := range w.procsUp() {
-				if p.r.IsLeader() {
+				if p.replica.IsLeader() {
 					leader = p
 				}
 			}
 			w.downUntil[w.nodes[3]] = time.Time{}
 		})
-		for len(leader.r.Members()) < 4 {
+		for len(leader.replica.Members()) < 4 {
 			time.Sleep(100 * time.Microsecond)
 		}
 		w.locked(func() {

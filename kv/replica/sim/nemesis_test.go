@@ -71,7 +71,7 @@ func (w *world) victim(rng *rand.Rand) *node {
 	}
 	if rng.IntN(2) == 0 {
 		for _, p := range up {
-			if p.r.IsLeader() {
+			if p.replica.IsLeader() {
 				return p.node
 			}
 		}
@@ -299,7 +299,7 @@ func transfer(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 	spawn(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		defer cancel()
-		err := p.r.Transfer(ctx, name)
+		err := p.replica.Transfer(ctx, name)
 		w.trace("transfer to %q by %s: %v", name, v.name, err)
 	})
 	return nil, fmt.Sprintf("to %q by %s", name, v.name)
@@ -326,8 +326,8 @@ func (w *world) isHealthy() bool {
 		at[p.node.name] = p.node.addr()
 	}
 	for _, p := range up {
-		members := p.r.Members()
-		if p.r.Status().Leader == "" || len(members) < len(up) || slices.ContainsFunc(members, func(m replica.Member) bool { return !m.Voter || m.Raft != at[m.Name] }) {
+		members := p.replica.Members()
+		if p.replica.Status().Leader == "" || len(members) < len(up) || slices.ContainsFunc(members, func(m replica.Member) bool { return !m.Voter || m.Raft != at[m.Name] }) {
 			return false
 		}
 	}
@@ -344,7 +344,7 @@ func removeMember(w *world, rng *rand.Rand, spawn func(func())) (func(), string)
 	spawn(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
-		err := p.r.Remove(ctx, v.name)
+		err := p.replica.Remove(ctx, v.name)
 		w.trace("remove %s by %s: %v", v.name, via.name, err)
 		w.locked(func() { w.removing = false })
 	})
@@ -395,7 +395,7 @@ func restoreImage(w *world, rng *rand.Rand, spawn func(func())) (func(), string)
 	if v.proc == nil {
 		return nil, "not now"
 	}
-	image, last := v.disk.image(), v.proc.r.Status().LastIndex
+	image, last := v.disk.image(), v.proc.replica.Status().LastIndex
 	partner := pick(rng, w.nodes...)
 	spawn(func() {
 		time.Sleep(age)
@@ -442,7 +442,7 @@ func (w *world) othersSawProgress(v *node, index uint64) bool {
 			continue
 		}
 		unhealthy := p.stopping || p.node.disk.Doomed()
-		if unhealthy || !slices.ContainsFunc(p.r.Members(), func(m replica.Member) bool { return m.Name == v.name && m.Applied > index }) {
+		if unhealthy || !slices.ContainsFunc(p.replica.Members(), func(m replica.Member) bool { return m.Name == v.name && m.Applied > index }) {
 			return false
 		}
 	}

@@ -37,7 +37,7 @@ type process struct {
 	node     *node
 	host     *simnet.Host
 	mount    *mount
-	r        *replica.Replica
+	replica  *replica.Replica
 	waiters  *blocking.Manager // clients that wait for elements
 	stop     context.CancelFunc
 	stopping bool          // a graceful stop has begun
@@ -72,7 +72,7 @@ func (n *node) start() {
 		p.mount.Kill()
 		return
 	}
-	p.r, p.waiters = r, blocking.NewManager(r, nil)
+	p.replica, p.waiters = r, blocking.NewManager(r, nil)
 	r.Engine().OnEvents(p.waiters.KeysChanged)
 	r.Engine().OnRestore(p.waiters.Restored)
 	ctx, stop := context.WithCancel(context.Background())

@@ -34,9 +34,9 @@ func restartAfterAMinute(w *world) {
 	})
 	time.Sleep(time.Minute)
 	w.sendIncrement(leader)
-	written := w.process(leader).r.Status().Applied
+	written := w.process(leader).replica.Status().Applied
 	began := time.Now()
-	for p := w.process(down); p == nil || p.r.Status().Applied < written; p = w.process(down) {
+	for p := w.process(down); p == nil || p.replica.Status().Applied < written; p = w.process(down) {
 		time.Sleep(5 * time.Millisecond)
 		if took := time.Since(began); took > time.Second {
 			w.fail("%s is back and still lacks entries after %s", down.name, took)
@@ -56,9 +56,9 @@ func TestNewLeaderIsReplacedAtOnce(t *testing.T) {
 func killNewLeader(w *world) {
 	leader, _, _ := w.awaitRoles()
 	time.Sleep(time.Second) // all nodes are connected
-	_ = w.process(leader).r.Transfer(context.Background(), "")
+	_ = w.process(leader).replica.Transfer(context.Background(), "")
 	next := leader
-	for next == leader || !w.process(next).r.IsLeader() {
+	for next == leader || !w.process(next).replica.IsLeader() {
 		time.Sleep(time.Millisecond)
 		next = w.nodes[(slices.Index(w.nodes, next)+1)%len(w.nodes)]
 	}
@@ -68,7 +68,7 @@ func killNewLeader(w *world) {
 		next.proc.kill("kill -9")
 	})
 	ended := time.Now()
-	leads := func(n *node) bool { return n != next && w.process(n).r.IsLeader() }
+	leads := func(n *node) bool { return n != next && w.process(n).replica.IsLeader() }
 	for !slices.ContainsFunc(w.nodes, leads) {
 		if took := time.Since(ended); took > 100*time.Millisecond {
 			w.fail("no other leader %s after %s was killed", took, next.name)
@@ -106,9 +106,9 @@ func TestNodeThatNeedsSnapshotCatchesUpSoon(t *testing.T) {
 			time.Sleep(43 * time.Second)
 			lagging.disk.SetFree(simdisk.Capacity)
 			w.locked(func() { lagging.absent = false })
-			written := w.process(leader).r.Status().Applied
+			written := w.process(leader).replica.Status().Applied
 			time.Sleep(3 * time.Second)
-			if has := w.process(lagging).r.Status().Applied; has < written {
+			if has := w.process(lagging).replica.Status().Applied; has < written {
 				w.fail("absent: %t; %s has applied %d of %d entries", absent, lagging.name, has, written)
 			}
 		})

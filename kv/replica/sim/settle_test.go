@@ -83,7 +83,7 @@ func (w *world) whyNotServing(n *node) string {
 	if stopping {
 		return "it is stopping"
 	}
-	if s := p.r.Status(); !s.Voter || s.Voters != len(w.nodes) {
+	if s := p.replica.Status(); !s.Voter || s.Voters != len(w.nodes) {
 		return fmt.Sprintf("it is %s, votes: %t, sees %d voters and leader %q", s.State, s.Voter, s.Voters, s.Leader)
 	}
 	done := w.hist.begin(op{kind: opIncr, key: "f", process: p})
@@ -168,8 +168,8 @@ func (w *world) compareNodes() {
 		var digests, indexes []uint64
 		w.locked(func() {
 			for _, p := range w.procsUp() {
-				indexes = append(indexes, p.r.Status().Applied)
-				digests = append(digests, p.r.Engine().Digest())
+				indexes = append(indexes, p.replica.Status().Applied)
+				digests = append(digests, p.replica.Engine().Digest())
 			}
 		})
 		if allEqual(indexes) && allEqual(digests) {
@@ -199,7 +199,7 @@ func allEqual(list []uint64) bool {
 // that depends on the scheduler may not be reproducible. w.mu is held.
 func (w *world) traceState() {
 	for _, p := range w.procsUp() {
-		s := p.r.Status()
+		s := p.replica.Status()
 		w.trace("%s: %s term %d leader %q last %d commit %d applied %d voter %t of %d", s.Name, s.State, s.Term, s.Leader, s.LastIndex, s.Commit, s.Applied, s.Voter, s.Voters)
 	}
 	buf := make([]byte, 4<<20)

@@ -63,10 +63,10 @@ func TestSlowDisksThatChangeNoLeader(t *testing.T) {
 	} {
 		runScenario(t, 1, calmPlan(), func(w *world) {
 			leader, a, b := w.awaitRoles()
-			term := w.process(leader).r.Status().Term
+			term := w.process(leader).replica.Status().Term
 			fault(w, leader, a, b)
 			w.writeFor(leader, 4*time.Second, writeInterval)
-			if now := w.process(leader).r.Status().Term; now != term {
+			if now := w.process(leader).replica.Status().Term; now != term {
 				w.fail("%s: term %d became %d", name, term, now)
 			}
 			for _, n := range w.nodes {
@@ -85,9 +85,9 @@ func TestTransferFromSlowDisk(t *testing.T) {
 		defer leader.disk.SetSyncTime(w.plan.syncTime)
 		w.sendIncrement(leader)
 		p := w.process(leader)
-		w.procs.Go(func() { _ = p.r.Transfer(context.Background(), next.name) })
+		w.procs.Go(func() { _ = p.replica.Transfer(context.Background(), next.name) })
 		time.Sleep(time.Second)
-		if !w.process(next).r.IsLeader() {
+		if !w.process(next).replica.IsLeader() {
 			w.fail("%s does not lead", next.name)
 		}
 	})
@@ -101,12 +101,12 @@ func TestFollowerWithSlowDiskKeepsUp(t *testing.T) {
 		slow.disk.SetSyncTime(time.Second)
 		defer slow.disk.SetSyncTime(w.plan.syncTime)
 		longest := w.writeFor(leader, 5*time.Second, 0)
-		written := w.process(leader).r.Status().LastIndex
+		written := w.process(leader).replica.Status().LastIndex
 		longest = max(longest, w.writeFor(leader, 5*time.Second, 0))
 		if longest > 50*time.Millisecond {
 			w.fail("a write took %s", longest)
 		}
-		if has := w.process(slow).r.Status().LastIndex; has < written {
+		if has := w.process(slow).replica.Status().LastIndex; has < written {
 			w.fail("%s has %d of the %d entries that the leader had 5 s ago", slow.name, has, written)
 		}
 	})

@@ -44,9 +44,9 @@ func TestFollowerCatchesUpSoonAfterFullDisk(t *testing.T) {
 		full.disk.SetFree(0)
 		time.Sleep(22 * time.Second)
 		full.disk.SetFree(simdisk.Capacity)
-		written := w.process(leader).r.Status().LastIndex
+		written := w.process(leader).replica.Status().LastIndex
 		time.Sleep(2 * time.Second)
-		if has := w.process(full).r.Status().LastIndex; has < written {
+		if has := w.process(full).replica.Status().LastIndex; has < written {
 			w.fail("%s has %d of %d entries", full.name, has, written)
 		}
 	})

@@ -64,9 +64,9 @@ func (o *observedFSM) Apply(l *raft.Log) any {
 	for index := previous + 1; index < l.Index; index++ {
 		o.v.checkEntry(o.p, &raft.Log{Index: index}, 0)
 	}
-	before := o.p.r.Engine().Now()
+	before := o.p.replica.Engine().Now()
 	res := o.StateMachine.Apply(l)
-	if now := o.p.r.Engine().Now(); now < before {
+	if now := o.p.replica.Engine().Now(); now < before {
 		o.v.w.fail("%s: log time goes back from %d to %d with entry %d", o.p.node.name, before, now, l.Index)
 	}
 	if l.Index%digestEvery == 0 {
@@ -110,7 +110,7 @@ func (v *watcher) checkEntry(p *process, l *raft.Log, level uint8) {
 
 // checkDigest compares a node's data with the data that other nodes had after the same entry.
 func (v *watcher) checkDigest(p *process, index uint64) {
-	digest := p.r.Engine().Digest()
+	digest := p.replica.Engine().Digest()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	was, ok := v.digests[index]

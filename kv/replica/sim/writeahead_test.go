@@ -29,9 +29,19 @@ func TestLeaderLosesWhatItSent(t *testing.T) {
 // healthyPlan returns the plan of a seed, changed to a cluster of three without faults.
 func healthyPlan(seed uint64) plan {
 	p := makePlan(randomStream(seed, "plan", 0))
-	p.nodes, p.spare, p.clients, p.length, p.faults = 3, 0, 3, time.Millisecond, nil
-	p.electionTimeout, p.diskSlow, p.diskStall = 150*time.Millisecond, 5*time.Second, 20*time.Second
-	p.latency, p.jitter, p.syncTime, p.slowSyncTime, p.skew = 100*time.Microsecond, 50*time.Microsecond, time.Millisecond, 0, 0
+	p.nodes = 3
+	p.spare = 0
+	p.clients = 3
+	p.length = time.Millisecond
+	p.faults = nil
+	p.electionTimeout = 150 * time.Millisecond
+	p.diskSlow = 5 * time.Second
+	p.diskStall = 20 * time.Second
+	p.latency = 100 * time.Microsecond
+	p.jitter = 50 * time.Microsecond
+	p.syncTime = time.Millisecond
+	p.slowSyncTime = 0
+	p.skew = 0
 	return p
 }
 
@@ -45,7 +55,7 @@ func (w *world) awaitRoles() (leader, a, b *node) {
 			continue
 		}
 		for i, n := range w.nodes {
-			if w.process(n).r.IsLeader() {
+			if w.process(n).replica.IsLeader() {
 				return n, w.nodes[(i+1)%3], w.nodes[(i+2)%3]
 			}
 		}
@@ -76,12 +86,12 @@ func (w *world) powerCycle(n, other, isolated *node) {
 			n.proc.cutPower("power cut")
 		}
 	})
-	n.disk.Thaw()
-	for w.process(n) == nil {
+	n.disk.Thaw()             // ends a freezeLog
+	for w.process(n) == nil { // until it has restarted
 		time.Sleep(5 * time.Millisecond)
 	}
 	w.isolateOnly(isolated)
-	time.Sleep(1500 * time.Millisecond)
+	time.Sleep(1500 * time.Millisecond) // time for n and other to elect a leader
 }
 
 // sendIncrement sends an INCR to a node and waits a moment, but not for the outcome.
@@ -98,7 +108,7 @@ func loseEntryInFailedWrite(w *world) { loseSentEntry(w, true) }
 // set, the write of the entry fails first. The follower must not have applied the entry.
 func loseSentEntry(w *world, fails bool) {
 	leader, holder, lagging := w.awaitRoles()
-	leader.disk.freezeLog()
+	leader.disk.freezeLog() // from now on, its writes to the log hang
 	w.isolateOnly(lagging)
 	w.sendIncrement(leader)
 	time.Sleep(50 * time.Millisecond) // the leader sends its commit index
@@ -107,7 +117,7 @@ func loseSentEntry(w *world, fails bool) {
 		leader.disk.Thaw()
 		time.Sleep(50 * time.Millisecond)
 	}
-	if applied := w.process(holder).r.Status().Applied; !leader.disk.has(applied) {
+	if applied := w.process(holder).replica.Status().Applied; !leader.disk.has(applied) {
 		w.fail("%s has applied entry %d, which is not on the disk of leader %s", holder.name, applied, leader.name)
 	}
 	w.powerCycle(leader, lagging, holder)
@@ -121,18 +131,19 @@ func loseConfirmedEntry(w *world) {
 	w.isolateOnly(other)
 	w.sendIncrement(leader)
 	w.isolateOnly(leader)
-	for !w.process(next).r.IsLeader() {
-		if w.process(other).r.IsLeader() {
+	// Wait until one of the two followers is elected, and call that one next.
+	for !w.process(next).replica.IsLeader() {
+		if w.process(other).replica.IsLeader() {
 			next, other = other, next
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
-	before := w.process(leader).r.Status().Term
+	before := w.process(leader).replica.Status().Term
 	w.isolateOnly(other)
 	for range 5 {
 		w.sendIncrement(next)
 	}
-	if term := w.process(leader).r.Status().Term; term != before {
+	if term := w.process(leader).replica.Status().Term; term != before {
 		w.fail("%s is in term %d, and its disk still writes entries of term %d", leader.name, term, before)
 	}
 	w.powerCycle(leader, other, next)
@@ -156,11 +167,11 @@ func loseChangeOfMembers(w *world) {
 	w.procs.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		w.trace("remove %s: %v", removed.name, p.r.Remove(ctx, removed.name))
+		w.trace("remove %s: %v", removed.name, p.replica.Remove(ctx, removed.name))
 	})
 	time.Sleep(100 * time.Millisecond)
 	for _, n := range []*node{leader, other} {
-		if voters := w.process(n).r.Status().Voters; voters != 3 {
+		if voters := w.process(n).replica.Status().Voters; voters != 3 {
 			w.fail("%s acts on a change to %d voters that is not on the leader's disk", n.name, voters)
 		}
 	}

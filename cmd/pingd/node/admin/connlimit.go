@@ -61,8 +61,8 @@ func withSlot(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// keepConn protects a request's connection from being replaced until next has responded.
-func keepConn(next http.Handler) http.Handler {
+// protectFromEviction protects a request's connection from being replaced until next has responded.
+func protectFromEviction(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if slot, ok := r.Context().Value(slotKey{}).(*socket.Slot); ok {
 			slot.SetReplaceable(false)

@@ -22,7 +22,7 @@ func (s *Server) Handler() http.Handler {
 	private.Handle("/metrics", withWriteTimeout(s.metricsHandler()))
 	private.Handle("/status", withWriteTimeout(http.HandlerFunc(s.serveStatus)))
 	private.Handle("/status/past", withWriteTimeout(http.HandlerFunc(s.servePast)))
-	private.Handle("/log", withWriteTimeout(http.HandlerFunc(s.serveOutput)))
+	private.Handle("/log", withWriteTimeout(http.HandlerFunc(s.serveLog)))
 	private.HandleFunc("/proxy/", s.serveProxy)
 	private.HandleFunc("/program/", s.serveProgram)
 	private.HandleFunc("/", s.serveRoot)
@@ -32,7 +32,8 @@ func (s *Server) Handler() http.Handler {
 	mux.Handle("/readyz", withWriteTimeout(http.HandlerFunc(s.serveReady)))
 	mux.Handle("/login", s.requireCert(withWriteTimeout(http.HandlerFunc(s.auth.serveLogin))))
 	mux.Handle("/logout", s.requireCert(withWriteTimeout(http.HandlerFunc(s.auth.serveLogout))))
-	mux.Handle("/", s.requireCert(s.auth.require(keepConn(private))))
+	// At the connection limit, new connections displace old ones, but not during an authenticated request.
+	mux.Handle("/", s.requireCert(s.auth.require(protectFromEviction(private))))
 	return s.guard(mux)
 }
 
@@ -194,7 +195,8 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(append(text, '\n')) // the client may have left
 }
 
-// recordedStatus is a line of the status log.
+// recordedStatus is one second of the status log. Each process keeps this log for the last hour, so
+// that a monitor can fill gaps in its own data from /status/past.
 type recordedStatus struct {
 	Name    string         `json:"name"`
 	Version string         `json:"version"`

@@ -119,9 +119,9 @@ func (o *Output) Last(program string) (adminclient.LastLines, error) {
 	return out, nil
 }
 
-// serveOutput responds with the last lines of the log, or of the program named by ?of=. With
+// serveLog responds with the last lines of the log, or of the program named by ?of=. With
 // ?troubles it responds with the last warnings and errors.
-func (s *Server) serveOutput(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveLog(w http.ResponseWriter, r *http.Request) {
 	if s.cfg.Output == nil {
 		refuse(w, http.StatusNotFound, "this process keeps no lines of its log", "journalctl -u pingd")
 		return
