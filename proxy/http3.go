@@ -23,7 +23,7 @@ const wantedUDPBuffer = 7 << 20
 // quicPort is the UDP socket of a listener with HTTP/3.
 type quicPort struct {
 	packets   net.PacketConn
-	resetKeys resetKeys
+	resetKeys resetKeys // derives the keys for QUIC's stateless resets
 	ln        perconn.QUICListener
 	closer    io.Closer // closes ln and its connections; nil before listenHTTP3
 }
@@ -73,6 +73,8 @@ func (p *Proxy) listenQUIC(q *quicPort) error {
 		}
 		return transport, ln, nil
 	}
+	// Each local address needs its own key for stateless resets. A socket on a wildcard address is
+	// therefore split into one transport for each local address at which packets arrive.
 	if socket, ok := q.packets.(quic.OOBCapablePacketConn); ok && bound.Addr().Unmap().IsUnspecified() {
 		ln, err := listenSplit(socket, listen)
 		if err == nil {
@@ -105,7 +107,8 @@ const maxUnverifiedHandshakes = 100
 
 // exceeded counts a handshake and reports whether its client must prove its address.
 func (h *handshakeRate) exceeded(net.Addr) bool {
-	if now := time.Now().Unix(); h.second.Swap(now) != now {
+	now := time.Now().Unix()
+	if previous := h.second.Swap(now); previous != now {
 		h.n.Store(0)
 	}
 	return h.n.Add(1) > maxUnverifiedHandshakes

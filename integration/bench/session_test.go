@@ -73,7 +73,8 @@ func TestWithLab(t *testing.T) {
 		if !errors.Is(err, failed) {
 			t.Error(err)
 		}
-		if _, err := os.Stat(labDir); (err == nil) != (dir != "") {
+		_, err = os.Stat(labDir)
+		if kept, wantKept := err == nil, dir != ""; kept != wantKept {
 			t.Errorf("--dir=%q: afterwards %v", dir, err)
 		}
 	}
@@ -86,6 +87,8 @@ func TestWithLab(t *testing.T) {
 	}
 }
 
+// Inspect returns a scratch directory and a description of the machine, with its cores and the
+// duration of a sync.
 func TestInspect(t *testing.T) {
 	err := newTestSession("").WithLab(func(lab *procs.Lab) error {
 		dir, m, err := newTestSession("").Inspect(lab)
@@ -113,6 +116,7 @@ func TestBinary(t *testing.T) {
 		if !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "hint: go build -o "+s.Pingd) {
 			t.Error(err)
 		}
+		// Without --pingd, the binary is built only once.
 		s.Pingd, s.builtBinary = "", "built before"
 		if got, err := s.Binary(t.Context(), lab); got != s.builtBinary || err != nil {
 			t.Errorf("built again: %s, %v", got, err)

@@ -122,6 +122,18 @@ func backendStatus(ctx context.Context, admin, addr string) (proxy.BackendStatus
 	return proxy.BackendStatus{}, fmt.Errorf("no backend %s in %+v", addr, s.Backends)
 }
 
+// awaitInRotation waits until the proxy sends requests to a backend.
+func awaitInRotation(t *testing.T, admin, addr string) {
+	t.Helper()
+	awaitRotation(t, admin, addr, true)
+}
+
+// awaitOutOfRotation waits until the proxy sends no requests to a backend.
+func awaitOutOfRotation(t *testing.T, admin, addr string) {
+	t.Helper()
+	awaitRotation(t, admin, addr, false)
+}
+
 // awaitRotation waits until a backend is in rotation if wantUp is set, and out of rotation
 // otherwise.
 func awaitRotation(t *testing.T, admin, addr string, wantUp bool) {
@@ -143,7 +155,7 @@ func restartBackend(t *testing.T, admin string, app *thirdparty.Proxy) {
 	if err := app.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	awaitRotation(t, admin, app.Addr, true)
+	awaitInRotation(t, admin, app.Addr)
 }
 
 // Clients see no failure while backends are killed, come back, and go through a rolling restart.
@@ -168,7 +180,7 @@ func testBackendFaults(t *testing.T, args ...string) {
 	}
 	p := startSingle(t, lab, "front", "proxy", args...)
 	for _, app := range apps {
-		awaitRotation(t, p.Admin, app.Addr, true)
+		awaitInRotation(t, p.Admin, app.Addr)
 	}
 	load := startGetLoad(t, "http://"+p.Proxy+"/", "hello")
 	load.awaitResponses(t, 500)
@@ -178,7 +190,7 @@ func testBackendFaults(t *testing.T, args ...string) {
 		if err := apps[0].Kill(); err != nil {
 			t.Fatal(err)
 		}
-		awaitRotation(t, p.Admin, apps[0].Addr, false)
+		awaitOutOfRotation(t, p.Admin, apps[0].Addr)
 		testkit.CheckDuration(t, "from kill -9 to out of rotation", time.Since(killed), maxRemovalTime)
 		before, err := backendStatus(testkit.Context(t), p.Admin, apps[0].Addr)
 		if err != nil {
@@ -215,7 +227,7 @@ func testBackendFaults(t *testing.T, args ...string) {
 			if err := app.Terminate(testkit.Context(t)); err != nil {
 				t.Fatal(err)
 			}
-			awaitRotation(t, p.Admin, app.Addr, false)
+			awaitOutOfRotation(t, p.Admin, app.Addr)
 			restartBackend(t, p.Admin, app)
 		}
 		load.awaitResponses(t, 300)

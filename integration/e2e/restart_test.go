@@ -46,8 +46,8 @@ func TestProxyIsReplacedUnderLoad(t *testing.T) {
 			t.Cleanup(func() { _ = os.RemoveAll(dir) })
 			p := startSingle(t, lab, "front0", "proxy", "--proxy-loops="+loops, "--proxy-handover="+filepath.Join(dir, "s"),
 				"--backend="+app.Addr, "--route=/echo="+echo)
-			awaitRotation(t, p.Admin, app.Addr, true)
-			awaitRotation(t, p.Admin, echo, true)
+			awaitInRotation(t, p.Admin, app.Addr)
+			awaitInRotation(t, p.Admin, echo)
 			keepAlive, reconnecting := startGetLoad(t, "http://"+p.Proxy+"/", "hello"), startReconnectingLoad(t, "http://"+p.Proxy+"/", "hello")
 			tunnel := openTunnel(t, p.Proxy)
 			for i := range 3 {
@@ -71,7 +71,7 @@ func TestProxyIsReplacedUnderLoad(t *testing.T) {
 					t.Fatalf("the old process: %v", err)
 				}
 				p.Process = next
-				awaitRotation(t, p.Admin, app.Addr, true)
+				awaitInRotation(t, p.Admin, app.Addr)
 			}
 			keepAlive.awaitResponses(t, 200)
 			reconnecting.awaitResponses(t, 50)
@@ -116,11 +116,11 @@ func TestBackendsChangeUnderLoad(t *testing.T) {
 		redisCLI(t, p.Redis, "SET", "/app/servers/"+app.Name(), app.Addr)
 	}
 	for _, app := range apps {
-		awaitRotation(t, p.Admin, app.Addr, true)
+		awaitInRotation(t, p.Admin, app.Addr)
 	}
 	echo := startEcho(t)
 	redisCLI(t, p.Redis, "SET", "/app/servers/echo", echo)
-	awaitRotation(t, p.Admin, echo, true)
+	awaitInRotation(t, p.Admin, echo)
 	var tunnel *tunnel
 	for tunnel == nil { // only one of the four backends accepts the upgrade
 		tunnel = tryOpenTunnel(t, p.Proxy)
@@ -145,7 +145,7 @@ func TestBackendsChangeUnderLoad(t *testing.T) {
 			awaitRemoved(t, p.Admin, app.Addr)
 			redisCLI(t, p.Redis, "SET", key, app.Addr+" maxconn=1000")
 		}
-		awaitRotation(t, p.Admin, app.Addr, true)
+		awaitInRotation(t, p.Admin, app.Addr)
 		load.awaitResponses(t, 50)
 		tunnel.echo(t)
 	}

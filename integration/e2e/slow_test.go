@@ -21,9 +21,10 @@ import (
 // slowClientModes are the modes of slowhttptest: endless headers, endless bodies, many ranges and
 // slow reads. Together they open 2,000 connections.
 var slowClientModes = map[string][]string{
-	"slow headers": {"-H", "-i", "1", "-x", "10"},
-	"slow bodies":  {"-B", "-i", "1", "-s", "100000"},
+	"slow headers": {"-H", "-i", "1", "-x", "10"},     // up to 10 more bytes every second
+	"slow bodies":  {"-B", "-i", "1", "-s", "100000"}, // a Content-Length of 100,000, with a few bytes every second
 	"many ranges":  {"-R"},
+	// Three pipelined requests, a TCP window of one byte, and one byte read every second.
 	"slow readers": {"-X", "-w", "1", "-y", "1", "-n", "1", "-z", "1", "-k", "3"},
 }
 
@@ -37,7 +38,7 @@ func TestSlowClientsDoNotDelayOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := startSingle(t, lab, "front", "proxy", "--backend="+app.Addr)
-	awaitRotation(t, p.Admin, app.Addr, true)
+	awaitInRotation(t, p.Admin, app.Addr)
 	load := startGetLoad(t, "http://"+p.Proxy+"/", "hello")
 	load.awaitResponses(t, 100)
 
@@ -48,6 +49,7 @@ func TestSlowClientsDoNotDelayOthers(t *testing.T) {
 		if name == "slow readers" {
 			path = thirdparty.LargePath
 		}
+		// 500 connections, opened at 500 a second, for 5 seconds, with a probe timeout of 3 seconds.
 		args = append(args, "-c", "500", "-r", "500", "-l", "5", "-p", "3", "-v", "1", "-u", "http://"+p.Proxy+path)
 		slowClients.Go(func() {
 			// Ignore the exit status. It says whether the proxy was unavailable, which the load
@@ -59,6 +61,7 @@ func TestSlowClientsDoNotDelayOthers(t *testing.T) {
 	}
 	done := make(chan struct{})
 	go func() { slowClients.Wait(); close(done) }()
+	// Until the slow clients have finished, track how many connections the proxy has had at once.
 	for peak := int64(0); ; {
 		select {
 		case <-done:
@@ -88,7 +91,7 @@ func TestFewDescriptors(t *testing.T) {
 	}
 	prlimit := testkit.Need(t, "prlimit", "util-linux")
 	p := startUnder(t, lab, []string{prlimit, "--nofile=700:700"}, "front", "proxy", "--backend="+app.Addr)
-	awaitRotation(t, p.Admin, app.Addr, true)
+	awaitInRotation(t, p.Admin, app.Addr)
 	var conns []net.Conn
 	defer func() {
 		for _, c := range conns {

@@ -93,7 +93,8 @@ func TestUsersLikeRedis(t *testing.T) {
 	for range 500 {
 		var rules []string
 		for range 1 + rnd.Intn(4) {
-			rules = append(rules, strings.ReplaceAll(sampleRules[rnd.Intn(len(sampleRules))], "_", " "))
+			rule := sampleRules[rnd.Intn(len(sampleRules))]
+			rules = append(rules, strings.ReplaceAll(rule, "_", " ")) // in sampleRules, "_" stands for a space
 		}
 		want := server.do(t, append([]string{"ACL", "SETUSER", "u"}, rules...)...).Text
 		next, err := u.With(rules)
@@ -135,7 +136,7 @@ func compareUser(t *testing.T, server *redis, u *User, rules []string) {
 	if got := server.do(t, words...).Text; got != "OK" {
 		t.Fatalf("%q: Redis refuses %q: %s", rules, words, got)
 	}
-	list := server.do(t, "ACL", "LIST").Items // copy, default, u
+	list := server.do(t, "ACL", "LIST").Items // sorted by name: copy, default, u
 	original, copied := list[2].Text, list[0].Text
 	sorted := func(line string) []string { return slices.Sorted(strings.FieldsSeq(line)) } // first arguments are in any order
 	if !slices.Equal(sorted(strings.TrimPrefix(original, "user u ")), sorted(strings.TrimPrefix(copied, "user copy "))) {
@@ -147,7 +148,7 @@ func compareUser(t *testing.T, server *redis, u *User, rules []string) {
 	for _, line := range sampleCalls {
 		call := strings.Fields(line)
 		if call[0] == "eval" || call[0] == "eval_ro" {
-			call = slices.Insert(call, 2, "1")[:len(call)+1]
+			call = slices.Insert(call, 2, "1") // the number of keys; the words after it are keys and arguments
 		}
 		cmd := spec.Find(args(call...))
 		if cmd == nil || !cmd.ArityOK(len(call)) {

@@ -20,7 +20,7 @@ type Report struct {
 	Bytes     int64
 	Keys      int               // keys that the store supports
 	Expired   int               // how many of Keys had expired when the file was read
-	Ignored   int               // keys that are not counted in Keys; see Ignore
+	Ignored   int               // keys that the caller has chosen to leave out; they are not counted in Keys
 	ByType    map[string]int    // number of keys for each data type
 	Databases int               // number of databases that have keys
 	Users     map[string]string // ACL rules by user name; see acl.User
@@ -33,8 +33,8 @@ type Report struct {
 	// command. It is empty if there is none.
 	TooLarge string
 
-	dbs             [keyspace.Databases]bool
-	allowAppendOnly bool // the caller replays the commands that follow an RDB section
+	dbs             [keyspace.Databases]bool // which databases have keys
+	allowAppendOnly bool                     // the caller replays the commands that follow an RDB section
 	started         time.Time
 }
 
@@ -47,7 +47,8 @@ func newReport(now time.Time) *Report {
 // element such as a hash field cannot.
 const maxElement = 15 << 20
 
-// recordPart records one part of a value.
+// recordPart records one part of a value. A large value arrives in several parts, and its key is
+// counted with the first of them.
 func (r *Report) recordPart(p part) error {
 	if len(p.name)+p.val.Size() > maxElement && r.TooLarge == "" {
 		r.TooLarge = fmt.Sprintf("%.100q of database %d", p.name, p.db)
@@ -74,6 +75,7 @@ func (r *Report) recordUnsupported(k rdb.Key) error {
 	return nil
 }
 
+// finish counts the databases, once the complete file has been read.
 func (r *Report) finish() {
 	for _, used := range r.dbs {
 		if used {
@@ -84,16 +86,16 @@ func (r *Report) finish() {
 
 // Origin describes the format and origin of the file in one line.
 func (r *Report) Origin() string {
-	if r.Backup && r.Head.Index == 0 {
+	if r.Backup && r.Head.Index == 0 { // converted from another source, which Head.Node describes
 		return "the data of " + r.Head.Node
 	}
 	if r.Backup {
 		return fmt.Sprintf("backup made by node %s at %s, log index %d", r.Head.Node, r.Head.Created.Format(time.RFC3339), r.Head.Index)
 	}
 	s := fmt.Sprintf("RDB file of version %d", r.RDB.Version)
-	for _, by := range []string{"Redis", "Valkey"} {
-		if v := r.RDB.Aux[strings.ToLower(by)+"-ver"]; v != "" {
-			s += fmt.Sprintf(", written by %s %.32s", by, v)
+	for _, program := range []string{"Redis", "Valkey"} {
+		if v := r.RDB.Aux[strings.ToLower(program)+"-ver"]; v != "" {
+			s += fmt.Sprintf(", written by %s %.32s", program, v)
 		}
 	}
 	if !r.RDB.Summed {
@@ -127,7 +129,7 @@ func (r *Report) UnsupportedList() []string {
 	for _, what := range slices.Sorted(maps.Keys(r.Unsupported)) {
 		lines = append(lines, plural(r.Unsupported[what], "key")+": "+what)
 	}
-	if r.RDB.Metadata > 0 {
+	if r.RDB.Metadata > 0 { // keys to which a Redis module has attached data
 		lines = append(lines, plural(r.RDB.Metadata, "key")+": additional module data")
 	}
 	return lines

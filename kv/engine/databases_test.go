@@ -27,8 +27,8 @@ func TestRemovedKeys(t *testing.T) {
 		for _, key := range []string{"other", "more", "yet"} {
 			applyAt(e, 1000, "SET", key, "1")
 		}
-		apply(e, 1000, 2, 1, "SET", "k", "in another database")
-		apply(e, 1000, 2, 1, "DEL", "k")
+		apply(e, 1000, resp2, 1, "SET", "k", "in another database")
+		apply(e, 1000, resp2, 1, "DEL", "k")
 		before := readCommand(e, "PINGD.REMOVED", "k")
 		for _, line := range strings.Split(test.commands, "|") {
 			if got := applyAt(e, 1000, strings.Fields(line)...); got[0] == '-' {

@@ -62,7 +62,7 @@ func TestEveryChangeHasAnEvent(t *testing.T) {
 				words = []string{"RESTORE", g.key(), "0", body, "REPLACE"}
 			}
 		}
-		apply(e, now, 2, uint8(g.Intn(3)), words...)
+		apply(e, now, resp2, uint8(g.Intn(3)), words...)
 		after := versions(e)
 		for key := range before {
 			if _, exists := after[key]; !exists {

@@ -7,8 +7,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// hasPolygonOption reports whether a call of GEOSEARCH contains the word BYPOLYGON. A member of
-// that name is a harmless false positive.
+// hasPolygonOption reports whether a call of GEOSEARCH contains the word BYPOLYGON, and therefore
+// needs a newer log format version. A member of that name is a harmless false positive.
 func hasPolygonOption(_ *spec.Command, args [][]byte) bool {
 	for _, arg := range args[2:] {
 		if isWord(arg, "BYPOLYGON") {
@@ -37,7 +37,9 @@ func (s *geoSearch) parsePolygon(c *Call, i int) (words int, ok bool) {
 			return 0, false
 		}
 	}
-	s.centre, s.unit = centroid(s.polygon), 1
+	s.centre = centroid(s.polygon)
+	s.unit = 1 // metres
+	// The search covers the circle that contains all vertices.
 	for _, p := range s.polygon {
 		s.radius = max(s.radius, s.centre.distance(p))
 	}
@@ -46,6 +48,10 @@ func (s *geoSearch) parsePolygon(c *Call, i int) (words int, ok bool) {
 }
 
 // centroid averages points as vectors in space, and projects the result onto the earth's surface.
+//
+// Replicas must get the same result on every CPU. The function therefore uses this package's own
+// sine, cosine and arcSine, and its float64 conversions keep the compiler from fusing a
+// multiplication with an addition.
 func centroid(places []geoPoint) geoPoint {
 	var x, y, z float64
 	for _, p := range places {
@@ -54,16 +60,17 @@ func centroid(places []geoPoint) geoPoint {
 		y += float64(cosine(latitude) * sine(longitude))
 		z += sine(latitude)
 	}
-	flat := math.Sqrt(float64(x*x) + float64(y*y))
-	length := math.Sqrt(float64(flat*flat) + float64(z*z))
-	if flat == 0 || length == 0 {
+	equatorial := math.Sqrt(float64(x*x) + float64(y*y)) // the length within the plane of the equator
+	length := math.Sqrt(float64(equatorial*equatorial) + float64(z*z))
+	if equatorial == 0 || length == 0 {
 		return places[0]
 	}
-	longitude := arcSine(min(math.Abs(y)/flat, 1))
+	longitude := arcSine(min(math.Abs(y)/equatorial, 1))
 	if x < 0 {
 		longitude = math.Pi - longitude
 	}
-	return geoPoint{degrees(math.Copysign(longitude, y)), degrees(math.Copysign(arcSine(min(math.Abs(z)/length, 1)), z))}
+	latitude := arcSine(min(math.Abs(z)/length, 1))
+	return geoPoint{degrees(math.Copysign(longitude, y)), degrees(math.Copysign(latitude, z))}
 }
 
 // polygonContains reports whether a point is inside a polygon. That is so if a ray from the point
@@ -71,7 +78,7 @@ func centroid(places []geoPoint) geoPoint {
 func polygonContains(polygon []geoPoint, p geoPoint) (in bool) {
 	last := polygon[len(polygon)-1]
 	for _, next := range polygon {
-		if (next.latitude > p.latitude) != (last.latitude > p.latitude) {
+		if (next.latitude > p.latitude) != (last.latitude > p.latitude) { // the edge spans the point's latitude
 			crossing := (last.longitude-next.longitude)*(p.latitude-next.latitude)/(last.latitude-next.latitude) + next.longitude
 			if p.longitude < crossing {
 				in = !in

@@ -11,7 +11,12 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// applyPayload builds a payload, applies it with PINGD.LOAD, and returns the reply.
+// applyPayload builds a payload, applies it with PINGD.LOAD at the time at, and returns the reply.
+//
+// PINGD.LOAD is the command that restores a backup. In its payload, Key(db, name, expiry time,
+// value) sets a key, More adds a further part of a large value, and Flush removes all keys except
+// those listed. The reply has three numbers: the keys that were set, the keys that had expired, and
+// the parts whose key does not exist.
 func applyPayload(e *Engine, at int64, build func(*loadfmt.Payload)) string {
 	var p loadfmt.Payload
 	build(&p)
@@ -37,8 +42,8 @@ func TestLoad(t *testing.T) {
 	got := applyPayload(e, 1000, func(p *loadfmt.Payload) {
 		p.Key(0, []byte("old"), 0, stringValue("new"))
 		p.Key(0, []byte("number"), 9000, stringValue("41"))
-		p.Key(0, []byte("over"), 999, stringValue("x"))
-		p.Key(0, []byte("now"), 1000, stringValue("x"))
+		p.Key(0, []byte("over"), 999, stringValue("x")) // has expired
+		p.Key(0, []byte("now"), 1000, stringValue("x")) // expires at this moment
 		p.Key(5, []byte("h"), 0, hashValue("f", "1", "g", "2"))
 		p.More(5, []byte("h"), hashValue("g", "3", "i", "4"))
 		p.Key(5, []byte("s"), 0, stringValue("begin"))
@@ -60,9 +65,9 @@ func TestLoad(t *testing.T) {
 		{5, "HGETALL h", "*6\r\n$1\r\nf\r\n$1\r\n1\r\n$1\r\ng\r\n$1\r\n3\r\n$1\r\ni\r\n$1\r\n4\r\n"},
 		{5, "GET s", "$9\r\nbegin-end\r\n"},
 		{5, "EXISTS gone", ":0\r\n"},
-		{0, "PINGD.SIZES", "*16\r\n:3\r\n:0\r\n:0\r\n:0\r\n:0\r\n:2\r\n" + strings.Repeat(":0\r\n", 10)},
+		{0, "PINGD.SIZES", "*16\r\n:3\r\n:0\r\n:0\r\n:0\r\n:0\r\n:2\r\n" + strings.Repeat(":0\r\n", 10)}, // the keys in each database
 	} {
-		if got := apply(e, 1000, 2, step.db, strings.Fields(step.command)...); got != step.reply {
+		if got := apply(e, 1000, resp2, step.db, strings.Fields(step.command)...); got != step.reply {
 			t.Errorf("db%d %s: got %q, want %q", step.db, step.command, got, step.reply)
 		}
 	}
@@ -93,12 +98,12 @@ func TestLoadRefusesInvalidPayloads(t *testing.T) {
 	}
 }
 
-// A flush removes all other keys in the same step.
+// A flush removes all keys except the listed keys of database 0, in the same step as the load.
 func TestLoadFlush(t *testing.T) {
 	e := New(Options{})
 	applyAt(e, 1000, "SET", "lease", "me", "PX", "5000")
 	applyAt(e, 1000, "SET", "data", "1")
-	apply(e, 1000, 2, 9, "SET", "lease", "of another database")
+	apply(e, 1000, resp2, 9, "SET", "lease", "of another database")
 	var events []string
 	e.OnEvents(func(list []Event) {
 		for _, ev := range list {
@@ -118,7 +123,7 @@ func TestLoadFlush(t *testing.T) {
 	if got := applyAt(e, 1000, "EXISTS", "data"); got != ":0\r\n" {
 		t.Errorf("EXISTS data = %q", got)
 	}
-	if got := apply(e, 1000, 2, 9, "DBSIZE"); got != ":0\r\n" {
+	if got := apply(e, 1000, resp2, 9, "DBSIZE"); got != ":0\r\n" {
 		t.Errorf("DBSIZE of 9 = %q", got)
 	}
 	if want := "[flushall  restore new]"; fmt.Sprint(events) != want {
@@ -190,17 +195,17 @@ func TestLoadCountsBytes(t *testing.T) {
 	}
 }
 
-// TestWalk reads the keys of a snapshot.
+// keyspace.Walk reports every key of a snapshot without restoring it.
 func TestWalk(t *testing.T) {
 	e := New(Options{})
 	want := map[string]string{}
 	for i := range 3000 {
 		db := uint8(i % 3)
 		key := fmt.Sprintf("key%d", i)
-		apply(e, 1000, 2, db, "SET", key, fmt.Sprint(i), "PXAT", fmt.Sprint(10_000+i))
+		apply(e, 1000, resp2, db, "SET", key, fmt.Sprint(i), "PXAT", fmt.Sprint(10_000+i))
 		want[fmt.Sprintf("%d/%s", db, key)] = fmt.Sprintf("%d until %d", i, 10_000+i)
 	}
-	applyAt(e, 1000, "ONCE", "t", "1000", "PING")
+	applyAt(e, 1000, "ONCE", "t", "1000", "PING") // stores a token, which is counted separately from the keys
 	snap := e.Snapshot()
 	defer snap.Close()
 	var buf bytes.Buffer

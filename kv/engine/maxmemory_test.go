@@ -70,7 +70,7 @@ func TestPoliciesKeepTheRightKeys(t *testing.T) {
 				case i%2 == 0:
 					words = append(words, "EX", "10000")
 				}
-				apply(e, start, 2, uint8(i%2), words...)
+				apply(e, start, resp2, uint8(i%2), words...)
 			}
 			now := start + 60_000
 			read := func(i int) {
@@ -103,7 +103,7 @@ func TestPoliciesKeepTheRightKeys(t *testing.T) {
 			}
 			unusedLeft, usedLeft := 0, 0 // surviving keys
 			for i := range keys {
-				exists := apply(e, now, 2, uint8(i%2), "EXISTS", name(i)) == ":1\r\n"
+				exists := apply(e, now, resp2, uint8(i%2), "EXISTS", name(i)) == ":1\r\n"
 				if !exists && strings.HasPrefix(policy, "volatile-") && i%2 == 1 {
 					t.Fatalf("%s has no expiry and was evicted", name(i))
 				}
@@ -138,9 +138,9 @@ func TestEvictionInOlderVersions(t *testing.T) {
 		}
 	})
 	for _, e := range []*Engine{current, old} {
-		apply(e, 1, 2, 3, "SET", "a", "1")
-		apply(e, 1, 2, 3, "SET", "b", "1")
-		apply(e, 1, 2, 3, "SET", "b", "2")
+		apply(e, 1, resp2, 3, "SET", "a", "1")
+		apply(e, 1, resp2, 3, "SET", "b", "1")
+		apply(e, 1, resp2, 3, "SET", "b", "2")
 	}
 	events = nil
 	cmds := []Command{evictionCommand(3, []byte("a"), 1), evictionCommand(3, []byte("b"), 2)} // b has changed since

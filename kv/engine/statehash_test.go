@@ -42,7 +42,7 @@ func engineAfter(t *testing.T, commands string) *Engine {
 func TestStateHashOfVersion1(t *testing.T) {
 	e := newEngineWithEachKind()
 	for _, line := range []string{"XADD x 1-1 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >", "HPEXPIRE h 9000 FIELDS 1 f"} {
-		apply(e, 2, 2, 3, strings.Fields(line)...)
+		apply(e, 2, resp2, 3, strings.Fields(line)...)
 	}
 	want := keyspace.StateHash{Sum: 0x1b193c6e39d29eb6, Keys: 12}
 	if got := stateHash(t, e); got != want || keyspace.HashVersion != 1 {
@@ -126,7 +126,7 @@ func TestStateHashAndSnapshotOverlap(t *testing.T) {
 	}
 	for round := range testkit.Cases(4, 24) { // four rounds cover all orders
 		for i := range 3000 { // enough for several pauses and blocks
-			apply(e, now, 2, uint8(i%3), "SET", "x"+strconv.Itoa(i), strings.Repeat("v", 60))
+			apply(e, now, resp2, uint8(i%3), "SET", "x"+strconv.Itoa(i), strings.Repeat("v", 60))
 		}
 		var frozen *keyspace.Frozen
 		var snap *Snapshot

@@ -7,7 +7,7 @@ import (
 
 // source is a buffered reader that computes the checksum of the bytes it has returned.
 type source struct {
-	expander Expander // may be nil
+	expander Expander // is told how much memory a compressed string will need; may be nil
 
 	r   io.Reader
 	buf []byte
@@ -36,11 +36,12 @@ func (s *source) checksum() uint64 {
 
 // fill makes at least one more byte available.
 func (s *source) fill() error {
-	s.checksum()
+	s.checksum() // include the bytes that are about to be dropped
 	s.bufferOffset += int64(s.pos)
 	s.end = copy(s.buf, s.buf[s.pos:s.end])
 	s.pos, s.summed = 0, 0
-	for range 100 {
+	const maxEmptyReads = 100 // as in package bufio
+	for range maxEmptyReads {
 		n, err := s.r.Read(s.buf[s.end:])
 		s.end += n
 		if n > 0 {
@@ -126,21 +127,21 @@ func (s *source) readLengthOrEncoding() (n uint64, encoded bool, err error) {
 	if err != nil {
 		return 0, false, err
 	}
-	switch {
-	case first>>6 == 0:
+	switch { // the top two bits give the format
+	case first>>6 == 0: // 6 bits
 		return uint64(first), false, nil
-	case first>>6 == 1:
+	case first>>6 == 1: // 14 bits
 		second, err := s.readByte()
 		return uint64(first&0x3f)<<8 | uint64(second), false, err
-	case first>>6 == 3:
+	case first>>6 == 3: // a special encoding
 		return uint64(first & 0x3f), true, nil
-	case first == 0x80:
+	case first == 0x80: // 32 bits
 		b, err := s.readFixed(4)
 		if err != nil {
 			return 0, false, err
 		}
 		return uint64(binary.BigEndian.Uint32(b)), false, nil
-	case first == 0x81:
+	case first == 0x81: // 64 bits
 		b, err := s.readFixed(8)
 		if err != nil {
 			return 0, false, err

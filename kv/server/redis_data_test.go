@@ -1,7 +1,8 @@
 package server
 
-// sameAsRedisData continues sameAsRedis with commands for hashes, strings and keys, and with
-// commands of later Redis versions that must be unknown.
+// sameAsRedisData is the second part of the script sameAsRedis, whose commands, one on each line,
+// must get the same replies from pingd as from Redis. This part has commands for hashes, strings
+// and keys, and commands of later Redis versions that must be unknown.
 const sameAsRedisData = `
 SET k v
 SET n1 5

@@ -4,16 +4,19 @@ package api
 
 import (
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
 	"pingd/integration/testkit"
 )
 
+// The page's script, as it is served, is valid JavaScript.
 func TestPageSyntax(t *testing.T) {
 	node := testkit.Need(t, "node", "nodejs")
 	cmd := exec.Command(node, "--check", "--input-type=module", "-")
-	cmd.Stdin = strings.NewReader(string(pageSources[2].read()))
+	script := pageSources[slices.IndexFunc(pageSources, func(s pageSource) bool { return s.url == "/app.js" })]
+	cmd.Stdin = strings.NewReader(string(script.read()))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("app.js: %v\n%s", err, out)
 	}

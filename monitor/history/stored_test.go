@@ -35,15 +35,19 @@ func unpack(t *testing.T, path string) string {
 // TestStoredHistory opens files that an earlier version wrote. They hold 70 minutes from epoch on:
 // the first hour is in the archive, and the rest is in the write-ahead log.
 func TestStoredHistory(t *testing.T) {
-	h := startHistory(t, Config{Dir: unpack(t, "testdata/stored.tar.gz")}, epoch+4205)
-	h.expect(h.Fit(Query{epoch + 1, epoch + 4200, 1}), epoch+1, epoch+4200, 0.001)
+	const first, last = epoch + 1, epoch + 70*60 // the seconds that have values
+	const tolerance = 0.001
+	h := startHistory(t, Config{Dir: unpack(t, "testdata/stored.tar.gz")}, last+5)
+
+	// expect runs a query and compares its points with the function that generated the stored values.
+	h.expect(h.Fit(Query{From: first, To: last, Step: 1}), first, last, tolerance)
 	h.advance(3 * 3600) // beyond the hour in memory
-	h.expect(h.Fit(Query{epoch, epoch + 4200, 10}), epoch+1, epoch+4200, 0.001)
-	h.expect(Query{epoch, epoch + 4140, 60}, epoch+1, epoch+4200, 0.001)
+	h.expect(h.Fit(Query{From: epoch, To: last, Step: 10}), first, last, tolerance)
+	h.expect(Query{From: epoch, To: last - 60, Step: 60}, first, last, tolerance)
 	if got := fmt.Sprintf("%s", h.Events()); got != "[first note second note]" {
 		t.Errorf("events %s", got)
 	}
-	if got := string(h.State('a')); got != "kept value" {
+	if got := string(h.State('a')); got != "kept value" { // saved under the tag 'a'
 		t.Errorf("state %q", got)
 	}
 }

@@ -24,7 +24,8 @@
 //
 // # Overload
 //
-// While the Gate is crowded, the engine runs an eviction round at short intervals. Each client
-// records what the proxy is waiting for it to do (waitReason), and is evicted if the proxy has
-// waited for too many rounds.
+// exchange.Gate limits the number of concurrent requests, and is "crowded" while clients wait for
+// one of its slots. The engine then runs an eviction round at short intervals. Each client records
+// what the proxy is waiting for it to do (waitReason), and is evicted if the proxy has waited for
+// too many rounds.
 package perconn

@@ -42,7 +42,7 @@ const watchClientAfter = 200 * time.Millisecond
 func (c *client) startClientWatch() {
 	u := &upload{done: make(chan struct{})}
 	c.upload = u
-	presence := c.conn.Presence()
+	presence := c.conn.Presence() // detects a disconnect without reading; nil if that is not supported
 	if presence == nil {
 		close(u.done)
 		return
@@ -99,17 +99,18 @@ func (c *client) forwardBody() {
 	buf := buffers.Get().(*[bufSize]byte)
 	defer buffers.Put(buf)
 	for c.flushBody() && c.machine.WantClient() {
-		if !c.machine.IsStreaming() {
+		if !c.machine.IsStreaming() { // a client of gRPC or an event stream may be silent without being evicted
 			c.setWaitReason(waitBody)
 		}
 		c.machineMu.Unlock()
-		n, err := c.conn.Read(buf[:], 0)
+		const noDeadline = 0 // the client's goroutine watches the machine's deadline
+		n, err := c.conn.Read(buf[:], noDeadline)
 		c.setWaitReason(notWaiting)
 		c.machineMu.Lock()
 		c.updateTime()
 		switch {
 		case err == nil && c.engine.cfg.Gate.Crowded() && c.machine.ClientTooSlow():
-			c.machine.Expired()
+			c.machine.Expired() // other clients are waiting, so a slow upload times out
 		case err == nil:
 			c.machine.ClientData(buf[:n])
 		case errors.Is(err, rawconn.ErrInterrupted):
@@ -119,6 +120,7 @@ func (c *client) forwardBody() {
 		default:
 			c.reportFailure(c.machine.ClientFailed)
 		}
+		// This goroutine sends the body itself, and leaves all other actions to the client's goroutine.
 		if actions := c.machine.TakeActions() &^ exchange.SendBackend; actions != 0 {
 			c.pendingActions |= actions
 			return
@@ -129,15 +131,15 @@ func (c *client) forwardBody() {
 // flushBody writes the machine's output to the backend. It returns false if it was interrupted.
 func (c *client) flushBody() bool {
 	for {
-		a, b := c.machine.BackendOutput()
-		if len(a) == 0 {
-			a = b
+		output, next := c.machine.BackendOutput() // the output has up to two parts
+		if len(output) == 0 {
+			output = next
 		}
-		if len(a) == 0 {
+		if len(output) == 0 {
 			return true
 		}
 		c.machineMu.Unlock()
-		n, err := c.backend.WriteSome(a)
+		n, err := c.backend.WriteSome(output)
 		c.machineMu.Lock()
 		c.updateTime()
 		if a, b := c.machine.BackendOutput(); len(a)+len(b) == 0 {

@@ -13,6 +13,9 @@ import (
 	"pingd/integration/testkit"
 )
 
+// In a cloud, ARP cannot move an address. There the Keeper calls Config.Notify (--vip-notify) when
+// it takes or releases an address, which tells the cloud's API where to send the packets.
+//
 // cloudMachine is a machine whose Notify calls a simulated API.
 type cloudMachine struct {
 	*machine
@@ -23,9 +26,10 @@ type cloudMachine struct {
 	apiErr   error
 	apiHangs bool
 	calls    []string // "held" or "released", with the time since the start
-	running  bool
+	running  bool     // a call of Notify is in progress
 }
 
+// startInCloud starts a machine whose calls of the API fail with apiErr, if that is not nil.
 func (sim *simulation) startInCloud(name string, apiErr error) *cloudMachine {
 	m := &cloudMachine{machine: sim.machine(name), apiErr: apiErr}
 	began := time.Now()
@@ -70,6 +74,7 @@ func (m *cloudMachine) wantCalls(want ...string) {
 	}
 }
 
+// errAPI is the error of a failed command. Its output must not appear in the lease.
 var errAPI = errors.New("exit status 1\noutput: token=secret")
 
 func TestNotifyIsRetriedUntilItSucceeds(t *testing.T) {
@@ -90,6 +95,8 @@ func TestNotifyIsRetriedUntilItSucceeds(t *testing.T) {
 	})
 }
 
+// A call that hangs is reported after 15 seconds, is retried after a minute, and does not keep the
+// Keeper from stopping.
 func TestHangingNotify(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		sim := newSimulation(t, 1)
@@ -104,7 +111,8 @@ func TestHangingNotify(t *testing.T) {
 			t.Errorf("after 20 s: %+v", lease)
 		}
 		time.Sleep(50 * time.Second)
-		// The second call is cancelled, so that it cannot take the address from the next holder.
+		// Without a backend, the machine releases the address. The second call is then cancelled,
+		// so that it cannot take the address from the next holder.
 		sim.withLock(func() { m.servesErr = errors.New("no backend is up") })
 		time.Sleep(2 * time.Second)
 		began := time.Now()
@@ -122,7 +130,7 @@ func TestFailedReleaseIsRetriedUntilTheAddressReturns(t *testing.T) {
 		m := sim.startInCloud("h1", nil)
 		defer m.stop()
 		time.Sleep(10 * time.Second)
-		sim.withLock(func() { m.servesErr, m.apiErr = errors.New("no backend is up"), errAPI })
+		sim.withLock(func() { m.servesErr, m.apiErr = errors.New("no backend is up"), errAPI }) // the machine releases the address
 		time.Sleep(3 * time.Second)
 		if got := m.status().ReleaseError; got != "--vip-notify failed on h1: exit status 1" {
 			t.Errorf("ReleaseError is %q", got)

@@ -82,9 +82,12 @@ func announcedNodes(ctx context.Context, c clusterstatus.Watcher, role string) (
 	defer cancel()
 	seen := false
 	err = c.Watch(ctx, clusterstatus.Prefix, func(values map[string]string) {
+		if seen { // only the first list is needed
+			return
+		}
 		for _, value := range values {
 			var a clusterstatus.Announcement
-			if json.Unmarshal([]byte(value), &a) == nil && slices.Contains(a.Roles, role) && !seen {
+			if json.Unmarshal([]byte(value), &a) == nil && slices.Contains(a.Roles, role) {
 				list = append(list, proxyadmin.Addr{Name: a.Name, Admin: a.Admin})
 			}
 		}
@@ -158,7 +161,7 @@ func (c *serversCmd) writeTable(w io.Writer, rows []proxyadmin.BackendRow) error
 			line(r, &b, cmp.Or(dissenters, "all"))
 			continue
 		}
-		for _, name := range slices.Sorted(maps.Keys(r.Seen)) {
+		for _, name := range slices.Sorted(maps.Keys(r.Seen)) { // Seen holds each proxy's view, by the proxy's name
 			b := r.Seen[name]
 			line(r, &b, name)
 		}
@@ -166,9 +169,10 @@ func (c *serversCmd) writeTable(w io.Writer, rows []proxyadmin.BackendRow) error
 	return t.Flush()
 }
 
-// combinedStatus merges the views of all proxies on one backend. The request counts are summed. If
-// any proxy does not see the backend as up, the result has the state at the first such proxy. If
-// the proxies disagree, dissenters names those that do not see it as up.
+// combinedStatus merges the views that all proxies have of one backend. The request counts are
+// summed. The other fields come from the first proxy that does not see the backend as up, or else
+// from the first proxy. If the proxies disagree, dissenters names the proxies that do not see it as
+// up.
 func combinedStatus(r *proxyadmin.BackendRow) (sum proxy.BackendStatus, dissenters string) {
 	var notUp []string
 	var current, requests int64
@@ -180,7 +184,9 @@ func combinedStatus(r *proxyadmin.BackendRow) (sum proxy.BackendStatus, dissente
 		if !up {
 			notUp = append(notUp, name)
 		}
-		if sum.Name == "" || (!up && len(notUp) == 1) {
+		isFirst := sum.Name == ""
+		isFirstNotUp := !up && len(notUp) == 1
+		if isFirst || isFirstNotUp {
 			sum = b
 		}
 	}

@@ -56,12 +56,13 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader,
 	var proxyListeners []net.Listener
 	for _, l := range all {
 		var err error
+		// Prefer a socket that systemd has kept, then a socket of the previous process, and then a new one.
 		ln := kept.takeListener(l.Key())
 		if ln == nil {
 			ln = bound.inherited.Listener(l.Flag, l.Addr)
 		}
 		if ln == nil {
-			err = kept.retryInUse(func() (err error) {
+			err = kept.retryInUse(func() (err error) { // systemd may still hold the port for a moment
 				ln, err = bindListener(ctx, l, all)
 				return err
 			})
@@ -109,7 +110,8 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader,
 	return bound, nil
 }
 
-// bindListener binds l. all lists every listener of the process; see ipVersion.
+// bindListener binds l. all lists every listener of the process, which decides whether a wildcard
+// address covers both IP versions.
 func bindListener(ctx context.Context, l config.Listener, all []config.Listener) (net.Listener, error) {
 	if path, ok := l.UnixPath(); ok {
 		return bindUnixSocket(ctx, path)
@@ -249,8 +251,8 @@ type busyPort struct {
 	err error
 }
 
-func (t busyPort) port() int {
-	_, port, _ := net.SplitHostPort(t.Addr)
+func (b busyPort) port() int {
+	_, port, _ := net.SplitHostPort(b.Addr)
 	n, _ := strconv.Atoi(port)
 	return n
 }
@@ -265,16 +267,17 @@ func busyPortErrors(busy []busyPort) (errs []error) {
 		return nil
 	}
 	var ports []int
-	for _, t := range busy {
-		ports = append(ports, t.port())
+	for _, b := range busy {
+		ports = append(ports, b.port())
 	}
 	owners := findPortOwners("/proc", ports)
 	first := owners[ports[0]]
+	// Is the owner another process with the same program name?
 	self, _ := os.ReadFile("/proc/self/comm")
 	alreadyRunning := first.name != "" && first.name == strings.TrimSpace(string(self)) && first.pid != os.Getpid()
-	for _, t := range busy {
-		alreadyRunning = alreadyRunning && owners[t.port()].pid == first.pid
-		errs = append(errs, inUseError(t, owners[t.port()]))
+	for _, b := range busy {
+		alreadyRunning = alreadyRunning && owners[b.port()].pid == first.pid
+		errs = append(errs, inUseError(b, owners[b.port()]))
 	}
 	if !alreadyRunning {
 		return errs
@@ -292,19 +295,19 @@ func busyPortErrors(busy []busyPort) (errs []error) {
 }
 
 // inUseError describes a port that is in use, and names its owner if that is known.
-func inUseError(t busyPort, owner portOwner) error {
-	if path, ok := t.UnixPath(); ok {
-		return fmt.Errorf("--%s=%s: %w\nhint: see which process has it: ss -lxp src %s   or choose another path", t.Flag, t.Addr, t.err, path)
+func inUseError(b busyPort, owner portOwner) error {
+	if path, ok := b.UnixPath(); ok {
+		return fmt.Errorf("--%s=%s: %w\nhint: see which process has it: ss -lxp src %s   or choose another path", b.Flag, b.Addr, b.err, path)
 	}
-	hint := fmt.Sprintf("see which process has it: ss -ltnp 'sport = :%d'", t.port())
+	hint := fmt.Sprintf("see which process has it: ss -ltnp 'sport = :%d'", b.port())
 	switch owner.pid {
-	case 0:
+	case 0: // the owner is unknown
 	case os.Getpid():
 		hint = "another listener of this process uses the port on all addresses"
 	default:
 		hint = fmt.Sprintf("%s (process %d) has it", owner.name, owner.pid)
 	}
-	return fmt.Errorf("--%s=%s: %w\nhint: %s   or choose another port, or any free port: --%[1]s=:0", t.Flag, t.Addr, t.err, hint)
+	return fmt.Errorf("--%s=%s: %w\nhint: %s   or choose another port, or any free port: --%[1]s=:0", b.Flag, b.Addr, b.err, hint)
 }
 
 // listenError adds the flag and a hint to an error from binding a listener.
@@ -316,7 +319,8 @@ func listenError(l config.Listener, err error) error {
 	case socket:
 		hint = "a path in a directory that exists and that this user may write to: ls -ld " + filepath.Dir(path)
 	case errors.Is(err, syscall.EACCES):
-		hint = fmt.Sprintf("ports below 1024 require root; allow pingd with: setcap cap_net_bind_service=+ep $(command -v pingd)   or --%s=:1%s", l.Flag, fmt.Sprintf("%04s", port))
+		highPort := fmt.Sprintf("1%04s", port) // 80 becomes 10080
+		hint = fmt.Sprintf("ports below 1024 require root; allow pingd with: setcap cap_net_bind_service=+ep $(command -v pingd)   or --%s=:%s", l.Flag, highPort)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		hint = "the host must be an address of this machine (ip -brief addr lists them): --bind, or --" + l.Flag
 	}

@@ -19,10 +19,11 @@ import (
 // this.
 func TestCutsAreOneWay(t *testing.T) {
 	server, cli := testkit.Need(t, "redis-server", "redis-server"), testkit.Need(t, "redis-cli", "redis-tools")
-	nt := NewNetwork(t, 3)
+	network := NewNetwork(t, 3)
 	lab := ForTest(t)
 	ctx := testkit.Context(t)
-	for i, h := range nt.Hosts {
+	// Start a Redis on each host. Host.Under is the command prefix that runs a program on that host.
+	for i, h := range network.Hosts {
 		args := slices.Concat(h.Under[1:], []string{server, "--bind", h.IP, "--port", "6379", "--protected-mode", "no", "--save", ""})
 		if _, err := lab.Start(ctx, Spec{Name: string(rune('a' + i)), Path: h.Under[0], Args: args}); err != nil {
 			t.Fatal(err)
@@ -31,7 +32,7 @@ func TestCutsAreOneWay(t *testing.T) {
 	// The test process can reach every host regardless of cuts.
 	checkHostsReachable := func() {
 		t.Helper()
-		for _, h := range nt.Hosts {
+		for _, h := range network.Hosts {
 			err := testkit.Poll(ctx, func(ctx context.Context) error {
 				conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(h.IP, "6379"))
 				if err == nil {
@@ -48,8 +49,8 @@ func TestCutsAreOneWay(t *testing.T) {
 	canPing := func(from, to int) bool {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
-		args := slices.Concat(nt.Hosts[from].Under[1:], []string{"timeout", "-k", "1", "0.7", cli, "-h", nt.Hosts[to].IP, "PING"})
-		out, err := exec.CommandContext(ctx, nt.Hosts[from].Under[0], args...).Output()
+		args := slices.Concat(network.Hosts[from].Under[1:], []string{"timeout", "-k", "1", "0.7", cli, "-h", network.Hosts[to].IP, "PING"})
+		out, err := exec.CommandContext(ctx, network.Hosts[from].Under[0], args...).Output()
 		return err == nil && string(out) == "PONG\n"
 	}
 	// An expected reply may need several attempts on a slow machine.
@@ -85,15 +86,16 @@ func TestCutsAreOneWay(t *testing.T) {
 	}
 	all := [][2]int{{0, 1}, {0, 2}, {1, 0}, {1, 2}, {2, 0}, {2, 1}}
 	check("no cut", all...)
-	if err := nt.Isolate(0); err != nil {
+	if err := network.Isolate(0); err != nil {
 		t.Fatal(err)
 	}
 	check("host 0 isolated", [2]int{1, 2}, [2]int{2, 1})
-	if err := errors.Join(nt.Heal(), nt.Cut(0, 1)); err != nil {
+	if err := errors.Join(network.Heal(), network.Cut(0, 1)); err != nil {
 		t.Fatal(err)
 	}
+	// A ping needs both directions, so it fails between hosts 0 and 1 whichever of them sends it.
 	check("cut one way", [2]int{0, 2}, [2]int{1, 2}, [2]int{2, 0}, [2]int{2, 1})
-	if err := nt.Heal(); err != nil {
+	if err := network.Heal(); err != nil {
 		t.Fatal(err)
 	}
 	check("healed", all...)

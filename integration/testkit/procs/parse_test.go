@@ -9,6 +9,8 @@ import (
 )
 
 func TestParseStat(t *testing.T) {
+	// The fields of /proc/PID/stat after the name, with 250 ticks of user time, 150 ticks of system
+	// time and 300 resident pages.
 	const tail = " S 1 2 2 0 -1 4194560 100 0 0 0 250 150 0 0 20 0 4 0 1000 100000 300 18446744073709551615"
 	want := Usage{User: 2500 * time.Millisecond, System: 1500 * time.Millisecond, RSS: 300 * int64(os.Getpagesize())}
 	for _, tt := range []struct {
@@ -37,6 +39,8 @@ func FuzzParseStat(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, stat []byte) { _, _ = parseStat(stat) })
 }
 
+// countHealthyVoters counts the live voters in a reply to PINGD MEMBERS. It returns 0 if the reply
+// does not name the expected leader.
 func TestMembers(t *testing.T) {
 	for _, tt := range []struct {
 		name, text, leader string

@@ -27,7 +27,7 @@ var ErrCopy = errors.New("data directory is a copy of one that is in use")
 type ClearanceRequest struct {
 	Name        string `json:"name"`
 	Instance    string `json:"instance"`
-	Former      string `json:"former,omitempty"` // see Peer
+	Former      string `json:"former,omitempty"` // if the data directory is a copy, the instance of the original
 	Incarnation uint64 `json:"incarnation"`
 	Term        uint64 `json:"term"`                // the term in the data directory
 	Last        uint64 `json:"last"`                // index of the last log entry
@@ -45,9 +45,9 @@ func (q *ClearanceRequest) lacksEntry(index, term uint64) bool {
 // ClearanceResponse is the response to a ClearanceRequest. The process may take part in Raft if no
 // field other than Clock and Members is set.
 type ClearanceResponse struct {
-	Starting bool   `json:"starting,omitempty"` // the responder has not read its log yet; ask again
-	Replaced bool   `json:"replaced,omitempty"` // the log has another instance for the node; this may change
-	Runs     string `json:"runs,omitempty"`     // address of another process with the same instance
+	Starting  bool   `json:"starting,omitempty"` // the responder has not read its log yet; ask again
+	Replaced  bool   `json:"replaced,omitempty"` // the log has another instance for the node; this may change
+	RunningAt string `json:"runs,omitempty"`     // address of another process with the same instance
 	// Term and Commit are set if the data directory is outdated. They say how far the node had got.
 	Term   uint64 `json:"term,omitempty"`
 	Commit uint64 `json:"commit,omitempty"`
@@ -72,22 +72,27 @@ func (m *Manager) HandleClearance(ctx context.Context, q ClearanceRequest) (resp
 	for _, s := range m.Others() {
 		resp.Members[string(s.ID)] = string(s.Address)
 	}
-	if r, ok := m.newestRecord(q.Name); ok && r.instance != q.Instance && r.instance != q.Former && q.lacksEntry(r.index, r.term) {
+	// Has a record that the sender does not have yet given its name to another instance?
+	record, ok := m.newestRecord(q.Name)
+	otherInstance := ok && record.instance != q.Instance && record.instance != q.Former
+	if otherInstance && q.lacksEntry(record.index, record.term) {
 		resp.Replaced = true
 		return resp, nil
 	}
+	// Had an earlier process with this data directory got further than the directory shows?
 	seen := m.cfg.Prober.progressBefore(q.Name, q.Instance, q.Incarnation)
-	if seen.Addr == "" {
+	if seen.Addr == "" { // this node has seen no earlier process
 		return resp, nil
 	}
 	if q.Last < seen.Commit || q.Term < seen.Term {
 		resp.Term, resp.Commit = seen.Term, seen.Commit
 		return resp, nil
 	}
+	// Is that earlier process still running? Then the sender's directory is a copy.
 	ctx, cancel := context.WithTimeout(ctx, clearanceTimeout/2)
 	defer cancel()
 	if st, err := m.requests.state(ctx, q.Name, seen.Addr); err == nil && st.Incarnation != q.Incarnation && st.Incarnation != 0 {
-		resp.Runs = seen.Addr
+		resp.RunningAt = seen.Addr
 	}
 	return resp, nil
 }
@@ -141,20 +146,24 @@ func (m *Manager) HasClearance() bool { return m.clearances.any.Load() }
 func (m *Manager) askForClearance(ctx context.Context, name string) bool {
 	s, ok := m.Server(name)
 	members := m.Others()
-	if !ok && (len(members) > 0 || m.cfg.NewDirectory || len(m.cfg.Join) == 0) {
-		return true
-	}
-	if !ok { // the log is empty, so it does not list the members
+	if !ok {
+		// Raft's configuration does not list the named node. That calls for a search only if an
+		// existing directory lists no members at all, and there are join addresses to search at.
+		mustDiscover := len(members) == 0 && !m.cfg.NewDirectory && len(m.cfg.Join) > 0
+		if !mustDiscover {
+			return true
+		}
 		ctx, cancel := context.WithTimeout(ctx, clearanceTimeout)
 		defer cancel()
 		members = m.discoverMembers(ctx)
 		if len(members) == 0 {
 			return false
 		}
+		// Wait for the named member if it was found, and otherwise for the first one.
 		s = members[max(0, slices.IndexFunc(members, func(o raft.Server) bool { return string(o.ID) == name }))]
 	}
 	todo := []raft.Server{s}
-	if !m.cfg.NewDirectory {
+	if !m.cfg.NewDirectory { // a new directory cannot be outdated, so the others need not be asked
 		todo = append(todo, slices.DeleteFunc(members, func(o raft.Server) bool { return o.ID == s.ID || m.clearances.has(string(o.ID)) })...)
 	}
 	known := map[string]bool{m.cfg.Self.Name: true}
@@ -177,7 +186,7 @@ func (m *Manager) askForClearance(ctx context.Context, name string) bool {
 	}
 	allowed := true
 	for from, resp := range responses {
-		if from == string(s.ID) || !resp.Replaced {
+		if from == string(s.ID) || !resp.Replaced { // Replaced counts only if the named member says so
 			allowed = m.applyClearance(from, resp) && allowed
 		}
 	}
@@ -223,8 +232,9 @@ func (m *Manager) discoverMembers(ctx context.Context) (members []raft.Server) {
 // askMember sends the ClearanceRequest to one member. If the member is expected to respond,
 // askMember retries until ctx is done.
 func (m *Manager) askMember(ctx context.Context, s raft.Server, expected bool) (resp ClearanceResponse, ok bool) {
-	for err := error(nil); ; backoff.Sleep(ctx, retryInterval) {
+	for ; ; backoff.Sleep(ctx, retryInterval) {
 		asked := time.Now()
+		var err error
 		resp, err = m.requests.askClearance(ctx, m.Addr(s), m.cfg.Start)
 		// An older version does not know the request and responds with an error.
 		_, unsupported := errors.AsType[transport.RemoteError](err)
@@ -244,8 +254,8 @@ func (m *Manager) applyClearance(name string, resp ClearanceResponse) bool {
 	case m.cfg.NewDirectory: // a new directory cannot be outdated
 	case resp.Replaced:
 		return false // the leader decides; see announceSelf
-	case resp.Runs != "":
-		m.cfg.Fail(m.copyError(resp.Runs))
+	case resp.RunningAt != "":
+		m.cfg.Fail(m.copyError(resp.RunningAt))
 		return false
 	case resp.Commit > 0 || resp.Term > 0:
 		m.cfg.Fail(fmt.Errorf("%w: %s ends with entry %d of term %d, and node %s has seen %s at entry %d of term %d; was an image of the disk restored?\n"+

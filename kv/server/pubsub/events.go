@@ -61,7 +61,8 @@ func NewEvents(h *Hub) *Events {
 // Select chooses the events to deliver. letters is a value of the setting notify-keyspace-events.
 func (e *Events) Select(letters string) {
 	m := &eventMask{keyspace: strings.Contains(letters, "K"), keyevent: strings.Contains(letters, "E")}
-	for _, c := range []byte(strings.ReplaceAll(letters, "A", "g$lshzxet")) {
+	const allClasses = "g$lshzxet" // what "A" stands for
+	for _, c := range []byte(strings.ReplaceAll(letters, "A", allClasses)) {
 		m.classes[c] = true
 	}
 	e.mask.Store(m)
@@ -77,7 +78,8 @@ func (e *Events) Add(events []engine.Event) {
 	e.mu.Lock()
 	wanted := false
 	for _, ev := range events {
-		selected := m.classes[ev.Class] || ev.Key == nil
+		isFlush := ev.Key == nil
+		selected := m.classes[ev.Class] || isFlush
 		if !selected || !e.hub.keys.mayMatch(ev.Key) {
 			continue
 		}
@@ -88,7 +90,7 @@ func (e *Events) Add(events []engine.Event) {
 		}
 		e.queue.keys = append(e.queue.keys, ev.Key...)
 		e.queue.events = append(e.queue.events, queuedEvent{
-			db: ev.DB, class: ev.Class, name: ev.Name, keyEnd: len(e.queue.keys), flush: ev.Key == nil,
+			db: ev.DB, class: ev.Class, name: ev.Name, keyEnd: len(e.queue.keys), flush: isFlush,
 		})
 	}
 	e.mu.Unlock()
@@ -125,6 +127,8 @@ func (e *Events) Run(ctx context.Context) {
 	}
 }
 
+// deliver publishes the events of q. A subscriber gets an event only if it is permitted to see the
+// event's key.
 func (e *Events) deliver(q eventQueue) {
 	m := e.mask.Load()
 	var channel []byte

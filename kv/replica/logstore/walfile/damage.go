@@ -15,19 +15,21 @@ func (r *reader) provesDamage() bool {
 // frame begins at a multiple of 8, and the checksum in a commit frame covers the bytes since the
 // previous commit frame.
 func (r *reader) hasLaterValidBatch() bool {
+	// A commit frame may be a chance match within an entry, so a few earlier candidates are kept.
+	const maxCandidates = 4
 	var ends []int64 // ends of the last few commit frames, where a batch may begin
-	for at := max(r.at, fileHeaderSize); at+frameHeaderSize <= r.end(); at += frameHeaderSize {
+	for at := max(r.nextBatchAt, fileHeaderSize); at+frameHeaderSize <= r.end(); at += frameHeaderSize {
 		f, ok := r.frameAt(at)
 		if !ok || f.kind != frameCommit {
 			continue
 		}
 		for _, from := range ends {
-			if at > from && crc32.Checksum(r.b[from:at], castagnoli) == f.crc {
+			if at > from && crc32.Checksum(r.data[from:at], castagnoli) == f.crc {
 				return true
 			}
 		}
 		ends = append(ends, at+frameHeaderSize)
-		if len(ends) > 4 {
+		if len(ends) > maxCandidates {
 			ends = ends[1:]
 		}
 	}
@@ -41,9 +43,9 @@ func (r *reader) looksComplete() bool {
 	if !ok || last.kind != frameCommit {
 		return false
 	}
-	for at := r.at; at < r.end(); {
+	for at := r.nextBatchAt; at < r.end(); {
 		next := min((at/sector+1)*sector, r.end())
-		if allZero(r.b[at:next]) {
+		if allZero(r.data[at:next]) {
 			return false
 		}
 		at = next
@@ -58,16 +60,16 @@ func (r *reader) fixableByOneBit() bool {
 	}
 	// The bit may be in a frame header, so that the next frame is not found. Try each bit of each
 	// header up to that point.
-	at := max(r.at, fileHeaderSize)
+	at := max(r.nextBatchAt, fileHeaderSize)
 	for range maxFrames {
 		if at+frameHeaderSize > r.end() {
 			return false
 		}
 		for bit := range 8 * frameHeaderSize {
-			r.b[at+int64(bit/8)] ^= 1 << (bit % 8)
+			r.data[at+int64(bit/8)] ^= 1 << (bit % 8)
 			b, ok := r.nextBatch()
 			ok = ok && r.valid(b)
-			r.b[at+int64(bit/8)] ^= 1 << (bit % 8)
+			r.data[at+int64(bit/8)] ^= 1 << (bit % 8) // flip it back
 			if ok {
 				return true
 			}
@@ -88,7 +90,7 @@ const maxFrames = 256
 // whose frames are intact. A CRC is linear, so the effect of flipping a bit depends only on the
 // number of bits that follow it.
 func (r *reader) oneBitExplainsChecksum(b batch) bool {
-	content := r.b[b.from:b.commit]
+	content := r.data[b.from:b.commit]
 	diff := crc32.Checksum(content, castagnoli) ^ b.crc
 	if bits.OnesCount32(diff) == 1 { // the bit is in the checksum itself
 		return true
@@ -102,7 +104,7 @@ func (r *reader) oneBitExplainsChecksum(b batch) bool {
 			if e == diff {
 				return true
 			}
-			effect[bit] = e>>8 ^ castagnoli[byte(e)]
+			effect[bit] = e>>8 ^ castagnoli[byte(e)] // the effect if one more byte follows
 		}
 	}
 	return false

@@ -9,8 +9,8 @@ import (
 // reader reads a segment batch by batch. It keeps the file in memory, which is about as
 // much as raft-wal itself needs for one write.
 type reader struct {
-	b           []byte   // the contents of the file
-	at          int64    // offset of the next batch; the first batch includes the file header
+	data        []byte   // the contents of the file
+	nextBatchAt int64    // offset of the next batch; the first batch includes the file header
 	offsets     []uint32 // offsets of the entries in valid batches
 	offsetTable int64    // offset of the table of offsets; 0 until it has been read
 }
@@ -40,7 +40,7 @@ func loadSegment(r io.ReaderAt, size int64) (*reader, error) {
 	for n > 0 && b[n-1] == 0 {
 		n--
 	}
-	return &reader{b: b[:(n+7)&^7]}, nil
+	return &reader{data: b[:(n+7)&^7]}, nil
 }
 
 func allZero(b []byte) bool {
@@ -74,7 +74,7 @@ func restIsZero(r io.ReaderAt, at, size int64) (bool, error) {
 }
 
 // end returns the end of the nonzero bytes, rounded up to a multiple of 8.
-func (r *reader) end() int64 { return int64(len(r.b)) }
+func (r *reader) end() int64 { return int64(len(r.data)) }
 
 // frameAt decodes the frame header at an offset. ok is false at the end of the data and for a
 // malformed header.
@@ -82,7 +82,7 @@ func (r *reader) frameAt(at int64) (f frameHeader, ok bool) {
 	if at+frameHeaderSize > r.end() {
 		return f, false
 	}
-	return parseFrame(r.b[at:])
+	return parseFrame(r.data[at:])
 }
 
 // batch describes the frames of one write.
@@ -95,8 +95,8 @@ type batch struct {
 
 // nextBatch reads the frames of the next batch. ok is false if they do not end with a commit frame.
 func (r *reader) nextBatch() (b batch, ok bool) {
-	b.from = r.at
-	at := max(r.at, fileHeaderSize)
+	b.from = r.nextBatchAt
+	at := max(r.nextBatchAt, fileHeaderSize)
 	for {
 		f, ok := r.frameAt(at)
 		if !ok || f.size > maxEntry {
@@ -119,12 +119,12 @@ func (r *reader) nextBatch() (b batch, ok bool) {
 
 // valid reports whether the checksum of the batch matches.
 func (r *reader) valid(b batch) bool {
-	return crc32.Checksum(r.b[b.from:b.commit], castagnoli) == b.crc
+	return crc32.Checksum(r.data[b.from:b.commit], castagnoli) == b.crc
 }
 
 // accept records a valid batch and advances to the next one.
 func (r *reader) accept(b batch) {
-	r.at = b.commit + frameHeaderSize
+	r.nextBatchAt = b.commit + frameHeaderSize
 	r.offsets = append(r.offsets, b.offsets...)
 	if b.offsetTable != 0 {
 		r.offsetTable = b.offsetTable
@@ -149,14 +149,14 @@ func VerifySealed(r io.ReaderAt, size int64, s Segment) error {
 	for in.offsetTable == 0 {
 		b, ok := in.nextBatch()
 		if !ok || !in.valid(b) {
-			return damaged(in.at, "checksum of the entries from %d on does not match", s.Base+uint64(len(in.offsets)))
+			return damaged(in.nextBatchAt, "checksum of the entries from %d on does not match", s.Base+uint64(len(in.offsets)))
 		}
 		in.accept(b)
 	}
-	if err := checkFileHeader(in.b, s); err != nil {
+	if err := checkFileHeader(in.data, s); err != nil {
 		return err
 	}
-	switch list := in.b[in.offsetTable:]; {
+	switch list := in.data[in.offsetTable:]; {
 	case uint64(in.offsetTable) != s.IndexStart:
 		return damaged(in.offsetTable, "the list of offsets is here, the index says %d", s.IndexStart)
 	case s.Base+uint64(len(in.offsets)) <= s.Max:
@@ -193,14 +193,14 @@ func VerifyTail(r io.ReaderAt, size int64, s Segment) (End, error) {
 		in.accept(b)
 	}
 	next := s.Base + uint64(len(in.offsets))
-	if in.at > 0 {
-		if err := checkFileHeader(in.b, s); err != nil {
+	if in.nextBatchAt > 0 {
+		if err := checkFileHeader(in.data, s); err != nil {
 			return End{}, err
 		}
 	}
-	torn := in.end() > in.at
+	torn := in.end() > in.nextBatchAt
 	if torn && in.provesDamage() {
-		return End{}, damaged(in.at, "checksum of the entries from %d on does not match", next)
+		return End{}, damaged(in.nextBatchAt, "checksum of the entries from %d on does not match", next)
 	}
-	return End{Last: next - 1, At: in.at, TornWrite: torn}, nil
+	return End{Last: next - 1, At: in.nextBatchAt, TornWrite: torn}, nil
 }

@@ -201,7 +201,7 @@ func TestInterruptedWrites(t *testing.T) {
 			}
 			in.accept(b)
 		}
-		from := int(in.at)
+		from := int(in.nextBatchAt)
 		cut := slices.Clone(f.b)
 		lost := 0
 		for at := from; at < end; {
