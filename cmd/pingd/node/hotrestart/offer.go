@@ -170,11 +170,11 @@ type offeredUDP struct {
 
 // sendPackets sends the UDP sockets, each with one end of a new relay, which is the socket pair
 // over which the new process passes packets back. It returns this process's ends of the relays.
-func (o *Offer) sendPackets(conn *net.UnixConn) (relays map[string]*net.UnixConn, err error) {
+func (o *Offer) sendPackets(conn *net.UnixConn) (_ map[string]*net.UnixConn, err error) {
 	if len(o.packets) == 0 {
 		return nil, nil
 	}
-	relays = map[string]*net.UnixConn{}
+	relays := map[string]*net.UnixConn{}
 	var list []offeredUDP
 	var fds []int
 	defer func() {
