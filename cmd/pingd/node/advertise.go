@@ -49,7 +49,8 @@ func sourceAddrFor(ctx context.Context, addr string) netip.Addr {
 }
 
 // advertisedAddr returns the address at which other machines reach the listener that is bound to
-// bound. name is the listener's flag without "-addr".
+// bound. name is the listener's flag without "-addr". --advertise can override the port or the
+// complete address of a listener, as in "redis=7001" or "raft=gw:17001".
 func (p *process) advertisedAddr(name, bound string) string {
 	addr := withAdvertisedHost(bound, p.opts.Bind, p.advertise)
 	given, ok := p.opts.Advertised().Addrs[name]
@@ -69,7 +70,8 @@ func (p *process) advertisedAddr(name, bound string) string {
 func CheckStoreReachable(ctx context.Context, o config.Options) []config.Problem {
 	ip, err := netip.ParseAddr(strings.Trim(o.Bind, "[]"))
 	loopbackOnly := strings.EqualFold(o.Bind, "localhost") || (err == nil && ip.IsLoopback())
-	if !loopbackOnly || !o.Starts(config.Store) || o.Command != "" || o.Advertise != "" {
+	runsStore := o.Starts(config.Store) && o.Command == "" // a subcommand starts no role
+	if !loopbackOnly || !runsStore || o.Advertise != "" {
 		return nil
 	}
 	if host, _, err := net.SplitHostPort(o.RaftAddr); err != nil || host != "" {
@@ -107,6 +109,7 @@ func onOtherMachine(ctx context.Context, addr string) bool {
 	defer conn.Close()
 	from, ok1 := conn.LocalAddr().(*net.UDPAddr)
 	to, ok2 := conn.RemoteAddr().(*net.UDPAddr)
+	// The route to an address of this machine starts at that same address.
 	return ok1 && ok2 && !to.IP.IsLoopback() && !to.IP.Equal(from.IP)
 }
 

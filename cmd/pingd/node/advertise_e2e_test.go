@@ -9,6 +9,8 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
+// A node that listens on all addresses advertises the local address of its route, which the kernel
+// chooses.
 func TestAdvertisedByRoute(t *testing.T) {
 	// With a wildcard --bind, the result is an address of this machine, or its name if it has no
 	// address.

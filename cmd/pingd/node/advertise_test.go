@@ -6,6 +6,8 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
+// The advertised host replaces the host of a bound address only if that host is the wildcard or
+// comes from --bind. A listener with a host of its own keeps it.
 func TestWithAdvertisedHost(t *testing.T) {
 	for _, tt := range []struct{ bound, bind, advertise, want string }{
 		{"0.0.0.0:80", "0.0.0.0", "h1", "h1:80"},
@@ -32,6 +34,7 @@ func TestAdvertisedListenerAddrs(t *testing.T) {
 	}
 }
 
+// A wildcard address is dialed on loopback. Other addresses stay as they are.
 func TestLocalAddr(t *testing.T) {
 	for bound, want := range map[string]string{
 		"0.0.0.0:80": "127.0.0.1:80", "[::]:80": "localhost:80", "10.0.0.1:80": "10.0.0.1:80", "db1:80": "db1:80", "nonsense": "nonsense",
@@ -42,6 +45,7 @@ func TestLocalAddr(t *testing.T) {
 	}
 }
 
+// The advertised host is --advertise or else --bind, without the brackets of an IPv6 address.
 func TestAdvertised(t *testing.T) {
 	for _, tt := range []struct{ advertise, bind, want string }{
 		{"db1", "0.0.0.0", "db1"},

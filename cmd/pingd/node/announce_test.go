@@ -36,6 +36,8 @@ func (f *fakeLease) Lease(ctx context.Context, key, value string, ttl time.Durat
 	return f.finalErr
 }
 
+// The announcer retries every five seconds until the store accepts the announcement. A failure to
+// remove the announcement at the stop is not an error.
 func TestAnnouncement(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := &fakeLease{failures: 2, held: make(chan struct{}), finalErr: errors.New("not removed")}
@@ -61,6 +63,8 @@ func TestAnnouncement(t *testing.T) {
 	})
 }
 
+// A stop does not wait for the next retry: after seven seconds the announcer is in its second
+// pause.
 func TestAnnouncementStopsBetweenRetries(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a := &announcer{store: &fakeLease{failures: 1 << 30}, log: slog.New(slog.DiscardHandler)}

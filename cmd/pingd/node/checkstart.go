@@ -40,11 +40,11 @@ func CheckStart(o config.Options, tryBind func(addr string) error) (warnings []s
 		}
 	}
 	if o.Starts(config.Store) {
-		warnIfUnwritable("data", o.Data, true)
+		warnIfUnwritable("data", o.Data, true /* parents */)
 	}
 	if o.Starts(config.Proxy) {
 		if o.AccessLog != config.Off && o.AccessLog != "-" {
-			warnIfUnwritable("access-log", o.AccessLog, false)
+			warnIfUnwritable("access-log", o.AccessLog, false /* parents */)
 		}
 		if len(o.ProxyCert) > 0 {
 			_, err = tlscert.NewFiles(tlscert.New(), o.ProxyCert, slog.New(slog.DiscardHandler))
@@ -53,7 +53,9 @@ func CheckStart(o config.Options, tryBind func(addr string) error) (warnings []s
 	for _, busy := range checkPorts(o, tryBind) {
 		warnings = append(warnings, strings.ReplaceAll(busy.Error(), "\nhint: ", "; "))
 	}
-	if account, lookupErr := user.Lookup(serviceUser); lookupErr == nil && os.Geteuid() == 0 && o.Config == config.ServiceConfig {
+	account, lookupErr := user.Lookup(serviceUser)
+	rootChecksService := lookupErr == nil && os.Geteuid() == 0 && o.Config == config.ServiceConfig
+	if rootChecksService {
 		if log := filepath.Clean(o.AccessLog); filepath.IsAbs(log) && !strings.HasPrefix(log, "/var/log/pingd/") {
 			warnings = append(warnings, "--access-log="+log+": the service may write to /var/log/pingd/ only, unless its unit has ReadWritePaths="+filepath.Dir(log))
 		}
@@ -119,7 +121,7 @@ func checkPorts(o config.Options, tryBind func(addr string) error) (errs []error
 		}
 		err := tryBind(l.Addr)
 		if errors.Is(err, syscall.EADDRINUSE) {
-			busy := busyPort{l, err}
+			busy := busyPort{Listener: l, err: err}
 			if owner := findPortOwners("/proc", []int{busy.port()})[busy.port()]; owner.name != "pingd" {
 				errs = append(errs, inUseError(busy, owner))
 			}
@@ -158,6 +160,7 @@ func TryBind(addr string) error {
 // missing parent directories may be created too.
 func checkWritable(path string, parents bool) error {
 	path = filepath.Clean(path)
+	// Walk up to the nearest path that exists, but only by one level unless parents is set.
 	for first := true; ; first = false {
 		_, err := os.Stat(path)
 		if !errors.Is(err, fs.ErrNotExist) || (!first && !parents) {

@@ -15,6 +15,8 @@ import (
 	"pingd/integration/testkit"
 )
 
+// When root runs --check, it finds the files that another user cannot read, although root can read
+// them all.
 func TestFilesThatTheServiceCannotRead(t *testing.T) {
 	testkit.NeedRoot(t) // to become another user
 	account, err := user.Lookup("nobody")

@@ -94,7 +94,7 @@ func claimSlot(dir string) (*dataSlot, error) {
 		return nil, fmt.Errorf("make directory of slots: %w", err)
 	}
 	// Without this lock two processes that start together could both become founder.
-	choosing, err := lockFile(filepath.Join(dir, "slots.lock"), 0)
+	choosing, err := lockFile(filepath.Join(dir, "slots.lock"), 0 /* wait for the lock */)
 	if err != nil {
 		return nil, err
 	}

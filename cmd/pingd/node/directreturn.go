@@ -13,10 +13,13 @@ import (
 )
 
 // directPort returns the proxy configuration for a --proxy-tcp listener with return=direct, whose
-// backends reply to the clients without going through the proxy (direct server return).
+// backends reply to the clients without going through the proxy (direct server return). The
+// clients' packets reach a backend with their destination address unchanged, so the backend's
+// machine must have that address on its loopback interface; --direct-backend adds it.
 func (p *process) directPort(l *config.TCPListener) proxy.Direct {
-	cfg := direct.Config{Addr: l.Direct, ByClient: l.Balance != proxy.Balance{}, Loopback: p.loopback}
-	virtual, _ := p.opts.VirtualAddresses() // validated
+	choosesByClient := l.Balance != proxy.Balance{} // the listener has a balance option
+	cfg := direct.Config{Addr: l.Direct, ByClient: choosesByClient, Loopback: p.loopback}
+	virtual, _ := p.opts.VirtualAddresses() // the --vip addresses, which have been validated
 	for _, a := range virtual {
 		cfg.Virtual = append(cfg.Virtual, a.Addr())
 		if a.Addr() == l.Direct.Addr() {
@@ -50,7 +53,8 @@ func (p *process) addBackendAddresses(addresses []netip.Addr) error {
 
 // keepBackendAddresses renews the addresses of --direct-backend until ctx ends.
 func (p *process) keepBackendAddresses(ctx context.Context) error {
-	addresses, failing := p.opts.DirectBackendAddresses(), false
+	addresses := p.opts.DirectBackendAddresses()
+	failing := false // only the first of consecutive failures is logged
 	for {
 		select {
 		case <-ctx.Done():

@@ -11,6 +11,20 @@
 // declares what it needs as a small interface, and this package implements those interfaces,
 // usually with a client of the store.
 //
+// # Terms
+//
+// The store is the replicated key-value store, which speaks the Redis protocol. Processes find each
+// other through it, with two kinds of keys. Each process keeps an announcement there, which lists
+// its name, roles and addresses. Each backend keeps a registration there, under a key prefix that
+// the proxies watch. Both keys are leases: they expire unless their process keeps renewing them.
+//
+// A process advertises the addresses at which other machines reach it, which can differ from the
+// addresses that it binds. A process has only application rights if it logs in to the store with
+// the application secret, and may then not use the keys in which pingd keeps its own state.
+//
+// Most functions here are methods of process, which holds the settings (opts), the bound
+// listeners, the client of the store (store) and the cluster's TLS certificates (certs).
+//
 // # Restarts without refused connections
 //
 // The proxy's sockets can outlive the process in two ways, both implemented by package

@@ -96,7 +96,8 @@ func (k *keptSockets) retryInUse(bind func() error) error {
 // themselves, and new clients wait until this process has exited.
 const restartTunnelGrace = 3 * time.Second
 
-// keepSocketsForRestart lets systemd hold the proxy's sockets until the next process runs.
+// keepSocketsForRestart lets systemd hold the proxy's sockets until the next process runs. It does
+// nothing if systemd has not started this process.
 func (p *process) keepSocketsForRestart() {
 	if p.listeners.keeper == nil {
 		return

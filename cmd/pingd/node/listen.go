@@ -68,7 +68,7 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader,
 			})
 		}
 		if errors.Is(err, syscall.EADDRINUSE) {
-			busy = append(busy, busyPort{l, err})
+			busy = append(busy, busyPort{Listener: l, err: err})
 			continue
 		}
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
+// An error from binding a listener names the flag and gives a hint that fits the cause.
 func TestListenErrors(t *testing.T) {
 	l := config.Listener{Flag: "proxy-addr", Addr: "127.0.0.1:80"}
 	for err, want := range map[error]string{
@@ -26,6 +27,7 @@ func TestListenErrors(t *testing.T) {
 	}
 }
 
+// The error for a busy port names the process that holds it, or a command that finds that process.
 func TestPortsInUse(t *testing.T) {
 	busy := busyPort{config.Listener{Flag: "proxy-addr", Addr: "127.0.0.1:80"}, syscall.EADDRINUSE}
 	for _, c := range []struct {
@@ -41,6 +43,9 @@ func TestPortsInUse(t *testing.T) {
 	}
 }
 
+// The test builds a fake /proc. In net/tcp, ports are hexadecimal (1F90 is 8080, 0050 is 80, 0051
+// is 81), state 0A means listening, and 501 to 504 are the inodes by which processes refer to the
+// sockets. Nothing listens on port 82.
 func TestFindPortOwners(t *testing.T) {
 	proc := t.TempDir()
 	write := func(name, text string) {

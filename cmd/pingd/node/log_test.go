@@ -8,6 +8,8 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
+// --log-level and --log-format select what is logged and how. Each case logs a debug line and a
+// warning. want is a part of the output, or empty for no output.
 func TestLogger(t *testing.T) {
 	for _, tt := range []struct{ level, format, want string }{
 		{"warn", "text", "level=WARN msg=w"},

@@ -22,8 +22,11 @@ const (
 	reservedWithoutStore = 288
 	// enoughFiles is a limit that gives every port its usual number of clients.
 	enoughFiles = 65_536
-	// enoughForStore is such a limit for a process without a proxy or counter.
+	// enoughForStore is such a limit for a process without a proxy or counter. It covers the Redis
+	// port and the Sentinel port.
 	enoughForStore = 2*defaultClients + reservedFiles
+	// unlimitedFiles stands for any limit that is too high to matter.
+	unlimitedFiles = 1 << 30
 )
 
 // fileBudget divides the limit on open files among the ports of the process. Each port has its own
@@ -38,10 +41,10 @@ type fileBudget struct {
 // divideOpenFiles divides the limit on open files among the started roles, much as Redis adapts
 // maxclients to that limit. The Go runtime has already raised the soft limit to the hard limit.
 func divideOpenFiles(o *config.Options, log *slog.Logger) fileBudget {
-	limit := syscall.Rlimit{Cur: 1 << 30}
+	limit := syscall.Rlimit{Cur: unlimitedFiles}
 	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) // on error, assume no limit
 	f := divideFiles(uint64(limit.Cur), o.Starts)
-	f.maxRedis = max(f.redis, (int(min(limit.Cur, 1<<30))-reservedFiles)/2)
+	f.maxRedis = max(f.redis, (int(min(limit.Cur, unlimitedFiles))-reservedFiles)/2)
 	if o.Starts(config.Store) && f.redis < defaultClients {
 		enough := enoughForStore
 		if o.Starts(config.Proxy) || o.Starts(config.Counter) {
@@ -60,21 +63,22 @@ func divideOpenFiles(o *config.Options, log *slog.Logger) fileBudget {
 // divideFiles divides the unreserved files among the ports that are in use, in proportion to fixed
 // weights. A port gets no more than it needs, and the surplus goes to the other ports.
 func divideFiles(limit uint64, starts func(role string) bool) (f fileBudget) {
-	all := int(min(limit, 1<<30))
+	all := int(min(limit, unlimitedFiles))
 	reserved := reservedWithoutStore
 	if starts(config.Store) {
 		reserved = reservedFiles
 	}
+	// Under a very low limit, the ports still get an eighth of the files, and at least four.
 	left := max(all-reserved, all/8, 4)
 	ports := []struct {
 		used           bool
 		files          *int
 		weight, needed int
 	}{
-		{starts(config.Store), &f.redis, 6, defaultClients},
-		{starts(config.Store) || starts(config.Sentinel), &f.sentinel, 2, defaultClients},
-		{starts(config.Counter), &f.counter, 1, defaultClients},
-		{starts(config.Proxy), &f.proxy, 3, 1 << 30},
+		{used: starts(config.Store), files: &f.redis, weight: 6, needed: defaultClients},
+		{used: starts(config.Store) || starts(config.Sentinel), files: &f.sentinel, weight: 2, needed: defaultClients},
+		{used: starts(config.Counter), files: &f.counter, weight: 1, needed: defaultClients},
+		{used: starts(config.Proxy), files: &f.proxy, weight: 3, needed: unlimitedFiles},
 	}
 	for {
 		totalWeight := 0

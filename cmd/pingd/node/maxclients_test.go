@@ -7,6 +7,9 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
+// The limit on open files, less a reserve of 640 (288 without a store), is divided among the Redis,
+// Sentinel, counter and proxy ports in the ratio 6:2:1:3. Only the proxy gets more than 10,000.
+// Under a very low limit the ports share an eighth of the files, and at least four.
 func TestDivideFiles(t *testing.T) {
 	store := []string{config.Store}
 	all := []string{config.Store, config.Counter, config.Proxy}

@@ -28,7 +28,8 @@ func limitMemory() memoryLimits {
 		debug.SetMemoryLimit(limit / 100 * softLimitPercent)
 	}
 	machine := installedMemory()
-	return memoryLimits{hard: lowestLimit(limit, machine), soft: lowestLimit(debug.SetMemoryLimit(-1), machine)}
+	gcLimit := debug.SetMemoryLimit(-1) // a negative value only reads the limit
+	return memoryLimits{hard: lowestLimit(limit, machine), soft: lowestLimit(gcLimit, machine)}
 }
 
 // lowestLimit returns the lower of two limits, where 0 means no limit.
@@ -75,7 +76,8 @@ func cgroupMemory(file, root string) int64 {
 		for dir := filepath.Clean("/" + group); ; dir = filepath.Dir(dir) {
 			limit, err := os.ReadFile(filepath.Join(mount, dir, name))
 			n, parseErr := strconv.ParseInt(strings.TrimSpace(string(limit)), 10, 64)
-			if err == nil && parseErr == nil && n < noLimit && (lowest == 0 || n < lowest) {
+			isLimit := err == nil && parseErr == nil && n < noLimit // cgroup v2 writes "max" for no limit
+			if isLimit && (lowest == 0 || n < lowest) {
 				lowest = n
 			}
 			if dir == "/" {

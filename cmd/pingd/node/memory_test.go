@@ -6,6 +6,9 @@ import (
 	"testing"
 )
 
+// The memory limit is the lowest limit of the process's cgroup and its ancestors. The test builds a
+// fake /sys/fs/cgroup. The table maps the content of /proc/self/cgroup ("ID:CONTROLLERS:PATH", with
+// no controllers in cgroup v2) to the expected limit, or to 0 for none.
 func TestCgroupMemory(t *testing.T) {
 	root := t.TempDir()
 	write := func(name, text string) string {
@@ -21,8 +24,8 @@ func TestCgroupMemory(t *testing.T) {
 	write("slice/memory.max", "1000000\n")
 	write("slice/service/memory.max", "max\n")
 	write("slice/small/memory.max", "5000\n")
-	write("memory/memory.limit_in_bytes", "9000\n") // cgroup v1, in a container
-	write("memory/old/memory.limit_in_bytes", "9223372036854771712\n")
+	write("memory/memory.limit_in_bytes", "9000\n")                    // cgroup v1, in a container
+	write("memory/old/memory.limit_in_bytes", "9223372036854771712\n") // no limit, in cgroup v1
 	write("memory/old/small/memory.limit_in_bytes", "7000\n")
 	for text, want := range map[string]int64{
 		"4:memory:/docker/1234\n":           9000,

@@ -17,7 +17,8 @@ import (
 // the note to its history.
 const noteTTL = 24 * time.Hour
 
-// NoteStore keeps users' timeline notes in the store, where all monitors see them.
+// NoteStore keeps notes in the store, where all monitors see them. A note is a remark, such as
+// "deployed version 2", that a user adds to the timeline of the monitor page.
 type NoteStore struct {
 	Store *client.Client
 	log   *slog.Logger // used only by Watch
@@ -39,7 +40,7 @@ func (s NoteStore) Watch(ctx context.Context, fn func([]cluster.Note)) error {
 	})
 }
 
-// Put adds a note.
+// Put adds a note. Its key ends in the time of the note, in base 36.
 func (s NoteStore) Put(ctx context.Context, n cluster.Note) error {
 	text, err := json.Marshal(n)
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"pingd/proxy"
 )
 
-// backendOwners knows, for each pingd process that may register a backend, a port on which that
-// process can be probed. The proxy probes it to tell a frozen machine from a slow application. The
-// zero value is ready to use.
+// backendOwners knows the owners of backends: the pingd processes that register them. For each
+// owner it holds a port on which that process can be probed. The proxy probes it to distinguish a
+// frozen machine from a slow application. The zero value is ready to use.
 type backendOwners struct {
 	listeners atomic.Pointer[map[string]hostPort] // by process name
 }
@@ -36,7 +36,7 @@ func (o *backendOwners) update(announcements map[string]string, self string) {
 		for _, addr := range []string{a.Admin, a.Addrs["counter"], a.Addrs["redis"]} {
 			host, text, _ := net.SplitHostPort(addr)
 			if port, err := strconv.ParseUint(text, 10, 16); err == nil {
-				listeners[a.Name] = hostPort{host, uint16(port)}
+				listeners[a.Name] = hostPort{host: host, port: uint16(port)}
 				break
 			}
 		}

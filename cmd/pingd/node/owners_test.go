@@ -6,6 +6,9 @@ import (
 	"pingd/proxy"
 )
 
+// The owner of a backend is the pingd process that registered it, and the proxy probes a port of
+// that process. The backend is named PROCESS or PROCESS-PORT and must be on the owner's host. The
+// test runs as h1, which does not probe itself. Port 0 means that no owner is known.
 func TestBackendOwners(t *testing.T) {
 	var owners backendOwners
 	if port := owners.port(&proxy.Backend{Name: "h2", Addr: "h2:8000"}); port != 0 {

@@ -38,7 +38,7 @@ func TestPageActions(t *testing.T) {
 		var announced atomic.Pointer[clusterstatus.Announcement]
 		collector := clusterstatus.New(clusterstatus.Self(&announced), nil, nil, slog.New(slog.DiscardHandler))
 		actions := pageActions{cluster: collector, proxies: proxyadmin.Client{Dial: testkit.Dialer(t).DialContext}}
-		if err := actions.Drain(t.Context(), "b", true); !errors.Is(err, clusterstatus.ErrNoList) {
+		if err := actions.Drain(t.Context(), "b", true /* drain */); !errors.Is(err, clusterstatus.ErrNoList) {
 			t.Errorf("before the list of processes is known: %v", err)
 		}
 		announced.Store(&clusterstatus.Announcement{Name: "one", Admin: strings.TrimPrefix(srv.URL, "http://"), Roles: []string{"proxy"}})
@@ -47,7 +47,7 @@ func TestPageActions(t *testing.T) {
 		go func() { done <- collector.Follow(ctx) }()
 		synctest.Wait()
 		for _, err := range []error{
-			actions.Drain(ctx, "b", true), actions.Drain(ctx, "api/a", false), actions.SetWeight(ctx, "app/servers/a", 5),
+			actions.Drain(ctx, "b", true /* drain */), actions.Drain(ctx, "api/a", false /* drain */), actions.SetWeight(ctx, "app/servers/a", 5),
 		} {
 			if err != nil {
 				t.Error(err)
@@ -59,7 +59,7 @@ func TestPageActions(t *testing.T) {
 				t.Fatalf("got %+v, want %+v", got, want)
 			}
 		}
-		if err := actions.Drain(ctx, "a", true); !errors.Is(err, proxyadmin.ErrAmbiguousBackend) {
+		if err := actions.Drain(ctx, "a", true /* drain */); !errors.Is(err, proxyadmin.ErrAmbiguousBackend) {
 			t.Errorf("a backend name in two services: %v", err)
 		}
 		if err := actions.SetWeight(ctx, "api/none", 1); !errors.Is(err, proxyadmin.ErrNoBackend) {

@@ -57,7 +57,7 @@ func findPortOwners(proc string, ports []int) map[int]portOwner {
 			if port, ok := sockets[target]; ok {
 				held = append(held, port)
 			}
-			if filepath.Base(target) == "stable.db" {
+			if filepath.Base(target) == "stable.db" { // a store keeps this file open in its data directory
 				owner.data = filepath.Dir(target)
 			}
 		}
@@ -71,6 +71,8 @@ func findPortOwners(proc string, ports []int) map[int]portOwner {
 		if s := systemdServicePattern.FindSubmatch(groups); s != nil {
 			owner.service = string(s[1])
 		}
+		// At this point, a process that holds no port is a process whose descriptors could not be
+		// read.
 		if info, err := os.Stat(dir); held == nil && err == nil && owner.name == "pingd" {
 			if stat, ok := info.Sys().(*syscall.Stat_t); ok {
 				uid := strconv.FormatUint(uint64(stat.Uid), 10)

@@ -48,21 +48,22 @@ func (p *procsTuner) next(u cpuUsage) (single bool) {
 	starved := u.waited > u.interval/2 && u.waited > 2*u.ran // other processes keep the machine busy
 	smooth := !starved && !u.late && u.sync < slowSync
 	saturated := u.ran >= u.interval*9/10
+	tooHeavyForOne := u.ran > u.interval*3/2 // even without the scheduler's third, one P would be full
 	switch {
-	case p.single && smooth && !saturated:
+	case p.single && smooth && !saturated: // one P is enough
 		if p.elapsed >= maxProbeDelay {
 			p.probeDelay = minProbeDelay
 		}
-	case p.single && !saturated && p.elapsed >= provenAfter:
-		p.switchTo(false)
+	case p.single && !saturated && p.elapsed >= provenAfter: // a stall that is blamed on the machine
+		p.switchTo(false /* single */)
 		p.probeDelay = minProbeDelay
-	case p.single:
-		p.switchTo(false)
+	case p.single: // the attempt has failed
+		p.switchTo(false /* single */)
 		p.probeDelay = min(2*p.probeDelay, maxProbeDelay)
-	case !smooth || u.ran > u.interval*3/2:
+	case !smooth || tooHeavyForOne: // the wait for the next attempt starts again
 		p.elapsed = 0
 	case p.elapsed >= p.probeDelay:
-		p.switchTo(true)
+		p.switchTo(true /* single */)
 	}
 	return p.single
 }

@@ -8,12 +8,14 @@ import (
 	"time"
 )
 
-// The meter measures the process's CPU time and the syncs of its log.
+// A usageMeter reports the CPU time of the process since its previous reading, and the mean
+// duration of the syncs of the Raft log. The test fakes three syncs of a millisecond each, and
+// spins for 5 ms of CPU time.
 func TestUsage(t *testing.T) {
-	var n int64
-	m := usageMeter{syncs: func() (int64, time.Duration) { return n, time.Duration(n) * time.Millisecond }, latencies: []metrics.Sample{{Name: "/sched/latencies:seconds"}}}
+	var syncCount int64
+	m := usageMeter{syncs: func() (int64, time.Duration) { return syncCount, time.Duration(syncCount) * time.Millisecond }, latencies: []metrics.Sample{{Name: "/sched/latencies:seconds"}}}
 	m.read()
-	n = 3
+	syncCount = 3
 	for began := cpuTime(); cpuTime()-began < 5*time.Millisecond; {
 	}
 	u := m.read()

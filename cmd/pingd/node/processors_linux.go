@@ -23,9 +23,10 @@ const (
 	idleUsage    = 5 * time.Millisecond
 )
 
-// tuneGOMAXPROCS switches GOMAXPROCS between 1 and the default until ctx ends; see procsTuner. It
-// does nothing if the user has set GOMAXPROCS. syncs returns the total number and duration of the
-// syncs of the Raft log.
+// tuneGOMAXPROCS switches GOMAXPROCS between 1 and the default until ctx ends. Under a light load,
+// a single P (a processor of the Go scheduler) saves CPU time. This file measures the load, and a
+// procsTuner decides. tuneGOMAXPROCS does nothing if the user has set GOMAXPROCS. syncs returns the
+// total number and duration of the syncs of the Raft log.
 func tuneGOMAXPROCS(ctx context.Context, syncs func() (n int64, took time.Duration)) {
 	if os.Getenv("GOMAXPROCS") != "" || runtime.GOMAXPROCS(0) == 1 {
 		return
@@ -63,9 +64,9 @@ type usageMeter struct {
 
 	// The time of the previous call to read, and the running totals at that time.
 	at        time.Time
-	ran       time.Duration
-	waited    time.Duration
-	late      uint64
+	ran       time.Duration // CPU time
+	waited    time.Duration // time that runnable threads waited for a CPU
+	late      uint64        // goroutines that waited too long for a P
 	syncCount int64
 	syncTime  time.Duration
 }

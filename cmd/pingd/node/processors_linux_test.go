@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+// runQueueWait adds up how long the threads have waited for a CPU, which is the second number in
+// each thread's schedstat file. It skips malformed files.
 func TestRunQueueWait(t *testing.T) {
 	dir := t.TempDir()
 	for thread, text := range map[string]string{"1": "5 1000 3\n", "2": "7 20 1\n", "3": "0 0 0", "4": "", "5": "x"} {

@@ -12,6 +12,9 @@ import (
 	"pingd/integration/testkit"
 )
 
+// The log says "ready" after the start and after a long outage, and warns five seconds into an
+// outage and then once a minute. A brief outage, such as an election, is not logged. The empty
+// cases of the switch below are the outages.
 func TestReadinessIsLogged(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var out bytes.Buffer

@@ -26,13 +26,14 @@ func (r registration) Register(ctx context.Context) error {
 	return r.store.Register(ctx, r.Registration, registryLease)
 }
 
-// registration returns the registration for a backend of this process.
+// registration returns the registration for a backend of this process. options are the backend's
+// settings for the proxies, such as "check=/healthz".
 func (p *process) registration(name, addr, options string) registration {
 	if p.opts.HasOnlyAppRights() {
 		// An application may neither list the proxies nor write the separate key for options.
-		p.proxyVersions.set(true)
+		p.proxyVersions.set(true /* inline */)
 	}
-	return registration{p.store, client.Registration{Key: p.opts.Prefix + name, Addr: addr, Options: options, InlineOptions: p.proxyVersions.needInlineOptions}}
+	return registration{store: p.store, Registration: client.Registration{Key: p.opts.Prefix + name, Addr: addr, Options: options, InlineOptions: p.proxyVersions.needInlineOptions}}
 }
 
 // proxyVersions tracks whether the cluster has a proxy of an older version. Current proxies read a
@@ -72,13 +73,14 @@ func (p *process) followProxies(ctx context.Context) error {
 		_ = p.store.Watch(ctx, clusterstatus.Prefix, func(values map[string]string) { p.proxyVersions.set(hasOldProxy(values)) })
 	}
 	if ctx.Err() == nil {
-		p.proxyVersions.set(true) // the watch was refused; do not leave the registration waiting
+		p.proxyVersions.set(true /* inline */) // the watch was refused; do not leave the registration waiting
 		<-ctx.Done()
 	}
 	return nil
 }
 
-// hasOldProxy reports whether any announced proxy is of a version that needs inline options.
+// hasOldProxy reports whether any announced proxy is of a version that needs inline options. Such a
+// proxy does not set ServerOptions in its announcement.
 func hasOldProxy(announced map[string]string) bool {
 	for _, value := range announced {
 		var a clusterstatus.Announcement

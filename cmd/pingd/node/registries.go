@@ -10,8 +10,9 @@ import (
 	"pingd/kv/engine/keyspace"
 )
 
-// customRegistries returns the prefixes, other than the default, under which this process
-// registers backends or looks for them.
+// customRegistries returns the key prefixes under which this process registers backends or looks
+// for them, except for the prefixes that the store already knows as system keys, such as the
+// default.
 func customRegistries(o *config.Options) []string {
 	prefixes := []string{o.Prefix}
 	for _, route := range o.Routes() {
@@ -26,8 +27,10 @@ func customRegistries(o *config.Options) []string {
 	})
 }
 
-// declareRegistries tells the store about the custom prefixes of this process until ctx ends, so
-// that a full store keeps accepting registrations under them.
+// declareRegistries tells the store about the custom prefixes of this process until ctx ends. A
+// store that has reached its memory limit refuses ordinary writes, but keeps accepting
+// registrations under declared prefixes. Otherwise the backends would vanish when their leases
+// expire.
 func (p *process) declareRegistries(ctx context.Context) error {
 	if prefixes := customRegistries(&p.opts); len(prefixes) > 0 {
 		err := p.store.Lease(ctx, engine.RegistriesPrefix+p.opts.Name, strings.Join(prefixes, "\n"), announcementLease)

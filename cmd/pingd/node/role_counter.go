@@ -9,7 +9,11 @@ import (
 )
 
 const (
-	tokenTTL       = time.Minute // how long a retried visit is recognized by its token
+	// Each visit has a unique token, which lets the store count a retried visit only once. tokenTTL is
+	// how long the store remembers a token.
+	tokenTTL = time.Minute
+	// counterOptions are the backend options in the counter's registration. They let proxies retry a
+	// request with an idempotency key, and name the path for health checks.
 	counterOptions = "idempotency=key check=/healthz"
 )
 

@@ -19,8 +19,8 @@ import (
 // monitorRole is the monitor together with the collectors that supply the cluster's state.
 type monitorRole struct {
 	*monitor.Monitor
-	cluster *clusterstatus.Collector // nil if it monitors only this host
-	keys    *clusterstatus.KeySizes  // nil without a store
+	cluster *clusterstatus.Collector // collects the status of all processes; nil if only this host is monitored
+	keys    *clusterstatus.KeySizes  // finds the sizes of the store's keys; nil without a store
 }
 
 // Run serves until ctx ends.
@@ -52,24 +52,24 @@ func newMonitor(p *process) (role, error) {
 	if p.opts.MonitorHistory > 0 {
 		cfg.Dir = filepath.Join(p.opts.Data, "monitor")
 	}
-	var c *clusterstatus.Collector
+	var collector *clusterstatus.Collector
 	switch {
 	case p.store != nil:
-		c = clusterstatus.New(p.store, p.opts.AdminLogins(), AdminDialer(p.certs), p.log)
+		collector = clusterstatus.New(p.store, p.opts.AdminLogins(), AdminDialer(p.certs), p.log)
 		cfg.Silences = alertSilences{p.store, p.log}
 		cfg.Notes = NoteStore{p.store, p.log}
 	case len(p.opts.StartedRoles()) > 1: // without a store, the cluster is just this process
-		c = clusterstatus.New(clusterstatus.Self(&p.announced), p.opts.AdminLogins(), AdminDialer(p.certs), p.log)
+		collector = clusterstatus.New(clusterstatus.Self(&p.announced), p.opts.AdminLogins(), AdminDialer(p.certs), p.log)
 	}
-	if c != nil {
-		actions := pageActions{c, p.proxyClient()}
-		cfg.Cluster = c.State
-		cfg.Past = c.History
-		cfg.Peer = c.Peer
+	if collector != nil {
+		actions := pageActions{collector, p.proxyClient()}
+		cfg.Cluster = collector.State
+		cfg.Past = collector.History
+		cfg.Peer = collector.Peer
 		cfg.Operator = actions
 		cfg.Inspect.Requests = actions.failedRequests
-		cfg.Inspect.Log = c.LogLines
-		cfg.Inspect.Troubles = c.Troubles
+		cfg.Inspect.Log = collector.LogLines
+		cfg.Inspect.Troubles = collector.Troubles
 	}
 	var keys *clusterstatus.KeySizes
 	if p.store != nil {
@@ -84,7 +84,7 @@ func newMonitor(p *process) (role, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w\nhint: choose another directory with --data=DIR, or keep history only in memory with --monitor-history=0s", err)
 	}
-	return monitorRole{m, c, keys}, nil
+	return monitorRole{Monitor: m, cluster: collector, keys: keys}, nil
 }
 
 // alertChannels returns the channels that alerts are sent to.

@@ -44,7 +44,8 @@ func newProgram(p *process) (role, error) {
 }
 
 // programsOf returns the program from the command line, or the programs in the Procfile, with their
-// numbers of instances.
+// numbers of instances. --copies sets these numbers by program name. A number without a name, which
+// has the key "", applies to the program that serves requests.
 func programsOf(o *config.Options) ([]supervisor.Program, error) {
 	copies, err := o.InstanceCounts()
 	if err != nil {

@@ -109,7 +109,8 @@ func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
 }
 
 // graceWithin shortens the proxy's grace time so that the proxy can close the remaining connections
-// before the whole stop times out. Otherwise one idle WebSocket would make a stop fail.
+// before the complete stop times out. It leaves a second for that, or a quarter of a short shutdown
+// timeout. Otherwise one idle WebSocket would make a stop fail.
 func graceWithin(grace, shutdown time.Duration) time.Duration {
 	return min(grace, shutdown-min(time.Second, shutdown/4))
 }
@@ -207,7 +208,8 @@ func (p *process) defaultSource() (proxy.Source, error) {
 	return proxy.Merge(sources...), nil
 }
 
-// proxyLoops returns the number of event loops, and raises GOMAXPROCS by that number.
+// proxyLoops returns the number of event loops, and raises GOMAXPROCS by that number. A negative
+// number means no loops: each connection then has its own goroutine.
 //
 // A loop occupies its thread while it works. With a thread per loop in addition to the threads for
 // goroutines, the kernel schedules both kinds of work, and neither a Raft heartbeat nor a request

@@ -40,6 +40,7 @@ func (v nodeView) View() sentinel.View {
 	return view
 }
 
+// Changes returns a channel that signals each change of the view, and is closed when ctx ends.
 func (v nodeView) Changes(ctx context.Context) <-chan struct{} {
 	out := make(chan struct{})
 	go func() { // exits when ctx ends, which closes the channel that it reads
@@ -54,6 +55,8 @@ func (v nodeView) Changes(ctx context.Context) <-chan struct{} {
 	return out
 }
 
+// Failover transfers the leadership. The empty name leaves the choice of the new leader to the
+// store.
 func (v nodeView) Failover(ctx context.Context) error { return v.replica.Transfer(ctx, "") }
 
 // sentinelView converts the status of a store node to Sentinel's view. It omits nodes that have not
@@ -101,6 +104,7 @@ func (v *remoteView) View() sentinel.View {
 	return sentinel.View{}
 }
 
+// Changes polls the store until ctx ends, and signals each view that it accepts.
 func (v *remoteView) Changes(ctx context.Context) <-chan struct{} {
 	out := make(chan struct{})
 	go func() { // exits when ctx ends
@@ -143,4 +147,5 @@ func (v *remoteView) fetch(ctx context.Context) (sentinel.View, error) {
 	return view, nil
 }
 
+// Failover transfers the leadership to a node that the store chooses.
 func (v *remoteView) Failover(ctx context.Context) error { return v.store.Transfer(ctx, "") }

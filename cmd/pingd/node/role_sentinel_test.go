@@ -6,6 +6,8 @@ import (
 	"pingd/kv/replica"
 )
 
+// Sentinel must not name a node whose address is still unknown, even if that node is the leader,
+// because clients would connect to port 0.
 func TestSentinelViewOmitsNodesWithoutAddress(t *testing.T) {
 	st := replica.Status{Name: "s1", Term: 3, Leader: "s2", Voters: 3, Members: []replica.Member{
 		{Name: "s1", Redis: "host1:6379", Sentinel: "host1:26379", Voter: true, Alive: true, Applied: 7, LastContactSeconds: -1},

@@ -12,9 +12,10 @@ import (
 	"pingd/kv/replica"
 )
 
-// restartingStore is the store role. A store node whose data has diverged stops in order to rebuild
-// that data. restartingStore then starts a new node in the same process, so that no service manager
-// is needed and the other roles keep running.
+// restartingStore is the store role. A store node whose data has diverged, that is, differs from
+// the data of the other nodes, stops in order to rebuild that data. restartingStore then starts a
+// new node in the same process, so that no service manager is needed and the other roles keep
+// running.
 type restartingStore struct {
 	p       *process
 	current atomic.Pointer[storeRole]
@@ -64,6 +65,8 @@ func (s *restartingStore) reopen(ctx context.Context) error {
 		if !slices.Contains([]string{"redis-addr", "raft-addr", "sentinel-addr"}, l.Flag) {
 			continue
 		}
+		// Port 0 asked for any free port. Bind the port that was chosen then, because it has been
+		// advertised.
 		if host, port, err := net.SplitHostPort(l.Addr); err == nil && port == "0" {
 			_, port, _ = net.SplitHostPort(s.p.listeners.addrs[l.Flag])
 			l.Addr = net.JoinHostPort(host, port)

@@ -19,10 +19,12 @@ import (
 	"pingd/proxy/vip"
 )
 
-// virtualAddresses is the role that competes with the other proxies for the --vip addresses.
+// virtualAddresses is the role that competes with the other proxies for the --vip addresses. Like
+// keepalived, it keeps each address on one machine that can serve. The holder of an address is the
+// process that has its lease in the store.
 type virtualAddresses struct {
-	*vip.Keeper
-	host *vip.Host
+	*vip.Keeper           // acquires and renews the leases
+	host        *vip.Host // adds and removes the addresses on this machine
 }
 
 func newVirtualAddresses(p *process) (role, error) {
@@ -36,6 +38,8 @@ func newVirtualAddresses(p *process) (role, error) {
 		return nil, err
 	}
 	cfg := vip.Config{Name: p.opts.Name, Addresses: list, Store: leaseStore{p.store}, Network: abortingHost{host, p.log}, Serves: p.proxy.Serves, Log: p.log}
+	// A holder that stops renewing its lease has probably failed, and the backends on its machine
+	// with it.
 	cfg.Abandoned = func(holder string) {
 		if host := p.owners.host(holder); host != "" {
 			p.proxy.SuspectHost(host, holder+" stopped renewing its virtual address")
@@ -93,6 +97,8 @@ func (p *process) notifyAddress(ctx context.Context, a vip.Address, held bool) e
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
+	// Start the command with the kernel's default timer slack, not with the value that pingd has set
+	// for itself.
 	var out []byte
 	err := timerslack.WithDefault(func() (err error) { out, err = cmd.CombinedOutput(); return err })
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // ErrWaitDelay: it succeeded, and left a background process
@@ -119,7 +125,7 @@ func (s leaseStore) Swap(ctx context.Context, key, old, next string) (string, er
 	// Once sends the command with a token, so that it is applied at most once. It can therefore be
 	// retried on another node when a node is unresponsive, such as a leader whose machine has just
 	// failed.
-	reply, err := s.Once(ctx, swapTokenTTL, fmt.Sprintf("vip-%x", rand.Uint64()), "EVAL", engine.SwapScript, 1, key, old, next)
+	reply, err := s.Once(ctx, swapTokenTTL, fmt.Sprintf("vip-%x", rand.Uint64()), "EVAL", engine.SwapScript, 1 /* number of keys */, key, old, next)
 	if err != nil {
 		return "", err
 	}

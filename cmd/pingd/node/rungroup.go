@@ -76,6 +76,7 @@ func runGroup(ctx context.Context, cfg groupConfig, all ...component) error {
 	return g.stop(cause)
 }
 
+// group holds the components that runGroup has started, in start order.
 type group struct {
 	cfg    groupConfig
 	all    []*runningComponent
@@ -118,6 +119,7 @@ func (g *group) stop(cause error) error {
 	for i := len(g.all) - 1; i >= 0; i-- {
 		r := g.all[i]
 		r.cancel()
+		// Leave the reserve for each of the i components that stop after this one.
 		left := g.cfg.timeout - time.Since(began) - reserve*time.Duration(i)
 		if !r.wait(left) {
 			g.cfg.log.Warn("a component is slow to stop, stopping the next one", "component", r.name, "took", time.Since(began))

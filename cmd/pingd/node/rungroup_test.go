@@ -12,7 +12,7 @@ import (
 	"pingd/integration/testkit"
 )
 
-// journal records what components do, with the time since its start.
+// journal records when components have stopped, as "name@time since the journal's start".
 type journal struct {
 	began time.Time
 
@@ -34,7 +34,8 @@ func (j *journal) String() string {
 	return strings.Join(j.lines, " ")
 }
 
-// component returns a component that takes the given time to stop.
+// component returns a component that takes the time stopping to stop, adds its name to the journal
+// and returns err.
 func (j *journal) component(name string, stopping time.Duration, err error) component {
 	return component{name: name, run: func(ctx context.Context) error {
 		<-ctx.Done()
@@ -44,6 +45,7 @@ func (j *journal) component(name string, stopping time.Duration, err error) comp
 	}}
 }
 
+// Each component stops only after the components that were started later have stopped.
 func TestGroupStopsInReverseOrder(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		j := newJournal()
@@ -155,6 +157,8 @@ func TestComponentThatHangsLeavesTimeForTheOthers(t *testing.T) {
 	})
 }
 
+// The proxy takes 29 s of the default timeout of 30 s. The group stops waiting for it after 28 s
+// and stops the store, but reports no error, because the proxy still finishes in time.
 func TestSlowComponentWithinTheLimitIsNoFailure(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		j := newJournal()

@@ -63,7 +63,9 @@ func (s *serviceNotifier) run(ctx context.Context) error {
 }
 
 // sdNotify sends a message to the socket that NOTIFY_SOCKET names.
-func sdNotify(state string) (sent bool, err error) { return daemon.SdNotify(false, state) }
+func sdNotify(state string) (sent bool, err error) {
+	return daemon.SdNotify(false /* unsetEnvironment */, state)
+}
 
 // notifyStopping reports that the stop has begun.
 func notifyStopping() {
@@ -82,7 +84,7 @@ func (s *serviceNotifier) notify(state string) bool {
 // reportStatus sends READY=1 once, and STATUS= whenever it changes.
 func (s *serviceNotifier) reportStatus(ctx context.Context) {
 	began := time.Now()
-	sent, ready := "", false
+	lastStatus, ready := "", false
 	tick := time.NewTicker(readyPollFast)
 	defer tick.Stop()
 	for {
@@ -97,8 +99,8 @@ func (s *serviceNotifier) reportStatus(ctx context.Context) {
 			state = daemon.SdNotifyReady + "\n"
 			tick.Reset(readyPollSlow)
 		}
-		if status != sent || state != "" {
-			sent = status
+		if status != lastStatus || state != "" {
+			lastStatus = status
 			s.notify(state + "STATUS=" + strings.ReplaceAll(status, "\n", " "))
 		}
 		select {
@@ -112,7 +114,7 @@ func (s *serviceNotifier) reportStatus(ctx context.Context) {
 // feedWatchdog sends WATCHDOG=1, if a watchdog is set, as long as the status check succeeds
 // in time.
 func (s *serviceNotifier) feedWatchdog(ctx context.Context) {
-	limit, err := daemon.SdWatchdogEnabled(false)
+	limit, err := daemon.SdWatchdogEnabled(false /* unsetEnvironment */)
 	if err != nil {
 		s.log.Warn("invalid watchdog variables of the service manager", "err", err)
 	}

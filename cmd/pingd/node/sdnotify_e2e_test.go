@@ -14,7 +14,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// serviceManager reads the messages that the process sends to its service manager.
+// serviceManager plays systemd: it reads the sd_notify(3) messages that the process sends to
+// NOTIFY_SOCKET.
 type serviceManager struct {
 	t    *testing.T
 	conn *net.UnixConn
@@ -60,6 +61,7 @@ func TestServiceManagerIsGone(t *testing.T) {
 	notifyStopping()
 }
 
+// A process whose roles are all ready (an empty unreadyReasons) sends READY=1 over a real socket.
 func TestNotifyOverSocket(t *testing.T) {
 	m := newServiceManager(t)
 	runNotifier(t, &serviceNotifier{log: slog.New(slog.DiscardHandler), reasons: (&unreadyReasons{}).get})

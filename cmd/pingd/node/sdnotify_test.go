@@ -74,6 +74,8 @@ func (r *unreadyReasons) set(all ...string) {
 	r.mu.Unlock()
 }
 
+// The notifier reports each change of the status to systemd, and sends READY=1 once, when no reason
+// to wait is left. It polls every readyPollFast until then, and every readyPollSlow afterwards.
 func TestNotifyReady(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		n, r := &notifications{}, &unreadyReasons{all: []string{"store: no leader known"}}
@@ -137,6 +139,8 @@ func TestWatchdogIsNotFedAfterAFailedCheck(t *testing.T) {
 	})
 }
 
+// The watchdog is not fed if WATCHDOG_PID names another process, or if WATCHDOG_USEC is invalid or
+// unset.
 func TestWatchdogOfAnotherProcess(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		otherPID := strconv.Itoa(os.Getpid() + 1)

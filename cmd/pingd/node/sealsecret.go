@@ -16,9 +16,9 @@ import (
 // a standalone store, which has no cluster secret.
 const ownSecretFile = "seal-secret"
 
-// sealSecrets returns the secrets with which the proxy encrypts the private keys that it keeps in
-// the store. For a standalone store it creates ownSecretFile. An existing file is always read, so
-// that keys stay readable after a cluster secret is added.
+// sealSecrets returns the secrets with which the proxy encrypts (seals) the private keys that it
+// keeps in the store. For a standalone store it creates ownSecretFile. An existing file is always
+// read, so that keys stay readable after a cluster secret is added.
 func sealSecrets(o *config.Options) (tlscert.Secrets, error) {
 	s := tlscert.Secrets{Cluster: o.Secret.Lines()}
 	if !o.Starts(config.Store) || !o.ServesTLS() {

@@ -18,11 +18,11 @@ func Serve(ctx context.Context, o config.Options, stdout, stderr io.Writer) erro
 		// that status.
 		debug.SetTraceback("crash")
 	}
-	reopen, ignore := onSignals(reopenSignals, 1)
+	reopen, ignore := onSignals(reopenSignals, 1 /* buffer */)
 	defer ignore()
-	signals, ignoreStop := onSignals(stopSignals, 2) // the first stops gracefully, the second at once
+	signals, ignoreStop := onSignals(stopSignals, 2 /* buffer */) // the first stops gracefully, the second at once
 	defer ignoreStop()
-	output := new(admin.Output)
+	output := new(admin.Output) // keeps the last lines of the log for the admin listener
 	log, level := NewLogger(io.MultiWriter(output, stderr), o)
 	return runUntilSignal(ctx, signals, log, func(ctx context.Context) error {
 		return runProcess(ctx, o, processIO{log: log, logLevel: level, stdout: stdout, output: output, reopen: reopen})

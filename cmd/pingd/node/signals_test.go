@@ -12,6 +12,8 @@ import (
 	"pingd/integration/testkit"
 )
 
+// The first signal cancels the context of the function that serves. A second signal ends the wait
+// for that function.
 func TestSignals(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	errStuck := errors.New("stuck")

@@ -44,12 +44,13 @@ func slowCommands(ctx context.Context, store *client.Client, prefix string) ([]a
 // arguments, client address, client name]. It marks commands that pingd itself sent.
 func parseSlowLogEntry(store, prefix string, entry any) (c api.SlowCommand, ok bool) {
 	fields, _ := entry.([]any)
-	if len(fields) < 4 {
+	const timeField, durationField, argsField, addrField, nameField = 1, 2, 3, 4, 5
+	if len(fields) <= argsField {
 		return c, false
 	}
-	at, isTime := fields[1].(int64)
-	took, isDuration := fields[2].(int64)
-	args, isList := fields[3].([]any)
+	at, isTime := fields[timeField].(int64)
+	took, isDuration := fields[durationField].(int64)
+	args, isList := fields[argsField].([]any)
 	if !isTime || !isDuration || !isList {
 		return c, false
 	}
@@ -61,8 +62,8 @@ func parseSlowLogEntry(store, prefix string, entry any) (c api.SlowCommand, ok b
 		words[i] = clusterstatus.QuoteArgument(word)
 	}
 	c = api.SlowCommand{Store: store, Time: time.Unix(at, 0).UTC(), MS: float64(took) / 1000, Command: strings.Join(words, " "), Own: fromPingd}
-	if len(fields) >= 6 {
-		c.Client = strings.TrimSpace(fmt.Sprint(fields[4], " ", fields[5]))
+	if len(fields) > nameField {
+		c.Client = strings.TrimSpace(fmt.Sprint(fields[addrField], " ", fields[nameField]))
 	}
 	return c, true
 }

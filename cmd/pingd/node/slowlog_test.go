@@ -7,6 +7,10 @@ import (
 	"pingd/monitor/api"
 )
 
+// An entry of SLOWLOG GET is [ID, Unix time, microseconds, arguments, client address, client name].
+// It is converted for the monitor page, and marked as Own if pingd itself sent the command: if it
+// is a PINGD command, or uses a key under /pingd/ or under the prefix of the backends, here /app/.
+// Malformed entries are refused.
 func TestSlowCommand(t *testing.T) {
 	got, ok := parseSlowLogEntry("h1", "/app/", []any{int64(3), int64(1767225600), int64(12500), []any{"SET", "a key", "\x00"}, "10.0.0.7:4711", "web"})
 	want := api.SlowCommand{Time: time.Unix(1767225600, 0).UTC(), Store: "h1", MS: 12.5, Command: `SET "a key" "\x00"`, Client: "10.0.0.7:4711 web"}

@@ -22,6 +22,7 @@ func OpenCerts(o config.Options, log *slog.Logger) (*certs.Reloader, error) {
 	if o.TLSCa == "" {
 		trustPublicRoots()
 	}
+	// A subcommand is only a client, so its certificate need not be valid for a server.
 	reloader, err := certs.Open(certs.Config{
 		Files: certs.Files{Cert: o.TLSCert, Key: o.TLSKey, CA: o.TLSCa},
 		Name:  o.TLSName, Serves: o.Command == "", Logger: log,
@@ -49,7 +50,8 @@ func clientAuth(o config.Options) certs.ClientAuth {
 }
 
 // adminClientAuth returns the client certificate policy of the admin port. It never requires a
-// certificate in the handshake, because /healthz and /readyz need none.
+// certificate in the handshake, because /healthz and /readyz need none. The policies are ordered
+// from the most lenient to the strictest.
 func adminClientAuth(o config.Options) certs.ClientAuth {
 	return min(clientAuth(o), certs.OptionalCert)
 }

@@ -34,7 +34,8 @@ func (r *fakeRole) Status() any              { return r.status }
 func (r *fakeRole) Ready() error             { return r.ready }
 func (r *fakeRole) Addrs() map[string]string { return map[string]string{"proxy": "127.0.0.1:8080"} }
 
-// newServer returns a server that is not running. It must be called in testkit.Simulate.
+// newServer returns a server that is not running. mutate, if not nil, changes its configuration. It
+// must be called in testkit.Simulate, which provides fake time and a simulated network.
 func newServer(t *testing.T, mutate func(*Config)) *Server {
 	t.Helper()
 	ln := testkit.Listen(t)
@@ -125,7 +126,7 @@ func TestStatusIsCached(t *testing.T) {
 		start := time.Unix(1_800_000_000, 0)
 		for i := range 100 {
 			now := start.Add(time.Duration(i) * 10 * time.Millisecond)
-			text, err := s.statusText(now, true)
+			text, err := s.statusText(now, true /* brief */)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -137,12 +138,12 @@ func TestStatusIsCached(t *testing.T) {
 				t.Fatalf("%v: %s", err, text)
 			}
 		}
-		if _, err := s.statusText(start.Add(time.Second), true); err != nil || r.brief != 2 {
+		if _, err := s.statusText(start.Add(time.Second), true /* brief */); err != nil || r.brief != 2 {
 			t.Errorf("brief status collected %d times, %v", r.brief, err)
 		}
 		// The full status is refreshed after 50 times the time that it took to collect.
 		for _, after := range []time.Duration{0, 49 * time.Millisecond, 50 * time.Millisecond} {
-			if _, err := s.statusText(start.Add(after), false); err != nil {
+			if _, err := s.statusText(start.Add(after), false /* brief */); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -204,6 +205,8 @@ func TestPageNeedsTheSecret(t *testing.T) {
 	})
 }
 
+// To prevent DNS rebinding, the Host header must be an IP address, localhost or a configured name.
+// Other names get 421 Misdirected Request.
 func TestHosts(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, nil)
@@ -251,6 +254,8 @@ func TestOnlyGETAndHEADAreAllowed(t *testing.T) {
 	})
 }
 
+// The private paths need the secret, as a Bearer token or a Basic password, or a valid session
+// cookie ("expiry.ID.signature"). The health checks need neither.
 func TestSecret(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := newServer(t, func(c *Config) { c.Secrets = []string{"hush"} })

@@ -95,6 +95,7 @@ func (a *authenticator) require(next http.Handler) http.Handler {
 		}
 		if r.Header.Get("Authorization") != "" {
 			a.recordWrongSecret(r)
+			// Send a browser that opens the page to the login form.
 		}
 		if r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html") && r.Header.Get("Authorization") == "" {
 			http.Redirect(w, r, "/login", http.StatusSeeOther)
@@ -202,6 +203,7 @@ input,button{font:inherit;padding:.5rem .7rem}
 </style>
 `
 
+// loginPage is the login form. serveLogin replaces "%%" with an error message, or with nothing.
 const loginPage = htmlHead + `<form method="post" action="/login">
 <label for="secret">Operator secret of this cluster</label>
 <input id="secret" name="secret" type="password" autocomplete="current-password" required autofocus>

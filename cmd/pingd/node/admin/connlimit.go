@@ -31,9 +31,10 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// admit assigns a slot to conn. It returns nil if no slot is available.
+// admit assigns a slot, one of the max places, to conn. It returns nil if no slot is available. The
+// limiter closes conn if it later gives the slot to another connection.
 func (l *limitedListener) admit(conn net.Conn) *limitedConn {
-	slot, _ := l.limiter.Add(l.max, true, func() { _ = conn.Close() })
+	slot, _ := l.limiter.Add(l.max, true /* replaceable */, func() { _ = conn.Close() })
 	if slot == nil {
 		return nil
 	}

@@ -51,7 +51,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			return
 		}
 		login := r.Method == http.MethodPost && (r.URL.Path == "/login" || r.URL.Path == "/logout")
-		if r.Method != http.MethodGet && r.Method != http.MethodHead && !login && !s.allowsChange(r) {
+		readOnly := r.Method == http.MethodGet || r.Method == http.MethodHead
+		if !readOnly && !login && !s.allowsChange(r) {
 			h.Set("Allow", "GET, HEAD")
 			hint := "use GET"
 			if strings.HasPrefix(r.URL.Path, "/api/") {
@@ -208,7 +209,7 @@ type recordedStatus struct {
 // recordedStatus returns the status to record in the status log. It omits the monitor, which keeps
 // its own history, and Sentinel.
 func (s *Server) recordedStatus() recordedStatus {
-	st := recordedStatus{s.cfg.Name, s.cfg.Version, s.started, time.Now(), map[string]any{}}
+	st := recordedStatus{Name: s.cfg.Name, Version: s.cfg.Version, Started: s.started, Now: time.Now(), Roles: map[string]any{}}
 	roles, _, _ := s.snapshot()
 	for _, r := range roles {
 		if r.name != "monitor" && r.name != "sentinel" {

@@ -18,7 +18,11 @@ import (
 const componentAttr = "component="
 
 // parseEntry parses a log line that slog wrote as text or JSON. ok is false unless the line is a
-// warning or an error.
+// warning or an error. The entry's text is the message followed by the attributes, so the line
+//
+//	time=... level=WARN msg="node failed" component=client err=EOF
+//
+// has the text "node failed: err=EOF".
 func parseEntry(line string) (e adminclient.LogEntry, ok bool) {
 	if strings.HasPrefix(line, "{") {
 		return parseJSONEntry(line)
@@ -51,6 +55,7 @@ func parseEntry(line string) (e adminclient.LogEntry, ok bool) {
 	return e, true
 }
 
+// parseJSONEntry is parseEntry for a line in JSON. It lists the attributes in alphabetical order.
 func parseJSONEntry(line string) (e adminclient.LogEntry, ok bool) {
 	if !strings.Contains(line, `"level":"WARN`) && !strings.Contains(line, `"level":"ERROR`) {
 		return e, false // skip most lines without decoding them

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// Warnings and errors are found in both formats of the log, with their values.
+// Output.Troubles returns the warnings and errors in both formats of the log, with their attributes
+// except "component". Other lines neither displace them nor are mistaken for them.
 func TestLogEntries(t *testing.T) {
 	for name, logger := range map[string]func(io.Writer) *slog.Logger{
 		"text": func(w io.Writer) *slog.Logger { return slog.New(slog.NewTextHandler(w, nil)) },
@@ -28,6 +29,8 @@ func TestLogEntries(t *testing.T) {
 	}
 }
 
+// Whatever the line, a parsed entry is a warning or an error, and its text is at most a small
+// multiple of the line's length.
 func FuzzLogEntry(f *testing.F) {
 	f.Add(`time=2026-01-02T03:04:05.678Z level=WARN msg="a b" err=c`)
 	f.Add(`time=2026-01-02T03:04:05Z level=ERROR+2 msg="a`)

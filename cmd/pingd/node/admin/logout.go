@@ -12,7 +12,8 @@ const logoutPage = htmlHead + `<form method="post" action="/logout">
 </form>
 `
 
-// serveLogout shows the logout form, and ends the browser's session or all sessions.
+// serveLogout shows the logout form on GET. On POST it ends the browser's session or, if the form
+// has the field "all", every session. Without a secret there are no sessions.
 func (a *authenticator) serveLogout(w http.ResponseWriter, r *http.Request) {
 	id := a.sessionOf(r)
 	switch {
@@ -32,7 +33,7 @@ func (a *authenticator) serveLogout(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusForbidden, "the logout request came from another site", "open /logout and press the button")
 		return
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, 4<<10)
+	r.Body = http.MaxBytesReader(w, r.Body, 4<<10) // far more than the form needs
 	if err := a.sessions.end(r.Context(), id, r.PostFormValue("all") != ""); err != nil {
 		refuse(w, http.StatusServiceUnavailable, "could not end the session, because the store does not respond: "+err.Error(), "try again when the store is available")
 		return
@@ -48,7 +49,7 @@ func isSameOrigin(r *http.Request) bool {
 	switch r.Header.Get("Sec-Fetch-Site") {
 	case "same-origin", "none":
 		return true
-	case "":
+	case "": // a tool or an older browser; the Origin header decides
 	default:
 		return false
 	}

@@ -57,6 +57,7 @@ func (o *Output) Write(p []byte) (int, error) {
 		o.log.add(text)
 		if e, ok := parseEntry(text); ok {
 			e.Text = truncateLine(e.Text)
+			// Drop the oldest entry once there are maxLines.
 			o.problems = append(o.problems[max(0, len(o.problems)-maxLines+1):], e)
 		}
 	}

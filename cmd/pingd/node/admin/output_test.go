@@ -12,7 +12,9 @@ import (
 	"pingd/monitor/adminclient"
 )
 
-// Only operators can read the last lines of the log and of the programs.
+// GET /log returns the last maxLines lines of the log, or of the program instance named by ?of=,
+// with long lines cut. Only operators can read them: clients that have the secret or, without a
+// secret, clients that connect directly from this machine.
 func TestLastLines(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		out := new(Output)

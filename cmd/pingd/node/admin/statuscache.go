@@ -41,7 +41,7 @@ type statusCache struct {
 func (c *statusCache) get(now time.Time, brief bool, encode func() ([]byte, error)) ([]byte, time.Time, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.text == nil || !now.Before(c.expires) || now.Before(c.madeAt) {
+	if c.text == nil || !now.Before(c.expires) || now.Before(c.madeAt) { // empty, expired, or the clock was set back
 		began := time.Now()
 		b, err := encode()
 		if err != nil {
@@ -67,7 +67,7 @@ func (s *Server) statusText(now time.Time, brief bool) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	header, err := encode(statusHeader{s.cfg.Name, s.cfg.Version, s.started, now, max(0, now.Sub(made).Seconds())})
+	header, err := encode(statusHeader{Name: s.cfg.Name, Version: s.cfg.Version, Started: s.started, Now: now, Age: max(0, now.Sub(made).Seconds())})
 	if err != nil {
 		return nil, err
 	}

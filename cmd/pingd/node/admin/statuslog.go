@@ -18,7 +18,9 @@ const (
 	logMaxBytes  = 8 << 20 // of compressed blocks
 	// logLargeStatus is the status size in bytes above which only every tenth second is recorded.
 	// Memory is bounded, and an hour with gaps is more useful than a few complete minutes.
-	logLargeStatus = 64 << 10
+	logLargeStatus   = 64 << 10
+	logLargeInterval = 10 // seconds between the records of a large status
+	logCompression   = 3  // the flate level
 )
 
 // statusLog holds the status of the process for each second of the last hour. A monitor
@@ -59,7 +61,7 @@ func (l *statusLog) run(ctx context.Context) {
 			return
 		case <-timer.C:
 		}
-		if large && next.Unix()%10 != 0 {
+		if large && next.Unix()%logLargeInterval != 0 {
 			continue // record would ignore it
 		}
 		if b, err := l.status(); err == nil {
@@ -75,7 +77,7 @@ func (l *statusLog) record(t int64, status []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	stale := l.open.from != 0 && t <= l.open.to
-	thinnedOut := len(status) > logLargeStatus && t%10 != 0
+	thinnedOut := len(status) > logLargeStatus && t%logLargeInterval != 0
 	if stale || thinnedOut {
 		return
 	}
@@ -86,7 +88,7 @@ func (l *statusLog) record(t int64, status []byte) {
 		l.open.from = t
 		l.buf.Reset()
 		if l.compressor == nil {
-			l.compressor, _ = flate.NewWriter(&l.buf, 3) // fails only for an invalid level
+			l.compressor, _ = flate.NewWriter(&l.buf, logCompression) // fails only for an invalid level
 		} else {
 			l.compressor.Reset(&l.buf)
 		}

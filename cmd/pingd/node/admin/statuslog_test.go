@@ -13,6 +13,8 @@ import (
 	"time"
 )
 
+// logLines returns the lines of l for the Unix seconds from..to. A statusLog keeps the status of
+// the process for each second of the last hour, as compressed lines of the form "<second> <JSON>".
 func logLines(t *testing.T, l *statusLog, from, to int64) []string {
 	t.Helper()
 	var b bytes.Buffer
@@ -83,6 +85,7 @@ func TestStatusLogSizeIsBounded(t *testing.T) {
 	}
 }
 
+// A line that is longer than the read buffer is returned complete.
 func TestStatusLogLongLines(t *testing.T) {
 	l := &statusLog{}
 	long := []byte(`"` + strings.Repeat("x", 200_000) + `"`)
@@ -94,6 +97,8 @@ func TestStatusLogLongLines(t *testing.T) {
 	}
 }
 
+// run records the status once a second, and skips the seconds in which the status fails, here every
+// third.
 func TestStatusLogRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := 0

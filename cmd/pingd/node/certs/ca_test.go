@@ -66,7 +66,8 @@ var (
 	forClients = forNodes[1:]
 )
 
-// sign returns a certificate for 127.0.0.1 and the names, and its key.
+// sign returns a certificate for 127.0.0.1 and the names, and its key, both as PEM. change, if not
+// nil, modifies the certificate before it is signed.
 func (a *testCA) sign(uses []x509.ExtKeyUsage, change func(*x509.Certificate), names ...string) (cert, key []byte) {
 	a.t.Helper()
 	k := newKey(a.t)
@@ -118,7 +119,7 @@ func replaceFile(t *testing.T, name string, text []byte) {
 func (a *testCA) filesOf(uses []x509.ExtKeyUsage, names ...string) Files {
 	cert, key := a.sign(uses, nil, names...)
 	f := writeFiles(a.t, cert, key, a.pem)
-	return Files{f[0], f[1], f[2]}
+	return Files{Cert: f[0], Key: f[1], CA: f[2]}
 }
 
 // openReloader returns a Reloader for valid files that dials the simulated network.

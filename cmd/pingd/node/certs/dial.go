@@ -98,18 +98,18 @@ type clientConn struct {
 }
 
 // NetConn returns the underlying connection. Closing it sends no close_notify alert.
-func (o *clientConn) NetConn() net.Conn { return o.raw.Conn }
+func (c *clientConn) NetConn() net.Conn { return c.raw.Conn }
 
 // Close sends the close_notify alert if it can do so without waiting, and closes the connection.
-func (o *clientConn) Close() error {
-	o.raw.closing.Store(true)
-	return o.Conn.Close()
+func (c *clientConn) Close() error {
+	c.raw.closing.Store(true)
+	return c.Conn.Close()
 }
 
 // Read adds a hint if the server refused this process's certificate. In TLS 1.3 that error arrives
 // after the handshake.
-func (o *clientConn) Read(p []byte) (int, error) {
-	n, err := o.Conn.Read(p)
+func (c *clientConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
 	if err != nil && remoteAlert(err) != "" {
 		err = withHint(err)
 	}

@@ -20,11 +20,11 @@ const (
 	handshakeLogInterval = 10 * time.Second
 )
 
-// Listen wraps ln in TLS with the client certificate policy c. The handshake runs in a connection's
-// first Read or Write. A client that does not speak TLS is sent plaintextReply before its
-// connection is closed.
-func (r *Reloader) Listen(ln net.Listener, c ClientAuth, plaintextReply string) net.Listener {
-	return &listener{Listener: ln, certs: r, cfg: r.ServerConfig(c), plaintextReply: plaintextReply}
+// Listen wraps ln in TLS with the client certificate policy auth. The handshake runs in a
+// connection's first Read or Write. A client that does not speak TLS is sent plaintextReply before
+// its connection is closed.
+func (r *Reloader) Listen(ln net.Listener, auth ClientAuth, plaintextReply string) net.Listener {
+	return &listener{Listener: ln, certs: r, cfg: r.ServerConfig(auth), plaintextReply: plaintextReply}
 }
 
 type listener struct {
@@ -54,11 +54,11 @@ type rawConn struct {
 
 // SetWriteDeadline shortens the deadline that crypto/tls sets for the close_notify alert, because
 // the peer may have stopped reading.
-func (l *rawConn) SetWriteDeadline(t time.Time) error {
-	if end := time.Now().Add(closeTimeout); l.closing.Load() && end.Before(t) {
+func (c *rawConn) SetWriteDeadline(t time.Time) error {
+	if end := time.Now().Add(closeTimeout); c.closing.Load() && end.Before(t) {
 		t = end
 	}
-	return l.Conn.SetWriteDeadline(t)
+	return c.Conn.SetWriteDeadline(t)
 }
 
 // serverConn is an accepted TLS connection.

@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// Open refuses files that cannot work, and its error names the flag to fix. good and other are two
+// CAs. forNodes, forServers and forClients are extended key usages; a node needs both serverAuth
+// and clientAuth. The files of each case are the certificate, the key and the CA.
 func TestOpenNamesTheWrongFlag(t *testing.T) {
 	good, other := newTestCA(t, "good"), newTestCA(t, "other")
 	cert, key := good.sign(forNodes, nil)
@@ -50,8 +53,8 @@ func TestOpenNamesTheWrongFlag(t *testing.T) {
 		{"a key with a password", Files{certFile, encryptedKeyFile, caFile}, []string{"--tls-key=" + encryptedKeyFile}},
 	}
 	for _, tt := range tests {
-		k, err := Open(Config{Files: tt.files, Serves: true})
-		if (err == nil) != (tt.want == nil) || (k == nil) == (err == nil) {
+		reloader, err := Open(Config{Files: tt.files, Serves: true})
+		if (err == nil) != (tt.want == nil) || (reloader == nil) == (err == nil) {
 			t.Errorf("%s: got %v", tt.name, err)
 			continue
 		}
@@ -66,6 +69,8 @@ func TestOpenNamesTheWrongFlag(t *testing.T) {
 	}
 }
 
+// A certificate that has expired, expires within two weeks or is not valid yet does not prevent a
+// start, but causes a warning. change modifies the certificate before the test CA signs it.
 func TestWarnings(t *testing.T) {
 	a := newTestCA(t, "a")
 	tests := []struct {
@@ -81,7 +86,7 @@ func TestWarnings(t *testing.T) {
 	for _, tt := range tests {
 		cert, key := a.sign(forNodes, tt.change)
 		f := writeFiles(t, cert, key, a.pem)
-		got := strings.Join(openReloader(t, Config{Files: Files{f[0], f[1], f[2]}, Serves: true}).Warnings(), "\n")
+		got := strings.Join(openReloader(t, Config{Files: Files{Cert: f[0], Key: f[1], CA: f[2]}, Serves: true}).Warnings(), "\n")
 		if (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 			t.Errorf("%s: got %q", tt.name, got)
 		}
@@ -94,19 +99,19 @@ func TestWarningsAreRepeated(t *testing.T) {
 	cert, key := a.sign(forNodes, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(13 * 24 * time.Hour) })
 	f := writeFiles(t, cert, key, a.pem)
 	var log bytes.Buffer
-	k := openReloader(t, Config{Files: Files{f[0], f[1], f[2]}, Serves: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	reloader := openReloader(t, Config{Files: Files{Cert: f[0], Key: f[1], CA: f[2]}, Serves: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	countWarnings := func() int {
 		log.Reset()
 		for range 3 {
-			k.lastCheck = time.Now().Add(-checkInterval)
-			k.current()
+			reloader.lastCheck = time.Now().Add(-checkInterval)
+			reloader.current()
 		}
 		return strings.Count(log.String(), "expires on")
 	}
 	if n := countWarnings(); n != 0 {
 		t.Errorf("%d warnings right after the start, which logs its own: %s", n, log.String())
 	}
-	k.lastWarning = time.Now().Add(-warnInterval)
+	reloader.lastWarning = time.Now().Add(-warnInterval)
 	if n := countWarnings(); n != 1 {
 		t.Errorf("%d warnings after a day: %s", n, log.String())
 	}

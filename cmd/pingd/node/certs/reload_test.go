@@ -18,13 +18,16 @@ import (
 	"pingd/integration/testkit"
 )
 
+// DialSelf reaches a listener on loopback although its certificate does not name 127.0.0.1, but it
+// still requires a trusted CA. a and b are two CAs, and dialAndGreet checks that a connection
+// echoes a greeting.
 func TestDialSelf(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a, b := newTestCA(t, "a"), newTestCA(t, "b")
 		files := func(a *testCA) Files {
 			cert, key := a.sign(forNodes, func(c *x509.Certificate) { c.IPAddresses = nil }, "node1.example")
 			f := writeFiles(t, cert, key, a.pem)
-			return Files{f[0], f[1], f[2]}
+			return Files{Cert: f[0], Key: f[1], CA: f[2]}
 		}
 		server := openReloader(t, Config{Files: files(a), Serves: true})
 		addr := startEchoServer(t, server, RequiredCert)
@@ -53,6 +56,8 @@ func TestFilesAreReloaded(t *testing.T) {
 		server := openReloader(t, Config{Files: files, Serves: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		addr := startEchoServer(t, server, RequiredCert)
 		client := openReloader(t, Config{Files: a.filesOf(forNodes)})
+		// servedSerial waits until the files are checked again, and returns the serial number of
+		// the certificate that a new connection gets.
 		servedSerial := func() string {
 			t.Helper()
 			time.Sleep(checkInterval)

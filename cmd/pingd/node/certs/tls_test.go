@@ -71,6 +71,9 @@ func greet(c net.Conn) error {
 	return nil
 }
 
+// Each client certificate policy accepts exactly the kinds of clients that are listed for it, and a
+// refused client gets a hint. filesOf issues a certificate with the given extended key usages; nil
+// allows any usage.
 func TestClientAuth(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ours, theirs := newTestCA(t, "ours"), newTestCA(t, "theirs")
@@ -109,7 +112,7 @@ func TestClientAuth(t *testing.T) {
 			// A client whose certificate was not signed by its own CA. Open would refuse these
 			// files.
 			k := &Reloader{cfg: Config{Files: foreign}, dialTCP: testkit.Dialer(t).DialContext}
-			m, err := (Files{CA: foreign.CA}).load(false)
+			m, err := (Files{CA: foreign.CA}).load(false /* serves */)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -129,6 +132,8 @@ func TestClientAuth(t *testing.T) {
 	})
 }
 
+// The server's certificate must contain Config.Name (config in the table) if that is set, otherwise
+// the name that is passed to Dial, or else the dialed host.
 func TestNamesAreVerified(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a := newTestCA(t, "a")
@@ -173,6 +178,7 @@ func TestNodesNeedTheName(t *testing.T) {
 	})
 }
 
+// Listeners require TLS 1.2, and TLS 1.3 between nodes.
 func TestVersions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a := newTestCA(t, "a")
@@ -194,6 +200,7 @@ func TestVersions(t *testing.T) {
 	})
 }
 
+// When only one side speaks TLS, the client gets an error that says so.
 func TestPlainClientsAndServers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a := newTestCA(t, "a")

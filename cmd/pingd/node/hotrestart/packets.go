@@ -137,13 +137,14 @@ func (p *Packets) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 			}
 			return n, err
 		}
+		// While another process shares the socket, keep its packets away from quic-go.
 		for i := range ms[:n] {
 			shared := p.predecessor.Load() != nil || p.offered.Load()
 			if shared && p.isForeign(ms[i].Buffers[0][:ms[i].N]) {
 				p.relayToPredecessor(&ms[i])
 			}
 			if p.ignoresNew.Load() && p.beginsConnection(ms[i].Buffers[0][:ms[i].N]) {
-				ms[i].N = 0
+				ms[i].N = 0 // quic-go ignores an empty packet
 			}
 		}
 		return n, nil

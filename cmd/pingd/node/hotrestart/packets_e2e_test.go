@@ -138,7 +138,12 @@ func TestPackets(t *testing.T) {
 }
 
 // Packets that arrive after the takeover are left to the next process, even if this process was
-// about to read an earlier packet.
+// about to read an earlier packet. yieldSocket is the takeover: from then on, p reads only the
+// relay, a socket pair whose other end belongs to the next process. Packet 1 is sent before the
+// takeover, and packet 2 after it.
+//
+// This test and the next two look for races, so they repeat their scenario. A deadline in 1970
+// interrupts a read.
 func TestPacketsAfterTakeover(t *testing.T) {
 	for range 1000 {
 		p, err := ListenPackets(t.Context(), "127.0.0.1:0")

@@ -39,9 +39,11 @@ func Take(ctx context.Context, path string) (*Inheritance, error) {
 	return i, nil
 }
 
+// receive receives the first message, which holds the names and descriptors of the listeners. If
+// its last byte is udpFollows, a second message holds the UDP sockets.
 func (i *Inheritance) receive() error {
 	_ = i.conn.SetReadDeadline(time.Now().Add(messageTimeout))
-	names, fds, last, err := receiveList[string](i.conn, 1)
+	names, fds, last, err := receiveList[string](i.conn, 1 /* fdsPerElement */)
 	if err != nil {
 		return err
 	}
@@ -67,6 +69,7 @@ func (i *Inheritance) receive() error {
 // receiveList receives a message that holds a JSON list and fdsPerElement descriptors for each
 // element. It also returns the last byte of the text; see udpFollows.
 func receiveList[T any](conn *net.UnixConn, fdsPerElement int) (list []T, fds []int, last byte, err error) {
+	// A descriptor takes four bytes in the control message.
 	text, control := make([]byte, maxNames), make([]byte, syscall.CmsgSpace(4*maxListeners))
 	n, m, _, _, err := conn.ReadMsgUnix(text, control)
 	if err != nil {
@@ -85,9 +88,10 @@ func receiveList[T any](conn *net.UnixConn, fdsPerElement int) (list []T, fds []
 	return list, fds, text[n-1], nil
 }
 
-// receivePackets receives the UDP sockets.
+// receivePackets receives the UDP sockets. Each comes with two descriptors: the socket, and one end
+// of the relay to the previous process.
 func (i *Inheritance) receivePackets() error {
-	list, fds, _, err := receiveList[offeredUDP](i.conn, 2)
+	list, fds, _, err := receiveList[offeredUDP](i.conn, 2 /* fdsPerElement */)
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,8 @@ func slowAdmin(t *testing.T, delay time.Duration, body string) (addr string) {
 // frozenAdmin returns an address that accepts connections and never responds.
 func frozenAdmin(t *testing.T) (addr string) { return testkit.Listen(t).Addr().String() }
 
+// Once one proxy has responded, the client waits for a slow proxy as long as it passes health
+// checks, and gives up on a frozen proxy after its first failed check.
 func TestBackendsWaitsOnlyForLiveProxies(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"fast": 0, "slow": 5 * time.Second} {
 		t.Run(name, func(t *testing.T) {

@@ -83,7 +83,7 @@ func (p *Client) Backends(ctx context.Context) (rows []BackendRow, failed map[st
 			if !known {
 				n = len(rows)
 				rowIndex[key] = n
-				rows = append(rows, BackendRow{b.Service, b.Name, map[string]proxy.BackendStatus{}})
+				rows = append(rows, BackendRow{Service: b.Service, Name: b.Name, Seen: map[string]proxy.BackendStatus{}})
 			}
 			rows[n].Seen[p.Proxies[i].Name] = b
 		}
@@ -111,7 +111,8 @@ func (p *Client) Explain(ctx context.Context, id string) (found []proxy.Request,
 	return found, failed, err
 }
 
-// Act applies a at all proxies, and returns the name of the backend's service.
+// Act applies an action, such as draining a backend, at all proxies. It returns the name of the
+// backend's service, which is the group of backends that it belongs to.
 func (p *Client) Act(ctx context.Context, a proxy.Action) (service string, err error) {
 	rows, _, err := p.Backends(ctx)
 	if err != nil {

@@ -14,7 +14,10 @@ import (
 	"pingd/proxy"
 )
 
-// fakeProxy serves the proxy API of an admin listener, with a secret, and records the actions.
+// fakeProxy serves the proxy API of an admin listener. It lists rows as its backends to a client
+// with the secret "s3cret", and appends the actions that it receives to got. It explains any
+// request, and dates it len(rows) seconds after the epoch, so that a proxy with more rows has the
+// newer request.
 func fakeProxy(t *testing.T, name string, rows []proxy.BackendStatus, got *[]proxy.Action) Addr {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /proxy/servers", func(w http.ResponseWriter, r *http.Request) {
@@ -39,12 +42,15 @@ func fakeProxy(t *testing.T, name string, rows []proxy.BackendStatus, got *[]pro
 	return Addr{name, strings.TrimPrefix(s.URL, "http://")}
 }
 
+// The client merges the backends and requests of all proxies, and tolerates a proxy that it cannot
+// reach. An action needs the name of the service only if several services have a backend with the
+// given name.
 func TestProxyAdmin(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var actions []proxy.Action
 		one := fakeProxy(t, "p1", []proxy.BackendStatus{{Service: "b", Name: "x", State: "UP"}, {Service: "a", Name: "y", State: "UP"}}, &actions)
 		two := fakeProxy(t, "p2", []proxy.BackendStatus{{Service: "b", Name: "x", State: "DOWN", Check: "L4CON"}, {Service: "a", Name: "x"}, {Service: "c", Name: "z"}}, &actions)
-		dead := Addr{"p3", ""}
+		dead := Addr{Name: "p3"} // has no admin listener
 		client := &Client{Proxies: []Addr{one, two, dead}, Secrets: []string{"new", "s3cret"}, Dial: testkit.Dialer(t).DialContext}
 
 		rows, failed, err := client.Backends(t.Context())

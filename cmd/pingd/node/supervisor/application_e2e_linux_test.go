@@ -107,7 +107,9 @@ func (p *fakeProxies) addrs() []string {
 	return slices.Sorted(maps.Values(p.backends))
 }
 
-// startApp runs instances of the test program (see TestMain) until the test ends or stop is called.
+// startApp runs copies instances of the test program until the test ends or stop is called. args
+// select the program's behavior (see TestMain). stopTimeout is how long an instance may take to
+// exit before it is killed. out collects the log and the output of the instances.
 func startApp(t *testing.T, copies int, stopTimeout time.Duration, args ...string) (a *Application, p *fakeProxies, out *logs, stop func()) {
 	t.Helper()
 	p, out = &fakeProxies{backends: map[string]string{}}, &logs{}

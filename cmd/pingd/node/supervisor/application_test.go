@@ -79,6 +79,8 @@ func TestProgramIsMissing(t *testing.T) {
 	}
 }
 
+// $PORT in a program's arguments becomes the instance's port, here 8001. inheritedPort is the value
+// of PORT in pingd's own environment, which the user's shell may already have substituted.
 func TestExpandPort(t *testing.T) {
 	for _, tc := range []struct{ args, inheritedPort, want string }{
 		{"gunicorn app -b 127.0.0.1:$PORT", "", "gunicorn app -b 127.0.0.1:8001"},
@@ -94,6 +96,8 @@ func TestExpandPort(t *testing.T) {
 	}
 }
 
+// Only "web" serves requests, "release" is skipped, and a simple command gets "exec" so that it
+// receives signals. Errors name the line.
 func TestParseProcfile(t *testing.T) {
 	all, err := ParseProcfile("\ufeff# ours\r\nweb:  gunicorn app -b :$PORT\r\nworker: A=1 celery worker\r\nrelease: migrate\r\nboth: a && b")
 	if err != nil {
@@ -130,6 +134,8 @@ func FuzzParseProcfile(f *testing.F) {
 	})
 }
 
+// Each line of an instance's output gets the instance's name as a prefix, however the writes are
+// split. A line that exceeds maxLineLength is written without waiting for its end.
 func TestOutputIsCutIntoLines(t *testing.T) {
 	var out logs
 	l := &lineWriter{to: &out, prefix: "h1-8001"}

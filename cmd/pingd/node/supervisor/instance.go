@@ -144,10 +144,12 @@ func (i *instance) awaitResponse(ctx context.Context) bool {
 		if since > portSearchDelay {
 			i.adoptActualPort()
 		}
-		if !logged && (since > i.app.cfg.StartTimeout || (since > portSearchDelay && i.listensOnLoopbackOnly(err))) {
+		overdue := since > i.app.cfg.StartTimeout
+		if !logged && (overdue || (since > portSearchDelay && i.listensOnLoopbackOnly(err))) {
 			logged = true
 			i.app.cfg.Log.Error("a program does not respond", "copy", i.name, "after", since.Round(time.Second), "err", i.explainProbeError(err))
 		}
+		// Probe less often the longer the start takes, but at least once a second.
 		t := time.NewTimer(min(probeInterval+since/20, time.Second))
 		select {
 		case <-ctx.Done():
@@ -332,7 +334,9 @@ func (i *instance) drain() {
 			return
 		case <-time.After(probeInterval):
 		}
-		if n, known := countConnections(i.port); (n == 0 || !known) && time.Since(began) > i.app.cfg.PropagationDelay {
+		n, known := countConnections(i.port)
+		mayHaveClients := known && n > 0
+		if !mayHaveClients && time.Since(began) > i.app.cfg.PropagationDelay {
 			return
 		}
 	}
@@ -352,7 +356,7 @@ func (i *instance) terminate() {
 	case <-i.exited:
 	case <-deadline.C:
 		i.app.cfg.Log.Warn("a program did not exit after SIGTERM, killing it", "copy", i.name, "after", i.app.cfg.StopTimeout)
-		_ = syscall.Kill(-pid, syscall.SIGKILL)
+		_ = syscall.Kill(-pid, syscall.SIGKILL) // a negative PID addresses the process group
 		<-i.exited
 		return
 	}

@@ -28,32 +28,33 @@ type keeper struct {
 	restarts int
 }
 
+// run starts the instance and restarts it whenever it exits, until ctx ends.
 func (k *keeper) run(ctx context.Context) {
 	delays := backoff.Exponential{Min: minRestartDelay, Max: maxRestartDelay}
 	for ctx.Err() == nil {
-		i, err := k.app.start(ctx, k.program, k.number)
+		inst, err := k.app.start(ctx, k.program, k.number)
 		if err != nil {
 			pause := delays.Next()
 			k.app.cfg.Log.Error("could not start a program", "program", k.program.Name, "err", err, "again in", pause)
 			backoff.Sleep(ctx, pause)
 			continue
 		}
-		k.setCurrent(i)
-		go i.registerWhenReady(ctx)
-		i = k.watch(ctx, i)
+		k.setCurrent(inst)
+		go inst.registerWhenReady(ctx)
+		inst = k.watch(ctx, inst)
 		if ctx.Err() != nil {
-			i.stop()
+			inst.stop()
 			return
 		}
-		i.terminate()
-		ran := time.Since(i.started)
+		inst.terminate()
+		ran := time.Since(inst.started)
 		var delay time.Duration
 		if ran >= stableRunTime {
 			delays.Reset()
 		} else {
 			delay = delays.Next()
 		}
-		k.app.cfg.Log.Error("a program exited; restarting it", "copy", i.name, "result", i.exitReason(), "ran", ran.Round(time.Millisecond), "in", delay)
+		k.app.cfg.Log.Error("a program exited; restarting it", "copy", inst.name, "result", inst.exitReason(), "ran", ran.Round(time.Millisecond), "in", delay)
 		k.mu.Lock()
 		k.restarts++
 		k.mu.Unlock()
@@ -63,29 +64,29 @@ func (k *keeper) run(ctx context.Context) {
 
 // watch handles reload requests until the current instance exits or ctx ends. It returns the
 // instance that is current at that time.
-func (k *keeper) watch(ctx context.Context, i *instance) *instance {
+func (k *keeper) watch(ctx context.Context, inst *instance) *instance {
 	for {
 		select {
 		case <-ctx.Done():
-			return i
-		case <-i.exited:
-			return i
+			return inst
+		case <-inst.exited:
+			return inst
 		case done := <-k.replace:
-			next, err := k.replaceInstance(ctx, i)
+			next, err := k.replaceInstance(ctx, inst)
 			if err == nil {
-				i = next
+				inst = next
 			}
 			done <- err
 		}
 	}
 }
 
-// replaceInstance starts a successor for i, and stops i once the successor serves.
-func (k *keeper) replaceInstance(ctx context.Context, i *instance) (*instance, error) {
-	if i.hasFixedPort() {
+// replaceInstance starts a successor for old, and stops old once the successor serves.
+func (k *keeper) replaceInstance(ctx context.Context, old *instance) (*instance, error) {
+	if old.hasFixedPort() {
 		// The two cannot listen on the same port. Proxies hold requests while the last backend
 		// restarts.
-		i.stop()
+		old.stop()
 	}
 	next, err := k.app.start(ctx, k.program, k.number)
 	if err != nil {
@@ -100,7 +101,7 @@ func (k *keeper) replaceInstance(ctx context.Context, i *instance) (*instance, e
 		if k.program.Serves {
 			backoff.Sleep(ctx, k.app.cfg.PropagationDelay)
 		}
-		i.stop()
+		old.stop()
 		return next, nil
 	case <-next.exited:
 		err = fmt.Errorf("the new instance of %s exited: %s; the old instance keeps running", k.program.Name, next.exitReason())
