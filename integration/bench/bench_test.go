@@ -21,6 +21,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
+// Each command line exits with the expected status, and its output names the mistake.
 func TestUsage(t *testing.T) {
 	for _, tt := range []struct {
 		args string
@@ -85,9 +86,10 @@ func startCounter(t *testing.T, duplicates bool) string {
 	return s.URL
 }
 
+// A correct counter yields a complete report without losses.
 func TestLoad(t *testing.T) {
 	var out, errs bytes.Buffer
-	code := run(t.Context(), []string{"--json", "load", "--for=200ms", "--clients=3", startCounter(t, false)}, &out, &errs)
+	code := run(t.Context(), []string{"--json", "load", "--for=200ms", "--clients=3", startCounter(t, false /* duplicates */)}, &out, &errs)
 	var report loadReport
 	if err := json.Unmarshal(out.Bytes(), &report); err != nil {
 		t.Fatalf("%v\n%s%s", err, out.String(), errs.String())
@@ -100,9 +102,10 @@ func TestLoad(t *testing.T) {
 	}
 }
 
+// A counter that repeats numbers makes the command fail.
 func TestLoadReportsALoss(t *testing.T) {
 	var out, errs bytes.Buffer
-	code := run(t.Context(), []string{"load", "--for=200ms", "--clients=3", startCounter(t, true)}, &out, &errs)
+	code := run(t.Context(), []string{"load", "--for=200ms", "--clients=3", startCounter(t, true /* duplicates */)}, &out, &errs)
 	if code != 1 || !strings.Contains(errs.String(), "acknowledged writes were lost") {
 		t.Errorf("exit status %d, errors %q, want 1 and the loss\n%s", code, errs.String(), out.String())
 	}
@@ -111,9 +114,10 @@ func TestLoadReportsALoss(t *testing.T) {
 	}
 }
 
+// With --no-verify, the report says that the final value was not compared.
 func TestLoadWithoutVerify(t *testing.T) {
 	var out, errs bytes.Buffer
-	code := run(t.Context(), []string{"load", "--for=100ms", "--clients=2", "--no-verify", startCounter(t, false)}, &out, &errs)
+	code := run(t.Context(), []string{"load", "--for=100ms", "--clients=2", "--no-verify", startCounter(t, false /* duplicates */)}, &out, &errs)
 	if code != 0 || !strings.Contains(out.String(), "not compared") || strings.Contains(out.String(), "unclaimed") {
 		t.Errorf("exit status %d\n%s%s", code, out.String(), errs.String())
 	}

@@ -126,7 +126,10 @@ func (r *clientsReport) computeRatios() {
 		if pingd.Fault != redis.Fault || pingd.Library != redis.Library {
 			continue
 		}
-		r.Ratios = append(r.Ratios, clientsRatio{pingd.Fault, pingd.Library, loadgen.Ratio(redis.Gaps, pingd.Gaps), loadgen.Ratio(redis.SafeAfter, pingd.SafeAfter)})
+		r.Ratios = append(r.Ratios, clientsRatio{
+			Fault: pingd.Fault, Library: pingd.Library,
+			Gap: loadgen.Ratio(redis.Gaps, pingd.Gaps), SafeAfter: loadgen.Ratio(redis.SafeAfter, pingd.SafeAfter),
+		})
 	}
 }
 

@@ -23,14 +23,15 @@ const (
 	clientsReadTimeout     = 10 * time.Second
 )
 
-// runRound starts all libraries, injects the fault, and waits until the system has recovered and
-// the libraries write again. It then compares the numbers that each library received with the final
-// value of its counter.
-func (c *clientsCommand) runRound(ctx context.Context, s *clientsSystem, libs []*libraries.Library, fault string, number int) ([]libraryRun, error) {
+// runRound runs one round of "bench clients". It starts all client libraries, each of which
+// increments its own counter and records the replies in a tally. It injects the fault, and waits
+// until the system has recovered and the libraries write again. It then compares the numbers that
+// each library received with the final value of its counter.
+func (c *clientsCommand) runRound(ctx context.Context, s *clientsSystem, libs []*libraries.Library, fault string, round int) ([]libraryRun, error) {
 	if err := withTimeout(ctx, clientsRecoveryTimeout, s.waitHealthy); err != nil {
 		return nil, err
 	}
-	key := func(l *libraries.Library) string { return fmt.Sprintf("bench:%s:%s:%d", l.Name, fault, number) }
+	key := func(l *libraries.Library) string { return fmt.Sprintf("bench:%s:%s:%d", l.Name, fault, round) }
 	counting, stop := context.WithCancel(ctx)
 	defer stop()
 	tallies := make([]*tally, len(libs))

@@ -45,7 +45,7 @@ func (c *clientsCommand) start(ctx context.Context, env *session, lab *procs.Lab
 	}
 	if c.isSelected(clientsRedis) {
 		err = withTimeout(ctx, startTimeout, func(ctx context.Context) error {
-			group, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 2)
+			group, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 2 /* replicas */)
 			if err != nil {
 				return err
 			}

@@ -11,8 +11,8 @@ import (
 
 // ack is one acknowledged increment.
 type ack struct {
-	at     time.Duration // since the run began
-	number int64
+	at     time.Duration // since the tally was created
+	number int64         // the counter's value in the reply
 }
 
 // tally records the numbers that one library receives in one round. It extends loadgen.Recorder by
@@ -29,7 +29,7 @@ func newTally() *tally { return &tally{Recorder: loadgen.NewRecorder(0)} }
 // Ack records an acknowledged number, as loadgen.Recorder does.
 func (t *tally) Ack(number int64) error {
 	t.mu.Lock()
-	t.acks = append(t.acks, ack{t.Since(), number})
+	t.acks = append(t.acks, ack{at: t.Since(), number: number})
 	t.mu.Unlock()
 	return t.Recorder.Ack(number)
 }
@@ -58,7 +58,8 @@ func longestGap(acks []ack, start, end time.Duration) (longest, gapEnd time.Dura
 		var last time.Duration
 		for _, at := range times {
 			at = min(at, end)
-			if at > start && last < end {
+			overlaps := at > start && last < end // the gap from last to at
+			if overlaps {
 				f(at-last, at)
 			}
 			last = at
@@ -74,8 +75,8 @@ func longestGap(acks []ack, start, end time.Duration) (longest, gapEnd time.Dura
 }
 
 // losslessSince returns the time of the first acknowledgement after the last lost increment, or 0
-// if no increment was lost. If a number was acknowledged twice, the earlier increment counts as
-// lost.
+// if no increment was lost. An increment is lost if its number exceeds final, the counter's value
+// at the end. If a number was acknowledged twice, the earlier increment counts as lost.
 func losslessSince(acks []ack, final int64) time.Duration {
 	seenLater := map[int64]bool{}
 	for i := len(acks) - 1; i >= 0; i-- {

@@ -26,6 +26,8 @@ func acksAt(pairs ...int64) (acks []ack) {
 	return acks
 }
 
+// losslessSince finds the first acknowledgement after the last lost increment. final is the
+// counter's value at the end.
 func TestLosslessSince(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -47,6 +49,8 @@ func TestLosslessSince(t *testing.T) {
 	}
 }
 
+// longestGap measures the pause between the fault (start) and the end of the round. All times are
+// in milliseconds.
 func TestLongestGap(t *testing.T) {
 	for _, tt := range []struct {
 		name            string
@@ -82,7 +86,7 @@ func TestLibraryRun(t *testing.T) {
 	recorded.Fail("closed")
 	recorded.acks = acksAt(20, 1, 40, 2, 60, 3, 80, 4, 100, 5, 120, 6, 300, 3, 320, 4)
 	s := libraryRun{faultAt: 50 * time.Millisecond, endAt: 330 * time.Millisecond}
-	s.finish(recorded, 5)
+	s.finish(recorded, 5 /* final value */)
 	want := clientsCounts{Acked: 8, Missing: 3, Duplicates: 2, Errors: 1}
 	if s.clientsCounts != want {
 		t.Errorf("counted %+v, want %+v", s.clientsCounts, want)
@@ -110,6 +114,7 @@ func sampleClientsReport() *clientsReport {
 	return r
 }
 
+// The table sums the rounds and compares Redis with pingd, and the JSON form has the same values.
 func TestClientsReport(t *testing.T) {
 	var out bytes.Buffer
 	if err := sampleClientsReport().print(&session{Stdout: &out}); err != nil {
@@ -139,6 +144,7 @@ func TestClientsReport(t *testing.T) {
 	}
 }
 
+// Validate reports all invalid flags at once.
 func TestClientsValidate(t *testing.T) {
 	good := clientsCommand{Only: []string{"pingd"}, Libraries: []string{"ioredis-5", "go-redis"}, Faults: []string{"kill"}, Rounds: 1, Patience: 1, DownAfter: 1}
 	if err := good.Validate(); err != nil {

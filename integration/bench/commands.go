@@ -96,18 +96,18 @@ func (c *commandsCommand) Run(ctx context.Context, env *session) error {
 				if err := s.measureIdleCPU(ctx); err != nil {
 					return err
 				}
-				report.Idle = append(report.Idle, commandIdle{s.name, nodes, 1000 * s.idleCPU})
+				report.Idle = append(report.Idle, commandIdle{System: s.name, Nodes: nodes, CPU: 1000 * s.idleCPU})
 			}
-			for _, l := range commandLoads {
-				if len(c.Groups) > 0 && !slices.Contains(c.Groups, l.group) {
+			for _, load := range commandLoads {
+				if len(c.Groups) > 0 && !slices.Contains(c.Groups, load.group) {
 					continue
 				}
 				for _, sh := range c.Shapes {
-					shape, ok := l.adaptShape(sh)
+					shape, ok := load.adaptShape(sh)
 					if !ok {
 						continue
 					}
-					result, err := c.measure(ctx, env, systems, l, shape)
+					result, err := c.measure(ctx, env, systems, load, shape)
 					if err != nil {
 						return err
 					}
@@ -131,7 +131,7 @@ const commandAttempts = 5
 
 // measure runs a load on both systems, alternating between them in each round.
 func (c *commandsCommand) measure(ctx context.Context, env *session, systems []commandSystem, load commandLoad, shape storeShape) (commandResult, error) {
-	f := commandResult{Group: load.group, Commands: load.name, Shape: shape.String()}
+	result := commandResult{Group: load.group, Commands: load.name, Shape: shape.String()}
 	rounds := make([][]commandRound, len(systems))
 	for n := range c.Rounds {
 		for i, s := range systems {
@@ -145,7 +145,7 @@ func (c *commandsCommand) measure(ctx context.Context, env *session, systems []c
 				env.Log.Warn("round failed", "system", s.name, "commands", load.name, "clients", shape.String(), "try", try+1, "error", err)
 			}
 			if err != nil {
-				return f, fmt.Errorf("%s, %s, %s clients, round %d: %w", s.name, load.name, shape, n+1, err)
+				return result, fmt.Errorf("%s, %s, %s clients, round %d: %w", s.name, load.name, shape, n+1, err)
 			}
 			rounds[i] = append(rounds[i], r)
 		}
@@ -160,13 +160,13 @@ func (c *commandsCommand) measure(ctx context.Context, env *session, systems []c
 			total.CPU += r.CPU
 		}
 		cost.Ops, cost.CPU = loadgen.Median(rates[i]), total.cpuPerOp()
-		f.Systems = append(f.Systems, cost)
+		result.Systems = append(result.Systems, cost)
 	}
-	f.OpsRatio = loadgen.Ratio(rates[0], rates[1])
+	result.OpsRatio = loadgen.Ratio(rates[0], rates[1])
 	// 0 if no CPU time was measured
-	f.CPURatio = loadgen.Ratio([]float64{f.Systems[0].CPU}, []float64{f.Systems[1].CPU})
-	env.Log.Info("measured", "commands", f.Commands, "clients", f.Shape, "cpu_ratio", fmt.Sprintf("%.2f", f.CPURatio))
-	return f, nil
+	result.CPURatio = loadgen.Ratio([]float64{result.Systems[0].CPU}, []float64{result.Systems[1].CPU})
+	env.Log.Info("measured", "commands", result.Commands, "clients", result.Shape, "cpu_ratio", fmt.Sprintf("%.2f", result.CPURatio))
+	return result, nil
 }
 
 func (r *commandsReport) print(env *session) error {

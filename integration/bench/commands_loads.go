@@ -20,7 +20,7 @@ import (
 // commandElements-1.
 type commandLoad struct {
 	group, name string
-	writes      bool
+	writes      bool     // the commands change data, so a replicated Redis must WAIT after them
 	setup       []string // commands that create the key
 	commands    []string // empty for pingPongGroup
 }
@@ -33,25 +33,26 @@ const limiterScript = `local n = redis.call('INCR', KEYS[1])
 if n == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return n`
 
-// pingPongGroup is the group whose load is a pingPongRound instead of a list of commands.
+// pingPongGroup is the group whose load is not a list of commands: pairs of clients pass an element
+// back and forth with RPUSH and BLPOP (see pingPongRound).
 const pingPongGroup = "hand-over"
 
 var commandLoads = []commandLoad{
-	{"strings", "INCR", true, nil, []string{"INCR KEY"}},
-	{"strings", "SET", true, nil, []string{"SET KEY value:#"}},
-	{"strings", "GET", false, []string{"SET KEY value:#"}, []string{"GET KEY"}},
-	{"hashes", "HSET", true, nil, []string{"HSET KEY field:# value:#"}},
-	{"hashes", "HGET", false, []string{"HSET KEY field:# value:#"}, []string{"HGET KEY field:#"}},
-	{"lists", "RPUSH, LPOP", true, []string{"RPUSH KEY element:#"}, []string{"RPUSH KEY element:#", "LPOP KEY"}},
-	{"lists", "LINDEX", false, []string{"RPUSH KEY element:#"}, []string{"LINDEX KEY #"}},
-	{"sets", "SADD, SREM", true, []string{"SADD KEY member:#"}, []string{"SADD KEY more:#", "SREM KEY more:#"}},
-	{"sets", "SISMEMBER", false, []string{"SADD KEY member:#"}, []string{"SISMEMBER KEY member:#"}},
-	{"sorted-sets", "ZINCRBY", true, []string{"ZADD KEY # member:#"}, []string{"ZINCRBY KEY 7 member:#"}},
-	{"sorted-sets", "ZSCORE", false, []string{"ZADD KEY # member:#"}, []string{"ZSCORE KEY member:#"}},
-	{"bits", "SETBIT", true, nil, []string{"SETBIT KEY # 1", "SETBIT KEY # 0"}},
-	{"bits", "GETBIT", false, []string{"SETBIT KEY # 1"}, []string{"GETBIT KEY #"}},
-	{"scripts", "EVALSHA", true, nil, []string{"EVALSHA " + scriptSHA(limiterScript) + " 1 KEY 60000"}},
-	{pingPongGroup, "RPUSH, BLPOP", true, nil, nil},
+	{group: "strings", name: "INCR", writes: true, commands: []string{"INCR KEY"}},
+	{group: "strings", name: "SET", writes: true, commands: []string{"SET KEY value:#"}},
+	{group: "strings", name: "GET", setup: []string{"SET KEY value:#"}, commands: []string{"GET KEY"}},
+	{group: "hashes", name: "HSET", writes: true, commands: []string{"HSET KEY field:# value:#"}},
+	{group: "hashes", name: "HGET", setup: []string{"HSET KEY field:# value:#"}, commands: []string{"HGET KEY field:#"}},
+	{group: "lists", name: "RPUSH, LPOP", writes: true, setup: []string{"RPUSH KEY element:#"}, commands: []string{"RPUSH KEY element:#", "LPOP KEY"}},
+	{group: "lists", name: "LINDEX", setup: []string{"RPUSH KEY element:#"}, commands: []string{"LINDEX KEY #"}},
+	{group: "sets", name: "SADD, SREM", writes: true, setup: []string{"SADD KEY member:#"}, commands: []string{"SADD KEY more:#", "SREM KEY more:#"}},
+	{group: "sets", name: "SISMEMBER", setup: []string{"SADD KEY member:#"}, commands: []string{"SISMEMBER KEY member:#"}},
+	{group: "sorted-sets", name: "ZINCRBY", writes: true, setup: []string{"ZADD KEY # member:#"}, commands: []string{"ZINCRBY KEY 7 member:#"}},
+	{group: "sorted-sets", name: "ZSCORE", setup: []string{"ZADD KEY # member:#"}, commands: []string{"ZSCORE KEY member:#"}},
+	{group: "bits", name: "SETBIT", writes: true, commands: []string{"SETBIT KEY # 1", "SETBIT KEY # 0"}},
+	{group: "bits", name: "GETBIT", setup: []string{"SETBIT KEY # 1"}, commands: []string{"GETBIT KEY #"}},
+	{group: "scripts", name: "EVALSHA", writes: true, commands: []string{"EVALSHA " + scriptSHA(limiterScript) + " 1 KEY 60000"}},
+	{group: pingPongGroup, name: "RPUSH, BLPOP", writes: true},
 }
 
 // scriptSHA returns the digest by which EVALSHA finds a script.

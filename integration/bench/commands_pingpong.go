@@ -82,7 +82,7 @@ func (r pingPongRound) runClient(conn *respclient.Conn, i int, until time.Time) 
 		return batch
 	}
 	isFirst := i%2 == 0
-	partner := r.keys[i^1]
+	partner := r.keys[i^1] // the pairs are 0 and 1, 2 and 3, and so on
 	pop := appendWrite(nil, "BLPOP", r.keys[i], "0")
 	pushAndPop := append(appendWrite(nil, "RPUSH", partner, "element"), pop...)
 	commands := pushAndPop
@@ -93,7 +93,7 @@ func (r pingPongRound) runClient(conn *respclient.Conn, i int, until time.Time) 
 		if err := conn.Send(commands); err != nil {
 			return popped, fmt.Errorf("send: %w", err)
 		}
-		if len(commands) > len(pop) {
+		if len(commands) > len(pop) { // an RPUSH was sent, and its reply comes first
 			if _, err := r.readReply(conn); err != nil {
 				return popped, fmt.Errorf("RPUSH: %w", err)
 			}
@@ -102,7 +102,7 @@ func (r pingPongRound) runClient(conn *respclient.Conn, i int, until time.Time) 
 		if err != nil {
 			return popped, fmt.Errorf("BLPOP: %w", err)
 		}
-		if len(reply.Items) != 2 {
+		if len(reply.Items) != 2 { // the key and the element
 			return popped, fmt.Errorf("BLPOP: %w", respclient.ErrProtocol)
 		}
 		popped++

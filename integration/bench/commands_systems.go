@@ -13,11 +13,11 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// commandSystem is one running pingd or Redis.
+// commandSystem is one running pingd or Redis that "bench commands" measures.
 type commandSystem struct {
 	name     string
 	leader   func(context.Context) (string, error) // returns the address that clients connect to
-	replicas int                                   // the argument of the WAIT after each write
+	replicas int                                   // the argument of the WAIT after each write, or 0 for no WAIT
 	nodes    []*procs.Process
 	idleCPU  float64 // CPU use of all nodes without clients, as a fraction of a core
 }
@@ -125,16 +125,16 @@ func (r commandRound) cpuPerOp() float64 {
 }
 
 // measure runs a load for one round.
-func (s commandSystem) measure(ctx context.Context, l commandLoad, sh storeShape, duration time.Duration) (r commandRound, err error) {
+func (s commandSystem) measure(ctx context.Context, load commandLoad, shape storeShape, duration time.Duration) (r commandRound, err error) {
 	addr, err := s.leader(ctx)
 	if err != nil {
 		return r, err
 	}
-	if err := l.prepare(ctx, addr, sh.clients); err != nil {
+	if err := load.prepare(ctx, addr, shape.clients); err != nil {
 		return r, err
 	}
 	replicas := 0
-	if l.writes {
+	if load.writes {
 		replicas = s.replicas
 	}
 	before, err := cpuTime(s.nodes)
@@ -142,17 +142,17 @@ func (s commandSystem) measure(ctx context.Context, l commandLoad, sh storeShape
 		return r, err
 	}
 	began := time.Now()
-	if l.group == pingPongGroup {
-		h := pingPongRound{addr: addr, replicas: replicas, duration: duration}
-		for client := range sh.clients {
-			h.keys = append(h.keys, l.key(client))
+	if load.group == pingPongGroup {
+		pingPong := pingPongRound{addr: addr, replicas: replicas, duration: duration}
+		for client := range shape.clients {
+			pingPong.keys = append(pingPong.keys, load.key(client))
 		}
-		r.Ops, err = h.run(ctx)
+		r.Ops, err = pingPong.run(ctx)
 	} else {
 		var result loadgen.Result
 		result, err = loadgen.Round{
-			Addr: addr, Clients: sh.clients, Pipeline: sh.pipeline, Replicas: replicas, For: duration,
-			Commands: func(client int) [][]string { return l.expand(l.commands, client) },
+			Addr: addr, Clients: shape.clients, Pipeline: shape.pipeline, Replicas: replicas, For: duration,
+			Commands: func(client int) [][]string { return load.expand(load.commands, client) },
 		}.Run(ctx)
 		r.Ops = int64(result.All)
 	}

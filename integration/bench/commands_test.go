@@ -47,6 +47,8 @@ func TestCommands(t *testing.T) {
 	}
 }
 
+// A load expands its templates for a client, and adapts a shape of {clients, pipeline depth}. The
+// ping-pong load needs pairs of clients and cannot be pipelined.
 func TestCommandLoad(t *testing.T) {
 	l := commandLoad{group: "g", commands: []string{"SET KEY #", "GET KEY"}}
 	got := l.expand(l.commands, 7)
@@ -108,8 +110,9 @@ func TestPingPongStopsOnError(t *testing.T) {
 	}
 }
 
+// The report is printed as a table and survives a round trip through JSON.
 func TestCommandsPrint(t *testing.T) {
-	r := &commandsReport{Machine: machine{Cores: 2}, Idle: []commandIdle{{"pingd", 3, 12.34}}, Results: []commandResult{{
+	r := &commandsReport{Machine: machine{Cores: 2}, Idle: []commandIdle{{System: "pingd", Nodes: 3, CPU: 12.34}}, Results: []commandResult{{
 		Group: "strings", Commands: "GET", Nodes: 3, Shape: "50x16", OpsRatio: 0.5, CPURatio: 3,
 		Systems: []commandCost{{System: "pingd", Ops: 12345, CPU: 4.5}, {System: "redis", Ops: 24690, CPU: 1.5}},
 	}}}

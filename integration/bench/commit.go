@@ -79,7 +79,7 @@ func (c *commitCommand) Run(ctx context.Context, env *session) error {
 // measure runs one load with strace attached to each node. Tracing slows the system down, so only
 // the counts are meaningful, not the timing.
 func (c *commitCommand) measure(ctx context.Context, dir string, s storeSystem, sh storeShape) (commitResult, error) {
-	f := commitResult{Shape: sh.String(), System: s.name}
+	cost := commitResult{Shape: sh.String(), System: s.name}
 	var tracers []*tracer
 	stopTracers := func() (costs []diskCalls, err error) {
 		for _, t := range tracers {
@@ -96,23 +96,23 @@ func (c *commitCommand) measure(ctx context.Context, dir string, s storeSystem, 
 	for _, node := range s.nodes {
 		t, err := traceDisk(ctx, dir, node.PID())
 		if err != nil {
-			return f, err
+			return cost, err
 		}
 		tracers = append(tracers, t)
 	}
-	result, err := s.round(ctx, sh, 0, c.Round)
+	result, err := s.round(ctx, sh, 0 /* no warm-up */, c.Round)
 	if err != nil {
-		return f, err
+		return cost, err
 	}
 	costs, err := stopTracers()
 	if err != nil {
-		return f, err
+		return cost, err
 	}
-	f.Writes = result.Samples
+	cost.Writes = result.Samples
 	for _, n := range costs {
-		f.Nodes = append(f.Nodes, diskCost{float64(n.syncs) / float64(f.Writes), float64(n.bytes) / float64(f.Writes)})
+		cost.Nodes = append(cost.Nodes, diskCost{Syncs: float64(n.syncs) / float64(cost.Writes), Bytes: float64(n.bytes) / float64(cost.Writes)})
 	}
-	return f, nil
+	return cost, nil
 }
 
 func (r *commitReport) print(env *session) error {

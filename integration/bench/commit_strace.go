@@ -31,7 +31,7 @@ type diskCalls struct {
 type tracer struct {
 	cmd    *exec.Cmd
 	stderr bytes.Buffer
-	output string
+	output string // the file that strace writes to
 }
 
 // traceDisk starts to trace a process and all its threads.
@@ -41,6 +41,7 @@ func traceDisk(ctx context.Context, dir string, pid int) (*tracer, error) {
 		return nil, &thirdparty.MissingError{Program: "strace", Debian: "strace"}
 	}
 	t := &tracer{output: filepath.Join(dir, fmt.Sprintf("strace-%d-%d", pid, time.Now().UnixNano()))}
+	// -f follows threads, -y prints the path of each file descriptor, and -s 0 omits the data.
 	t.cmd = exec.Command(path, "-f", "-y", "-s", "0", "-o", t.output,
 		"-e", "trace=fsync,fdatasync,sync_file_range,write,writev,pwrite64,pwritev", "-p", strconv.Itoa(pid))
 	t.cmd.Stderr = &t.stderr
@@ -144,7 +145,7 @@ func parseReturnValue(call string) uint64 {
 	if at < 0 {
 		return 0
 	}
-	text, _, _ := strings.Cut(call[at+3:], " ")
+	text, _, _ := strings.Cut(call[at+len(" = "):], " ")
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
 		return 0

@@ -7,6 +7,7 @@ import (
 	"testing"
 )
 
+// straceText is output of strace -f -y. Each line begins with a thread's ID.
 const straceText = `101 write(7<anon_inode:[eventfd]>, ""..., 8) = 8
 101 pwrite64(9</d/wal/1.wal>, ""..., 48, 4096) = 48
 101 fdatasync(9</d/wal/1.wal>) = 0
@@ -23,6 +24,8 @@ const straceText = `101 write(7<anon_inode:[eventfd]>, ""..., 8) = 8
 104 +++ exited with 0 +++
 `
 
+// parseTrace counts the syncs and the bytes written to files (48, 30 and 22), also in interrupted
+// calls. It ignores sockets, devices, standard error and failed writes.
 func TestParseTrace(t *testing.T) {
 	got, err := parseTrace(strings.NewReader(straceText))
 	if want := (diskCalls{syncs: 3, bytes: 100}); err != nil || got != want {
@@ -30,6 +33,7 @@ func TestParseTrace(t *testing.T) {
 	}
 }
 
+// parseTrace does not panic, and counts at most one sync per line.
 func FuzzParseTrace(f *testing.F) {
 	f.Add(straceText)
 	f.Fuzz(func(t *testing.T, text string) {

@@ -32,17 +32,22 @@ const (
 )
 
 const (
+	// plainGet and plainOK lack the empty line that ends the headers, so that headers can be added.
 	plainGet      = "GET / HTTP/1.1\r\nHost: h\r\n"
 	plainOK       = "HTTP/1.1 200 OK\r\n"
 	chunkedHeader = "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n"
 )
 
+// wasRefused reports whether the client got an error and a closed connection, and the backend got
+// no request. An observation holds the bytes that the client and the backend received.
 func wasRefused(s *observation) bool { return s.Refused() && s.Requests == 0 }
 
 func hasStatus(status string) func(*observation) bool {
 	return func(s *observation) bool { return s.Status() == status }
 }
 
+// wasServed reports whether the client received the backend's default response, whose body is
+// "hello".
 func wasServed(s *observation) bool {
 	return s.Status() == "200" && strings.HasSuffix(s.Client, "hello")
 }

@@ -98,6 +98,8 @@ func findRequirement(t *testing.T, name string) *requirement {
 	return nil
 }
 
+// Every requirement of "bench conformance" has all its fields, and a proxy that stays silent does
+// not meet it.
 func TestRequirementsAreComplete(t *testing.T) {
 	for _, d := range allRequirements() {
 		if d.Name == "" || d.Source == "" || d.Request == "" || d.Met == nil {
@@ -114,6 +116,8 @@ func TestRequirementsAreComplete(t *testing.T) {
 	}
 }
 
+// An observation has the status of the last response, and counts as refused only if the connection
+// was closed.
 func TestObservation(t *testing.T) {
 	s := observation{Client: "HTTP/1.1 103 E\r\n\r\nHTTP/1.1 400 Bad\r\n\r\n", Closed: true}
 	if s.Status() != "400" || !s.Refused() {
@@ -128,6 +132,7 @@ func TestObservation(t *testing.T) {
 	}
 }
 
+// A probe that cannot connect returns an error instead of an empty observation.
 func TestProbeWithoutProxy(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -20,7 +20,8 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// directCommand compares direct return with proxying.
+// directCommand compares direct return with proxying. With direct return, the balancer forwards
+// only the client's packets, and the backend responds to the client directly.
 type directCommand struct {
 	Rounds int           `default:"5" help:"Number of rounds for each load and path."`
 	For    time.Duration `default:"2s" help:"Duration of one measurement, in whole seconds."`
@@ -34,7 +35,8 @@ func (c *directCommand) Validate() error {
 	return nil
 }
 
-// The machines of the benchmark, as indexes of a vipNetwork.
+// The machines of the benchmark, as indexes of a vipNetwork, in which each machine is a network
+// namespace.
 const (
 	directBalancer = iota
 	directBackend
@@ -58,12 +60,12 @@ type directLoad struct {
 	wrkLoad
 	unit            string
 	unitsPerRequest float64
-	cpuUnit         time.Duration
+	cpuUnit         time.Duration // the unit in which CPU time is reported
 }
 
 var directLoads = []directLoad{
-	{wrkLoad{clients: 4, path: "/large"}, "GB", directFileSize / 1e9, time.Millisecond},
-	{wrkLoad{clients: 16, path: "/small", headers: []string{"Connection: close"}}, "connection", 1, time.Microsecond},
+	{wrkLoad: wrkLoad{clients: 4, path: "/large"}, unit: "GB", unitsPerRequest: directFileSize / 1e9, cpuUnit: time.Millisecond},
+	{wrkLoad: wrkLoad{clients: 16, path: "/small", headers: []string{"Connection: close"}}, unit: "connection", unitsPerRequest: 1, cpuUnit: time.Microsecond},
 }
 
 // directResult holds the results of each round for one load and path. Costs are per unit of work.
@@ -151,6 +153,7 @@ func (s *directSetup) start(ctx context.Context, lab *procs.Lab, binary string) 
 	start := func(machine int, name string, command ...string) (*procs.Process, error) {
 		return lab.Start(ctx, procs.Spec{Name: name, Path: "ip", Args: slices.Concat([]string{"netns", "exec", s.network.namespace(machine)}, command)})
 	}
+	// The backend accepts packets for the virtual address, but leaves ARP for it to the balancer.
 	err = runShell("ip netns exec %s sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2; ip -n %[1]s address add %s/32 dev lo",
 		s.network.namespace(directBackend), vipAddress)
 	if err != nil {
@@ -201,7 +204,8 @@ func (s *directSetup) readCounters() (c directCounters, err error) {
 	}
 	const idle, ioWait, stolen = 3, 4, 7
 	ticks, err := sumColumns(string(stat), "cpu ", idle, ioWait, stolen)
-	c.at, c.idle = time.Now(), time.Duration(ticks)*10*time.Millisecond
+	const tick = 10 * time.Millisecond // the unit of /proc/stat
+	c.at, c.idle = time.Now(), time.Duration(ticks)*tick
 	return c, err
 }
 

@@ -24,7 +24,17 @@
 //
 // A visit is one HTTP request to the visit counter, which responds with the new count. A gap is the
 // longest time in which no write or visit was acknowledged. A shape is a pattern of load, such as
-// the number of clients and their pipeline depth.
+// the number of clients and their pipeline depth. A round is one measurement of one system; the
+// results of several rounds are reduced to their median. A lab (procs.Lab) owns the directories,
+// ports and processes of a run.
+//
+// Lost writes are found by counting. Every increment returns a number, and afterwards the numbers
+// that the clients received are compared with the counter's final value. An increment is lost if
+// its number was acknowledged twice or exceeds the final value. An increment is unclaimed if it was
+// counted although no client received its number.
+//
+// Each subcommand is a struct whose fields are its flags. The parser, kong, calls the struct's
+// Validate method and then its Run method, whose parameter env holds what all subcommands share.
 //
 // Each subcommand is implemented in the files that begin with its name. Package loadgen generates
 // the load, and these files are shared:

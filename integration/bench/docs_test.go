@@ -38,6 +38,8 @@ func TestCommandsInDocuments(t *testing.T) {
 			flags["--"+f.Name] = true
 		}
 	}
+	// command matches a call of bench up to the end of its line or code span, and captures the
+	// arguments.
 	command := regexp.MustCompile("[`/]bench ((?:load|store|idle|commands|memory|commit|failover|tutorial|soak|path|proxy|vip|direct|growth|monitor|conformance)[^`\n#]*)")
 	names := []string{"README.md"}
 	for _, pattern := range []string{"docs/*.md", "docs/decisions/*.md"} {
@@ -62,7 +64,8 @@ func TestCommandsInDocuments(t *testing.T) {
 	}
 	help := config.Load([]string{"--help"}, config.Sources{}, nil).Help
 	for _, m := range regexp.MustCompile(`(?:^|[^a-zA-Z0-9-])(--[a-z][a-z0-9-]*)`).FindAllStringSubmatch(read("docs/benchmarks.md"), -1) {
-		if !flags[m[1]] && !strings.Contains(help, "\n  "+m[1]+"=") && !strings.Contains(help, "\n  "+m[1]+" ") {
+		isPingdFlag := strings.Contains(help, "\n  "+m[1]+"=") || strings.Contains(help, "\n  "+m[1]+" ")
+		if !flags[m[1]] && !isPingdFlag {
 			t.Errorf("docs/benchmarks.md: neither bench nor pingd has a flag %s", m[1])
 		}
 	}

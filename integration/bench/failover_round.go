@@ -17,11 +17,11 @@ import (
 
 // failoverOutcome is the result of one fault.
 type failoverOutcome struct {
-	target   string
-	gap      time.Duration
-	recovery time.Duration
-	account  loadgen.Account
-	errors   int64
+	target   string          // the name of the leader that the fault struck
+	gap      time.Duration   // the longest time without an acknowledged write
+	recovery time.Duration   // from the node's return until the system is healthy
+	account  loadgen.Account // acknowledged, lost and unclaimed writes
+	errors   int64           // writes that failed
 	// switches is the number of times that the system announced a new leader. It is 1 for a system
 	// that makes no announcements.
 	switches int
@@ -41,39 +41,41 @@ const (
 
 // runRound injects a fault while a client writes, restores the node once writes succeed again, and
 // compares the acknowledged writes with the final value.
-func (c *failoverCommand) runRound(ctx context.Context, g leaderGroup, fault string) (*failoverOutcome, error) {
-	if err := withTimeout(ctx, failoverRecoveryTimeout, g.waitHealthy); err != nil {
+func (c *failoverCommand) runRound(ctx context.Context, group leaderGroup, fault string) (*failoverOutcome, error) {
+	if err := withTimeout(ctx, failoverRecoveryTimeout, group.waitHealthy); err != nil {
 		return nil, err
 	}
-	target, err := g.leader(ctx)
+	target, err := group.leader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	base, err := readFailoverKey(ctx, g)
+	base, err := readFailoverKey(ctx, group)
 	if err != nil {
 		return nil, err
 	}
 	rec := loadgen.NewRecorder(base)
 	writing, stopWriting := context.WithCancel(ctx)
 	defer stopWriting()
+	// A client of Redis learns about failovers from Sentinel, through follow. A pingd client need
+	// not.
 	var moved <-chan struct{}
 	switches := func() int { return 1 }
-	if g.follow != nil {
-		if moved, switches, err = g.follow(writing); err != nil {
+	if group.follow != nil {
+		if moved, switches, err = group.follow(writing); err != nil {
 			return nil, err
 		}
 	}
 	writerDone := make(chan error, 1)
 	go func() {
-		writerDone <- loadgen.Writer{Key: failoverKey, Every: c.Every, Try: c.Try, Locate: g.locate, Moved: moved}.Run(writing, rec)
+		writerDone <- loadgen.Writer{Key: failoverKey, Every: c.Every, Try: c.Try, Locate: group.locate, Moved: moved}.Run(writing, rec)
 	}()
-	recovery, faultAt, err := c.injectAndRecover(ctx, g, fault, target, rec)
+	recovery, faultAt, err := c.injectAndRecover(ctx, group, fault, target, rec)
 	stopWriting()
 	if err := errors.Join(err, <-writerDone); err != nil {
 		return nil, err
 	}
 	rec.End()
-	final, err := readFailoverKey(ctx, g)
+	final, err := readFailoverKey(ctx, group)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +88,7 @@ func (c *failoverCommand) runRound(ctx context.Context, g leaderGroup, fault str
 
 // injectAndRecover injects the fault, restores the node, and waits until the system has recovered.
 // It returns the duration of the recovery and the time of the fault.
-func (c *failoverCommand) injectAndRecover(ctx context.Context, g leaderGroup, fault string, target *procs.Process, rec *loadgen.Recorder) (recovery, faultAt time.Duration, err error) {
+func (c *failoverCommand) injectAndRecover(ctx context.Context, group leaderGroup, fault string, target *procs.Process, rec *loadgen.Recorder) (recovery, faultAt time.Duration, err error) {
 	if err := sleep(ctx, failoverBeforeFault); err != nil {
 		return 0, 0, err
 	}
@@ -123,7 +125,7 @@ func (c *failoverCommand) injectAndRecover(ctx context.Context, g leaderGroup, f
 	if err != nil {
 		return 0, faultAt, err
 	}
-	if err := withTimeout(ctx, failoverRecoveryTimeout, g.waitHealthy); err != nil {
+	if err := withTimeout(ctx, failoverRecoveryTimeout, group.waitHealthy); err != nil {
 		return 0, faultAt, err
 	}
 	recovery = time.Since(restarted)

@@ -44,7 +44,7 @@ func (c *failoverCommand) start(ctx context.Context, env *session, lab *procs.La
 		groups = append(groups, pingdGroup(cluster))
 	}
 	if len(c.Only) == 0 || slices.Contains(c.Only, "redis-sentinel") {
-		redis, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 2)
+		redis, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 2 /* replicas */)
 		if err != nil {
 			return nil, err
 		}

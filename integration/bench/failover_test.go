@@ -11,6 +11,7 @@ import (
 	"time"
 )
 
+// Each case makes one flag of "bench failover" invalid. Its key is the expected error.
 func TestFailoverValidate(t *testing.T) {
 	good := failoverCommand{Only: failoverSystems, Faults: failoverFaults, Rounds: 1, Try: time.Millisecond}
 	if err := good.Validate(); err != nil {
@@ -36,6 +37,8 @@ func TestFailoverValidate(t *testing.T) {
 	}
 }
 
+// The report is printed as a table, whose lines are compared without their padding, and survives a
+// round trip through JSON.
 func TestFailoverPrints(t *testing.T) {
 	r := &failoverReport{
 		Machine: machine{Cores: 2}, Notes: []string{"a note"},

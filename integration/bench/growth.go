@@ -38,12 +38,13 @@ type growthCommand struct {
 
 // growthResult is the measurement at one size. A zero value means that it was not measured.
 type growthResult struct {
-	Of         string  `json:"of"`
+	Of         string  `json:"of"` // what is scaled up: servers (backends), certificates or nodes
 	Size       int     `json:"size"`
 	RequestCPU float64 `json:"cpu_us_per_request"`
 	IdleCPU    float64 `json:"idle_percent_of_a_core"`
 	RSS        float64 `json:"rss_mib"`
-	PageBytes  int     `json:"page_begins_with_bytes"` // compressed
+	// compressed bytes that the monitoring page needs before it can render
+	PageBytes int `json:"page_begins_with_bytes"`
 }
 
 // Run measures each size and prints the report.
@@ -75,14 +76,14 @@ func (c *growthCommand) Run(ctx context.Context, env *session) error {
 					continue
 				}
 				env.Log.Info("measuring", "of", kind.of, "size", n)
-				g := growthResult{Of: kind.of, Size: n}
+				result := growthResult{Of: kind.of, Size: n}
 				r := &growthRun{lab: lab, binary: binary}
-				err := kind.measure(ctx, r, &g)
+				err := kind.measure(ctx, r, &result)
 				r.close()
 				if err != nil {
 					return fmt.Errorf("%d %s: %w", n, kind.of, err)
 				}
-				results = append(results, g)
+				results = append(results, result)
 			}
 		}
 		if env.JSON {
@@ -150,8 +151,8 @@ func (r *growthRun) startListeners(n int, h http.Handler) (addrs []string, err e
 	return addrs, nil
 }
 
-// measureIdle records the CPU and memory use of an idle process in g.
-func (c *growthCommand) measureIdle(ctx context.Context, p *procs.Process, g *growthResult) error {
+// measureIdle records the CPU and memory use of an idle process in result.
+func (c *growthCommand) measureIdle(ctx context.Context, p *procs.Process, result *growthResult) error {
 	wait := func(d time.Duration) { // cancellation is reported at the end of the function
 		select {
 		case <-ctx.Done():
@@ -169,9 +170,9 @@ func (c *growthCommand) measureIdle(ctx context.Context, p *procs.Process, g *gr
 	if err != nil {
 		return err
 	}
-	g.IdleCPU = 100 * (after - before).Seconds() / time.Since(began).Seconds()
+	result.IdleCPU = 100 * (after - before).Seconds() / time.Since(began).Seconds()
 	u, err := p.Usage()
-	g.RSS = float64(u.RSS) / (1 << 20)
+	result.RSS = float64(u.RSS) / (1 << 20)
 	return errors.Join(err, ctx.Err())
 }
 
@@ -233,22 +234,22 @@ func (c *growthCommand) sendRequests(address string, n int) error {
 }
 
 // measureBackends measures a proxy with many backends.
-func (c *growthCommand) measureBackends(ctx context.Context, r *growthRun, g *growthResult) error {
+func (c *growthCommand) measureBackends(ctx context.Context, r *growthRun, result *growthResult) error {
 	// Measure requests without health checks, whose cost is part of the idle measurement.
-	p, _, perRequest, err := c.startAndLoadProxy(ctx, r, g.Size, "--role=proxy", "--check-interval=1h")
+	p, _, perRequest, err := c.startAndLoadProxy(ctx, r, result.Size, "--role=proxy", "--check-interval=1h")
 	if err != nil {
 		return err
 	}
-	g.RequestCPU = perRequest
+	result.RequestCPU = perRequest
 	_ = p.Kill()
-	p, admin, _, err := c.startAndLoadProxy(ctx, r, g.Size, "--role=proxy,monitor")
+	p, admin, _, err := c.startAndLoadProxy(ctx, r, result.Size, "--role=proxy,monitor")
 	if err != nil {
 		return err
 	}
-	if err := c.measureIdle(ctx, p, g); err != nil {
+	if err := c.measureIdle(ctx, p, result); err != nil {
 		return err
 	}
-	g.PageBytes, err = initialPageBytes(ctx, admin)
+	result.PageBytes, err = initialPageBytes(ctx, admin)
 	return err
 }
 
@@ -273,6 +274,8 @@ func initialPageBytes(ctx context.Context, admin string) (int, error) {
 			return 0, err
 		}
 	}
+	// An empty line ends the event. One byte of the previous read is kept, in case the two newlines
+	// arrive separately.
 	tail := ""
 	for buf := make([]byte, 64<<10); !strings.Contains(tail, "\n\n"); {
 		n, err := text.Read(buf)
@@ -297,7 +300,7 @@ func (c *countingReader) Read(b []byte) (int, error) {
 }
 
 // measureCertificates measures an idle proxy with many certificates.
-func (c *growthCommand) measureCertificates(ctx context.Context, r *growthRun, g *growthResult) error {
+func (c *growthCommand) measureCertificates(ctx context.Context, r *growthRun, result *growthResult) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
@@ -312,26 +315,26 @@ func (c *growthCommand) measureCertificates(ctx context.Context, r *growthRun, g
 		return err
 	}
 	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})...)
-	dir, err := r.lab.Dir(fmt.Sprintf("certificates-%d", g.Size))
+	dir, err := r.lab.Dir(fmt.Sprintf("certificates-%d", result.Size))
 	if err != nil {
 		return err
 	}
-	for i := range g.Size {
+	for i := range result.Size {
 		if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("%d.pem", i)), text, 0o600); err != nil {
 			return err
 		}
 	}
-	p, _, err := r.start(ctx, fmt.Sprintf("tls-%d", g.Size), "--role=proxy", "--backend=127.0.0.1:1", "--proxy-addr=:0", "--proxy-tls-addr=:0", "--proxy-cert="+dir)
+	p, _, err := r.start(ctx, fmt.Sprintf("tls-%d", result.Size), "--role=proxy", "--backend=127.0.0.1:1", "--proxy-addr=:0", "--proxy-tls-addr=:0", "--proxy-cert="+dir)
 	if err != nil {
 		return err
 	}
-	return c.measureIdle(ctx, p, g)
+	return c.measureIdle(ctx, p, result)
 }
 
 // measureNodes measures a monitor that watches many nodes. The nodes are simulated: each replays
 // the status of a real proxy that has one backend per node.
-func (c *growthCommand) measureNodes(ctx context.Context, r *growthRun, g *growthResult) error {
-	_, peer, _, err := c.startAndLoadProxy(ctx, r, g.Size, "--role=proxy")
+func (c *growthCommand) measureNodes(ctx context.Context, r *growthRun, result *growthResult) error {
+	_, peer, _, err := c.startAndLoadProxy(ctx, r, result.Size, "--role=proxy")
 	if err != nil {
 		return err
 	}
@@ -346,7 +349,7 @@ func (c *growthCommand) measureNodes(ctx context.Context, r *growthRun, g *growt
 		}
 		_ = resp.Body.Close()
 	}
-	others, err := r.startListeners(g.Size-1, http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) { _, _ = w.Write(responses[req.URL.String()]) }))
+	others, err := r.startListeners(result.Size-1, http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) { _, _ = w.Write(responses[req.URL.String()]) }))
 	if err != nil {
 		return err
 	}
@@ -354,13 +357,14 @@ func (c *growthCommand) measureNodes(ctx context.Context, r *growthRun, g *growt
 	if err != nil {
 		return err
 	}
-	p, _, err := r.start(ctx, fmt.Sprintf("monitor-%d", g.Size), "--role=store,monitor", "--redis-addr="+redis, "--raft-addr=:0", "--sentinel-addr=:0")
+	p, _, err := r.start(ctx, fmt.Sprintf("monitor-%d", result.Size), "--role=store,monitor", "--redis-addr="+redis, "--raft-addr=:0", "--sentinel-addr=:0")
 	if err != nil {
 		return err
 	}
 	if err := p.WaitReady(ctx, procs.Listens(redis)); err != nil {
 		return err
 	}
+	// A monitor finds nodes through their registrations in the store.
 	for i, admin := range others {
 		name := fmt.Sprintf("h%03d", i)
 		text, err := json.Marshal(map[string]any{"name": name, "roles": []string{"proxy", "monitor"}, "admin": admin})
@@ -371,5 +375,5 @@ func (c *growthCommand) measureNodes(ctx context.Context, r *growthRun, g *growt
 			return err
 		}
 	}
-	return c.measureIdle(ctx, p, g)
+	return c.measureIdle(ctx, p, result)
 }

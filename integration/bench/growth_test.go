@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// initialPageBytes counts compressed bytes, and stops at the end of the first event.
+// initialPageBytes measures how much of the monitor's event stream its page needs before it can
+// render. It counts compressed bytes, and stops at the end of the first event.
 func TestInitialPageBytes(t *testing.T) {
 	text := "event: hello\ndata: " + strings.Repeat("x", 300_000) + "\n\n"
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -55,10 +55,10 @@ type idleResult struct {
 	System   string    `json:"system"`
 	CPU      float64   `json:"cpu_percent"` // of a core, all processes together
 	Switches float64   `json:"context_switches_per_s"`
-	Ratio    float64   `json:"cpu_first_to_this"`
+	Ratio    float64   `json:"cpu_first_to_this"` // CPU of the first system divided by CPU of this system
 	Rounds   []float64 `json:"cpu_percent_rounds"`
 
-	switches  []float64
+	switches  []float64 // context switches per second in each round
 	processes []*procs.Process
 }
 
@@ -221,11 +221,11 @@ func startIdleEtcd(ctx context.Context, _ *session, lab *procs.Lab) ([]*procs.Pr
 func startIdleRedis(ctx context.Context, _ *session, lab *procs.Lab) (all []*procs.Process, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	g, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 2)
+	g, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 2 /* replicas */)
 	if err != nil {
 		return nil, err
 	}
-	if err := g.StartSentinels(ctx, lab, "sentinel", 3, 5*time.Second); err != nil {
+	if err := g.StartSentinels(ctx, lab, "sentinel", 3, 5*time.Second /* down-after */); err != nil {
 		return nil, err
 	}
 	for _, r := range g.Servers {

@@ -7,6 +7,8 @@ import (
 	"testing"
 )
 
+// contextSwitches adds the voluntary and involuntary switches in a status file of /proc, both in a
+// sample and in this kernel's format.
 func TestContextSwitches(t *testing.T) {
 	const status = "Name:\tpingd\nThreads:\t9\nvoluntary_ctxt_switches:\t120\nnonvoluntary_ctxt_switches:\t7\n"
 	if n := contextSwitches(status); n != 127 {

@@ -101,6 +101,7 @@ func (c *loadCommand) measure(ctx context.Context, env *session, lab *procs.Lab)
 			urls = append(urls, "http://"+p.HTTP+"/")
 		}
 	}
+	// The first visit reads the count from which the run starts.
 	base, _, err := loadgen.VisitOnce(ctx, urls[0], c.Timeout)
 	if err != nil {
 		return nil, err
@@ -152,7 +153,7 @@ func (c *loadCommand) verifyCounter(ctx context.Context, url string, rec *loadge
 	if err != nil {
 		return loadgen.Account{}, fmt.Errorf("read the final value: %w", err)
 	}
-	account := rec.Account(last - 1)
+	account := rec.Account(last - 1)                            // without the visit that read the value
 	account.Unclaimed = max(0, account.Unclaimed-int64(failed)) // VisitOnce's failed attempts may have been counted
 	return account, nil
 }

@@ -71,7 +71,7 @@ type faultInjector struct {
 	restartAfter time.Duration
 	log          *slog.Logger
 	cluster      *procs.Cluster
-	rec          *loadgen.Recorder
+	rec          *loadgen.Recorder // records the visits; its clock starts with the run
 
 	mu       sync.Mutex
 	injected []injectedFault
@@ -151,7 +151,7 @@ func (in *faultInjector) inject(ctx context.Context, f loadFault) (undo func() e
 		err = target.BeginTerminate()
 	}
 	in.mu.Lock()
-	in.injected = append(in.injected, injectedFault{f, target.Name(), at})
+	in.injected = append(in.injected, injectedFault{fault: f, target: target.Name(), at: at})
 	in.mu.Unlock()
 	return undo, after, err
 }
@@ -167,7 +167,7 @@ func (in *faultInjector) reports() []loadFaultReport {
 			end = in.injected[i+1].at
 		}
 		gap := in.rec.LongestWithin(d.at, end)
-		reports = append(reports, loadFaultReport{d.fault, d.target, d.at.Seconds(), loadgen.Millis(gap.Length)})
+		reports = append(reports, loadFaultReport{Fault: d.fault, Target: d.target, At: d.at.Seconds(), Gap: loadgen.Millis(gap.Length)})
 	}
 	return reports
 }

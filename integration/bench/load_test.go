@@ -12,6 +12,7 @@ import (
 	"pingd/integration/loadgen"
 )
 
+// --fault accepts only the exact names of faults. An invalid name leaves the value unchanged.
 func TestFaultsByName(t *testing.T) {
 	for _, name := range loadFaults {
 		var f loadFault
@@ -31,8 +32,8 @@ func TestFaultsByName(t *testing.T) {
 func TestFaultsAreSpread(t *testing.T) {
 	for _, test := range []struct {
 		faults []loadFault
-		n      int
-		every  time.Duration
+		n      int           // how many faults are injected
+		every  time.Duration // the interval between them, in a run of 12 s
 	}{
 		{nil, 0, 12 * time.Second},
 		{[]loadFault{noFault, noFault}, 0, 12 * time.Second},
@@ -52,11 +53,13 @@ func TestFaultsAreSpread(t *testing.T) {
 	}
 }
 
+// The report of "bench load" mentions unclaimed visits only if the counter's final value was
+// verified.
 func TestLoadPrints(t *testing.T) {
 	full := loadReport{
 		Clients: 5, Seconds: 1.5, Account: loadgen.Account{Acked: 1000, Lost: 2, Duplicates: 1, Unclaimed: 7}, Verified: true,
 		Errors: 3, ErrorKinds: map[string]int64{"timeout": 2, "refused": 1}, LongestGap: 250,
-		Faults: []loadFaultReport{{killLeader, "store1", 0.5, 249}},
+		Faults: []loadFaultReport{{Fault: killLeader, Target: "store1", At: 0.5, Gap: 249}},
 	}
 	for name, test := range map[string]struct {
 		change       func(*loadReport)

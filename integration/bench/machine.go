@@ -92,7 +92,7 @@ func measureJitter() float64 {
 	for range 100 {
 		start := time.Now()
 		for range 500_000 { // about a millisecond
-			x = x*6364136223846793005 + 1442695040888963407
+			x = x*6364136223846793005 + 1442695040888963407 // arbitrary work: a step of a random number generator
 		}
 		took := time.Since(start)
 		shortest = min(shortest, took)

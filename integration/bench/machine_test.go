@@ -7,6 +7,8 @@ import (
 	"testing"
 )
 
+// The description of the machine has plausible values. Jitter is the ratio of a slow run of a
+// computation to the fastest run, so it is at least 1.
 func TestMachine(t *testing.T) {
 	m, err := inspectMachine(t.TempDir())
 	if err != nil {

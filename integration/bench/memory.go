@@ -32,17 +32,17 @@ func (c *memoryCommand) Validate() error {
 type memoryShape struct {
 	name     string
 	keys     int
-	elements int
-	command  string
+	elements int      // per key
+	command  string   // the command that creates a key
 	formats  []string // formats of the arguments that add one element
 }
 
 var memoryShapes = []memoryShape{
-	{"string", 1_000_000, 1, "SET", []string{"value:%07d"}},
-	{"hash of 10 fields", 100_000, 10, "HSET", []string{"field%d", "value%d"}},
-	{"list of 100", 20_000, 100, "RPUSH", []string{"element%d"}},
-	{"set of 100", 20_000, 100, "SADD", []string{"element%d"}},
-	{"sorted set of 100", 20_000, 100, "ZADD", []string{"%d", "element%d"}},
+	{name: "string", keys: 1_000_000, elements: 1, command: "SET", formats: []string{"value:%07d"}},
+	{name: "hash of 10 fields", keys: 100_000, elements: 10, command: "HSET", formats: []string{"field%d", "value%d"}},
+	{name: "list of 100", keys: 20_000, elements: 100, command: "RPUSH", formats: []string{"element%d"}},
+	{name: "set of 100", keys: 20_000, elements: 100, command: "SADD", formats: []string{"element%d"}},
+	{name: "sorted set of 100", keys: 20_000, elements: 100, command: "ZADD", formats: []string{"%d", "element%d"}},
 }
 
 // memoryResult is the memory use of one shape in one system, in bytes per key.
@@ -83,54 +83,54 @@ func (c *memoryCommand) Run(ctx context.Context, env *session) error {
 }
 
 // measure starts one pingd store or one Redis, fills it and terminates it.
-func (s memoryShape) measure(ctx context.Context, env *session, lab *procs.Lab, system, name string) (f memoryResult, err error) {
+func (s memoryShape) measure(ctx context.Context, env *session, lab *procs.Lab, system, name string) (result memoryResult, err error) {
 	var process *procs.Process
 	var addr string
 	if system == "pingd" {
 		cluster, err := env.StartCluster(ctx, lab, procs.ClusterConfig{Stores: 1, Prefix: name})
 		if err != nil {
-			return f, err
+			return result, err
 		}
 		process, addr = cluster.Stores[0].Process, cluster.Stores[0].Redis
 	} else {
 		redis, err := thirdparty.StartRedis(ctx, lab, name)
 		if err != nil {
-			return f, err
+			return result, err
 		}
 		process, addr = redis.Process, redis.Addr
 	}
 	defer func() { err = errors.Join(err, process.Terminate(ctx)) }()
 	if err := s.waitUntilAccepted(ctx, addr); err != nil {
-		return f, err
+		return result, err
 	}
 	if _, err := respclient.Ask(ctx, addr, "FLUSHALL"); err != nil {
-		return f, fmt.Errorf("FLUSHALL: %w", err)
+		return result, fmt.Errorf("FLUSHALL: %w", err)
 	}
 	usedBefore, err := usedMemory(ctx, system, addr)
 	if err != nil {
-		return f, err
+		return result, err
 	}
 	before, err := process.Usage()
 	if err != nil {
-		return f, err
+		return result, err
 	}
 	if err := s.fill(ctx, addr); err != nil {
-		return f, err
+		return result, err
 	}
 	after, err := process.Usage()
 	if err != nil {
-		return f, err
+		return result, err
 	}
 	usedAfter, err := usedMemory(ctx, system, addr)
 	if err != nil {
-		return f, err
+		return result, err
 	}
-	f = memoryResult{
+	result = memoryResult{
 		Type: s.name, System: system, Keys: s.keys,
 		Used: (usedAfter - usedBefore) / float64(s.keys), Resident: float64(after.RSS-before.RSS) / float64(s.keys),
 	}
-	env.Log.Info("measured", "type", f.Type, "system", f.System, "used", int(f.Used), "resident", int(f.Resident))
-	return f, nil
+	env.Log.Info("measured", "type", result.Type, "system", result.System, "used", int(result.Used), "resident", int(result.Resident))
+	return result, nil
 }
 
 // usedMemory returns the bytes that a system has allocated, excluding garbage.
@@ -160,7 +160,7 @@ func (s memoryShape) commandFor(key int) []string {
 	args := []string{s.command, fmt.Sprintf("key:%07d", key)}
 	for i := range s.elements {
 		if s.elements == 1 {
-			i = key
+			i = key // each string gets a different value
 		}
 		for _, format := range s.formats {
 			args = append(args, fmt.Sprintf(format, i))

@@ -23,22 +23,22 @@ import (
 
 // awaitData waits for a monitor's first response and first data, and records both times relative to
 // began.
-func (w *hostMonitor) awaitData(ctx context.Context, began time.Time) error {
+func (monitor *hostMonitor) awaitData(ctx context.Context, began time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	home := "http://" + w.Addr + "/"
-	if err := w.WaitReady(ctx, procs.RespondsOK(home)); err != nil {
+	home := "http://" + monitor.Addr + "/"
+	if err := monitor.WaitReady(ctx, procs.RespondsOK(home)); err != nil {
 		return err
 	}
-	w.StartMS = loadgen.Millis(time.Since(began))
-	err := w.WaitReady(ctx, func(ctx context.Context) error {
-		body, err := fetchOK(ctx, "http://"+w.Addr+w.cpuPath, "")
+	monitor.StartMS = loadgen.Millis(time.Since(began))
+	err := monitor.WaitReady(ctx, func(ctx context.Context) error {
+		body, err := fetchOK(ctx, "http://"+monitor.Addr+monitor.cpuPath, "")
 		if err == nil && !hasData(body) {
 			err = errors.New("no data yet")
 		}
 		return err
 	})
-	w.DataMS = loadgen.Millis(time.Since(began))
+	monitor.DataMS = loadgen.Millis(time.Since(began))
 	return err
 }
 
@@ -49,8 +49,8 @@ func hasData(body []byte) bool {
 		return true
 	}
 	var response struct {
-		Avg  map[string][]*float64
-		Data [][]*float64
+		Avg  map[string][]*float64 // pingd: the values of each series, nil where there is none
+		Data [][]*float64          // netdata
 	}
 	if json.Unmarshal(body, &response) != nil {
 		return false

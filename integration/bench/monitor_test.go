@@ -11,6 +11,8 @@ import (
 	"testing"
 )
 
+// hasData recognizes a value for CPU usage in the responses of node_exporter (text), pingd ("avg")
+// and netdata ("data", whose first column is the time).
 func TestHasData(t *testing.T) {
 	for body, want := range map[string]bool{
 		`node_cpu_seconds_total{cpu="0",mode="idle"} 1`:                   true,
@@ -65,6 +67,8 @@ func TestMeasurePageSize(t *testing.T) {
 	}
 }
 
+// The table shows each monitor's values and their ratios to pingd's. The page of netdata has 2048
+// KiB, which is 102.40 times pingd's.
 func TestMonitorTable(t *testing.T) {
 	var out bytes.Buffer
 	err := monitorTable([]*hostMonitor{

@@ -46,8 +46,8 @@ func (c *pathCommand) Validate() error {
 type pathResult struct {
 	Clients  int     `json:"clients"`
 	Rate     float64 `json:"visits_per_s"`
-	Constant float64 `json:"constants_per_s"`
-	Ratio    float64 `json:"ratio"`
+	Constant float64 `json:"constants_per_s"` // static responses per second
+	Ratio    float64 `json:"ratio"`           // this and the other ratios divide pingd's value by the static system's
 	P50      float64 `json:"p50_ms"`
 	P99      float64 `json:"p99_ms"`
 	P99Ratio float64 `json:"p99_ratio"`
@@ -85,7 +85,7 @@ func (c *pathCommand) Run(ctx context.Context, env *session) error {
 		for _, clients := range c.Clients {
 			both := []*pathSystem{visits, static}
 			for _, s := range both {
-				*s = pathSystem{addr: s.addr, processes: s.processes}
+				*s = pathSystem{addr: s.addr, processes: s.processes} // discard the previous results
 			}
 			for range c.Rounds {
 				for _, s := range both {
@@ -120,7 +120,7 @@ func (c *pathCommand) start(ctx context.Context, env *session, lab *procs.Lab) (
 	if err != nil {
 		return nil, nil, err
 	}
-	proxy, err := thirdparty.StartHAProxy(ctx, lab, "haproxy", 2, []string{app.Addr})
+	proxy, err := thirdparty.StartHAProxy(ctx, lab, "haproxy", 2 /* threads */, []string{app.Addr})
 	if err != nil {
 		return nil, nil, err
 	}

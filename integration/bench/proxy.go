@@ -96,6 +96,9 @@ type proxyRound struct {
 	baselineP99   time.Duration // p99 without slow clients
 }
 
+// run measures all proxies under the shape and returns one result for each. Shapes with idle or
+// slow clients take a single round. Other shapes take a warm-up and then alternate between the
+// proxies.
 func (m *proxyComparison) run(ctx context.Context) ([]proxyResult, error) {
 	m.rounds = make([][]proxyRound, len(m.proxies))
 	singleRound := map[string]func(context.Context, *thirdparty.Proxy) (*proxyRound, error){shapeIdle: m.measureIdleClients, shapeSlow: m.measureSlowClients}
@@ -127,6 +130,7 @@ func (m *proxyComparison) run(ctx context.Context) ([]proxyResult, error) {
 	return m.results(), nil
 }
 
+// measureRound loads p for d and returns its latencies and its CPU time per request.
 func (m *proxyComparison) measureRound(ctx context.Context, p *thirdparty.Proxy, d time.Duration) (*proxyRound, error) {
 	load, err := m.shape.load(m.dir, d)
 	if err != nil {
@@ -158,16 +162,18 @@ func (s *usageSpan) end() (err error)   { s.after, err = s.proxy.Usage(); return
 
 // generateLoad runs the load generator that suits the shape against p, and takes the two readings
 // of usage.
-func (m *proxyComparison) generateLoad(ctx context.Context, p *thirdparty.Proxy, l wrkLoad, usage *usageSpan) (r wrkResult, err error) {
+func (m *proxyComparison) generateLoad(ctx context.Context, p *thirdparty.Proxy, load wrkLoad, usage *usageSpan) (result wrkResult, err error) {
 	switch m.shape.kind {
 	case shapeTLS, shapeH2, shapeJoin:
 		program, err := exec.LookPath("h2load")
 		if err != nil {
-			return r, &thirdparty.MissingError{Program: "h2load", Debian: "nghttp2-client"}
+			return result, &thirdparty.MissingError{Program: "h2load", Debian: "nghttp2-client"}
 		}
 		if m.shape.kind != shapeJoin {
-			return runH2load(ctx, program, p.Secure, l, usage.begin, usage.end)
+			return runH2load(ctx, program, p.Secure, load, usage.begin, usage.end)
 		}
+		// In the join shape, new clients perform handshakes in the background while h2load
+		// measures.
 		joining, stop := context.WithCancel(ctx)
 		done := make(chan error, 1)
 		go func() {
@@ -175,24 +181,24 @@ func (m *proxyComparison) generateLoad(ctx context.Context, p *thirdparty.Proxy,
 			_, err := background.run(joining)
 			done <- err
 		}()
-		r, err = runH2load(ctx, program, p.Secure, l, usage.begin, usage.end)
+		result, err = runH2load(ctx, program, p.Secure, load, usage.begin, usage.end)
 		stop()
-		return r, errors.Join(err, <-done)
+		return result, errors.Join(err, <-done)
 	case shapeHandshake, shapeResume:
-		limited, stop := context.WithTimeout(ctx, l.duration)
+		limited, stop := context.WithTimeout(ctx, load.duration)
 		defer stop()
 		if err := usage.begin(); err != nil {
-			return r, err
+			return result, err
 		}
-		clients := handshakeLoad{addr: p.Secure, clients: l.clients, resume: m.shape.kind == shapeResume}
-		r, err = clients.run(limited)
+		clients := handshakeLoad{addr: p.Secure, clients: load.clients, resume: m.shape.kind == shapeResume}
+		result, err = clients.run(limited)
 	default:
 		if err := usage.begin(); err != nil {
-			return r, err
+			return result, err
 		}
-		r, err = runWrk(ctx, m.wrk, p.Addr, l)
+		result, err = runWrk(ctx, m.wrk, p.Addr, load)
 	}
-	return r, errors.Join(err, usage.end())
+	return result, errors.Join(err, usage.end())
 }
 
 // roundValues returns the value that f selects from each round of proxy i.

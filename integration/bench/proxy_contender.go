@@ -20,23 +20,23 @@ var contenders = []struct {
 	start func(c *proxyCommand, ctx context.Context, env *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error)
 	extra bool // measured only if it is selected explicitly
 }{
-	{"pingd", pingdStarter("pingd"), false},
-	{otherPingd, pingdStarter(otherPingd), true},
-	{"pingd-log", pingdStarter("pingd-log", "--access-log="), false},
-	{"pingd-full", pingdStarter("pingd-full", "--access-log=", "--rate-limit=1000000/s", "--sticky=SERVER", "--route=shop.example.org/cart=127.0.0.1:9"), true},
-	{"pingd-goroutines", pingdStarter("pingd-goroutines", "--proxy-loops=-1"), true},
-	{"haproxy", func(c *proxyCommand, ctx context.Context, _ *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error) {
+	{name: "pingd", start: pingdStarter("pingd")},
+	{name: otherPingd, start: pingdStarter(otherPingd), extra: true},
+	{name: "pingd-log", start: pingdStarter("pingd-log", "--access-log=")},
+	{name: "pingd-full", start: pingdStarter("pingd-full", "--access-log=", "--rate-limit=1000000/s", "--sticky=SERVER", "--route=shop.example.org/cart=127.0.0.1:9"), extra: true},
+	{name: "pingd-goroutines", start: pingdStarter("pingd-goroutines", "--proxy-loops=-1"), extra: true}, // without event loops
+	{name: "haproxy", start: func(c *proxyCommand, ctx context.Context, _ *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error) {
 		return thirdparty.StartHAProxy(ctx, lab, "haproxy", c.Threads, backends)
-	}, false},
-	{"nginx", func(c *proxyCommand, ctx context.Context, _ *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error) {
+	}},
+	{name: "nginx", start: func(c *proxyCommand, ctx context.Context, _ *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error) {
 		if c.php != nil {
 			return c.php.StartNginx(ctx, lab, "nginx", c.Threads)
 		}
 		return thirdparty.StartNginx(ctx, lab, "nginx", c.Threads, backends)
-	}, false},
-	{"caddy", func(c *proxyCommand, ctx context.Context, _ *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error) {
+	}},
+	{name: "caddy", start: func(c *proxyCommand, ctx context.Context, _ *session, lab *procs.Lab, backends []string) (*thirdparty.Proxy, error) {
 		return thirdparty.StartCaddy(ctx, lab, "caddy", c.Threads, backends)
-	}, false},
+	}},
 }
 
 // otherPingd is the name of the pingd binary that --beside selects.
@@ -57,7 +57,7 @@ func (c *proxyCommand) start(ctx context.Context, env *session, lab *procs.Lab) 
 	var backends []string
 	if c.PHP {
 		var err error
-		if c.php, err = thirdparty.StartPHP(starting, lab, "php", 8); err != nil {
+		if c.php, err = thirdparty.StartPHP(starting, lab, "php", 8 /* workers */); err != nil {
 			return nil, err
 		}
 		if len(c.Only) == 0 {
@@ -86,7 +86,8 @@ func (c *proxyCommand) startProxies(ctx context.Context, env *session, lab *proc
 	var proxies []*thirdparty.Proxy
 	for _, contender := range contenders {
 		named := slices.Contains(c.Only, contender.name) || (contender.name == otherPingd && c.Beside != "")
-		if !named && (len(c.Only) > 0 || contender.extra) {
+		byDefault := len(c.Only) == 0 && !contender.extra
+		if !named && !byDefault {
 			continue
 		}
 		p, err := contender.start(c, ctx, env, lab, backends)

@@ -31,6 +31,8 @@ func runH2load(ctx context.Context, program, addr string, l wrkLoad, begin, end 
 	}
 	defer os.RemoveAll(dir)
 	file := filepath.Join(dir, "requests")
+	// One thread (-t), one request at a time per connection (-m), the clients (-c) and the seconds
+	// (-D).
 	args := []string{
 		"-t1", "-m1", "-c" + strconv.Itoa(l.clients), "-D" + strconv.Itoa(int(l.duration.Seconds())), "--warm-up-time=1", "--log-file=" + file,
 	}

@@ -16,7 +16,7 @@ import (
 type handshakeLoad struct {
 	addr    string
 	clients int
-	resume  bool
+	resume  bool          // resume the TLS session instead of performing a full handshake
 	pause   time.Duration // of each client after a request
 }
 
@@ -59,7 +59,8 @@ func (v *handshakeLoad) runClient(ctx context.Context) (latencies []time.Duratio
 		if err != nil {
 			return latencies, fmt.Errorf("request %d over a new TLS connection: %w", len(latencies)+1, err)
 		}
-		if resumed != (v.resume && len(latencies) > 0) {
+		wantResumed := v.resume && len(latencies) > 0 // the first connection has no session to resume
+		if resumed != wantResumed {
 			return latencies, fmt.Errorf("request %d: %w: resumed: %t", len(latencies)+1, errResumed, resumed)
 		}
 		latencies = append(latencies, time.Since(start))

@@ -25,6 +25,7 @@ func (m *proxyComparison) measureSlowClients(ctx context.Context, p *thirdparty.
 	}
 	fast := *m
 	fast.shape = proxyShape{kind: shapeGet, clients: fastClients}
+	// Warm up.
 	if _, err := fast.measureRound(ctx, p, time.Second); err != nil {
 		return nil, err
 	}
@@ -35,6 +36,8 @@ func (m *proxyComparison) measureSlowClients(ctx context.Context, p *thirdparty.
 	n := strconv.Itoa(m.shape.clients)
 	slowCtx, stop := context.WithCancel(ctx)
 	defer stop()
+	// Send slow headers (-H) on n connections (-c) that are opened within a second (-r). Each
+	// connection adds up to 10 bytes (-x) every 2 seconds (-i), for at most 60 seconds (-l).
 	slowClients := exec.CommandContext(slowCtx, program, "-H", "-c", n, "-r", n, "-i", "2", "-x", "10", "-l", "60", "-v", "0", "-u", "http://"+p.Addr+"/")
 	if err := slowClients.Start(); err != nil {
 		return nil, fmt.Errorf("run slowhttptest: %w", err)

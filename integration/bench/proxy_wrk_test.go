@@ -23,6 +23,8 @@ Requests/sec:  58401.22
 Transfer/sec:      8.24MB
 `
 
+// parseWrk reads the numbers of wrk's report, sums all kinds of failures, and rejects incomplete
+// reports.
 func TestParseWrk(t *testing.T) {
 	want := wrkResult{requests: 116901, rate: 58401.22, p50: 845 * time.Microsecond, p99: 2320 * time.Microsecond}
 	got, err := parseWrk([]byte(wrkText))
@@ -46,8 +48,12 @@ func FuzzParseWrk(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, text []byte) { _, _ = parseWrk(text) })
 }
 
+// h2loadLog has a line for each request: its start time, its status (-1 for a failure) and its
+// duration in µs.
 const h2loadLog = "1766550000000001\t200\t300\n1766550000000002\t-1\t5\n1766550000000003\t503\t6\n1766550000000004\t204\t100\n1766550000000005\t200\t200\n"
 
+// parseH2loadLog computes the percentiles from successful requests only, and rejects a log that is
+// malformed or has no success.
 func TestParseH2load(t *testing.T) {
 	want := wrkResult{requests: 3, p50: 200 * time.Microsecond, p99: 300 * time.Microsecond, failed: 2}
 	if got, err := parseH2loadLog(strings.NewReader(h2loadLog)); err != nil || got != want {

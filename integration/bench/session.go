@@ -32,7 +32,8 @@ type session struct {
 // errLost makes the exit status 1 although the benchmark itself worked.
 var errLost = errors.New("acknowledged writes were lost")
 
-// WithLab runs f with a Lab and closes it afterwards.
+// WithLab runs f with a new lab, which owns the directories, ports and processes of the run. It
+// closes the lab afterwards, which stops the processes.
 func (s *session) WithLab(f func(lab *procs.Lab) error) (err error) {
 	dir := s.Dir
 	if dir == "" {

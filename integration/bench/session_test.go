@@ -22,6 +22,7 @@ func newTestSession(dir string) *session {
 	return &session{Flags: Flags{Dir: dir}, Stdout: io.Discard, Log: slog.New(slog.DiscardHandler)}
 }
 
+// sleep waits for exactly its duration, unless the context ends first.
 func TestSleep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -41,6 +42,7 @@ func TestSleep(t *testing.T) {
 	})
 }
 
+// withTimeout ends a wait that hangs, and passes on the wait's own error.
 func TestWithTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()

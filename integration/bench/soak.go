@@ -33,6 +33,7 @@ func (c *soakCommand) Validate() error {
 	return nil
 }
 
+// soakFaults are injected in turn. The master is the store's leader, and an app is a counter.
 var soakFaults = []string{"kill-master", "kill-app", "pause-master", "restart-master"}
 
 // soakReport is the result of soak.
@@ -96,6 +97,7 @@ func (c *soakCommand) runLoad(ctx context.Context, env *session, cluster *procs.
 	defer stop()
 	loadDone := make(chan error, 1)
 	go func() {
+		// For is only an upper bound: stop ends the load.
 		_, err := loadgen.Visits{URLs: urls, Clients: c.Clients, Pause: c.Pause, For: 2*c.For + time.Hour, Timeout: visitTimeout}.Run(visiting, rec)
 		loadDone <- err
 	}()
@@ -109,8 +111,8 @@ func (c *soakCommand) runLoad(ctx context.Context, env *session, cluster *procs.
 	if err != nil {
 		return err
 	}
-	report.Account = rec.Account(final - 1)
-	report.Unclaimed = max(0, report.Unclaimed-int64(failed))
+	report.Account = rec.Account(final - 1)                   // without the visit that read the value
+	report.Unclaimed = max(0, report.Unclaimed-int64(failed)) // its failed attempts may have been counted
 	report.Errors, report.ErrorKinds = rec.Errors()
 	return nil
 }

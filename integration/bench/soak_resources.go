@@ -105,10 +105,10 @@ func findLeaks(samples []resourceUse) (leaks []string) {
 		factor float64 // growth up to early*factor + slack is noise
 		slack  float64
 	}{
-		{"memory", func(h resourceUse) float64 { return h.Memory }, 1.25, 16},
-		{"open files", func(h resourceUse) float64 { return h.Files }, 1.1, 16},
-		{"goroutines", func(h resourceUse) float64 { return h.Goroutines }, 1.1, 40},
-		{"disk", func(h resourceUse) float64 { return h.Disk }, 1.25, 200}, // Raft logs are truncated in large steps
+		{name: "memory", of: func(u resourceUse) float64 { return u.Memory }, factor: 1.25, slack: 16},
+		{name: "open files", of: func(u resourceUse) float64 { return u.Files }, factor: 1.1, slack: 16},
+		{name: "goroutines", of: func(u resourceUse) float64 { return u.Goroutines }, factor: 1.1, slack: 40},
+		{name: "disk", of: func(u resourceUse) float64 { return u.Disk }, factor: 1.25, slack: 200}, // Raft logs are truncated in large steps
 	} {
 		median := func(part []resourceUse) float64 {
 			var values []float64

@@ -11,6 +11,8 @@ import (
 	"time"
 )
 
+// findLeaks names the resource that grows steadily. Each case changes a sample according to part,
+// the elapsed fraction of the run. Its key is the expected resource.
 func TestSoakReportsGrowth(t *testing.T) {
 	flat := resourceUse{Memory: 100, Files: 50, Goroutines: 300, Disk: 400}
 	for want, change := range map[string]func(h *resourceUse, part float64){
@@ -54,6 +56,8 @@ func TestSoakReportsGrowth(t *testing.T) {
 	}
 }
 
+// readMetric matches complete metric names, and dataDirSize counts neither the processes' logs nor
+// the binary.
 func TestSoakReadsMetricsAndDiskUse(t *testing.T) {
 	text := []byte("# HELP go_goroutines x\ngo_goroutines 42\ngo_goroutines_other 7\nprocess_open_fds 1.5e+01\nbad x\n")
 	for name, want := range map[string]float64{"go_goroutines": 42, "process_open_fds": 15, "go": 0, "bad": 0} {
@@ -71,7 +75,7 @@ func TestSoakReadsMetricsAndDiskUse(t *testing.T) {
 		if err := os.WriteFile(path, make([]byte, size), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if size > 100 {
+		if size > 100 { // the log and the binary
 			continue
 		}
 		info, err := os.Stat(path)
@@ -85,6 +89,8 @@ func TestSoakReadsMetricsAndDiskUse(t *testing.T) {
 	}
 }
 
+// "bench soak" rejects runs without clients or with fewer than four samples, and its report lists
+// faults and errors.
 func TestSoakValidatesAndPrints(t *testing.T) {
 	good := soakCommand{For: time.Hour, Clients: 1, Every: time.Second}
 	if err := good.Validate(); err != nil {

@@ -27,17 +27,17 @@ var errNoVisitYet = errors.New("no visit yet")
 type stack struct {
 	Name        string        // the name in the report
 	ResumeDelay time.Duration // how long after being resumed the stack reacts to faults normally
-	url         string        // the view as the tutorial writes it (INCR, then GET)
-	exactURL    string        // a view that responds with the result of the visit's own INCR
+	url         string        // the page that counts visits; in the tutorial it sends INCR, then GET
+	exactURL    string        // a page that responds with the result of the visit's own INCR
 	processes   func() []*procs.Process
 	leader      func(ctx context.Context) (*procs.Process, error)
-	app         func() *procs.Process
+	app         func() *procs.Process           // returns the application that faults strike
 	waitHealthy func(ctx context.Context) error // waits until it has recovered from the last fault
 	// addApp starts an application and registers it. hasServed returns nil once the application has
 	// served a visit.
 	addApp func(ctx context.Context) (registered time.Time, hasServed func(context.Context) error, err error)
 
-	paused bool
+	paused bool // RunAlone has paused the processes
 }
 
 // sentinelTilt is the duration of the TILT mode, in which a Sentinel takes no action after it was
@@ -169,7 +169,7 @@ func (s *stack) cpuTime() (sum time.Duration, err error) {
 	return sum, nil
 }
 
-// Footprint sums the footprints of all processes.
+// Footprint sums the memory and the number of processes, including child processes, of the stack.
 func (s *stack) Footprint() (sum procs.Footprint, err error) {
 	for _, p := range s.processes() {
 		f, err := p.Footprint()

@@ -17,9 +17,9 @@ import (
 const (
 	faultClients         = 20
 	faultPause           = 10 * time.Millisecond  // of each client after a response
-	masterPause          = 4 * time.Second        // pause-master
-	masterRestart        = 500 * time.Millisecond // restart-master
-	appRestart           = 2 * time.Second        // kill-app
+	masterPause          = 4 * time.Second        // how long pause-master lasts
+	masterRestart        = 500 * time.Millisecond // how long the leader is down in restart-master
+	appRestart           = 2 * time.Second        // how long the application is down in kill-app
 	resumeTimeout        = 90 * time.Second       // well above Sentinel's down-after of 30 s
 	stackBeforeFault     = 500 * time.Millisecond // so that visits are in flight when the fault strikes
 	stackAfterFault      = 500 * time.Millisecond // so that a late loss is detected
@@ -28,13 +28,13 @@ const (
 
 // MeasureFault injects one fault under load, waits until the stack has recovered, and accounts for
 // every visit.
-func (s *stack) MeasureFault(ctx context.Context, fault string) (f stackFault, err error) {
+func (s *stack) MeasureFault(ctx context.Context, fault string) (result stackFault, err error) {
 	if err := withTimeout(ctx, resumeTimeout, s.waitHealthy); err != nil {
-		return f, err
+		return result, err
 	}
 	base, _, err := loadgen.VisitOnce(ctx, s.exactURL, visitTimeout)
 	if err != nil {
-		return f, err
+		return result, err
 	}
 	rec := loadgen.NewRecorder(base)
 	visiting, stop := context.WithCancel(ctx)
@@ -44,11 +44,11 @@ func (s *stack) MeasureFault(ctx context.Context, fault string) (f stackFault, e
 		_, err := loadgen.Visits{URLs: []string{s.exactURL}, Clients: faultClients, Pause: faultPause, For: time.Hour, Timeout: visitTimeout}.Run(visiting, rec)
 		loadDone <- err
 	}()
-	f = stackFault{Fault: fault, Stack: s.Name}
-	at, err := s.InjectAndRecover(ctx, fault, rec, &f)
+	result = stackFault{Fault: fault, Stack: s.Name}
+	at, err := s.InjectAndRecover(ctx, fault, rec, &result)
 	stop()
 	if err := errors.Join(err, <-loadDone); err != nil {
-		return f, err
+		return result, err
 	}
 	var final int64
 	err = withTimeout(ctx, resumeTimeout, func(ctx context.Context) (err error) {
@@ -56,13 +56,13 @@ func (s *stack) MeasureFault(ctx context.Context, fault string) (f stackFault, e
 		return err
 	})
 	if err != nil {
-		return f, err
+		return result, err
 	}
-	a := rec.Account(final - 1)
-	f.Acked, f.Lost, f.Duplicates = a.Acked, a.Lost, a.Duplicates
-	f.Errors, _ = rec.Errors()
-	f.Gap = rec.LongestWithin(at, rec.Since()).Length.Seconds()
-	return f, nil
+	a := rec.Account(final - 1) // without the visit that read the value
+	result.Acked, result.Lost, result.Duplicates = a.Acked, a.Lost, a.Duplicates
+	result.Errors, _ = rec.Errors()
+	result.Gap = rec.LongestWithin(at, rec.Since()).Length.Seconds()
+	return result, nil
 }
 
 // InjectAndRecover injects one fault while rec records the load, and waits until the stack has
@@ -79,6 +79,7 @@ func (s *stack) InjectAndRecover(ctx context.Context, fault string, rec *loadgen
 		}
 	}
 	at = rec.Since()
+	// ackedSince(t) returns a function that waits for a visit to be acknowledged after time t.
 	ackedSince := rec.AckedSince
 	switch fault {
 	case "add-app":

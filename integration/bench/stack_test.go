@@ -41,9 +41,10 @@ func newCounterStack(t *testing.T, loses bool) *stack {
 	}
 }
 
+// A round of visits reports plausible numbers, and duplicates only if the counter repeats numbers.
 func TestMeasureVisits(t *testing.T) {
 	for _, loses := range []bool{false, true} {
-		f, err := newCounterStack(t, loses).MeasureVisits(t.Context(), 2, 500*time.Millisecond)
+		f, err := newCounterStack(t, loses).MeasureVisits(t.Context(), 2 /* clients */, 500*time.Millisecond)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +59,7 @@ func TestMeasureVisits(t *testing.T) {
 
 // The result of a fault counts the visits that were lost during the fault.
 func TestMeasureFault(t *testing.T) {
-	s := newCounterStack(t, true)
+	s := newCounterStack(t, true /* loses */)
 	polls := 0
 	s.addApp = func(context.Context) (time.Time, func(context.Context) error, error) {
 		return time.Now(), func(context.Context) error {
@@ -110,7 +111,7 @@ func TestRunAlone(t *testing.T) {
 	}
 	isPaused := func(p *procs.Process, want bool) func(context.Context) error {
 		return func(context.Context) error {
-			if got := processState(t, p); (got == "T") != want {
+			if got := processState(t, p); (got == "T") != want { // T means stopped
 				return fmt.Errorf("%s is %s", p.Name(), got)
 			}
 			return nil
@@ -137,8 +138,9 @@ func TestRunAlone(t *testing.T) {
 	}
 }
 
+// fetch returns the body and the headers, and fails for unreachable or malformed URLs.
 func TestFetch(t *testing.T) {
-	s := newCounterStack(t, false)
+	s := newCounterStack(t, false /* loses */)
 	body, header, err := fetch(t.Context(), s.url)
 	if err != nil || string(body) != "1" || header.Get("X-Server") != "here" {
 		t.Errorf("%q, %v, %v", body, header, err)

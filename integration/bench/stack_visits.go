@@ -44,7 +44,8 @@ type stackFault struct {
 	Joined     float64 `json:"joined_s,omitempty"` // for add-app: seconds from registration to first response
 }
 
-// MeasureVisits runs one round of visits to the stack's default view.
+// MeasureVisits runs one round of visits to the stack's url. The counter's final value is not read,
+// so only duplicate numbers are detected.
 func (s *stack) MeasureVisits(ctx context.Context, clients int, duration time.Duration) (f stackVisits, err error) {
 	base, _, err := loadgen.VisitOnce(ctx, s.url, visitTimeout)
 	if err != nil {

@@ -68,8 +68,8 @@ func (c *starvedCommand) Run(ctx context.Context, env *session) error {
 		if err != nil {
 			return err
 		}
-		// Measure failovers first, because pingd raises its election timeout for a while after the
-		// CPU was overloaded.
+		// Reuse "bench failover", with one client that writes every 5 ms and gives up on a node
+		// after 100 ms.
 		faults := failoverCommand{Every: 5 * time.Millisecond, Try: 100 * time.Millisecond, PauseFor: 2 * time.Second, Rounds: c.Rounds}
 		for _, fault := range []string{"kill", "pause"} {
 			if c.Rounds == 0 {
@@ -126,7 +126,7 @@ func (c *starvedCommand) countElections(ctx context.Context, env *session, lab *
 		return err
 	}
 	for i, g := range groups {
-		report.Starved = append(report.Starved, starvedResult{g.name, after[i] - before[i]})
+		report.Starved = append(report.Starved, starvedResult{System: g.name, Elections: after[i] - before[i]})
 	}
 	return nil
 }

@@ -132,7 +132,8 @@ func leaderFirst(nodes []*procs.Node, leader *procs.Node) []*procs.Node {
 	return list
 }
 
-// redisRound returns a function that measures one round of INCR at addr.
+// redisRound returns a function that measures one round of INCR at addr. If replicas is positive,
+// the clients also WAIT for that many replicas.
 func redisRound(addr string, replicas int) func(context.Context, storeShape, time.Duration, time.Duration) (loadgen.Result, error) {
 	return func(ctx context.Context, sh storeShape, warm, duration time.Duration) (loadgen.Result, error) {
 		return loadgen.Round{
@@ -142,7 +143,7 @@ func redisRound(addr string, replicas int) func(context.Context, storeShape, tim
 }
 
 func startRedisWait(ctx context.Context, _ *session, lab *procs.Lab) ([]storeSystem, error) {
-	g, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 2)
+	g, err := thirdparty.StartRedisGroup(ctx, lab, "redis", 2 /* replicas */)
 	if err != nil {
 		return nil, err
 	}
@@ -209,6 +210,8 @@ func etcdRound(ctx context.Context, program string, endpoints []string, sh store
 	if err != nil {
 		return loadgen.Result{}, fmt.Errorf("run etcdload: %w: %s", err, stderr.Bytes())
 	}
+	// etcdload prints the latency of each put in nanoseconds, as a little-endian integer of 8
+	// bytes.
 	times := make([]time.Duration, len(out)/8)
 	if _, err := binary.Decode(out, binary.LittleEndian, times); err != nil {
 		return loadgen.Result{}, fmt.Errorf("read times of etcdload: %w", err)

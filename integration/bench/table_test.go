@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+// Counts and rates get thousands separators, and milliseconds about three significant digits. The
+// map's keys are the actual results.
 func TestNumbers(t *testing.T) {
 	for got, want := range map[string]string{
 		formatCount(0): "0", formatCount(999): "999", formatCount(1000): "1,000", formatCount(int64(-1234567)): "-1,234,567",

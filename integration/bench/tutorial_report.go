@@ -9,7 +9,8 @@ import (
 	"pingd/integration/loadgen"
 )
 
-// tutorialTarget is a target for pingd relative to the tutorial's stack.
+// tutorialTarget is a goal that pingd should meet compared with the tutorial's stack, which
+// consists of HAProxy, gunicorn, Redis, Sentinel and etcd.
 type tutorialTarget struct {
 	What string  `json:"what"`
 	Want string  `json:"want"`
@@ -53,11 +54,11 @@ func (r *tutorialReport) compareTargets() {
 	speed := visits["pingd"].Rate / visits["tutorial"].Rate
 	memory := pingd.Memory / tutorial.Memory
 	r.Targets = []tutorialTarget{
-		{"visits/s, pingd / tutorial", fmt.Sprintf("at least %g", wantRate), speed, speed >= wantRate},
-		{"memory, pingd / tutorial", fmt.Sprintf("at most %g", wantMemory), memory, memory <= wantMemory},
-		{"first response, s", fmt.Sprintf("at most %g", wantFirstResponse), pingd.FirstResponse, pingd.FirstResponse <= wantFirstResponse},
-		{"longest gap of all faults, s", fmt.Sprintf("below %g", wantGap), longest, longest < wantGap},
-		{"visits lost or duplicated", "0", lost, lost == 0},
+		{What: "visits/s, pingd / tutorial", Want: fmt.Sprintf("at least %g", wantRate), Got: speed, Met: speed >= wantRate},
+		{What: "memory, pingd / tutorial", Want: fmt.Sprintf("at most %g", wantMemory), Got: memory, Met: memory <= wantMemory},
+		{What: "first response, s", Want: fmt.Sprintf("at most %g", wantFirstResponse), Got: pingd.FirstResponse, Met: pingd.FirstResponse <= wantFirstResponse},
+		{What: "longest gap of all faults, s", Want: fmt.Sprintf("below %g", wantGap), Got: longest, Met: longest < wantGap},
+		{What: "visits lost or duplicated", Want: "0", Got: lost, Met: lost == 0},
 	}
 }
 

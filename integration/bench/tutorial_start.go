@@ -10,8 +10,9 @@ import (
 	"pingd/integration/testkit/thirdparty"
 )
 
-// start starts the selected stacks. The returned function stop, which is never nil, stops the
-// goroutine that polls etcd for the tutorial's stack.
+// start starts the selected stacks: pingd, and the "tutorial" stack of HAProxy, gunicorn, Redis,
+// Sentinel and etcd. In the tutorial, confd polls etcd and reconfigures HAProxy; here a goroutine
+// does that. The returned function stop, which is never nil, stops the goroutine.
 func (c *tutorialCommand) start(ctx context.Context, env *session, lab *procs.Lab) (stacks []*stack, stop func() error, err error) {
 	stop = func() error { return nil }
 	if _, err := env.Binary(ctx, lab); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 )
 
+// Each case makes one flag of "bench tutorial" invalid. Its key is part of the expected error.
 func TestTutorialValidate(t *testing.T) {
 	good := tutorialCommand{For: time.Second, Clients: []int{50, 1}, Rounds: 1, DownAfter: time.Second, Poll: time.Second, Faults: tutorialFaults, Only: tutorialStacks}
 	if err := good.Validate(); err != nil {
@@ -45,6 +46,8 @@ func sampleTutorialReport(speed, memory, first, gap float64, lost int64) *tutori
 	}
 }
 
+// Each case just misses one target. The arguments are pingd's visits/s, MiB, seconds to the first
+// response, longest gap in seconds and lost visits. Without both stacks there are no targets.
 func TestTutorialTargets(t *testing.T) {
 	for name, c := range map[string]struct {
 		report *tutorialReport
@@ -82,6 +85,7 @@ func TestTutorialTargets(t *testing.T) {
 	}
 }
 
+// medianVisits takes the median of rates and times, and the sum of counts.
 func TestTutorialMedians(t *testing.T) {
 	got := medianVisits([]stackVisits{
 		{Stack: "s", Clients: 50, Rate: 3, P50: 1, P99: 9, CPU: 2, Acked: 1, Duplicates: 1},
@@ -93,6 +97,7 @@ func TestTutorialMedians(t *testing.T) {
 	}
 }
 
+// The report shows which targets are met, as a table and as JSON.
 func TestTutorialPrints(t *testing.T) {
 	report := sampleTutorialReport(1999, 50, 1, 0.49, 0)
 	report.compareTargets()

@@ -140,11 +140,12 @@ const (
 func (g *vipGroup) runRound(ctx context.Context, fault string) (gap, twoHolders time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, vipRoundTimeout)
 	defer cancel()
-	w := g.watcher
-	if err := w.waitUntilStable(ctx, vipStableTime); err != nil {
+	// The watcher probes the address continuously, with ARP requests and with connections.
+	watcher := g.watcher
+	if err := watcher.waitUntilStable(ctx, vipStableTime); err != nil {
 		return 0, 0, err
 	}
-	holder, err := g.network.hostByMAC(w.holder())
+	holder, err := g.network.hostByMAC(watcher.holder())
 	if err != nil {
 		return 0, 0, err
 	}
@@ -172,17 +173,17 @@ func (g *vipGroup) runRound(ctx context.Context, fault string) (gap, twoHolders 
 		err = all.Wait()
 	}
 	if err == nil {
-		err = w.waitUntilStable(ctx, vipStableTime)
+		err = watcher.waitUntilStable(ctx, vipStableTime)
 	}
 	if err != nil {
 		return 0, 0, errors.Join(err, restore())
 	}
-	gap = w.longestGap(began, time.Now())
+	gap = watcher.longestGap(began, time.Now())
 	if err := restore(); err != nil {
 		return 0, 0, err
 	}
 	if err := sleep(ctx, vipAfterRestore); err != nil {
 		return 0, 0, err
 	}
-	return gap, w.conflictTime(began, time.Now()), nil
+	return gap, watcher.conflictTime(began, time.Now()), nil
 }

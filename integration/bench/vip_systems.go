@@ -109,7 +109,11 @@ vrrp_instance visitors {
 
 // vipNetwork is a network in which each machine is a network namespace. It has two switches. All
 // machines start on the first switch, and a machine is isolated by moving it to the second. The
-// watcher is connected to both.
+// watcher, which probes the virtual address, is connected to both.
+//
+// The namespace NAME-s holds the switches br0 and br1, with the port pI for machine I and the ports
+// w0 and w1 for the watcher. The watcher's namespace is NAME-w, and the machines' are NAME-1,
+// NAME-2 and so on.
 type vipNetwork struct {
 	name string
 	macs []string

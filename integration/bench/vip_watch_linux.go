@@ -14,7 +14,9 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// watchVIP watches an IPv4 address from a network namespace until ctx is done.
+// watchVIP watches an IPv4 address from a network namespace until ctx is done. One goroutine
+// records which machines answer ARP requests on eth0 and eth1, which lead to the network's two
+// switches. Another goroutine records when connections succeed.
 func watchVIP(ctx context.Context, namespace, address string) (*vipWatcher, error) {
 	ip, err := netip.ParseAddr(address)
 	if err != nil {

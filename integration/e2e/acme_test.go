@@ -148,12 +148,14 @@ func TestACMECertificates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	directory, root, _ := startCA(t, lab, challengeAddr, ":1", "")
+	directory, root, _ := startCA(t, lab, challengeAddr, ":1" /* no TLS challenge */, "" /* no extra settings */)
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("correct horse battery staple"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	names := []string{"shop.example.org", "www.example.org"}
+	// start starts a proxy that trusts the CA. join is the store's address, or empty for the store
+	// itself.
 	start := func(name, roles, join string, extraArgs ...string) (p *singleProcess, tlsAddr string) {
 		t.Helper()
 		if tlsAddr, err = lab.Addr(); err != nil {
@@ -236,7 +238,7 @@ func TestACMEOverTLS(t *testing.T) {
 	}
 	challengeAddr, otherAddr, store := addrs[0], addrs[1], addrs[2]
 	const mac = "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W"
-	directory, root, ca := startCA(t, lab, ":1", challengeAddr, `, "externalAccountBindingRequired": true, "externalAccountMACKeys": {"kid-1": "`+mac+`"}`)
+	directory, root, ca := startCA(t, lab, ":1" /* no HTTP challenge */, challengeAddr, `, "externalAccountBindingRequired": true, "externalAccountMACKeys": {"kid-1": "`+mac+`"}`)
 	binding := filepath.Join(t.TempDir(), "eab")
 	if err := os.WriteFile(binding, []byte("kid-1\n"+mac+"\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -278,6 +280,7 @@ func TestACMEOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Move the renewal time into the past, and start another proxy, which reads the schedule.
 	redis("SET", schedule, renewal.ReplaceAllString(plan, `"renew":1`))
 	third, err := lab.Addr()
 	if err != nil {

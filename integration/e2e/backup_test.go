@@ -37,7 +37,7 @@ func runPingd(ctx context.Context, t *testing.T, args ...string) (stdout, stderr
 	return out.String(), errs.String(), err
 }
 
-// mustRun is run, and fails the test on an error.
+// mustRun is like runPingd, but fails the test on an error. It returns the standard output.
 func mustRun(t *testing.T, args ...string) string {
 	t.Helper()
 	out, _, err := runPingd(testkit.Context(t), t, args...)
@@ -48,10 +48,13 @@ func mustRun(t *testing.T, args ...string) string {
 }
 
 // digest is a checksum of the keys and values of an RDB file that does not depend on their order.
-// It ignores keys that expire, such as backend registrations.
+// It ignores keys that expire, such as backend registrations. For each key, rdb.Read calls Key,
+// then Part for each element, then End.
 type digest struct {
-	sum   [32]byte
-	keys  int
+	sum  [32]byte // XOR of the hashes of all keys
+	keys int
+
+	// The key that is being read.
 	name  string
 	parts []string
 	skip  bool

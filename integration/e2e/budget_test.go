@@ -62,7 +62,8 @@ type greedyClient struct{ *rand.Rand }
 
 func (g greedyClient) pick(list []string) string { return list[g.IntN(len(list))] }
 
-// expand replaces a placeholder with a random value. It returns other words unchanged.
+// expand replaces a placeholder with a random value. It returns other words unchanged. The
+// placeholder may be decorated: #B is a BITFIELD index, -N a negative count, and B0 ten times B.
 func (g greedyClient) expand(word string) string {
 	switch strings.Trim(word, "#-0") {
 	case "K":
@@ -75,6 +76,7 @@ func (g greedyClient) expand(word string) string {
 	return word
 }
 
+// command returns a script in one case out of three, and otherwise a plain command.
 func (g greedyClient) command() (words []string) {
 	if g.IntN(3) == 0 {
 		source := g.pick(greedyScripts)
@@ -147,6 +149,8 @@ func TestNoCommandExhaustsTheMemory(t *testing.T) {
 				if err != nil { // a leader change closes connections
 					t.Logf("%.100q: %v", request, err)
 				}
+				// The store aborts a command that exceeds its budget of memory or CPU time with
+				// this text.
 				refused.Add(int64(strings.Count(replies, "Nothing was changed")))
 			})
 		}

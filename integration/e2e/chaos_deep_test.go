@@ -41,6 +41,8 @@ func TestChaos(t *testing.T) {
 	}
 }
 
+// runChaos starts three stores with random settings, injects faults for the given time while ten
+// clients send random commands, and checks what the clients observed.
 func runChaos(t *testing.T, seed uint64, length time.Duration) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	net := procs.NewNetwork(t, 3)
@@ -80,7 +82,9 @@ func runChaos(t *testing.T, seed uint64, length time.Duration) {
 	}
 }
 
-// check verifies the histories that the clients have recorded.
+// check verifies the histories that the clients have recorded (see chaosClient): counters, tickets
+// (a counter that is incremented with ONCE), an append-only list, expiring keys and registers (keys
+// that are set, read, deleted and swapped). INCRBY 0 reads a final value through the log.
 func (c *chaos) check() {
 	c.t.Helper()
 	ask := func(cmd ...string) (r respclient.Reply) {
@@ -98,7 +102,7 @@ func (c *chaos) check() {
 		}
 	}
 	const (
-		staleBound    = 5 * time.Second
+		staleBound    = 5 * time.Second // how old a READONLY read may be
 		expiresWithin = 2 * time.Second // a key expires with the next entry of the log
 	)
 	for i, h := range c.counters {
@@ -106,7 +110,7 @@ func (c *chaos) check() {
 		replied, unknown, refused := h.Outcomes()
 		c.t.Logf("counter: %d replies, %d INCRs unknown, %d refused", replied, unknown, refused)
 	}
-	report("tickets", c.tickets.Check(ask("INCRBY", "tickets", "0").Int, 0))
+	report("tickets", c.tickets.Check(ask("INCRBY", "tickets", "0").Int, 0 /* no stale reads */))
 	list := strings.FieldsFunc(ask("GET", "list").Text, func(r rune) bool { return r == ';' })
 	report("list", c.pushed.Check(list))
 	c.mu.Lock()
@@ -195,7 +199,7 @@ func (n *nemesis) pickVictim() int {
 
 func (n *nemesis) injectFault() {
 	i := n.pickVictim()
-	victim, other := n.cluster.Stores[i], (i+1+n.rng.IntN(2))%3
+	victim, other := n.cluster.Stores[i], (i+1+n.rng.IntN(2))%3 // other is the index of a different store
 	switch n.rng.IntN(10) {
 	case 0, 1:
 		n.record("kill %s", victim.Name())

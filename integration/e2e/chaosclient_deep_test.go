@@ -27,7 +27,9 @@ const (
 	registerLifetime = 1500 * time.Millisecond
 )
 
-// chaos is shared by all clients of one run.
+// chaos is shared by all clients of one run of TestChaos. It holds a history for each key. A client
+// calls the history's Begin before it sends a command, and End with the outcome: answered, refused
+// (certainly not applied) or unknown. After the run, each history is checked for linearizability.
 type chaos struct {
 	t      *testing.T
 	start  time.Time
@@ -36,9 +38,9 @@ type chaos struct {
 
 	counters  [chaosCounters]*lincheck.Counter
 	tickets   *lincheck.Counter // incremented with ONCE
-	pushed    *lincheck.List
-	audits    atomic.Int64
-	transfers atomic.Int64
+	pushed    *lincheck.List    // the values appended to the key "list"
+	audits    atomic.Int64      // how often the sum of the accounts was checked
+	transfers atomic.Int64      // completed transfers between accounts
 
 	mu        sync.Mutex
 	registers map[string]*lincheck.Register
@@ -160,14 +162,14 @@ func (v *chaosClient) parseNumber(r respclient.Reply) int64 {
 
 func (v *chaosClient) incr() {
 	i := v.rng.IntN(chaosCounters)
-	began := v.counters[i].Begin(true)
+	began := v.counters[i].Begin(true /* INCR */)
 	replies, o := v.send(commandf("INCR n%d", i))
 	v.recordCounterOp(v.counters[i], began, o, replies)
 }
 
 func (v *chaosClient) readCounter() {
 	i := v.rng.IntN(chaosCounters)
-	began := v.counters[i].Begin(false)
+	began := v.counters[i].Begin(false /* a read */)
 	replies, o := v.send(commandf("GET n%d", i))
 	v.recordCounterOp(v.counters[i], began, o, replies)
 }
@@ -183,7 +185,7 @@ func (v *chaosClient) recordCounterOp(h *lincheck.Counter, began lincheck.Counte
 // readStale reads a counter with READONLY, which allows bounded staleness.
 func (v *chaosClient) readStale() {
 	i := v.rng.IntN(chaosCounters)
-	began := v.counters[i].Begin(false)
+	began := v.counters[i].Begin(false /* a read */)
 	if replies, o := v.send(commandf("READONLY"), commandf("GET n%d", i), commandf("READWRITE")); o == lincheck.Answered && replies[1].Kind != '-' {
 		v.counters[i].EndLocal(began, v.parseNumber(replies[1]))
 	}
@@ -194,7 +196,7 @@ func (v *chaosClient) readStale() {
 func (v *chaosClient) incrOnce() {
 	v.sequence++
 	once := commandf("ONCE t%d.%d 600000 INCR tickets", v.id, v.sequence)
-	began, outcome := v.tickets.Begin(true), lincheck.Refused
+	began, outcome := v.tickets.Begin(true /* INCR */), lincheck.Refused
 	for range 6 {
 		replies, o := v.send(once)
 		if o == lincheck.Unknown {
@@ -214,7 +216,8 @@ func (v *chaosClient) incrOnce() {
 	v.tickets.End(began, outcome, 0)
 }
 
-// pickRegister returns a random register's key and history.
+// pickRegister returns a random register's key and history. A register is a key that clients set,
+// read, delete and swap.
 func (v *chaosClient) pickRegister() (string, *lincheck.Register) {
 	key := fmt.Sprintf("r%d.%d", time.Since(v.start)/registerLifetime, v.rng.IntN(chaosRegisters))
 	v.mu.Lock()
@@ -277,7 +280,7 @@ func (v *chaosClient) swap() {
 	if o == lincheck.Answered {
 		result = "1"
 		if replies[2].Nil {
-			result = "0"
+			result = "0" // the key had changed
 		}
 	}
 	if v.conn != nil && v.conn != watchConn {
@@ -321,6 +324,7 @@ func (v *chaosClient) audit() {
 	}
 }
 
+// push appends a unique value to a string, which serves as an append-only list.
 func (v *chaosClient) push() {
 	x := v.uniqueValue()
 	v.pushed.Begin(x)
@@ -328,6 +332,7 @@ func (v *chaosClient) push() {
 	v.pushed.End(x, o)
 }
 
+// setExpiring creates a key with a random time to live, in one of two ways.
 func (v *chaosClient) setExpiring() {
 	ttl := time.Duration(30+v.rng.IntN(1500)) * time.Millisecond
 	k := &expiringKey{name: "e" + v.uniqueValue(), ExpiringKey: lincheck.BeginExpiringKey(v.start, ttl)}
@@ -342,6 +347,8 @@ func (v *chaosClient) setExpiring() {
 	k.End(o)
 }
 
+// readExpiring records whether a random expiring key exists. It also moves the key to the expired
+// keys once its history is finished.
 func (v *chaosClient) readExpiring() {
 	v.mu.Lock()
 	var k *expiringKey

@@ -89,7 +89,7 @@ func (v *visitLoad) check(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := v.rec.Account(final - 1)
+	a := v.rec.Account(final - 1) // without the visit that read the value
 	failed, kinds := v.rec.Errors()
 	t.Logf("acked %d, duplicates %d, lost %d, errors %d %v, longest gap %s", a.Acked, a.Duplicates, a.Lost, failed, kinds, v.rec.Longest().Length)
 	if a.Acked == 0 || a.Lost != 0 || a.Duplicates != 0 {
@@ -103,20 +103,21 @@ const maxGap = time.Second // maxGap is the longest pause in service that is pro
 // is lost or counted twice.
 func TestVisitsSurviveFaults(t *testing.T) {
 	c := startStack(t)
-	v := startVisits(t, c, 50)
+	visits := startVisits(t, c, 50)
+	// testFault runs a subtest in which inject causes a fault and undoes it.
 	testFault := func(name string, inject func(leader *procs.Node) error) {
 		t.Run(name, func(t *testing.T) {
 			leader, err := c.WaitHealthy(testkit.Context(t))
 			if err != nil {
 				t.Fatal(err)
 			}
-			at := v.rec.Since()
+			at := visits.rec.Since()
 			if err := inject(leader); err != nil {
 				t.Fatal(err)
 			}
-			v.awaitAckAfter(t, v.rec.Since())
-			testkit.CheckDuration(t, "longest time without a response", v.rec.LongestWithin(at, v.rec.Since()).Length, maxGap)
-			failed, kinds := v.rec.Errors()
+			visits.awaitAckAfter(t, visits.rec.Since())
+			testkit.CheckDuration(t, "longest time without a response", visits.rec.LongestWithin(at, visits.rec.Since()).Length, maxGap)
+			failed, kinds := visits.rec.Errors()
 			if failed > 0 {
 				t.Errorf("clients saw %d errors: %v", failed, kinds)
 			}
@@ -124,14 +125,14 @@ func TestVisitsSurviveFaults(t *testing.T) {
 	}
 	testFault("kill -9 of the leader", func(leader *procs.Node) error {
 		err := leader.Kill()
-		at := v.rec.Since()
-		v.awaitAckAfter(t, at)
+		at := visits.rec.Since()
+		visits.awaitAckAfter(t, at)
 		return errors.Join(err, leader.Restart(testkit.Context(t)))
 	})
 	testFault("leader paused for 4 s", func(leader *procs.Node) error {
 		err := leader.Pause()
 		time.Sleep(4 * time.Second)
-		v.awaitAckAfter(t, v.rec.Since()) // another store has become the leader
+		visits.awaitAckAfter(t, visits.rec.Since()) // another store has become the leader
 		return errors.Join(err, leader.Resume())
 	})
 	testFault("leader stopped by SIGTERM", func(leader *procs.Node) error {
@@ -139,21 +140,21 @@ func TestVisitsSurviveFaults(t *testing.T) {
 	})
 	testFault("kill -9 of a counter", func(*procs.Node) error {
 		err := c.Counters[0].Kill()
-		v.awaitAckAfter(t, v.rec.Since())
+		visits.awaitAckAfter(t, visits.rec.Since())
 		return errors.Join(err, c.Counters[0].Restart(testkit.Context(t)))
 	})
 	testFault("counter stopped by SIGTERM", func(*procs.Node) error {
 		return errors.Join(c.Counters[1].Terminate(testkit.Context(t)), c.Counters[1].Restart(testkit.Context(t)))
 	})
-	v.check(t)
+	visits.check(t)
 }
 
 // Added capacity is used at once: a new counter serves requests without waiting two seconds for the
 // next health check.
 func TestNewCounterServesAtOnce(t *testing.T) {
 	c := startStack(t)
-	v := startVisits(t, c, 20)
-	v.awaitAckAfter(t, v.rec.Since())
+	visits := startVisits(t, c, 20)
+	visits.awaitAckAfter(t, visits.rec.Since())
 	n, err := c.AddCounter(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
@@ -174,10 +175,10 @@ func TestNewCounterServesAtOnce(t *testing.T) {
 	if err := n.Terminate(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	if failed, kinds := v.rec.Errors(); failed > 0 {
+	if failed, kinds := visits.rec.Errors(); failed > 0 {
 		t.Errorf("clients saw %d errors: %v", failed, kinds)
 	}
-	v.check(t)
+	visits.check(t)
 }
 
 // Applications may connect to any store: it forwards writes, and reads are up to date.

@@ -76,7 +76,7 @@ func (l *composeLoad) check() {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	a := l.rec.Account(final - 1)
+	a := l.rec.Account(final - 1) // without the visit that read the value
 	failed, kinds := l.rec.Errors()
 	l.t.Logf("acked %d, lost %d, duplicates %d, errors %d %v", a.Acked, a.Lost, a.Duplicates, failed, kinds)
 	if a.Acked == 0 || a.Lost != 0 || a.Duplicates != 0 {
@@ -94,8 +94,8 @@ func TestComposeStack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := startCompose(t, fmt.Sprintf("%d-%d", first, second), page)
-	url := c.proxyURLs(t)[0]
+	stack := startCompose(t, fmt.Sprintf("%d-%d", first, second), page)
+	url := stack.proxyURLs(t)[0]
 	awaitBothProxies := func() {
 		t.Helper()
 		for _, port := range []int{first, second} {
@@ -103,33 +103,33 @@ func TestComposeStack(t *testing.T) {
 		}
 	}
 	awaitBothProxies()
-	c.awaitHealthy(t, 3)
-	l := startComposeLoad(t, url, 20)
+	stack.awaitHealthy(t, 3 /* stores */)
+	load := startComposeLoad(t, url, 20)
 
-	leader := c.leader(t)
-	l.during("docker pause of the leader", func() { docker(t, "pause", leader); l.awaitProgress() })
-	l.during("docker unpause", func() { docker(t, "unpause", leader); c.awaitHealthy(t, 3) })
+	leader := stack.leader(t)
+	load.during("docker pause of the leader", func() { docker(t, "pause", leader); load.awaitProgress() })
+	load.during("docker unpause", func() { docker(t, "unpause", leader); stack.awaitHealthy(t, 3) })
 
-	network := c.project + "_default"
-	leader = c.leader(t)
-	l.during("network disconnect of the leader", func() { docker(t, "network", "disconnect", network, leader); l.awaitProgress() })
-	l.during("network connect", func() { docker(t, "network", "connect", "--alias", "store", network, leader); c.awaitHealthy(t, 3) })
+	network := stack.project + "_default"
+	leader = stack.leader(t)
+	load.during("network disconnect of the leader", func() { docker(t, "network", "disconnect", network, leader); load.awaitProgress() })
+	load.during("network connect", func() { docker(t, "network", "connect", "--alias", "store", network, leader); stack.awaitHealthy(t, 3) })
 
-	l.during("docker kill of a counter", func() { docker(t, "kill", c.container(t, "counter")) })
-	l.during("counters 3 to 4, stores 3 to 4", func() { c.scale(t, "counter=4", "store=4"); c.awaitHealthy(t, 4) })
-	l.during("counters 4 to 2, stores 4 to 3", func() { c.scale(t, "counter=2", "store=3"); c.awaitHealthy(t, 3) })
+	load.during("docker kill of a counter", func() { docker(t, "kill", stack.container(t, "counter")) })
+	load.during("counters 3 to 4, stores 3 to 4", func() { stack.scale(t, "counter=4", "store=4"); stack.awaitHealthy(t, 4) })
+	load.during("counters 4 to 2, stores 4 to 3", func() { stack.scale(t, "counter=2", "store=3"); stack.awaitHealthy(t, 3) })
 	t.Run("monitor", func(t *testing.T) { checkMonitorShowsHost(t, page) })
 
 	// A restarted proxy keeps its port.
-	l.during("restart of all", func() { c.mustRun(t, "restart"); c.awaitHealthy(t, 3); awaitBothProxies() })
+	load.during("restart of all", func() { stack.mustRun(t, "restart"); stack.awaitHealthy(t, 3); awaitBothProxies() })
 	// The new containers use the old volumes.
-	l.during("replaced by a new image", func() {
-		c.env = append(c.env, "PINGD_TAG="+imageTag()+"next", "VERSION=2")
-		c.mustRun(t, "up", "-d", "--build")
-		c.awaitHealthy(t, 3)
+	load.during("replaced by a new image", func() {
+		stack.env = append(stack.env, "PINGD_TAG="+imageTag()+"next", "VERSION=2")
+		stack.mustRun(t, "up", "-d", "--build")
+		stack.awaitHealthy(t, 3)
 		awaitBothProxies()
 	})
-	l.check()
+	load.check()
 }
 
 // awaitServed waits for a successful response. Each attempt has a short timeout, because a

@@ -23,7 +23,7 @@ import (
 // store in the same process keeps working, the operator can reach it, and enough file descriptors
 // remain.
 func TestConnectionFloodLeavesDescriptorsForTheStore(t *testing.T) {
-	const limit = 1000
+	const limit = 1000 // of open files
 	prlimit := testkit.Need(t, "prlimit", "util-linux")
 	needRedisCLI(t)
 	lab := procs.ForTest(t)
@@ -63,6 +63,7 @@ func TestConnectionFloodLeavesDescriptorsForTheStore(t *testing.T) {
 			<-ctx.Done()
 		})
 	}
+	// Also send 400 concurrent HTTP/2 requests, which the backend never answers.
 	for range 4 {
 		tr := &http.Transport{Protocols: new(http.Protocols)}
 		tr.Protocols.SetUnencryptedHTTP2(true)
@@ -80,6 +81,8 @@ func TestConnectionFloodLeavesDescriptorsForTheStore(t *testing.T) {
 			})
 		}
 	}
+	// Write to the store for at least half a second and at least five times, and count the
+	// descriptors.
 	peak := 0
 	for began, n := time.Now(), 0; time.Since(began) < 500*time.Millisecond || n < 5; n++ {
 		if got := redisCLI(t, p.Redis, "SET", "k", strconv.Itoa(n)); got != "OK" {

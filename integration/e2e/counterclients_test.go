@@ -21,8 +21,8 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// counterClients increment and read one counter on all stores until they are stopped, and
-// record what they see.
+// counterClients increment and read one Redis key on all stores until they are stopped. They record
+// every operation in a lincheck.Counter, which checks the history for linearizability.
 type counterClients struct {
 	*lincheck.Counter
 	start time.Time
@@ -67,7 +67,7 @@ func (c *counterClients) check(t *testing.T, store *procs.Node) {
 	})
 	answered, unknown, refused := c.Outcomes()
 	t.Logf("%d replies, %d INCRs with unknown outcome, %d refused, counter %d", answered, unknown, refused, final)
-	if err := c.Check(final, 0); err != nil {
+	if err := c.Check(final, 0 /* no stale reads */); err != nil {
 		t.Error(err)
 	}
 }
@@ -75,6 +75,8 @@ func (c *counterClients) check(t *testing.T, store *procs.Node) {
 // clientTimeout is how long a client waits for a reply, for example from a paused node.
 const clientTimeout = 6 * time.Second
 
+// run is one client. It alternates between INCR and GET, beginning with INCR if i is even, and
+// reconnects after a failure.
 func (c *counterClients) run(addr string, i int, key string) {
 	var conn *respclient.Conn
 	defer func() {
@@ -159,6 +161,7 @@ func TestFormerLeadersServeNoStaleReads(t *testing.T) {
 			}
 			c := startCounterClients(cluster.Stores, 3, "n")
 			defer c.stopAndWait()
+			// Pause the leader three times, then kill it, then stop it.
 			for i := range 5 {
 				c.awaitReplies(t, 200)
 				leader, err := cluster.WaitHealthy(testkit.Context(t))
@@ -198,7 +201,7 @@ func pauseLeader(t *testing.T, c *counterClients, cluster *procs.Cluster, leader
 	if _, err := idle.Write([]byte("PING\r\n")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := idle.Read(make([]byte, 7)); err != nil {
+	if _, err := idle.Read(make([]byte, len("+PONG\r\n"))); err != nil {
 		t.Fatal(err)
 	}
 	var readConns []*respclient.Conn
@@ -224,7 +227,7 @@ func pauseLeader(t *testing.T, c *counterClients, cluster *procs.Cluster, leader
 	// These commands are the first that the old leader reads when it resumes.
 	var reads sync.WaitGroup
 	for _, conn := range readConns {
-		op := c.Begin(false)
+		op := c.Begin(false /* a read */)
 		if err := errors.Join(conn.SetDeadline(time.Now().Add(clientTimeout)), conn.Send(respclient.AppendCommand(nil, "GET", "n"))); err != nil {
 			t.Fatal(err)
 		}

@@ -26,6 +26,11 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
+// With direct return, the proxy that holds a virtual address (the holder) forwards only the
+// client's packets, using nftables. The backend has the same address on its loopback interface and
+// responds to the client directly. A flow is the assignment of one connection to a backend. The
+// proxies share flows through the store, so that connections survive a move of the address. The
+// tests take their settings and commands from this document.
 const directManual = "docs/direct-return.md"
 
 // directLAN is a network with a client, in which a virtual address has direct return on port 7000.
@@ -40,7 +45,7 @@ type directLAN struct {
 type directConn struct {
 	net.Conn
 	reader  *bufio.Reader
-	backend string
+	backend string // the name in the backend's greeting
 }
 
 func (d *directLAN) run(m *procs.Machine, script string) string {
@@ -278,10 +283,13 @@ func testDirectReturn(d *directLAN) {
 		m.WriteFile("/etc/pingd.conf", settings, 0o644)
 		nodes = append(nodes, d.start(m, "pingd", "pingd --config=/etc/pingd.conf --role=store,proxy --bind=0.0.0.0 --advertise="+m.IP+" --insecure --join=h1,h2,h3 --expect=3"))
 	}
+	// Register the backends, and two that direct return cannot serve: one in another network and
+	// one with another port.
 	register := manual.Block(t, directManual, "Direct return", "redis-cli")
 	d.await(h1, register+"\n"+strings.NewReplacer("h1", "h2", ".1:", ".2:").Replace(register)+"\n"+strings.NewReplacer("h1", "h3", ".1:", ".3:").Replace(register)+
 		"\npingd redis-cli SET /files/servers/plain "+plainAddr+
 		"\npingd redis-cli SET /files/servers/far 192.0.2.1:7000\npingd redis-cli SET /files/servers/port 10.0.0.4:7001")
+	// Each of the three proxies must see three backends up, and explain why the others are down.
 	d.await(h1, `pingd servers --join=h1 --by-proxy >servers; cat servers
 		[ $(grep -c ' UP ' servers) = 9 ]
 		[ $(grep -c 'plain .* DOWN .*L4OK; direct return: no reply from .* needs this address on lo' servers) = 3 ]
@@ -470,6 +478,7 @@ func TestDirectReturnHotRestart(t *testing.T) {
 	d.await(h1, "[ $(pingd servers | grep -c 'tcp:7000 .* UP ') = 2 ]")
 	d.awaitHolder([]*procs.Machine{h1})
 	conns := d.awaitBackends("h1", "h2")
+	// Columns 7 and 8 count the open connections and all connections.
 	d.await(h1, `pingd servers | awk '/tcp:7000/ { open += $7; total += $8; print } END { exit !(open == 100 && total >= 100) }'`)
 
 	// Tools that save the ruleset must be able to load it again.
@@ -554,6 +563,8 @@ func TestDirectReturnRefusesToStart(t *testing.T) {
 func hideNftables() error {
 	const load, jumpIfEqual, ret = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
 	const syscallNumber, firstArgument, thirdArgument = 0, 16, 32 // offsets in struct seccomp_data
+	// The filter fails socket(AF_NETLINK, _, NETLINK_NETFILTER). Jf is the number of instructions
+	// to skip if a comparison is false, which always leads to the last instruction.
 	filter := []unix.SockFilter{
 		{Code: load, K: syscallNumber},
 		{Code: jumpIfEqual, K: unix.SYS_SOCKET, Jf: 5},

@@ -17,8 +17,10 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
-// diskCluster is a cluster of three stores under load. Each store has its own disk, which the test
-// can fill, freeze or fail.
+// diskCluster is a cluster of three stores. Each store has its own disk, which the test can fill,
+// freeze or fail. Clients increment and read a counter all the time: awaitReplies waits for them to
+// make progress, and check verifies that their history is linearizable. faultRounds is 1 by
+// default.
 type diskCluster struct {
 	*procs.Cluster
 	*counterClients
@@ -35,7 +37,7 @@ func startDiskCluster(t *testing.T) *diskCluster {
 	c := &diskCluster{disks: map[*procs.Node]*procs.Disk{}}
 	var disks []*procs.Disk
 	for i := range 3 {
-		disks = append(disks, procs.NewDisk(t, filepath.Join(root, fmt.Sprintf("store%d", i+1)), 640))
+		disks = append(disks, procs.NewDisk(t, filepath.Join(root, fmt.Sprintf("store%d", i+1)), 640 /* MiB */))
 	}
 	// A process that hangs in a write cannot be killed, so the disks are thawed first.
 	t.Cleanup(func() {
@@ -190,13 +192,13 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	c.awaitReplies(t, 100)
 	leader := c.awaitHealthy(t)
 	// With one full disk of three, the others continue.
-	if err := c.disks[leader].Fill(120); err != nil {
+	if err := c.disks[leader].Fill(120 /* MiB left free */); err != nil {
 		t.Fatal(err)
 	}
 	c.awaitReplies(t, 200)
 	for _, n := range c.Stores {
 		if n != leader {
-			if err := c.disks[n].Fill(120); err != nil {
+			if err := c.disks[n].Fill(120 /* MiB left free */); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -32,6 +32,7 @@ func TestUpgradeFindsDivergedStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	diverged, join := cluster.Stores[0], "--join="+strings.Join(cluster.RedisAddrs(), ",")
+	// expectBalance makes the diverged store the leader, so that a read returns its own data.
 	expectBalance := func(want string) {
 		t.Helper()
 		testkit.Await(t, func(ctx context.Context) error {
@@ -43,6 +44,7 @@ func TestUpgradeFindsDivergedStore(t *testing.T) {
 			return nil
 		})
 	}
+	// restart stops a store, calls whileDown, and starts the store with the given binary.
 	restart := func(n *procs.Node, program string, whileDown func()) {
 		t.Helper()
 		if _, err := cluster.WaitHealthy(testkit.Context(t)); err != nil {
@@ -63,6 +65,7 @@ func TestUpgradeFindsDivergedStore(t *testing.T) {
 	})
 	expectBalance("EUR 1000")
 	dir := labDir(t, lab, diverged.Name())
+	// Wait for a snapshot, and then falsify the balance in it.
 	testkit.Await(t, func(ctx context.Context) error {
 		_, err := respclient.Ask(ctx, diverged.Redis, "BGREWRITEAOF")
 		if found, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*[0-9]")); len(found) == 0 {
@@ -117,6 +120,7 @@ func changeSnapshots(t *testing.T, dir, from, to string) {
 		if err := errors.Join(stateErr, metaErr, json.Unmarshal(metaText, &meta)); err != nil {
 			t.Fatal(err)
 		}
+		// The blocks follow the snapshot's magic string.
 		_, blocks, _ := bytes.Cut(state, []byte("PINGDKV\x01"))
 		const checksumOffset, headerSize = 8, 16 // a block is its length, its checksum and its records
 		for len(blocks) > 0 {

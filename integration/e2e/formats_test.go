@@ -82,7 +82,7 @@ func (r release) gunzip(t *testing.T, name, dir string) string {
 type dataCheck struct{ db, command, expected string }
 
 // checksByRelease covers, for each release, the data that make.sh added in that release.
-var checksByRelease = map[release][]dataCheck{firstRelease: {
+var checksByRelease = map[release][]dataCheck{firstRelease: { // 4102444800000 is the start of the year 2100
 	{"0", "GET greeting", "hello, world!"},
 	{"0", "GET empty", ""},
 	{"0", "GET binary", "\x00\xff\r\n"},
@@ -176,6 +176,7 @@ func (r release) check(t *testing.T, addr string) {
 		}
 	}
 	ask("SELECT 0")
+	// make.sh also wrote the keys n:0 to n:299, deleted the last, and filled the hash "wide".
 	for i := range 299 {
 		if got := ask(fmt.Sprintf("GET n:%d", i)); got != fmt.Sprint("value", i) {
 			t.Errorf("n:%d is %q", i, got)
@@ -224,6 +225,8 @@ func checkDataDirectory(t *testing.T, version release, logStore string) {
 	p := startSingle(t, lab, "old1", "store", "--log-store="+logStore)
 	testkit.Await(t, procs.RespondsOK("http://"+p.Admin+"/readyz"))
 	version.check(t, p.Redis)
+	// Tokens that the released program has seen must not be applied again. ONCEINCR increments once
+	// for each new token and returns a number for every token.
 	for command, want := range map[string]int64{
 		"ONCE order-7 1000 INCR stock":                 42, // the stored reply
 		"ONCEINCR hits 1000 visit-b visit-c visit-new": 4,
@@ -232,7 +235,8 @@ func checkDataDirectory(t *testing.T, version release, logStore string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(r.Items) == 3 && r.Items[0].Int == 2 && r.Items[1].Int == 3 {
+		oldTokensKept := len(r.Items) == 3 && r.Items[0].Int == 2 && r.Items[1].Int == 3
+		if oldTokensKept {
 			r = r.Items[2]
 		}
 		if r.Int != want {
@@ -243,7 +247,7 @@ func checkDataDirectory(t *testing.T, version release, logStore string) {
 		checkScriptAndUser(t, p.Redis)
 	}
 	// A node that forgot its term could vote twice in it, and two leaders would be elected.
-	const lastTerm = 5
+	const lastTerm = 5 // the Raft term in the released data
 	var status struct{ Term int }
 	r, err := respclient.Ask(testkit.Context(t), p.Redis, "PINGD", "STATUS")
 	if err != nil {

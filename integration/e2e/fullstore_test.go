@@ -35,7 +35,7 @@ func startSite(t *testing.T) *site {
 		t.Fatal(err)
 	}
 	for i := range 3 {
-		s.disks = append(s.disks, procs.NewDisk(t, filepath.Join(root, fmt.Sprint("h", i+1)), 640))
+		s.disks = append(s.disks, procs.NewDisk(t, filepath.Join(root, fmt.Sprint("h", i+1)), 640 /* MiB */))
 	}
 	t.Cleanup(func() { // before the disks are unmounted
 		if err := lab.Close(); err != nil {
@@ -43,6 +43,8 @@ func startSite(t *testing.T) *site {
 		}
 	})
 	for i := range 3 {
+		// "pingd run" supervises the application after "--", here another pingd with a fixed
+		// response.
 		args := []string{"run", "--copies=1", "--store-maxmemory=4mb", "--prefix=" + sitePrefix, fmt.Sprint("--app-ports=", testkit.Ports(t, 4))}
 		if i > 0 {
 			args = append(args, "--join="+s.nodes[0].Redis)
@@ -92,7 +94,8 @@ func (s *site) awaitStatus(nodes []*singleProcess, path, text string) {
 	})
 }
 
-// expiries returns the expiry time of each backend registration and each node announcement.
+// expiries returns the expiry time of each backend registration and each node announcement. Both
+// are keys with a time to live, which their owners renew regularly.
 func (s *site) expiries(ctx context.Context) (map[string]int64, error) {
 	expiries := map[string]int64{}
 	for _, prefix := range []string{sitePrefix, "/pingd/nodes/"} {
@@ -181,6 +184,7 @@ func TestSiteIsServedThroughoutAFullStore(t *testing.T) {
 	s.awaitRenewals()
 
 	t.Log("the log is full")
+	// pingd's own keys, below /pingd/, are still accepted until the log has no space left.
 	filler := strings.Repeat("x", 900<<10)
 	s.awaitAccepted("SET", "/pingd/filler", filler)
 	for ctx := testkit.Context(t); ; {

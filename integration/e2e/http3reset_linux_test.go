@@ -23,6 +23,10 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
+// http3Address is a second address of the proxy's machine, which can move to another machine. A
+// QUIC server that receives a packet of an unknown connection responds with a stateless reset (RFC
+// 9000, section 10.3). The client accepts the reset only if it ends with the connection's 16-byte
+// token.
 const http3Address = "10.0.0.100:8443"
 
 // startHTTP3Proxy starts a proxy that listens on all addresses of m, and waits until it serves.
@@ -58,6 +62,7 @@ func resetToken(t *testing.T, from *procs.Machine, addr string) []byte {
 	t.Helper()
 	socket, response := udpSocketOn(t, from), make([]byte, 1500)
 	_ = socket.SetDeadline(time.Now().Add(testkit.Patience))
+	// 0x43 begins a packet with a short header. The following bytes are its connection ID.
 	if _, err := socket.WriteToUDPAddrPort(bytes.Repeat([]byte{0x43}, 200), netip.MustParseAddrPort(addr)); err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +89,7 @@ func dialHTTP3(t *testing.T, from *procs.Machine) http3Client {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return http3Client{conn, new(http3.Transport).NewClientConn(conn)}
+	return http3Client{conn: conn, client: new(http3.Transport).NewClientConn(conn)}
 }
 
 func (c http3Client) send(t *testing.T, method, path string, body io.Reader) (string, error) {
@@ -166,6 +171,7 @@ func TestHotRestartResetsNoHTTP3Connection(t *testing.T) {
 			return false
 		}
 	})
+	// The second process takes over through --proxy-handover while the upload is half done.
 	startHTTP3Proxy(t, h1, flags)
 	testkit.Eventually(t, "the new process to take over", func() bool { return strings.Contains(old.Tail(100), "another process has taken over") })
 	dialHTTP3(t, client).mustGet(t)

@@ -54,6 +54,7 @@ func TestImages(t *testing.T) {
 	needDocker(t)
 	dir := buildContext(t)
 	const maxSize = 36 << 20
+	// Each role has an image. The map holds the variable that its container must ask for.
 	for role, requiredSetting := range map[string]string{
 		"store": "PINGD_SECRET=", "monitor": "PINGD_SECRET=", "all": "PINGD_SECRET=",
 		"counter": "PINGD_JOIN=", "sentinel": "PINGD_JOIN=", "proxy": "PINGD_BACKEND=",
@@ -73,8 +74,9 @@ func TestImages(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := info[0].Config
-		if info[0].Size > maxSize || c.User != "65532:65532" || strings.Join(c.Healthcheck.Test, " ") != "CMD /pingd health" ||
-			c.Labels["org.opencontainers.image.version"] != "1.2.3" {
+		runsAsNonRoot := c.User == "65532:65532"
+		hasHealthCheck := strings.Join(c.Healthcheck.Test, " ") == "CMD /pingd health"
+		if info[0].Size > maxSize || !runsAsNonRoot || !hasHealthCheck || c.Labels["org.opencontainers.image.version"] != "1.2.3" {
 			t.Errorf("%s: %+v", role, info[0])
 		}
 		wantVolume := role == "store" || role == "monitor" || role == "all"

@@ -106,7 +106,7 @@ func startUnder(t *testing.T, lab *procs.Lab, wrapper []string, name, roles stri
 		{"raft-addr", "store", &s.Raft},
 		{"sentinel-addr", "store", &s.Sentinel},
 		{"counter-addr", "counter", &s.Counter},
-		{"admin-addr", "", &s.Admin},
+		{"admin-addr", "", &s.Admin}, // every process has this listener
 	} {
 		if roles != "all" && !strings.Contains(roles, l.role) {
 			continue

@@ -73,6 +73,10 @@ func TestPageActions(t *testing.T) {
 		})
 	}
 	awaitBackend("UP", 1)
+	// Each step posts an action, and checks the HTTP status and then the backend's state and weight.
+	// The backend "one" is the process's own counter.
+	const drain = `{"backend":"one","drain":true}`
+	crossOrigin := append([]string{"Origin", "http://evil.example.com"}, bearer...)
 	for _, step := range []struct {
 		path, body string
 		headers    []string
@@ -80,13 +84,13 @@ func TestPageActions(t *testing.T) {
 		state      string
 		weight     int
 	}{
-		{"backends/drain", `{"backend":"one","drain":true}`, nil, 401, "UP", 1},
-		{"backends/drain", `{"backend":"one","drain":true}`, append([]string{"Origin", "http://evil.example.com"}, bearer...), 405, "UP", 1},
-		{"backends/drain", `{"backend":"one","drain":true}`, bearer, 204, "DRAIN", 0},
+		{"backends/drain", drain, nil, 401, "UP", 1}, // without the secret
+		{"backends/drain", drain, crossOrigin, 405, "UP", 1},
+		{"backends/drain", drain, bearer, 204, "DRAIN", 0},
 		{"backends/drain", `{"backend":"one","drain":false}`, bearer, 204, "UP", 1},
 		{"backends/weight", `{"backend":"one","weight":7}`, bearer, 204, "UP", 7},
-		{"backends/weight", `{"backend":"one","weight":-1}`, bearer, 204, "UP", 1},
-		{"backends/weight", `{"backend":"one","weight":300}`, bearer, 409, "UP", 1},
+		{"backends/weight", `{"backend":"one","weight":-1}`, bearer, 204, "UP", 1},  // back to the default
+		{"backends/weight", `{"backend":"one","weight":300}`, bearer, 409, "UP", 1}, // too large
 		{"backends/weight", `{"backend":"none","weight":2}`, bearer, 409, "UP", 1},
 	} {
 		status, text, err := request(testkit.Context(t), http.MethodPost, step.path, step.body, step.headers...)

@@ -18,9 +18,9 @@ import (
 
 var metricName = regexp.MustCompile(`\b(?:pingd|node|container|process)_[A-Za-z0-9_]+`)
 
-// checkDashboards checks that every metric in the Grafana dashboard, the Prometheus rules and
-// the documents is exported, and that Prometheus accepts the rules, the expressions of the
-// dashboard and the metrics.
+// checkDashboards checks that every metric in the Grafana dashboard, the Prometheus rules and the
+// documents is exported, and that Prometheus accepts the rules, the expressions of the dashboard
+// and the metrics. exposition is the text of /metrics from a process with all roles.
 func checkDashboards(t *testing.T, exposition string) {
 	t.Helper()
 	tool := testkit.Need(t, "promtool", "prometheus")
@@ -38,9 +38,9 @@ func checkDashboards(t *testing.T, exposition string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	checked := dashboardExpressions(t, board)
+	expressions := dashboardExpressions(t, board)
 	pingdMetric := regexp.MustCompile(`\bpingd_[a-z_]*[a-z]\b`)
-	texts := append(slices.Clone(checked), string(rules))
+	texts := append(slices.Clone(expressions), string(rules))
 	for _, pattern := range []string{"README.md", "docs/*.md", "docs/decisions/*.md"} {
 		names, err := fs.Glob(os.DirFS(moduleRoot), pattern)
 		if err != nil || len(names) == 0 {
@@ -62,7 +62,7 @@ func checkDashboards(t *testing.T, exposition string) {
 	}
 	// promtool parses the dashboard's expressions in the form of rules.
 	asRules := "groups:\n- name: dashboard\n  rules:\n"
-	for _, e := range checked {
+	for _, e := range expressions {
 		e = strings.NewReplacer("$__rate_interval", "1m", "$__interval", "1m", "$job", "x", "$instance", "x").Replace(e)
 		quoted, err := json.Marshal(e)
 		if err != nil {
@@ -119,7 +119,8 @@ func checkMetrics(t *testing.T, tool, exposition string) {
 	cmd.Stdin = strings.NewReader(exposition)
 	out, err := cmd.CombinedOutput()
 	for line := range strings.Lines(string(out)) {
-		if !strings.HasPrefix(line, "node_") && !(strings.HasPrefix(line, "pingd_counter_") && strings.Contains(line, "type 'counter'")) {
+		aboutRoleName := strings.HasPrefix(line, "pingd_counter_") && strings.Contains(line, "type 'counter'")
+		if !strings.HasPrefix(line, "node_") && !aboutRoleName {
 			t.Errorf("promtool: %s", line)
 		}
 	}

@@ -67,7 +67,7 @@ func compareExporters(t *testing.T, admin, ours, theirs string) (differences []s
 	after := readMetrics(t, mustGet(t, ours))
 
 	families := map[string]bool{} // whether any value of a family was compared
-	for name, a := range before.values {
+	for name, first := range before.values {
 		family, _, _ := strings.Cut(name, "{")
 		if !strings.HasPrefix(family, "node_") || middle.types[family] == "" {
 			continue
@@ -78,8 +78,8 @@ func compareExporters(t *testing.T, admin, ours, theirs string) (differences []s
 		if before.types[family] != middle.types[family] {
 			report("%s is a %s, and node_exporter's a %s", family, before.types[family], middle.types[family])
 		}
-		v, ok := middle.values[name]
-		b, stillExists := after.values[name]
+		theirValue, ok := middle.values[name]
+		last, stillExists := after.values[name]
 		if !stillExists {
 			continue // an interface or disk was removed meanwhile
 		}
@@ -88,8 +88,8 @@ func compareExporters(t *testing.T, admin, ours, theirs string) (differences []s
 			continue
 		}
 		families[family] = true
-		if slack := tolerance(family, middle.types[family], a, b); v < min(a, b)-slack || v > max(a, b)+slack {
-			report("%s: %v and %v, node_exporter has %v", name, a, b, v)
+		if slack := tolerance(family, middle.types[family], first, last); theirValue < min(first, last)-slack || theirValue > max(first, last)+slack {
+			report("%s: %v and %v, node_exporter has %v", name, first, last, theirValue)
 		}
 	}
 	for family, compared := range families {
@@ -160,7 +160,7 @@ type exposition struct {
 
 func readMetrics(t *testing.T, text string) exposition {
 	t.Helper()
-	m := exposition{map[string]float64{}, map[string]string{}}
+	m := exposition{values: map[string]float64{}, types: map[string]string{}}
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if fields := strings.Fields(line); len(fields) == 4 && fields[1] == "TYPE" {

@@ -104,7 +104,7 @@ func bootSystemd(t *testing.T, shared string, start func(args []string) (*procs.
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := systemdMachine{t, systemd}
+	m := systemdMachine{t: t, unshare: systemd}
 	t.Cleanup(func() {
 		if t.Failed() {
 			log, _ := m.try(context.Background(), "journalctl -u pingd -n 40 --no-pager")
@@ -156,6 +156,7 @@ func (m systemdMachine) awaitOutput(script, want string) {
 	})
 }
 
+// checkVisit makes a visit and checks the count, which shows that earlier visits were kept.
 func (m systemdMachine) checkVisit(want string) {
 	m.t.Helper()
 	if got := m.run("curl -sS localhost:8080"); got != want {
@@ -169,6 +170,7 @@ func TestPackageAndUnit(t *testing.T) {
 	t.Parallel()
 	testkit.Need(t, "curl", "curl")
 	dir, name := t.TempDir(), filepath.Join(packagesDir(t), packageName)
+	// An RPM file begins with these four bytes.
 	if rpm, err := os.ReadFile(name + ".rpm"); err != nil || !bytes.HasPrefix(rpm, []byte("\xed\xab\xee\xdb")) {
 		t.Errorf("no RPM package: %v", err)
 	}

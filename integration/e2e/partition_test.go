@@ -21,8 +21,11 @@ func TestPartitions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Three clients per store increment and read the key "n". At the end, check verifies that their
+	// history is linearizable.
 	c := startCounterClients(cluster.Stores, 3, "n")
 	defer c.stopAndWait()
+	// Each cut gets the leader's index. net.Cut(from, to) drops the packets in one direction.
 	cuts := []struct {
 		name  string
 		apply func(leader int) error

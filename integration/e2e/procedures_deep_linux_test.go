@@ -19,5 +19,6 @@ func TestUpgradeProcedureFromRelease(t *testing.T) {
 	if err := runRelease(source, "0.2", "packages", packagesDir(t)); err != nil {
 		t.Fatal(err)
 	}
+	// Install 0.2 on three machines, and follow "Upgrade" in docs/operations.md under load.
 	newManualSite(t, "pingd-0.2-"+runtime.GOARCH+".deb").upgrade()
 }

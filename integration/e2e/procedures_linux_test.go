@@ -39,6 +39,8 @@ func TestProcedures(t *testing.T) {
 }
 
 // manualSite is the three machines of docs/operations.md, with a spare machine and one for clients.
+// manual.Block(t, document, heading, text) returns the code block under a heading that contains the
+// text.
 type manualSite struct {
 	t             *testing.T
 	hosts         []serviceHost // the members of the cluster
@@ -194,6 +196,8 @@ func (s *manualSite) leaderLast(status string) []serviceHost {
 	return slices.Concat(s.hosts[i+1:], s.hosts[:i+1])
 }
 
+// upgrade takes the first step of the procedure on h1, and then installs the package on each
+// machine, the leader last.
 func (s *manualSite) upgrade() {
 	steps := s.steps("docs/operations.md", "Upgrade", 2)
 	install := manual.Replace(s.t, steps[1], "pingd-VERSION-amd64", packageName)
@@ -218,6 +222,8 @@ DPkg::Options { "--force-unsafe-io"; };
 	s.checkLedger("the upgrade")
 }
 
+// changeSecret creates the new secret on h1, and takes each of the three other steps on all
+// machines. The clients switch to the new secret before the last step.
 func (s *manualSite) changeSecret() {
 	steps := s.steps("docs/security.md", "Change a secret", 4)
 	onEachMachine := func(step string) {
@@ -257,6 +263,7 @@ func (s *manualSite) changeSecret() {
 
 var leaderFlapping = regexp.MustCompile(`(?m)^pingd_alert\{.*leader_flapping.*\} [1-9]`)
 
+// replaceMachine powers h3 off and replaces it with the spare machine h4.
 func (s *manualSite) replaceMachine() {
 	steps := s.steps("docs/repair.md", "Replace a machine", 3)
 	h1, h2, h3 := s.hosts[0], s.hosts[1], s.hosts[2]
@@ -291,6 +298,7 @@ func (s *manualSite) replaceMachine() {
 	s.checkLedger("the replacement")
 }
 
+// restoreIntoNewCluster takes a backup, deletes the data of all machines, and restores the backup.
 func (s *manualSite) restoreIntoNewCluster() {
 	steps := s.steps("docs/backup.md", "Restore into a new cluster", 1)
 	h1 := s.hosts[0]

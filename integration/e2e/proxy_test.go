@@ -28,8 +28,10 @@ type getLoad struct {
 	stop               func()
 }
 
+// By default, getClients clients each send a request every getInterval.
 const getClients, getInterval = 20, 20 * time.Millisecond
 
+// startGetLoad starts the default load. Every response must have the body want.
 func startGetLoad(t *testing.T, url, want string) *getLoad {
 	t.Helper()
 	return startGetLoadWith(t, &http.Transport{MaxIdleConnsPerHost: getClients, DisableCompression: true}, getClients, url, want)

@@ -21,8 +21,8 @@ import (
 // with BLPOP, and from the list "once" with ONCE BLPOP, which they retry until they get a reply.
 type queueClients struct {
 	stores        []*procs.Node
-	pushing       atomic.Bool
-	popping       atomic.Bool
+	pushing       atomic.Bool // cleared to stop the pushing clients
+	popping       atomic.Bool // cleared to stop the popping clients
 	pops          atomic.Int64
 	uncertainPops atomic.Int64 // BLPOPs without ONCE whose outcome is unknown
 
@@ -70,6 +70,7 @@ func (c *queueClient) ask(command ...string) (r respclient.Reply, sent bool, err
 	return r, true, nil
 }
 
+// push pushes unique elements. Each is its own ONCE token, so a retry cannot push it twice.
 func (c *queueClient) push(list string) {
 	for c.pushing.Load() {
 		c.sequence++
@@ -136,6 +137,8 @@ func TestWaitingClientsAndKilledLeaders(t *testing.T) {
 	c.popping.Store(true)
 	var pushing, popping sync.WaitGroup
 	defer func() { c.pushing.Store(false); c.popping.Store(false); pushing.Wait(); popping.Wait() }()
+	// Start 18 popping and 6 pushing clients, spread over the stores. Their IDs only have to
+	// differ.
 	for i := range 9 {
 		client := func(id int) *queueClient { return &queueClient{queueClients: c, id: id, storeIndex: i} }
 		popping.Go(client(i).pop)
@@ -176,6 +179,8 @@ func TestWaitingClientsAndKilledLeaders(t *testing.T) {
 	c.check(t)
 }
 
+// check fails the test if an element was popped twice, or if more elements are missing than BLPOPs
+// without ONCE had an unknown outcome.
 func (c *queueClients) check(t *testing.T) {
 	t.Helper()
 	missing := map[string][]string{}
@@ -241,7 +246,7 @@ func TestNoWaitingClientIsForgotten(t *testing.T) {
 				case r.Kind != '*' || len(r.Items) != 2:
 					t.Errorf("%v: %+v", command, r)
 					return
-				case r.Items[1].Kind == '*':
+				case r.Items[1].Kind == '*': // BLMPOP returns an array of elements
 					for _, e := range r.Items[1].Items {
 						elements <- e.Text
 					}
@@ -251,6 +256,7 @@ func TestNoWaitingClientIsForgotten(t *testing.T) {
 			}
 		})
 	}
+	// Each round pushes one to six elements, varying the store and the list (a, b or c).
 	for round := range 60 {
 		pending := map[string]bool{}
 		for i := range 1 + round%6 {

@@ -33,8 +33,9 @@ type poisonedStore struct {
 	dir, redis, admin string
 }
 
-// startPoisoned starts a store on a data directory from ../testdata/poison. memory is the argument
-// of ulimit -d.
+// startPoisoned starts a store on the data directory with the given name in ../testdata/poison. Its
+// log holds the key "precious" and a script that copies data without end. memory is the argument of
+// ulimit -d, in KiB.
 func startPoisoned(t *testing.T, name, logStore, memory string, env ...string) poisonedStore {
 	t.Helper()
 	needRedisCLI(t)
@@ -117,7 +118,7 @@ func TestEntryThatExhaustsMemoryIsNamedAndSkipped(t *testing.T) {
 // "pingd recover" can skip the entry.
 func TestEntryThatHangsIsNamedAndSkipped(t *testing.T) {
 	t.Parallel()
-	manager := listenNotifySocket(t)
+	manager := listenNotifySocket(t) // stands in for systemd
 	s := startPoisoned(t, "time", "bolt", "unlimited", "NOTIFY_SOCKET="+manager.conn.LocalAddr().String(), "WATCHDOG_USEC=2000000")
 	stuck := regexp.MustCompile(`stuck for \d+s in log entry \d+`)
 	testkit.Await(t, func(ctx context.Context) error {
@@ -165,7 +166,7 @@ func TestMistakeIsDroppedFromThreeStores(t *testing.T) {
 		t.Fatal(err)
 	}
 	redisCLI(t, chosen.Redis, "MSET", "before", "1", "after", "1")
-	want := nodeDigest(t, chosen)
+	want := nodeDigest(t, chosen) // a checksum of the data
 	redisCLI(t, chosen.Redis, "FLUSHALL")
 	redisCLI(t, chosen.Redis, "SET", "after", "1")
 	awaitDigest(t, c.Stores, nodeDigest(t, chosen)) // the entry is now part of a snapshot

@@ -42,7 +42,7 @@ func TestRecoverAfterLostMajority(t *testing.T) {
 	if _, err := pipe.Exec(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
-	want := nodeDigest(t, survivor)
+	want := nodeDigest(t, survivor) // a checksum of the data, which awaitDigest waits for on each node
 	awaitDigest(t, c.Stores, want)
 
 	// Two stores are lost. One of them later returns with its old data.

@@ -26,6 +26,8 @@ func TestReplaceLostMachine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Two clients per store increment and read the key "n". At the end, check verifies that their
+	// history is linearizable.
 	c := startCounterClients(cluster.Stores, 2, "n")
 	defer c.stopAndWait()
 	c.awaitReplies(t, 200)
@@ -51,7 +53,8 @@ func TestReplaceLostMachine(t *testing.T) {
 	for _, n := range cluster.Stores {
 		testkit.Await(t, func(ctx context.Context) error {
 			list, _, err := runPingd(ctx, t, "members", "--join="+n.Redis)
-			if strings.Contains(list, leader.Name()) || strings.Count(list, "\n") != 4 {
+			const wantLines = 4 // a heading and three members
+			if strings.Contains(list, leader.Name()) || strings.Count(list, "\n") != wantLines {
 				err = errors.Join(err, fmt.Errorf("members on %s:\n%s", n.Name(), list))
 			}
 			return err

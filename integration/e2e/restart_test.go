@@ -28,7 +28,9 @@ func startReconnectingLoad(t *testing.T, url, want string) *getLoad {
 }
 
 // Clients see no failure during a hot restart of the proxy under load, over keep-alive and new
-// connections, and an upgraded connection stays open.
+// connections, and an upgraded connection stays open. In a hot restart, a new process takes over
+// the listening sockets through --proxy-handover, and the old process finishes its connections and
+// exits. Both proxy engines are tested: event loops and goroutines.
 func TestProxyIsReplacedUnderLoad(t *testing.T) {
 	testkit.Need(t, "nginx", "nginx-light")
 	for name, loops := range map[string]string{"loops": "0", "goroutines": "-1"} {
@@ -130,6 +132,8 @@ func TestBackendsChangeUnderLoad(t *testing.T) {
 	tunnel.echo(t)
 
 	load := startGetLoad(t, "http://"+p.Proxy+"/", "hello")
+	// The proxy's backends are the keys below /app/servers/. Delete, change and expire them in
+	// turn.
 	for i := range 9 {
 		app := apps[i%len(apps)]
 		key := "/app/servers/" + app.Name()

@@ -76,6 +76,7 @@ func TestSecretIsChangedWithoutAGap(t *testing.T) {
 			})
 		}
 	}
+	// A store logs in to others with the first secret in the file, and accepts all of them.
 	rollingRestart(oldSecret, newSecret)
 	rollingRestart(newSecret, oldSecret)
 	clientSecret.Store(newSecret)

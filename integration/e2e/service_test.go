@@ -31,7 +31,7 @@ func listenNotifySocket(t *testing.T) *notifySocket {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	return &notifySocket{t, conn}
+	return &notifySocket{t: t, conn: conn}
 }
 
 // awaitLine reads messages until one contains the line.
@@ -199,6 +199,7 @@ esac
 		return strings.TrimSpace(string(out))
 	}
 	_, port, _ := net.SplitHostPort(redis)
+	// checkIncr increments a key. Its new value shows which data has survived the last step.
 	checkIncr := func(want string) {
 		t.Helper()
 		if got := shell("pingd redis-cli -p " + port + " INCR n"); got != want {
@@ -227,6 +228,7 @@ esac
 
 	shell("pingd redis-cli -p " + port + " FLUSHALL; systemctl stop")
 	index := findEntryIndex(t, shell("pingd recover --data="+dir+"/lib/pingd --until=10m --list"), "FLUSHALL")
+	// In the document, 1234 stands for the index of the log entry to drop.
 	runDropStep := func(step int) { shell(strings.ReplaceAll(steps[step], "1234", index)) }
 	shell("systemctl start")
 	runDropStep(3) // dry run

@@ -21,8 +21,8 @@ import (
 
 // serviceHost is a machine of a LAN that runs systemd and has pingd's package installed.
 type serviceHost struct {
-	systemdMachine
-	lan *procs.Machine
+	systemdMachine                // runs shell scripts under that systemd
+	lan            *procs.Machine // the machine's place in the network
 }
 
 // newServiceHost boots systemd on a machine of a LAN and installs a package, which must be in packagesDir.
@@ -126,7 +126,9 @@ func (w *workload) visit(transport http.RoundTripper, url string) func(context.C
 	}
 }
 
-// check waits until every step has succeeded again, and fails the test if any step has failed.
+// check waits until every step has succeeded again, and fails the test if any step has failed. It
+// waits for two successes, because the first may have begun before the call. after describes the
+// preceding event for the messages.
 func (w *workload) check(after string) {
 	w.t.Helper()
 	failed := func() error {

@@ -47,6 +47,8 @@ route = unused.example.org/=/app/unused/
 	h.run("pingd status") // root needs no flag for the secret
 
 	anyCertificate := func() *tls.Config { return &tls.Config{InsecureSkipVerify: true} } //nolint:gosec // self-signed
+	// Visit the counter in the background over every protocol. w.check fails the test if a visit
+	// has failed or a number was repeated.
 	w := newWorkload(t)
 	for name, url := range map[string]string{"HTTP": "http://h1:80/", "TLS": "https://h1:443/", "TCP mode": "http://h1:7000/"} {
 		w.repeat(name, 10*time.Millisecond, w.visit(&http.Transport{DialContext: h.lan.Dial, TLSClientConfig: anyCertificate(), DisableKeepAlives: true}, url))

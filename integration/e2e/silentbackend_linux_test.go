@@ -26,7 +26,7 @@ import (
 )
 
 // longTimeouts disables the proxy's timeouts in effect, so that only the detection of silent
-// backends can end a request.
+// backends can end a request. A backend is silent if its machine no longer acknowledges packets.
 const longTimeouts = " --admin-addr=off --timeout-response=1h --timeout-connect=1h --timeout-client=1h --check-interval=1h"
 
 func listenOn(t *testing.T, m *procs.Machine, port int) (ln net.Listener) {
@@ -95,8 +95,8 @@ func (v localClient) send(method string, port int, path string, body []byte) str
 // state. Each request must be retried on the backup or fail within two seconds.
 func TestSilentBackend(t *testing.T) {
 	t.Parallel()
-	t.Run("cut off", func(t *testing.T) { testSilentBackend(t, 100, 100) })
-	t.Run("only sends", func(t *testing.T) { testSilentBackend(t, 0, 100) })
+	t.Run("cut off", func(t *testing.T) { testSilentBackend(t, 100 /* sent */, 100 /* received */) })
+	t.Run("only sends", func(t *testing.T) { testSilentBackend(t, 0 /* sent */, 100 /* received */) })
 }
 
 // testSilentBackend drops the given percentages of the packets that the backend's machine sends and
@@ -106,6 +106,8 @@ func testSilentBackend(t *testing.T, sent, received int) {
 	front, lost, spare := lan.AddMachine("h1"), lan.AddMachine("h2"), lan.AddMachine("h3")
 	front.Install(pingdPath(t), "pingd")
 	arrived, silent := make(chan struct{}, 1000), make(chan struct{})
+	// Each backend responds with its machine's name. On h2, /slow hangs before the response and
+	// /stream in the middle of it. The channel silent is closed when the fault begins.
 	serveAllProtocols(t, lost, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, "h2")
 		if r.URL.Path == "/" {
@@ -124,6 +126,7 @@ func testSilentBackend(t *testing.T, sent, received int) {
 	})
 	serveAllProtocols(t, spare, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "h3") })
 
+	// One proxy runs for each setup. Proxy i listens on port 80+i.
 	setups := []struct{ name, flags string }{
 		{"event loops", "--backend=h2:8000 --backend='h3:8000 backup' --proxy-addr=:%d"},
 		{"goroutines", "--backend=10.0.0.2:8000 --backend='10.0.0.3:8000 backup' --proxy-loops=-1 --proxy-addr=:%d"},
@@ -140,6 +143,8 @@ func testSilentBackend(t *testing.T, sent, received int) {
 
 	var wg sync.WaitGroup
 	var silentSince time.Time
+	// expect sends a request to proxy i in the background and checks its result. TCP mode cannot
+	// retry a connection that has carried data.
 	expect := func(i int, method, path, want string) {
 		if setups[i].name == "TCP mode" && path != "/" {
 			want = "broken"
@@ -276,9 +281,9 @@ func TestSlowBackendIsNotCutOff(t *testing.T) {
 	wg.Wait()
 }
 
-// singleWorker is a backend that serves one request at a time. On a request for /stall, it shrinks
-// its accept queue to two and waits several times as long as the proxy tolerates silence before it
-// reads the body.
+// singleWorker is a backend that serves one request at a time, and responds with the length of the
+// body. On a request for /stall, it shrinks its accept queue to two and waits several times as long
+// as the proxy tolerates silence before it reads the body.
 type singleWorker struct{ stalled chan struct{} }
 
 func startSingleWorker(t *testing.T, ln net.Listener) singleWorker {
@@ -292,7 +297,7 @@ func startSingleWorker(t *testing.T, ln net.Listener) singleWorker {
 			t.Error(err)
 		}
 	}
-	w := singleWorker{make(chan struct{})}
+	w := singleWorker{stalled: make(chan struct{})}
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for {

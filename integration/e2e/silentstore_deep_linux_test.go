@@ -10,8 +10,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// One machine loses a tenth of its packets in both directions. The other two keep serving, and one
-// of them is the leader.
+// One of three store machines loses a tenth of its packets in both directions. The other two keep
+// serving, and one of them is the leader. For ten seconds, the test times writes through a healthy
+// machine, and checks in that store's status (its view) which machine leads.
 func TestStoreWithPacketLoss(t *testing.T) {
 	for i, name := range []string{"leader", "follower"} {
 		t.Run(name, func(t *testing.T) {
@@ -20,7 +21,7 @@ func TestStoreWithPacketLoss(t *testing.T) {
 			machines := s.leaderFirst()
 			victim, survivor := machines[i], machines[2]
 			termBefore, lossy := s.view(survivor).Term, s.view(victim).Name
-			s.must(victim.DropFrames(10, 10))
+			s.must(victim.DropFrames(10 /* % sent */, 10 /* % received */))
 			var latencies []time.Duration
 			var lossyLedFor time.Duration
 			for began := time.Now(); time.Since(began) < 10*time.Second; time.Sleep(20 * time.Millisecond) {

@@ -104,6 +104,7 @@ func (s *storeMachines) must(err error) {
 // machine catches up when it returns.
 func TestStoreWithSilentMachine(t *testing.T) {
 	t.Parallel()
+	// DropFrames takes the percentages of sent and of received packets to drop.
 	for name, fault := range map[string]struct{ begin, end func(*procs.Machine) error }{
 		"stopped":        {(*procs.Machine).StopProcesses, (*procs.Machine).ContinueProcesses},
 		"cannot receive": {func(m *procs.Machine) error { return m.DropFrames(0, 100) }, func(m *procs.Machine) error { return m.DropFrames(0, 0) }},

@@ -106,8 +106,8 @@ func TestGarbageOnEveryPort(t *testing.T) {
 	}
 	for name, input := range malformedInputs {
 		for port, addr := range ports {
-			// on those two ports it would be a valid visit
-			if name != "http" || (port != "proxy" && port != "counter") {
+			isValidVisit := name == "http" && (port == "proxy" || port == "counter")
+			if !isValidVisit {
 				sendRaw(t, addr, input)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 )
 
 // goSources is a view of a checkout that hides the files that a build does not need.
+// TestImagesAreReproducible copies it to build pingd in a second directory.
 type goSources struct{ fs.FS }
 
 // ReadDir implements fs.ReadDirFS.

@@ -169,7 +169,7 @@ func TestImportedHAProxyStack(t *testing.T) {
 	oldPIDs := map[int]bool{}
 	var replacementPIDs []int
 	for i, pid := range initialPIDs {
-		if err := syscall.Kill(-pid, syscall.SIGKILL); err != nil {
+		if err := syscall.Kill(-pid, syscall.SIGKILL); err != nil { // the instance's process group
 			t.Fatal(err)
 		}
 		oldPIDs[pid] = true
@@ -180,6 +180,7 @@ func TestImportedHAProxyStack(t *testing.T) {
 			replacementPIDs = awaitServing(oldPIDs)
 		}
 	}
+	// SIGHUP reloads the application, which replaces every instance.
 	if err := stack.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}

@@ -63,6 +63,7 @@ func TestOtherSystemsCompile(t *testing.T) {
 				} else if err != nil {
 					t.Fatal(err)
 				}
+				// A path that ends in ".test" is the generated main package of a test binary.
 				if p.ImportPath == "unsafe" || strings.HasSuffix(p.ImportPath, ".test") {
 					continue
 				}

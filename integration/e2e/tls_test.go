@@ -22,7 +22,9 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// createCertificates runs the commands of docs/security.md in a new directory and returns it.
+// createCertificates runs the commands of docs/security.md in a new directory and returns it. They
+// create a CA (ca.crt), a certificate for pingd's processes (node.crt) and one for an application
+// (shop.crt).
 func createCertificates(t *testing.T) string {
 	t.Helper()
 	testkit.Need(t, "openssl", "openssl")
@@ -75,7 +77,7 @@ func TestClusterWithTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := startVisits(t, c, 20)
+	visits := startVisits(t, c, 20 /* clients */)
 	leader, err := c.WaitHealthy(testkit.Context(t))
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +106,7 @@ func TestClusterWithTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Await(t, incr)
-	v.awaitAckAfter(t, v.rec.Since())
+	visits.awaitAckAfter(t, visits.rec.Since())
 	if err := leader.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -180,8 +182,8 @@ func TestClusterWithTLS(t *testing.T) {
 		}
 	})
 	testkit.Await(t, incr)
-	v.awaitAckAfter(t, v.rec.Since())
-	v.check(t)
+	visits.awaitAckAfter(t, visits.rec.Since())
+	visits.check(t)
 }
 
 // pingOverTLS sends PING with the Redis protocol.

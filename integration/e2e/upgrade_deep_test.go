@@ -103,13 +103,13 @@ func TestRollingUpgrade(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	expectNewCommand(t, cluster, false)
+	expectNewCommand(t, cluster, false /* accepted */)
 	switchBinary(cluster.Stores[1], binary)
 	switchBinary(cluster.Stores[0], old) // roll back
 	switchBinary(cluster.Stores[2], binary)
 	switchBinary(cluster.Stores[0], binary)
 	awaitHealthy()
-	expectNewCommand(t, cluster, true)
+	expectNewCommand(t, cluster, true /* accepted */)
 	c.check(t, cluster.Stores[2])
 }
 
@@ -202,6 +202,7 @@ func TestNodeOfReleasedVersionComesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	store, last := cluster.Stores[0], cluster.Stores[2]
+	// ask repeats a command until its error contains want. "<nil>" stands for success.
 	ask := func(want string, words ...string) {
 		t.Helper()
 		testkit.Await(t, func(ctx context.Context) error {
@@ -212,6 +213,7 @@ func TestNodeOfReleasedVersionComesBack(t *testing.T) {
 			return nil
 		})
 	}
+	// push sends LPUSH, which the oldest release lacks.
 	push := func(want string) {
 		t.Helper()
 		ask(want, "LPUSH", "list", "x")
@@ -301,6 +303,7 @@ func expectNewCommand(t *testing.T, cluster *procs.Cluster, accepted bool) {
 func findNewCommand() []string {
 	for _, cmd := range spec.All() {
 		words := strings.Split(cmd.Name, "|")
+		// Add dummy arguments. As in Redis, a negative arity is a minimum.
 		for len(words) < max(cmd.Arity, -cmd.Arity) {
 			words = append(words, "1")
 		}

@@ -77,7 +77,7 @@ func TestUsersOfACluster(t *testing.T) {
 	}
 	for _, n := range c.Stores {
 		if n != leader {
-			testkit.Await(t, func(ctx context.Context) error { return check(ctx, n, "p2") })
+			testkit.Await(t, func(ctx context.Context) error { return check(ctx, n, "p2") }) // the password that was set last
 		}
 	}
 	if err := leader.Restart(testkit.Context(t)); err != nil {
@@ -95,6 +95,7 @@ func TestUsersOfACluster(t *testing.T) {
 	}
 	checkAllStores("p2")
 
+	// A backup also keeps the users, and which user owns each function library.
 	t.Setenv("PINGD_SECRET", secret)
 	file := filepath.Join(t.TempDir(), "users.pingd")
 	join := "--join=" + c.Stores[0].Redis

@@ -12,8 +12,9 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// A --vip-notify command that fails is retried and raises an alert. The move of the address is not
-// complete until the command succeeds.
+// --vip-notify names a command that pingd runs when it takes or releases a virtual address, for
+// example to call a cloud's API. A command that fails is retried and raises an alert. The move of
+// the address is not complete until the command succeeds.
 func TestFailedVIPNotifyIsReported(t *testing.T) {
 	t.Parallel()
 	ctx := testkit.Context(t)

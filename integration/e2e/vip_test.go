@@ -34,6 +34,7 @@ func TestVirtualAddressMoves(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// h.Under is the command that runs a program in the host's network namespace.
 		args := slices.Concat(h.Under[1:], []string{
 			pingdPath(t), "--role=store,proxy", "--name=" + name, "--data=" + dir, "--bind=" + h.IP, "--insecure", "--join=" + strings.Join(join, ","), "--expect=3",
 			"--proxy-addr=0.0.0.0:80", "--route=/ answer=200:" + name, "--vip=" + address + "/24",
@@ -44,6 +45,7 @@ func TestVirtualAddressMoves(t *testing.T) {
 		}
 		nodes = append(nodes, p)
 	}
+	// neighbours sends ARP requests and collects the MAC addresses that reply.
 	neighbours, err := procs.OpenNeighbours(net.Device)
 	if err != nil {
 		t.Fatal(err)
