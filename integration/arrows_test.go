@@ -63,6 +63,7 @@ var libraryUsers = map[string][]string{
 // vagueNames are package names that do not say what a package does.
 var vagueNames = []string{"util", "utils", "common", "helper", "helpers", "types", "misc"}
 
+// listedPackage is a package as "go list -json" describes it.
 type listedPackage struct {
 	Dir, ImportPath, Name              string
 	Imports, TestImports, XTestImports []string
@@ -151,6 +152,7 @@ func isImportAllowed(key, to string) bool {
 	})
 }
 
+// testsContain reports whether a test file of the package contains the text code.
 func testsContain(t *testing.T, p listedPackage, code string) bool {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(p.Dir, "*_test.go"))

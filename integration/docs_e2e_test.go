@@ -17,12 +17,15 @@ import (
 )
 
 var (
+	// shellBlockPattern captures the language of a code block and its text.
 	shellBlockPattern = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
-	pingdLinePattern  = regexp.MustCompile(`(?m)^ *((?:\$ )?)pingd( .*)?$`)
-	pipeOrRedirect    = regexp.MustCompile(` (?:\||&&|>) `)
+	// pingdLinePattern captures the prompt of a pingd command, if any, and its arguments.
+	pingdLinePattern = regexp.MustCompile(`(?m)^ *((?:\$ )?)pingd( .*)?$`)
+	pipeOrRedirect   = regexp.MustCompile(` (?:\||&&|>) `)
 )
 
 // Every pingd command in the documentation is valid as written, because users paste these commands.
+// Each is run with --check, which validates the arguments.
 func TestCommandsInDocumentsAreValid(t *testing.T) {
 	t.Parallel()
 	binary, dir := buildPingd(t), t.TempDir()
@@ -49,7 +52,8 @@ func TestCommandsInDocumentsAreValid(t *testing.T) {
 			}
 		}
 	}
-	// Let a shell split the words, so that quotes and comments are handled correctly.
+	// Let a shell split the words, so that quotes and comments are handled correctly. It prints a
+	// line for each command, with a NUL after each word.
 	words, err := exec.CommandContext(testkit.Context(t), "sh", "-c", script.String()).Output()
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +71,9 @@ func TestCommandsInDocumentsAreValid(t *testing.T) {
 		// Ignore errors about files that the document mentions, such as certificates, which this
 		// machine lacks.
 		out, _ := check.CombinedOutput()
-		if status := check.ProcessState.ExitCode(); status != 0 && status != 1 && !bytes.Contains(out, []byte("no such file or directory")) {
+		status := check.ProcessState.ExitCode()
+		isUsageError := status != 0 && status != 1
+		if isUsageError && !bytes.Contains(out, []byte("no such file or directory")) {
 			t.Errorf("%s: %s: %s", c.document, c.line, out)
 		}
 	}

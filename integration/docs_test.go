@@ -55,22 +55,23 @@ func TestLinksInDocuments(t *testing.T) {
 	for name, text := range readAllDocuments(t) {
 		for _, l := range link.FindAllStringSubmatch(text, -1) {
 			found++
+			file, anchor := l[1], l[2]
 			to := name
-			if l[1] != "" {
-				to = path.Join(path.Dir(name), l[1])
+			if file != "" {
+				to = path.Join(path.Dir(name), file)
 			}
 			if _, err := os.Stat(filepath.Join("..", filepath.FromSlash(to))); err != nil {
-				t.Errorf("%s: link to %s: %v", name, l[1], err)
+				t.Errorf("%s: link to %s: %v", name, file, err)
 				continue
 			}
-			if l[2] == "" {
+			if anchor == "" {
 				continue
 			}
 			// Derive anchors from headings as GitHub does.
 			if !slices.ContainsFunc(heading.FindAllStringSubmatch(readDocument(t, to), -1), func(h []string) bool {
-				return strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == l[2]
+				return strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-") == anchor
 			}) {
-				t.Errorf("%s: %s has no heading for #%s", name, to, l[2])
+				t.Errorf("%s: %s has no heading for #%s", name, to, anchor)
 			}
 		}
 	}
@@ -80,7 +81,8 @@ func TestLinksInDocuments(t *testing.T) {
 }
 
 // Every test and every mutant of the simulation that the documentation names exists. The
-// documentation cites them as evidence for its guarantees.
+// documentation cites them as evidence for its guarantees. A mutant is a deliberate bug that the
+// simulation of the store must detect.
 func TestTestsInDocumentsExist(t *testing.T) {
 	t.Parallel()
 	exists, declared := map[string]bool{}, regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -123,6 +125,7 @@ func TestEveryAlertIsExplained(t *testing.T) {
 	t.Parallel()
 	text := readDocument(t, "docs/alerts.md")
 	explained, known := map[string]bool{}, map[string]bool{}
+	// The first cell of a table row names one or more alerts.
 	for line := range strings.Lines(text) {
 		if first, _, ok := strings.Cut(strings.TrimPrefix(line, "| "), " | "); ok && strings.HasPrefix(line, "| `") {
 			for name := range strings.SplitSeq(first, ", ") {

@@ -39,8 +39,10 @@ func TestInPackages(t *testing.T) {
 	}
 }
 
-// inPackageTests returns, by directory, the -run pattern of the tests that the build tag e2e adds or
-// changes, for all packages outside of this folder.
+// inPackageTests returns, by directory, the -run pattern of the tests that the build tag e2e adds
+// or changes, for all packages outside of this folder. The first tier is the tests that are built
+// without a tag. The tag changes the tests that call testkit.InBothTiers, so a package with such a
+// test is run completely.
 func inPackageTests(t *testing.T) map[string]string {
 	firstTier := map[string]bool{}
 	for _, pkg := range parseTests(t) {

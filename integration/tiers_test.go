@@ -14,7 +14,9 @@ import (
 	"testing"
 )
 
-// The tests in this file enforce the rules of the tiers in docs/development.md.
+// The tests in this file enforce the rules of the tiers in docs/development.md. The first tier is
+// the tests without a build tag. They must be deterministic, so they use only fake time and a
+// simulated network. Tests that need real time, sockets or programs have the build tag e2e.
 
 // e2eImports are packages that tests may import only with the build tag e2e.
 var e2eImports = []string{
@@ -97,6 +99,7 @@ func qualifiedName(node ast.Node) string {
 	return ""
 }
 
+// Tests of the first tier neither import e2eImports nor mention realSockets.
 func TestFirstTierUsesNoProgramsOrSockets(t *testing.T) {
 	for _, pkg := range parseTests(t) {
 		for path, file := range pkg.files {
@@ -117,6 +120,7 @@ func TestFirstTierUsesNoProgramsOrSockets(t *testing.T) {
 	}
 }
 
+// Tests of the first tier wait and measure time only in fake time.
 func TestFirstTierUsesFakeTime(t *testing.T) {
 	for _, pkg := range parseTests(t) {
 		for _, use := range pkg.realTimeUses() {
@@ -199,7 +203,7 @@ func TestNoTestSkips(t *testing.T) {
 				case *ast.IfStmt:
 					return !callsAny(node.Cond, "testing.Short")
 				case *ast.SelectorExpr:
-					skips := slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, node.Sel.Name) && qualifiedName(node.X) != "resp"
+					skips := slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, node.Sel.Name) && qualifiedName(node.X) != "resp" // resp.Skip skips a reply
 					if at := pkg.fset.Position(node.Pos()).String(); skips && !reported[at] {
 						reported[at] = true
 						t.Errorf("%s skips a test", at)

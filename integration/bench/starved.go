@@ -68,6 +68,9 @@ func (c *starvedCommand) Run(ctx context.Context, env *session) error {
 		if err != nil {
 			return err
 		}
+		// Measure failovers first, because pingd raises its election timeout for a while after the
+		// CPU was overloaded.
+		//
 		// Reuse "bench failover", with one client that writes every 5 ms and gives up on a node
 		// after 100 ms.
 		faults := failoverCommand{Every: 5 * time.Millisecond, Try: 100 * time.Millisecond, PauseFor: 2 * time.Second, Rounds: c.Rounds}

@@ -29,10 +29,10 @@ import (
 // is not safe for concurrent use.
 type Browser struct {
 	t        testing.TB
-	conn     *websocket.Conn
-	lastID   int
-	console  []string
-	requests []string
+	conn     *websocket.Conn // to the tab's DevTools endpoint
+	lastID   int             // of the latest call
+	console  []string        // console messages and exceptions
+	requests []string        // URLs that the page has requested
 }
 
 // Start starts a browser with a window of the given size. Without Chromium the test fails.
@@ -132,6 +132,7 @@ func (b *Browser) Call(method string, params map[string]any, result any) {
 	}
 }
 
+// message is the response to a call, which has the call's ID, or an event, which has a Method.
 type message struct {
 	ID                    int
 	Method                string

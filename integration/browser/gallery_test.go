@@ -36,9 +36,10 @@ func TestGallery(t *testing.T) {
 		b.Blank()
 		b.Size(shot.width, shot.height)
 		b.Open(address + shot.query)
+		// Wait for the charts' legends, and then 1.5 s for the page to settle.
 		b.Wait(`document.querySelectorAll("#charts .legend td").length > 20`)
 		b.Wait(`new Promise(ok => setTimeout(() => ok(true), 1500))`)
-		if shot.name == "numbers" {
+		if shot.name == "numbers" { // the button "nums" toggles the tables of values
 			b.Eval(`document.getElementById("nums").click()`)
 			b.Wait(`new Promise(ok => setTimeout(() => ok(true), 300))`)
 		}

@@ -73,7 +73,7 @@ func startMonitor(t *testing.T, change func(*monitor.Config, *demo.Cluster)) tes
 		}
 		srv.Close()
 	})
-	return testMonitor{m, c, srv.URL + "/"}
+	return testMonitor{Monitor: m, cluster: c, url: srv.URL + "/"}
 }
 
 func alertRules(t *testing.T, lines ...string) []alert.Rule {
@@ -94,8 +94,10 @@ const (
 	maxFirstChartTime = 1500 * time.Millisecond
 	// maxNewLeaderTime is the promised time from a change of leader to its name on the page.
 	maxNewLeaderTime = 2 * time.Second
-	pageIsDrawn      = `document.querySelectorAll("#charts .legend td").length > 20 && document.querySelector("#lead").textContent === "★ h1"`
-	xssPayload       = `<img src=x onerror=document.title='broken'>`
+	// pageIsDrawn is JavaScript that is true once the charts and the first leader, h1, are shown.
+	pageIsDrawn = `document.querySelectorAll("#charts .legend td").length > 20 && document.querySelector("#lead").textContent === "★ h1"`
+	// xssPayload changes the page's title if it is ever interpreted as HTML.
+	xssPayload = `<img src=x onerror=document.title='broken'>`
 )
 
 // The page shows the state of the cluster soon after it is opened. It loads nothing from other
@@ -135,6 +137,7 @@ func TestPage(t *testing.T) {
 	if foreign := b.Foreign(s.url); len(foreign) > 0 {
 		t.Errorf("requests to other hosts: %q", foreign)
 	}
+	// Each case is a JavaScript expression and its expected value.
 	for _, tc := range [][2]string{
 		{`document.documentElement.dataset.theme`, "dark"},
 		{`document.images.length + document.title`, "0pingd · h1"},
@@ -219,6 +222,7 @@ func TestPageNavigation(t *testing.T) {
 		t.Errorf("the URL was %s, and is %s after a reload", hash, got)
 	}
 	b.Eval(`document.activeElement.blur()`)
+	// press presses a key and waits until the JavaScript expression want is true.
 	press := func(k, want string) {
 		t.Helper()
 		b.Eval(`document.body.dispatchEvent(new KeyboardEvent("keydown", {key: "` + k + `", bubbles: true, cancelable: true}))`)
@@ -251,6 +255,7 @@ func TestPageAlerts(t *testing.T) {
 	b := Start(t, 1440, 900)
 	b.Open(s.url + "?theme=dark")
 	b.Wait(pageIsDrawn)
+	// Remember some elements, to check below that updates do not replace them.
 	b.Eval(`kept = ["#latest button", "#log button", "#col-store .node", "#t-backends td button", "#t-hosts button"].map(q => document.querySelector(q))`)
 	s.cluster.SetDead("h3", true)
 	b.Wait(`document.querySelector("#word").textContent === "h3 is down, visits go on" && document.querySelectorAll("#alert-list .events li").length === 3`)
@@ -413,10 +418,12 @@ func TestOutages(t *testing.T) {
 	}))
 	t.Cleanup(srv.Close)
 	b := Start(t, 1440, 900)
-	// by five seconds
+	// advanceClock moves the page's clock forward by five seconds.
 	const advanceClock = `(() => { const now = performance.now.bind(performance); performance.now = () => now() + 5000; })()`
 	b.Open(srv.URL + "/?theme=dark")
 	b.Wait(pageIsDrawn)
+	// Each case begins a fault, waits for the headline and the sign next to it, and ends the fault.
+	// The sign is ! for a warning, ✕ for an outage and … for a lost connection to the monitor.
 	for _, tc := range []struct {
 		name           string
 		begin, end     func()
@@ -441,7 +448,7 @@ func TestOutages(t *testing.T) {
 			}
 		}
 		if tc.sign == "…" {
-			if got := b.Eval(`document.querySelector("#why").textContent + [...document.querySelectorAll("#why a")].length`); got != "h1 is not responding. Other monitors: h2 · h32" {
+			if got := b.Eval(`document.querySelector("#why").textContent + [...document.querySelectorAll("#why a")].length`); got != "h1 is not responding. Other monitors: h2 · h32" { // the final 2 is the number of links
 				t.Errorf("%s: %q", tc.name, got)
 			}
 			b.Shot("lost.png")

@@ -56,7 +56,7 @@ func TestApplications(t *testing.T) {
 			t.Run(app.name, func(t *testing.T) {
 				t.Parallel()
 				cmd := app.command(t)
-				cmd.Args = append(cmd.Args, "redis://:correct%20horse@"+cluster.Stores[i%3].Redis+"/0")
+				cmd.Args = append(cmd.Args, "redis://:correct%20horse@"+cluster.Stores[i%3].Redis+"/0") // the password is the constant secret
 				cmd.WaitDelay = time.Second
 				if out, err := cmd.CombinedOutput(); err != nil {
 					t.Errorf("%v\n%s", err, out)

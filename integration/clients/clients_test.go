@@ -190,7 +190,7 @@ const maxWritePause = time.Second
 // extra client that tries the next node at once. The libraries wait before they reconnect, so their
 // pauses are only logged.
 func testFailovers(t *testing.T, cluster *procs.Cluster, target Target, libraries []*Library) {
-	counters := []*incrementer{{"next node at once", "count", loadgen.NewRecorder(0)}}
+	counters := []*incrementer{{name: "next node at once", key: "count", rec: loadgen.NewRecorder(0)}}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var running sync.WaitGroup
@@ -203,7 +203,7 @@ func testFailovers(t *testing.T, cluster *procs.Cluster, target Target, librarie
 		}
 	})
 	for _, l := range libraries {
-		c := &incrementer{l.Name, "count:" + l.Name, loadgen.NewRecorder(0)}
+		c := &incrementer{name: l.Name, key: "count:" + l.Name, rec: loadgen.NewRecorder(0)}
 		counters = append(counters, c)
 		running.Go(func() {
 			if err := l.Count(ctx, target, c.key, c.rec); err != nil {

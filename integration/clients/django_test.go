@@ -41,8 +41,9 @@ func mustRun(t *testing.T, cmd *exec.Cmd) string {
 // the address.
 func TestDjangoViewOfATutorial(t *testing.T) {
 	djangoCommand(t) // fail early if Django is missing
-	for i, n := range startStores(t, 2, "").Stores {
+	for i, n := range startStores(t, 2, "" /* no password */).Stores {
 		host, port, _ := strings.Cut(n.Redis, ":")
+		// The script visits the view three times and prints the counts.
 		cmd := djangoCommand(t, "visits", host, port, "3")
 		if got, want := mustRun(t, cmd), fmt.Sprintf("%d %d %d", 3*i+1, 3*i+2, 3*i+3); got != want {
 			t.Errorf("visits through %s: %s, want %s", n.Name(), got, want)

@@ -44,6 +44,7 @@ func TestGuideShowsWhatIsRun(t *testing.T) {
 	if len(blocks) < 7 {
 		t.Errorf("only %d examples: fewer than libraries", len(blocks))
 	}
+	// Each match holds the language of a code block and its code.
 	for _, b := range blocks {
 		if !strings.Contains(programs[b[1]], collapseSpaces(b[2])) {
 			t.Errorf("not in any program:\n%s", b[2])

@@ -7,6 +7,10 @@ import (
 	"testing"
 )
 
+// This file imitates Jedis, a client library for Java. A libraryConn sends the commands that the
+// library sends, and checks the parts of the replies on which the library relies.
+
+// jedisLogin connects to a Sentinel or a node as the library does.
 func jedisLogin(t *testing.T, target Target, addr string) *libraryConn {
 	t.Helper()
 	c := dial(t, addr)
@@ -53,7 +57,10 @@ func simulateJedis(t *testing.T, target Target) (checkFailover func(t *testing.T
 }
 
 // awaitJedisEvents reads events until they have announced a new leader and its two replicas. Jedis
-// accesses the words of an event by position, and fails permanently if a word is missing.
+// accesses the words of an event by position, and fails permanently if a word is missing:
+//
+//	+switch-master          NAME OLD-IP OLD-PORT NEW-IP NEW-PORT
+//	events about a replica  slave ADDRESS IP PORT @ NAME MASTER-IP MASTER-PORT
 func (c *libraryConn) awaitJedisEvents(name, leader string) (newLeader string) {
 	c.t.Helper()
 	newLeader = leader
@@ -65,7 +72,7 @@ func (c *libraryConn) awaitJedisEvents(name, leader string) (newLeader string) {
 		case channel == "+slave":
 			c.check(words[5] == name && net.JoinHostPort(words[6], words[7]) == newLeader, "%s %v, the leader is %s", channel, words, newLeader)
 			replicas++
-		case words[0] == "master", channel == "-sdown" && len(words) < 6:
+		case words[0] == "master", channel == "-sdown" && len(words) < 6: // not about a replica
 		default:
 			c.check(words[5] == name, "%s %v", channel, words)
 		}

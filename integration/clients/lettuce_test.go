@@ -7,6 +7,10 @@ import (
 	"testing"
 )
 
+// This file imitates Lettuce, a client library for Java. A libraryConn sends the commands that the
+// library sends, and checks the parts of the replies on which the library relies.
+
+// lettuceLogin connects to a Sentinel or a node as the library does.
 func lettuceLogin(t *testing.T, target Target, addr string) *libraryConn {
 	t.Helper()
 	c := dial(t, addr)

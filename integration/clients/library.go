@@ -17,10 +17,10 @@ import (
 
 // Library is a client library with a program that uses it.
 type Library struct {
-	Name string // go-redis, redis-py ...
-	path string
-	args []string
-	env  []string
+	Name string   // go-redis, redis-py ...
+	path string   // the program, or its interpreter
+	args []string // arguments that precede the mode
+	env  []string // additional environment variables
 
 	version atomic.Value // string
 }
@@ -75,6 +75,8 @@ func Find(ctx context.Context, dir, name string) (*Library, error) {
 	return findNode(ctx, filepath.Join(folder, "node"), name)
 }
 
+// findNode prepares a library for Node.js. A module name that ends in 5 selects its major version
+// 5.
 func findNode(ctx context.Context, folder, name string) (*Library, error) {
 	example, ok := map[string]struct{ script, module string }{
 		"ioredis": {"ioredis.mjs", "ioredis"}, "ioredis-5": {"ioredis.mjs", "ioredis5"},

@@ -80,6 +80,7 @@ func (c *libraryConn) readEvent() (channel string, words []string) {
 		if err != nil {
 			c.t.Fatalf("wait for an event: %v", err)
 		}
+		// A message ends with its channel and its text. A "pmessage" has the pattern before them.
 		if n := len(r.Items); n >= 3 && strings.HasSuffix(r.Items[0].Text, "message") {
 			return r.Items[n-2].Text, strings.Fields(r.Items[n-1].Text)
 		}
@@ -148,7 +149,8 @@ func (c *libraryConn) masterAddr(name string) string {
 }
 
 // The test simulates three libraries. They connect, the leadership is transferred, and they must
-// find the new leader.
+// find the new leader. Each simulate function connects at once, and returns the check for after the
+// transfer.
 func TestLibrariesThatAreNotInstalled(t *testing.T) {
 	_, target := startCluster(t, procs.CalmElections)
 	libraries := []struct {

@@ -41,6 +41,8 @@ func (l *Library) Features(ctx context.Context, to Target, key string) (results 
 	return results, version, nil
 }
 
+// parseFeatures parses the output of a program in the mode "features". Its lines are "ok FEATURE",
+// "fail FEATURE PROBLEM" and "library VERSION".
 func parseFeatures(out string) (results []Result, version string) {
 	for line := range strings.Lines(out) {
 		what, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -52,7 +54,7 @@ func parseFeatures(out string) (results []Result, version string) {
 			if problem == "" {
 				problem = "failed without a message"
 			}
-			results = append(results, Result{name, problem})
+			results = append(results, Result{Feature: name, Problem: problem})
 		case "library":
 			version = rest
 		}
@@ -95,7 +97,9 @@ func (l *Library) Count(ctx context.Context, to Target, key string, counter Coun
 	return fmt.Errorf("run %s: %w\n%s", l.Name, err, stderr.String())
 }
 
-// readCounts passes each line to counter. It ignores an incomplete last line of a killed program.
+// readCounts parses the output of a program in the mode "count", whose lines are "ack NUMBER", "err
+// KIND" and "library VERSION", and passes the outcomes to counter. It ignores an incomplete last
+// line of a killed program.
 func (l *Library) readCounts(r io.Reader, counter Counter) error {
 	in := bufio.NewReader(r)
 	for {

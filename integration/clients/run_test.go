@@ -19,6 +19,8 @@ func (h *outcomeLog) Ack(n int64) error {
 
 func (h *outcomeLog) Fail(kind string) { *h = append(*h, "err "+kind) }
 
+// readCounts turns a program's output into outcomes and a version. It ignores unknown lines and a
+// last line that a kill has cut short, which could otherwise look like a wrong number.
 func TestReadCounts(t *testing.T) {
 	for _, tt := range []struct {
 		name, out, version string

@@ -57,7 +57,7 @@ func (w *addressWatcher) currentMAC() string {
 	defer w.mu.Unlock()
 	table, _ := io.ReadAll(io.NewSectionReader(w.arpTable, 0, 1<<16)) // after an error the last address stays valid
 	for line := range strings.Lines(string(table)) {
-		const ip, flags, mac, complete = 0, 2, 3, "0x2"
+		const ip, flags, mac, complete = 0, 2, 3, "0x2" // three columns, and the flag of a resolved entry
 		if fields := strings.Fields(line); len(fields) > mac && fields[ip] == virtualIP && fields[flags] == complete {
 			w.mac = fields[mac]
 		}
@@ -74,7 +74,7 @@ func (w *addressWatcher) track(conn net.Conn) {
 }
 
 func (w *addressWatcher) closeDeadConnections() {
-	w.currentMAC()
+	w.currentMAC() // updates w.mac
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for conn, mac := range w.connections {

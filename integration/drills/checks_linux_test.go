@@ -16,8 +16,8 @@ import (
 
 // The promised durations, which testkit.CheckDuration enforces with the build tag deep.
 const (
-	promisedSlowest = 2 * time.Second
-	promisedNormal  = 1500 * time.Millisecond
+	promisedSlowest = 2 * time.Second         // for any request, including its retries
+	promisedNormal  = 1500 * time.Millisecond // from the fault until no request fails or is late
 )
 
 // hangLimit is enforced in every tier. It is far above the promise, and below the timeouts that end a

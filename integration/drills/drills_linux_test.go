@@ -101,7 +101,7 @@ type drill struct {
 	injected, repaired time.Time
 	requests           []request
 	summary            summary
-	slowRequestErr     error
+	slowRequestErr     error    // the result of a request between the survivors that spans the fault
 	rivalHolders       []string // hardware addresses that answered the same ARP request
 }
 
@@ -112,7 +112,7 @@ func (d *drill) run(t *testing.T) {
 		d.ctx, cancel = context.WithDeadline(d.ctx, deadline.Add(-5*time.Second))
 		defer cancel()
 	}
-	d.site.broken = true
+	d.site.broken = true // until the site has recovered from this drill
 	defer d.logOnFailure(d.site.logSizes())
 	must(t, d.site.awaitRecovery(d.ctx))
 	stopWatching := d.watchHolders()

@@ -71,6 +71,7 @@ var faults = []fault{
 	},
 }
 
+// dropFrames returns an action that makes the switch drop percentages of a machine's frames.
 func dropFrames(sentPercent, receivedPercent int) action {
 	return func(_ context.Context, n *node) error { return n.DropFrames(sentPercent, receivedPercent) }
 }
@@ -119,6 +120,8 @@ func (p position) arrange(ctx context.Context, s *site) (target *node, err error
 			return err
 		}
 		together := p.leads && p.holds
+		// If the two roles are already on one machine or on two, as the position needs, nothing has
+		// to move.
 		if (now.leader == now.holder) == together {
 			target = p.find(s, now)
 			return nil

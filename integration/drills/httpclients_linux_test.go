@@ -100,7 +100,7 @@ func exchange(ctx context.Context, transport *http.Transport, r *request, method
 	case err != nil:
 		return "", err
 	case response.StatusCode != http.StatusOK:
-		return "", statusError{response.StatusCode, text}
+		return "", statusError{status: response.StatusCode, body: text}
 	}
 	return text, nil
 }
@@ -151,6 +151,8 @@ func (d *drill) startSlowRequest() (finish func() error, err error) {
 			}
 		}
 	}()
+	// The application creates the marker when the request has arrived, and responds once it is
+	// removed.
 	err = testkit.Poll(d.ctx, func(context.Context) error {
 		if len(result) > 0 {
 			return nil

@@ -64,7 +64,7 @@ type pool struct {
 }
 
 func (d *drill) newPool(ip string) *pool {
-	return &pool{d, ip, make(chan *respclient.Conn, maxInFlight)}
+	return &pool{drill: d, ip: ip, idle: make(chan *respclient.Conn, maxInFlight)}
 }
 
 // call sends a command. Like a client library, it asks for another attempt if the connection breaks.
@@ -91,8 +91,9 @@ func (p *pool) call(ctx context.Context, command ...string) (reply respclient.Re
 	return reply, err
 }
 
-// write increments a number and enters the result into the ledger. As docs/clients.md advises, it uses
-// ONCE, and sends the write again if the outcome is unknown.
+// write increments a number and enters the result into the ledger. As docs/clients.md advises, it
+// uses ONCE, which applies a command only once for each token, and sends the write again if the
+// outcome is unknown.
 func (d *drill) write(store *pool) func(context.Context, *request) error {
 	return func(ctx context.Context, r *request) error {
 		reply, err := store.call(ctx, "ONCE", r.id, "60000", "INCR", d.site.writes.key)

@@ -80,6 +80,8 @@ func startSite(t *testing.T, binary string) *site {
 	s.address = watchAddress(t, s.client)
 
 	const threeMachines = "Three machines, step by step"
+	// Create the secret and the certificates with the manual's commands, which define $new and
+	// $leaf.
 	_, err := s.client.Run(testkit.Context(t), manual.Block(t, "docs/operations.md", threeMachines, "/dev/urandom")+
 		"mkdir /etc/pingd; cd /etc/pingd\n"+
 		manual.Block(t, "docs/security.md", "Certificates", "openssl req")+
@@ -98,7 +100,7 @@ func startSite(t *testing.T, binary string) *site {
 
 	for _, n := range s.nodes {
 		n.Install(binary, "pingd")
-		n.AttachDisk(512)
+		n.AttachDisk(512 /* MiB */)
 		n.WriteFile("/etc/pingd.secret", s.secret+"\n", 0o600)
 		for _, name := range []string{"ca.crt", "node.crt", "node.key", "site.crt", "site.key"} {
 			n.WriteFile("/etc/pingd/"+name, s.client.ReadFile("/etc/pingd/"+name), 0o600)

@@ -32,6 +32,7 @@ type summary struct {
 	stalls      []interval
 }
 
+// summarize evaluates the requests of the clients that must be served.
 func (d *drill) summarize() summary {
 	var s summary
 	from, until := d.injected, d.repaired
@@ -56,7 +57,8 @@ func (d *drill) summarize() summary {
 			s.failedPosts++
 		}
 		if r.isAffected() && r.began.Before(until) {
-			s.normalAfter = max(s.normalAfter, r.began.Add(min(r.duration(), lateAfter)).Sub(from))
+			failedOrLateAt := r.began.Add(min(r.duration(), lateAfter))
+			s.normalAfter = max(s.normalAfter, failedOrLateAt.Sub(from))
 		}
 	}
 	for _, blocked := range d.load.blocked {

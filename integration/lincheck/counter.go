@@ -10,9 +10,9 @@ import (
 
 // CounterOp is one operation on a Counter.
 type CounterOp struct {
-	Incr       bool // INCR, else GET
-	Value      int64
-	Call, Done time.Duration
+	Incr       bool          // INCR, else GET
+	Value      int64         // the reply
+	Call, Done time.Duration // when the command was sent, and when its reply arrived
 }
 
 // Counter is the history of a key that only INCR changes. Checking it is much faster than searching
@@ -22,11 +22,11 @@ type Counter struct {
 	start time.Time
 
 	mu         sync.Mutex
-	events     []CounterOp
-	staleReads []CounterOp
+	events     []CounterOp     // answered operations
+	staleReads []CounterOp     // reads recorded with EndLocal
 	incrStarts []time.Duration // start time of each INCR, whatever its outcome
-	unknown    int
-	refused    int
+	unknown    int             // INCRs with an unknown outcome
+	refused    int             // INCRs that were refused
 }
 
 // NewCounter returns an empty history whose times count from start.
@@ -121,6 +121,8 @@ func (h *Counter) Check(final int64, bound time.Duration) error {
 		slices.SortFunc(list, func(a, b CounterOp) int { return int(a.Call - b.Call) })
 		return list
 	}
+	// No reply may be below an earlier reply, an INCR must exceed it, and no number is issued
+	// twice.
 	seen, before := map[int64]bool{}, lowerBound{byDone: byDone}
 	for _, e := range byCall(h.events) {
 		floor := before.at(e.Call)
@@ -132,12 +134,14 @@ func (h *Counter) Check(final int64, bound time.Duration) error {
 		}
 		seen[e.Value] = seen[e.Value] || e.Incr
 	}
+	// A stale read must include everything that was answered more than bound before it.
 	before = lowerBound{byDone: byDone}
 	for _, e := range byCall(h.staleReads) {
 		if floor := before.at(e.Call - bound); e.Value < floor {
 			bad.add("%+v is older than %s: %d had been answered by then", e, bound, floor)
 		}
 	}
+	// No reply may exceed the number of INCRs that had been sent when it arrived.
 	slices.Sort(h.incrStarts)
 	acked := int64(0)
 	for _, e := range slices.Concat(byDone, h.staleReads) {
@@ -148,6 +152,7 @@ func (h *Counter) Check(final int64, bound time.Duration) error {
 			acked++
 		}
 	}
+	// The final value includes every acknowledged INCR, and possibly those with an unknown outcome.
 	if final < max(acked, before.at(math.MaxInt64)) || final > acked+int64(h.unknown) {
 		bad.add("the counter is %d after %d acknowledged and %d unknown", final, acked, h.unknown)
 	}

@@ -22,8 +22,8 @@ type ExpiringKey struct {
 	start time.Time
 
 	mu         sync.Mutex
-	call, done time.Duration
-	outcome    Outcome
+	call, done time.Duration // when the SET was sent, and when its outcome was known
+	outcome    Outcome       // of the SET
 	reads      []keyRead
 }
 
@@ -46,7 +46,7 @@ func (h *ExpiringKey) BeginRead() time.Duration { return sinceStart(h.start) }
 func (h *ExpiringKey) EndRead(call time.Duration, there bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.reads = append(h.reads, keyRead{call, sinceStart(h.start), there})
+	h.reads = append(h.reads, keyRead{call: call, done: sinceStart(h.start), exists: there})
 }
 
 // Finished reports whether the key must be gone for good.

@@ -14,6 +14,7 @@ func expectError(t *testing.T, err error, want string) {
 	}
 }
 
+// Counter.Check reports each kind of violation, and accepts a valid history.
 func TestCounterViolations(t *testing.T) {
 	// Each operation is {Incr, Value, Call, Done}. Every case adds operations to this valid history.
 	valid := []CounterOp{{true, 1, 1, 2}, {true, 2, 3, 5}, {false, 1, 3, 4}, {false, 2, 4, 6}, {true, 3, 7, 8}}
@@ -46,6 +47,8 @@ func TestCounterViolations(t *testing.T) {
 	}
 }
 
+// An INCR with an unknown outcome may or may not be in the final value. A refused INCR may not.
+// Begin(true) begins an INCR, and Begin(false) a read.
 func TestUnknownIncrementsMayHappen(t *testing.T) {
 	h := NewCounter(time.Now())
 	h.End(h.Begin(true), Answered, 1)
@@ -60,6 +63,8 @@ func TestUnknownIncrementsMayHappen(t *testing.T) {
 	}
 }
 
+// Gap measures the longest time between the replies to INCRs, here at 5, 20 and 40. Reads do not
+// count.
 func TestGap(t *testing.T) {
 	h := &Counter{events: []CounterOp{{true, 1, 0, 5}, {true, 2, 5, 20}, {false, 2, 20, 30}, {true, 3, 21, 40}}}
 	for _, c := range []struct{ from, to, want time.Duration }{{0, 50, 20}, {0, 100, 60}, {6, 19, 13}, {20, 60, 20}} {
@@ -69,6 +74,8 @@ func TestGap(t *testing.T) {
 	}
 }
 
+// Register.Check accepts exactly the linearizable histories. Each operation is written as op(kind,
+// new value, expected old value, reply, outcome, call time, reply time).
 func TestRegisterViolations(t *testing.T) {
 	op := func(kind Kind, arg, old, answer string, o Outcome, call, done time.Duration) RegisterOp {
 		return RegisterOp{Kind: kind, Arg: arg, Old: old, answer: answer, outcome: o, call: call, done: done}
@@ -104,6 +111,7 @@ func TestRegisterViolations(t *testing.T) {
 	}
 }
 
+// ExpiringKey.Check reports a key that disappears too early, stays too long or comes back.
 func TestExpiringKeyViolations(t *testing.T) {
 	for name, c := range map[string]struct {
 		outcome Outcome
@@ -127,6 +135,7 @@ func TestExpiringKeyViolations(t *testing.T) {
 	}
 }
 
+// List.Check compares five pushes, each {call, done, outcome}, with different final lists.
 func TestListViolations(t *testing.T) {
 	h := &List{pushes: map[string]*push{
 		"a": {1, 2, Answered}, "b": {3, 4, Answered}, "c": {3, 9, Answered}, "u": {3, 4, Unknown}, "r": {3, 4, Refused},

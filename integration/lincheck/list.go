@@ -6,6 +6,7 @@ import (
 	"time"
 )
 
+// push is the record of one push: when it was sent, when it ended, and its outcome.
 type push struct {
 	call, done time.Duration
 	outcome    Outcome

@@ -54,6 +54,7 @@ func TestCounterReportsOnlyViolations(t *testing.T) {
 			}
 			add(op)
 		}
+		// For Porcupine, the final value is a read after all other operations.
 		add(CounterOp{Value: final, Call: 1000, Done: 1001})
 		slices.SortStableFunc(h.events, func(a, b CounterOp) int { return int(a.Done - b.Done) })
 		if err := h.Check(final, 0); err != nil && porcupine.CheckOperations(counterModel, ops) {

@@ -23,7 +23,7 @@ const (
 // RegisterOp is one operation on a Register.
 type RegisterOp struct {
 	Kind     Kind
-	Arg, Old string
+	Arg, Old string // the value that Set and Swap write, and the value that Swap expects
 	answer   string
 	outcome  Outcome
 	client   int
@@ -97,7 +97,7 @@ func (h *Register) Check(patience time.Duration) (ok, decided bool) {
 		case a.outcome == Refused, a.outcome == Unknown && a.Kind == Get:
 			continue
 		case a.outcome == Unknown:
-			op.Return = math.MaxInt64
+			op.Return = math.MaxInt64 // it may take effect at any later time
 		}
 		ops = append(ops, op)
 	}

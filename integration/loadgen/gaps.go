@@ -11,8 +11,8 @@ type Gap struct {
 // Gaps records the periods between consecutive responses. Create it with NewGaps. It is not safe
 // for concurrent use.
 type Gaps struct {
-	floor    time.Duration
-	last     time.Duration
+	floor    time.Duration // shorter gaps are not recorded
+	last     time.Duration // the time of the latest response
 	recorded []Gap
 	longest  Gap
 }

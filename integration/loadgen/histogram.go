@@ -21,7 +21,9 @@ type Histogram struct {
 	max    time.Duration
 }
 
-// bucketOf returns the index of the bucket that counts v nanoseconds.
+// bucketOf returns the index of the bucket that counts v nanoseconds. Small values have a bucket
+// each. A larger value is shifted right until only its top subBits+1 bits are left. The shift
+// selects a group of subBuckets buckets, and those bits select the bucket.
 func bucketOf(v uint64) int {
 	if v < subBuckets {
 		return int(v)

@@ -31,7 +31,7 @@ func NewLedger(base int64) *Ledger { return &Ledger{base: base, highest: base} }
 // was issued before the run, so it counts as a duplicate. The error is ErrSpan if the number is
 // more than 2^28 above the base.
 func (l *Ledger) Ack(number int64) (isNew bool, err error) {
-	at := number - l.base - 1
+	at := number - l.base - 1 // the number's bit in seen
 	if at >= maxSpan {
 		return false, fmt.Errorf("acknowledge %d after %d: %w", number, l.base, ErrSpan)
 	}

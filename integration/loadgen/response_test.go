@@ -2,6 +2,8 @@ package loadgen
 
 import "testing"
 
+// parseSimpleResponse accepts only a complete, ordinary response whose body is a number. It leaves
+// every other response to net/http by returning false.
 func TestParseSimpleResponse(t *testing.T) {
 	const statusLine = "HTTP/1.1 200 OK\r\n"
 	for _, tc := range []struct {

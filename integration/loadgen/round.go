@@ -92,6 +92,8 @@ func (r Round) Run(ctx context.Context) (Result, error) {
 // server cannot block the benchmark.
 const replyTimeout = 10 * time.Second
 
+// runClient sends one batch after another, and returns the latencies of the batches that complete
+// between from and until. It adds all operations, including the warm-up, to ops.
 func (r Round) runClient(ctx context.Context, c *respclient.Conn, batches [][]byte, ops *atomic.Uint64, from, until time.Time) (*Histogram, error) {
 	h := new(Histogram)
 	if err := c.SetDeadline(until.Add(replyTimeout)); err != nil {
@@ -123,6 +125,8 @@ func (r Round) encodeBatches(client int) (batches [][]byte) {
 	if r.Commands != nil {
 		commands = r.Commands(client)
 	}
+	// Add batches until one ends exactly with the last command, so that the batches can be
+	// repeated.
 	for next := 0; next > 0 || len(batches) == 0; {
 		var batch []byte
 		for range r.Pipeline {

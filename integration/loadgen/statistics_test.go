@@ -14,6 +14,7 @@ func init() {
 	_ = flag.Set("rapid.seed", "1") // draw the same cases in each run; a command-line flag overrides this
 }
 
+// A quantile is never too low, and at most one bucket width too high.
 func TestHistogramQuantiles(t *testing.T) {
 	var h Histogram
 	if h.Quantile(0.5) != 0 || h.Max() != 0 || h.Count() != 0 {
@@ -40,6 +41,8 @@ func TestHistogramQuantiles(t *testing.T) {
 	}
 }
 
+// For random values, a quantile agrees with the sorted values, and merging two halves loses
+// nothing.
 func TestHistogramAgainstSort(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		values := rapid.SliceOfN(rapid.Int64Range(0, 1<<40), 1, 200).Draw(t, "values")
@@ -62,6 +65,7 @@ func TestHistogramAgainstSort(t *testing.T) {
 	})
 }
 
+// The buckets of a histogram neither overlap nor leave a gap.
 func TestBucketsAreContiguous(t *testing.T) {
 	for i := range 40 * subBuckets {
 		if got := bucketOf(bucketMax(i)); got != i {
@@ -73,6 +77,7 @@ func TestBucketsAreContiguous(t *testing.T) {
 	}
 }
 
+// Median, Ratio and Spread handle empty input, and Ratio skips rounds without a divisor.
 func TestMedianRatioSpread(t *testing.T) {
 	for _, tt := range []struct {
 		values []float64
@@ -100,6 +105,8 @@ func TestMedianRatioSpread(t *testing.T) {
 	}
 }
 
+// Gaps finds the periods between responses, each written as {start, length}. The response at 290
+// arrives out of order and is ignored.
 func TestGaps(t *testing.T) {
 	g := NewGaps(100)
 	for _, at := range []time.Duration{50, 60, 300, 290, 310, 900} {
@@ -131,6 +138,8 @@ func TestGaps(t *testing.T) {
 	}
 }
 
+// A ledger compares the acknowledged numbers with the counter's values before (base) and after
+// (final).
 func TestLedger(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -162,6 +171,7 @@ func TestLedger(t *testing.T) {
 	}
 }
 
+// A number that is implausibly far above the base is refused and not counted.
 func TestLedgerBounds(t *testing.T) {
 	l := NewLedger(0)
 	if _, err := l.Ack(1 << 40); !errors.Is(err, ErrSpan) {

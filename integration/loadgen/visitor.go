@@ -64,6 +64,8 @@ func (v *visitor) close() {
 	}
 }
 
+// roundTrip sends the request and parses the response. keep reports whether the connection can be
+// reused.
 func (v *visitor) roundTrip(ctx context.Context) (number int64, keep bool, err error) {
 	deadline := time.Now().Add(v.timeout)
 	if v.conn == nil {

@@ -54,6 +54,7 @@ func runVisits(t *testing.T, url string) (*Recorder, uint64) {
 	return rec, answered
 }
 
+// With a correct counter, every visit is acknowledged and none is lost or unclaimed.
 func TestVisitsOfACorrectCounter(t *testing.T) {
 	url := startCounter(t, writeNumber)
 	rec, answered := runVisits(t, url)
@@ -61,7 +62,7 @@ func TestVisitsOfACorrectCounter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := rec.Account(final - 1)
+	a := rec.Account(final - 1) // without the visit that read the value
 	if a.Acked == 0 || uint64(a.Acked) != answered || a.Lost != 0 || a.Unclaimed != 0 {
 		t.Errorf("account %+v of %d responses, want all of them and no loss", a, answered)
 	}
@@ -70,6 +71,7 @@ func TestVisitsOfACorrectCounter(t *testing.T) {
 	}
 }
 
+// A counter that repeats numbers is reported as losing visits.
 func TestVisitsReportALoss(t *testing.T) {
 	// Every tenth visit receives the previous number again.
 	var counter atomic.Int64
@@ -86,6 +88,7 @@ func TestVisitsReportALoss(t *testing.T) {
 	}
 }
 
+// Error statuses, broken connections and bodies that are not numbers are counted by kind.
 func TestVisitsReportErrors(t *testing.T) {
 	url := startCounter(t, func(n int64, w http.ResponseWriter) {
 		switch {
@@ -115,6 +118,7 @@ func TestVisitsReportErrors(t *testing.T) {
 	}
 }
 
+// VisitOnce retries until its context ends, and then reports the last failure.
 func TestVisitOnceIsBounded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -217,6 +221,7 @@ func TestRedis(t *testing.T) {
 	})
 }
 
+// errorKind makes the same error at different addresses equal, and limits its length.
 func TestKindDropsAddresses(t *testing.T) {
 	refused := func() error {
 		_, err := respclient.Dial(t.Context(), testkit.Addr(t))

@@ -51,6 +51,8 @@ func deliveryTime(t *testing.T, from, to net.Conn) time.Duration {
 	return time.Since(began)
 }
 
+// Faults of the simulated network delay bytes but do not lose them. Each fault is ended after a
+// minute. there is the expected delay from a to b, and back from b to a.
 func TestFaultsDelayBytes(t *testing.T) {
 	for name, tc := range map[string]struct {
 		begin, end  func(*simnet.Network)
@@ -77,6 +79,7 @@ func TestFaultsDelayBytes(t *testing.T) {
 	}
 }
 
+// A connection needs both directions, so a dial waits even if only the return path is cut.
 func TestDialWaitsWhileTheReturnPathIsCut(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		m := connectMachines(t)
@@ -88,6 +91,7 @@ func TestDialWaitsWhileTheReturnPathIsCut(t *testing.T) {
 	})
 }
 
+// After a kill, the peer gets a reset and new connections are refused.
 func TestKilledProcessResetsItsConnections(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		m := connectMachines(t)
@@ -98,6 +102,7 @@ func TestKilledProcessResetsItsConnections(t *testing.T) {
 	})
 }
 
+// After a power cut, the peer notices nothing until a process listens on the machine again.
 func TestPowerCutIsSilentUntilTheMachineIsBack(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		m := connectMachines(t)

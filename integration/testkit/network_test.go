@@ -43,6 +43,7 @@ func readByte(conn net.Conn) error {
 	return err
 }
 
+// Bytes arrive in order, and after CloseWrite the other direction still works.
 func TestConnectionIsAStreamWithHalfClose(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		client, server := connect(t)
@@ -71,6 +72,7 @@ func TestConnectionIsAStreamWithHalfClose(t *testing.T) {
 	})
 }
 
+// A deadline ends a write that blocks on full buffers, and a read.
 func TestDeadlinesEndReadsAndWrites(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		client, _ := connect(t)
@@ -87,6 +89,7 @@ func TestDeadlinesEndReadsAndWrites(t *testing.T) {
 	})
 }
 
+// Close ends a blocked Read, Write and Accept with net.ErrClosed.
 func TestCloseEndsBlockedCalls(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		client, _ := connect(t)
@@ -109,6 +112,7 @@ func TestCloseEndsBlockedCalls(t *testing.T) {
 	})
 }
 
+// A closed peer, a reset and a missing listener cause the same errors as with TCP.
 func TestClosedOrResetPeer(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		client, server := connect(t)

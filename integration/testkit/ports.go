@@ -38,7 +38,7 @@ func reserve(port int) (r reservation, err error) {
 		var name syscall.Sockaddr
 		name, err = syscall.Getsockname(fd)
 		if in, ok := name.(*syscall.SockaddrInet4); ok {
-			return reservation{fd, in.Port}, nil
+			return reservation{fd: fd, port: in.Port}, nil
 		}
 		err = os.NewSyscallError("getsockname", err)
 	}
@@ -59,6 +59,7 @@ const lowest, highest = 10_000, 32_000
 func (p *PortSet) Reserve(n int) (first int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// Try to reserve a row of ports, and start again elsewhere if one of them is taken.
 	for range 1000 {
 		row := make([]reservation, 0, n)
 		port := 0

@@ -11,6 +11,7 @@ import (
 	"pingd/integration/testkit"
 )
 
+// When its context ends, Poll reports the condition's last error too, which explains the timeout.
 func TestPollReturnsTheLastError(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		last := errors.New("still starting")
@@ -32,6 +33,8 @@ func (r *recorder) Fatalf(format string, args ...any) {
 	r.failures = append(r.failures, fmt.Sprintf(format, args...))
 }
 
+// Eventually returns soon after its condition holds, and otherwise fails the test with its
+// description.
 func TestEventuallyFailsUnlessTheConditionHolds(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		r, began := &recorder{TB: t}, time.Now()
@@ -46,6 +49,7 @@ func TestEventuallyFailsUnlessTheConditionHolds(t *testing.T) {
 	})
 }
 
+// Outside of Simulate, waiting and dialing each fail the test, unless it has the build tag e2e.
 func TestRealTimeAndSocketsNeedTheTag(t *testing.T) {
 	r := &recorder{TB: t}
 	testkit.Eventually(r, "nothing", func() bool { return true })

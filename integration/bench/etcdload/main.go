@@ -26,11 +26,12 @@ import (
 	"go.uber.org/zap"
 )
 
+// round holds the flags, which describe one measurement.
 type round struct {
 	endpoints   []string
 	conns       int
 	clients     int
-	warm, takes time.Duration
+	warm, takes time.Duration // the warm-up, and the measured time
 }
 
 func main() {

@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+// A section includes its subsections and ends at the next heading of its level. Only an exact
+// heading matches, and a # inside a code block is not a heading. The text has ~ for backquotes.
 func TestSectionBlocks(t *testing.T) {
 	text := strings.ReplaceAll(`# Title
 ~~~

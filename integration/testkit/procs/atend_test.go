@@ -13,6 +13,7 @@ import (
 	"pingd/integration/testkit"
 )
 
+// The scripts of AtEnd run only when their test has ended, in reverse order.
 func TestAtEndRunsWhenTheTestEnds(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	t.Run("", func(t *testing.T) {

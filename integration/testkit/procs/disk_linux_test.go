@@ -59,12 +59,13 @@ func holdMountsInOtherNamespace(t *testing.T) {
 	}
 }
 
+// After Fail and Remount, as after a power cut, synced data is intact and unsynced data is gone.
 func TestPowerCutKeepsOnlySyncedData(t *testing.T) {
-	d := NewDisk(t, filepath.Join(t.TempDir(), "d"), 64)
+	d := NewDisk(t, filepath.Join(t.TempDir(), "d"), 64 /* MiB */)
 	holdMountsInOtherNamespace(t)
 	synced, unsynced := filepath.Join(d.Dir, "synced"), filepath.Join(d.Dir, "not")
-	writeTestFile(t, synced, "kept", true)
-	writeTestFile(t, unsynced, "gone", false)
+	writeTestFile(t, synced, "kept", true /* sync */)
+	writeTestFile(t, unsynced, "gone", false /* sync */)
 	if err := d.Fail(); err != nil {
 		t.Fatal(err)
 	}
@@ -82,6 +83,7 @@ func TestPowerCutKeepsOnlySyncedData(t *testing.T) {
 	}
 }
 
+// A write to a frozen disk hangs, and completes after Thaw.
 func TestFrozenDiskWritesAfterThaw(t *testing.T) {
 	d := NewDisk(t, filepath.Join(t.TempDir(), "d"), 64)
 	if err := d.Freeze(); err != nil {
@@ -102,6 +104,7 @@ func TestFrozenDiskWritesAfterThaw(t *testing.T) {
 	}
 }
 
+// Fill leaves the given number of MiB free, and Empty frees the rest again.
 func TestFillLeavesTheGivenSpace(t *testing.T) {
 	d := NewDisk(t, filepath.Join(t.TempDir(), "d"), 64)
 	if err := d.Fill(8); err != nil {
@@ -122,6 +125,7 @@ func TestFillLeavesTheGivenSpace(t *testing.T) {
 	}
 }
 
+// A disk is unmounted at the end of its test, even if it is frozen.
 func TestDiskIsUnmountedAtEnd(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "d")
 	t.Run("", func(t *testing.T) {

@@ -18,6 +18,7 @@ func (d *Disk) FillCompletely() error {
 	}
 	defer f.Close()
 	const block = 1024
+	// Grow the file in large steps, and halve the step whenever it no longer fits.
 	for size, step := int64(0), int64(64<<20); step >= block; {
 		switch err := unix.Fallocate(int(f.Fd()), 0, size, step); {
 		case err == nil:

@@ -23,8 +23,8 @@ type Lab struct {
 	dir    string
 	log    *slog.Logger
 	ports  testkit.PortSet
-	starts chan func() // run by the launcher, one at a time
-	stop   chan struct{}
+	starts chan func()   // run by the launcher, one at a time (see runLauncher)
+	stop   chan struct{} // closed by Close to end the launcher
 	done   chan struct{} // closed when the launcher has ended
 
 	mu     sync.Mutex

@@ -25,7 +25,7 @@ const commandTimeout = 300 * time.Millisecond
 // timeout, and a leader that was paused still claims to lead.
 func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
 	type answer struct {
-		from, name string
+		from, name string // the store that was asked, and the leader that it reports
 		err        error
 	}
 	ctx = respclient.WithTLS(ctx, c.config.TLS)
@@ -33,7 +33,7 @@ func (c *Cluster) Leader(ctx context.Context) (*Node, error) {
 	for _, n := range c.Stores {
 		go func() {
 			name, err := askLeader(ctx, n.Redis, c.config.Secret)
-			answers <- answer{n.Name(), name, err}
+			answers <- answer{from: n.Name(), name: name, err: err}
 		}()
 	}
 	votes, claims := map[string]int{}, map[string]bool{}

@@ -32,6 +32,7 @@ func mustSucceed(t *testing.T, errs ...error) {
 	}
 }
 
+// Each machine has its own files, host name and /run, and none of its changes reach the host.
 func TestMachinesHaveTheirOwnFiles(t *testing.T) {
 	lan := NewLAN(t)
 	h1, h2 := lan.AddMachine("h1"), lan.AddMachine("h2")
@@ -50,10 +51,12 @@ func TestMachinesHaveTheirOwnFiles(t *testing.T) {
 	}
 }
 
+// A machine that loses power sends nothing to its peers. After the boot it resets their
+// connections, and has lost its unsynced files and added addresses.
 func TestPowerLossIsSilentAndForgetsState(t *testing.T) {
 	lan, ctx := NewLAN(t), testkit.Context(t)
 	h1, h2 := lan.AddMachine("h1"), lan.AddMachine("h2")
-	h1.AttachDisk(16)
+	h1.AttachDisk(16 /* MiB */)
 	mustRun(t, h1, "cd /var/lib/pingd; echo kept >synced; sync -f .; echo lost >unsynced; ip address add 10.0.0.100/32 dev eth0")
 	server, err := h1.Start(ctx, "server", `perl -MIO::Socket::INET -e '$l = IO::Socket::INET->new(LocalPort => 80, Listen => 1); sleep'`)
 	mustSucceed(t, err)
@@ -83,6 +86,7 @@ func TestPowerLossIsSilentAndForgetsState(t *testing.T) {
 	}
 }
 
+// DropFrames(sent, received) drops the given percentages in each direction independently.
 func TestDropFramesInOneDirection(t *testing.T) {
 	lan := NewLAN(t)
 	h1, h2 := lan.AddMachine("h1"), lan.AddMachine("h2")
@@ -117,6 +121,8 @@ func TestDropFramesInOneDirection(t *testing.T) {
 	}
 }
 
+// StopProcesses stops even a descendant that has left its process group, and no process of another
+// machine. In /proc, the state T means stopped and S sleeping.
 func TestStopProcessesReachesDescendantsOfOneMachine(t *testing.T) {
 	lan, ctx := NewLAN(t), testkit.Context(t)
 	h1, h2 := lan.AddMachine("h1"), lan.AddMachine("h2")

@@ -21,6 +21,8 @@ func (m *Machine) Plug() error { return ip("-n", m.lan.switchNS, "link", "set", 
 // frames that it should receive, including ARP. The machine's interface stays up. DropFrames(0, 0)
 // ends the loss.
 func (m *Machine) DropFrames(sentPercent, receivedPercent int) error {
+	// Adding and deleting the table first removes earlier rules, whether or not there are any. Each
+	// rule draws a number from 1 to 100 for each frame.
 	rules := fmt.Sprintf(`
 		add table bridge %[1]s
 		delete table bridge %[1]s

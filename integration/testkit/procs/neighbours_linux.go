@@ -20,10 +20,22 @@ type Neighbours struct {
 	requests byte
 }
 
+// arpSocket is a packet socket on one interface, with the interface's index and hardware address.
 type arpSocket struct {
 	socket, index int
 	mac           net.HardwareAddr
 }
+
+// The layout of an Ethernet frame with an ARP message (RFC 826).
+const (
+	sourceMACOffset = 6
+	operationOffset = 21 // the low byte
+	senderIPOffset  = 28
+	targetIPOffset  = 38
+	arpFrameSize    = 42
+
+	arpReply = 2 // the operation of a reply
+)
 
 // OpenNeighbours listens on these interfaces. It needs root.
 func OpenNeighbours(devices ...string) (*Neighbours, error) {
@@ -37,7 +49,8 @@ func OpenNeighbours(devices ...string) (*Neighbours, error) {
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("listen on %s: %w", name, err), n.Close())
 		}
-		n.sockets = append(n.sockets, arpSocket{s, d.Index, d.HardwareAddr})
+		n.sockets = append(n.sockets, arpSocket{socket: s, index: d.Index, mac: d.HardwareAddr})
+		// 0x0806 is the EtherType of ARP, in network byte order.
 		if err := unix.Bind(s, &unix.SockaddrLinklayer{Protocol: binary.NativeEndian.Uint16([]byte{0x08, 0x06}), Ifindex: d.Index}); err != nil {
 			return nil, errors.Join(fmt.Errorf("listen on %s: %w", name, err), n.Close())
 		}
@@ -65,7 +78,9 @@ func (n *Neighbours) Ask(ip netip.Addr, d time.Duration) (all []string) {
 	poll := make([]unix.PollFd, len(n.sockets))
 	for i, p := range n.sockets {
 		poll[i] = unix.PollFd{Fd: int32(p.socket), Events: unix.POLLIN}
-		// An Ethernet broadcast frame with an ARP request (RFC 826).
+		// An Ethernet broadcast frame with an ARP request. After the two MAC addresses come the
+		// EtherType, the hardware type (Ethernet), the protocol (IPv4), their address lengths, the
+		// operation (request), and the MAC and IP addresses of the sender and the target.
 		f := append([]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, p.mac...)
 		f = append(append(f, 0x08, 0x06, 0, 1, 0x08, 0, 6, 4, 0, 1), p.mac...)
 		f = append(append(append(f, sender...), 0, 0, 0, 0, 0, 0), ip.AsSlice()...)
@@ -83,14 +98,15 @@ func (n *Neighbours) Ask(ip netip.Addr, d time.Duration) (all []string) {
 		}
 		for _, p := range n.sockets {
 			size, _, err := unix.Recvfrom(p.socket, frame, unix.MSG_DONTWAIT)
-			if err != nil || size < 42 {
+			if err != nil || size < arpFrameSize {
 				continue
 			}
-			isReply, senderIP, targetIP := frame[21] == 2, frame[28:32], frame[38:42]
+			isReply := frame[operationOffset] == arpReply
+			senderIP, targetIP := frame[senderIPOffset:][:net.IPv4len], frame[targetIPOffset:][:net.IPv4len]
 			if !isReply || !bytes.Equal(senderIP, ip.AsSlice()) || !bytes.Equal(targetIP, sender) {
 				continue
 			}
-			if mac := net.HardwareAddr(frame[6:12]).String(); !slices.Contains(all, mac) {
+			if mac := net.HardwareAddr(frame[sourceMACOffset:][:6]).String(); !slices.Contains(all, mac) {
 				all = append(all, mac)
 			}
 		}

@@ -28,6 +28,7 @@ type Network struct {
 	dropRules []dropRule
 }
 
+// dropRule is an iptables rule in the namespace ns that drops the packets from one IP address.
 type dropRule struct{ ns, from string }
 
 // NewNetwork creates a network of n hosts. The test fails if that is not permitted.
@@ -110,6 +111,7 @@ func (nt *Network) connectToBridge(bridge, port, dev, host, addr string) error {
 // Cut drops all packets from one host to another, by their indexes in Hosts. The other
 // direction stays open.
 func (nt *Network) Cut(from, to int) error {
+	// The last word of Under, "ip netns exec NAME", is the host's namespace.
 	r := dropRule{ns: nt.Hosts[to].Under[3], from: nt.Hosts[from].IP}
 	nt.dropRules = append(nt.dropRules, r)
 	return r.runIptables("-I")

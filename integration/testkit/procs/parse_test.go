@@ -8,6 +8,7 @@ import (
 	"time"
 )
 
+// parseStat reads CPU time and memory whatever the program's name is, and rejects malformed text.
 func TestParseStat(t *testing.T) {
 	// The fields of /proc/PID/stat after the name, with 250 ticks of user time, 150 ticks of system
 	// time and 300 resident pages.

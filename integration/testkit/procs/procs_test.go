@@ -74,6 +74,7 @@ func awaitOutput(ctx context.Context, t *testing.T, p *Process, want string) {
 	}
 }
 
+// A process can be paused, resumed, terminated, restarted and killed, and reports each state.
 func TestProcessLifecycle(t *testing.T) {
 	lab, ctx := ForTest(t), testkit.Context(t)
 	p, err := lab.Start(ctx, shellSpec("loop", "trap 'echo bye; exit 0' TERM; echo up; while :; do read -r _ </dev/null; done"))
@@ -121,6 +122,7 @@ func TestProcessLifecycle(t *testing.T) {
 	}
 }
 
+// Terminate reports a nonzero exit status together with the end of the output.
 func TestTerminateReportsStatus(t *testing.T) {
 	lab, ctx := ForTest(t), testkit.Context(t)
 	p, err := lab.Start(ctx, shellSpec("failing", "trap 'echo no; exit 3' TERM; echo up; while :; do read -r _ </dev/null; done"))
@@ -134,6 +136,7 @@ func TestTerminateReportsStatus(t *testing.T) {
 	}
 }
 
+// Terminate returns when its context ends, and leaves a process that ignores SIGTERM running.
 func TestTerminateIsBounded(t *testing.T) {
 	lab, ctx := ForTest(t), testkit.Context(t)
 	p, err := lab.Start(ctx, shellSpec("ignores-term", "trap '' TERM; echo up; while :; do read -r _ </dev/null; done"))
@@ -151,6 +154,7 @@ func TestTerminateIsBounded(t *testing.T) {
 	}
 }
 
+// WaitReady returns as soon as the process exits, with everything that explains the failure.
 func TestWaitReadyEndsWithTheProcess(t *testing.T) {
 	lab, ctx := ForTest(t), testkit.Context(t)
 	p, err := lab.Start(ctx, shellSpec("wrong", "echo unknown flag >&2; exit 2"))
@@ -168,6 +172,7 @@ func TestWaitReadyEndsWithTheProcess(t *testing.T) {
 	}
 }
 
+// Close kills all processes and their children, and the lab then starts no more.
 func TestLabClose(t *testing.T) {
 	lab, err := NewLab(t.TempDir(), nil)
 	if err != nil {
@@ -243,6 +248,7 @@ func runDoomedCaller() {
 	select {}
 }
 
+// If a test is killed, its processes and their workers die too.
 func TestNothingOutlivesAKilledCaller(t *testing.T) {
 	ctx := testkit.Context(t)
 	dir := t.TempDir()
@@ -289,6 +295,7 @@ func TestNothingOutlivesAKilledCaller(t *testing.T) {
 	}
 }
 
+// A missing program, a Spec without a path and a missing directory are errors.
 func TestStartErrors(t *testing.T) {
 	lab, ctx := ForTest(t), testkit.Context(t)
 	if _, err := lab.Start(ctx, Spec{Name: "nothing", Path: "/nonexistent/program"}); !errors.Is(err, os.ErrNotExist) {
@@ -302,6 +309,7 @@ func TestStartErrors(t *testing.T) {
 	}
 }
 
+// Usage and CPUTime agree for a running process, and both fail after it has exited.
 func TestUsageOfBusyProcess(t *testing.T) {
 	lab, ctx := ForTest(t), testkit.Context(t)
 	p, err := lab.Start(ctx, shellSpec("busy", "while :; do :; done"))

@@ -156,16 +156,16 @@ func (c *Conn) read(depth int) (Reply, error) {
 	}
 	r := Reply{Kind: line[0]}
 	switch r.Kind {
-	case '+', '-', ',', '#', '(':
+	case '+', '-', ',', '#', '(': // status, error, double, boolean, big number
 		r.Text = string(line[1:])
 		return r, nil
-	case '_':
+	case '_': // null
 		r.Nil = true
 		return r, nil
 	case ':':
 		r.Int, err = parseInt(line[1:])
 		return r, err
-	case '$', '=', '*', '~', '>', '%':
+	case '$', '=', '*', '~', '>', '%': // bulk string, verbatim string, array, set, push, map
 		n, err := parseInt(line[1:])
 		if err != nil {
 			return Reply{}, err
@@ -186,7 +186,7 @@ func (c *Conn) readBody(r Reply, n int64, depth int) (Reply, error) {
 	case n < 0, bulk && n > maxBulk, !bulk && (n > maxItems || depth == maxDepth):
 		return Reply{}, fmt.Errorf("read length %d: %w", n, ErrProtocol)
 	case bulk:
-		text := make([]byte, n+2)
+		text := make([]byte, n+2) // with the CRLF
 		if _, err := io.ReadFull(c.in, text); err != nil {
 			return Reply{}, err
 		}
@@ -194,7 +194,7 @@ func (c *Conn) readBody(r Reply, n int64, depth int) (Reply, error) {
 		return r, nil
 	}
 	if r.Kind == '%' {
-		n *= 2
+		n *= 2 // a map's length counts pairs
 	}
 	for range n {
 		item, err := c.read(depth + 1)

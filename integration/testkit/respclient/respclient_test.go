@@ -36,6 +36,7 @@ func TestAppendCommand(t *testing.T) {
 	}
 }
 
+// Read decodes every kind of reply in RESP2 and RESP3.
 func TestRead(t *testing.T) {
 	for _, tt := range []struct {
 		text string
@@ -65,6 +66,8 @@ func TestRead(t *testing.T) {
 	}
 }
 
+// Read rejects malformed, oversized and too deeply nested replies, and reports truncated replies as
+// EOF.
 func TestReadRefuses(t *testing.T) {
 	for _, text := range []string{
 		"x\r\n", "+OK\n", "\r\n", ":1a\r\n", "$-2\r\n", "$99999999999\r\n", "*99999999999\r\n", "%99999999999\r\n", "=99999999999\r\n", "$x\r\n",
@@ -81,6 +84,7 @@ func TestReadRefuses(t *testing.T) {
 	}
 }
 
+// After an error reply, ReadInt can read the next reply. It accepts only integers.
 func TestReadInt(t *testing.T) {
 	c := connWithReplies("-ERR no\r\n:7\r\n+OK\r\n")
 	var reply Error
@@ -95,6 +99,7 @@ func TestReadInt(t *testing.T) {
 	}
 }
 
+// ReadInt is on the hot path of the load generators, so it must not allocate.
 func TestReadIntDoesNotAllocate(t *testing.T) {
 	c := connWithReplies(strings.Repeat(":123456\r\n", 2000))
 	if n := testing.AllocsPerRun(1000, func() {

@@ -37,7 +37,7 @@ func (f *File) ReadAt(b []byte, offset int64) (n int, err error) {
 // WriteAt implements io.WriterAt. The bytes are durable only after Sync.
 func (f *File) WriteAt(b []byte, offset int64) (int, error) {
 	f.mount.change(func() {
-		c, w := f.contents, write{int(offset), bytes.Clone(b)}
+		c, w := f.contents, write{offset: int(offset), data: bytes.Clone(b)}
 		c.cached = w.applyTo(c.cached)
 		c.unsynced = append(c.unsynced, w)
 	})
@@ -105,6 +105,7 @@ func (dir directory) afterPowerCut(rng *rand.Rand) directory {
 	left := directory{}
 	for _, name := range slices.Sorted(maps.Keys(dir)) { // sorted, so that a seed always loses the same data
 		c := dir[name]
+		// A file that was never synced disappears in half of the cases.
 		if !c.durable && rng.IntN(2) == 0 {
 			continue
 		}
@@ -121,17 +122,17 @@ func (dir directory) afterPowerCut(rng *rand.Rand) directory {
 // random sectors, or the oldest writes.
 func survivingWrites(unsynced []write, rng *rand.Rand) (survivors []write) {
 	switch rng.IntN(3) {
-	case 1:
+	case 1: // random sectors
 		for _, w := range unsynced {
 			for from := 0; from < len(w.data); {
 				to := min(len(w.data), from+SectorSize-(w.offset+from)%SectorSize)
 				if rng.IntN(2) == 0 {
-					survivors = append(survivors, write{w.offset + from, w.data[from:to]})
+					survivors = append(survivors, write{offset: w.offset + from, data: w.data[from:to]})
 				}
 				from = to
 			}
 		}
-	case 2:
+	case 2: // the oldest writes
 		for _, w := range unsynced {
 			if rng.IntN(2) == 0 {
 				break

@@ -37,6 +37,8 @@ func (m *Mount) PowerOff() {
 	m.end(func(files directory) directory { return files.afterPowerCut(m.disk.cfg.Rand) })
 }
 
+// end ends the process. The disk gets the copy of the files that survivors returns, and the process
+// keeps the originals as its private copy.
 func (m *Mount) end(survivors func(directory) directory) {
 	m.disk.Locked(func() {
 		if !m.Ended() {
@@ -154,11 +156,11 @@ func (m *Mount) change(operation func()) {
 func (m *Mount) countOperation() bool {
 	d := m.disk
 	switch d.opsUntilPowerCut {
-	case 0:
+	case 0: // no power cut is planned
 		return true
-	case -1:
+	case -1: // the power is already cut
 		return false
-	case 1:
+	case 1: // the power fails before this operation
 		d.opsUntilPowerCut = -1
 		go m.onPowerCut()
 		return false
@@ -180,7 +182,7 @@ func (m *Mount) Create(name string, size int) (file *File, err error) {
 			err = fs.ErrExist
 		} else if err = m.spaceError(); err == nil {
 			m.files[name] = &contents{size: size}
-			file = &File{m, m.files[name]}
+			file = &File{mount: m, contents: m.files[name]}
 		}
 	})
 	return file, err
@@ -193,7 +195,7 @@ func (m *Mount) Open(name string) (*File, error) {
 	if c == nil {
 		return nil, fs.ErrNotExist
 	}
-	return &File{m, c}, nil
+	return &File{mount: m, contents: c}, nil
 }
 
 // Remove removes a file. The removal is durable at once.

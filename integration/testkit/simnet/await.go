@@ -18,7 +18,8 @@ func (c *Conn) AwaitEnd() bool {
 }
 
 // await waits until reads fail or a wanted segment has arrived. It returns false if the read
-// deadline passes first.
+// deadline passes first. A stream is one direction of a connection, and its queue holds segments:
+// bytes or the end of the stream, each with its time of arrival. s.wait releases s.mu.
 func (s *stream) await(wanted func(segment) bool) bool {
 	for {
 		open, linksChanged := s.net.passable(s.link)
@@ -31,11 +32,11 @@ func (s *stream) await(wanted func(segment) bool) bool {
 		case hasCome(s.readDeadline):
 			s.mu.Unlock()
 			return false
-		case index < 0:
+		case index < 0: // nothing wanted has been sent yet
 			s.wait(nil, s.readDeadline, time.Time{})
-		case !open:
+		case !open: // the link is cut or frozen
 			s.wait(linksChanged, s.readDeadline, time.Time{})
-		case !hasCome(s.queue[index].arrives):
+		case !hasCome(s.queue[index].arrives): // still in flight
 			s.wait(nil, s.readDeadline, s.queue[index].arrives)
 		default:
 			s.mu.Unlock()

@@ -10,9 +10,9 @@ import (
 
 // Conn is one end of a connection. It implements net.Conn.
 type Conn struct {
-	host          *Host
+	host          *Host // the process that owns this end
 	local, remote net.Addr
-	in, out       *stream
+	in, out       *stream // the two directions, which are shared with the peer
 	closeOnce     sync.Once
 }
 
@@ -60,9 +60,11 @@ func (c *Conn) Close() error {
 // socket with a linger time of 0 does.
 func (c *Conn) Reset() { c.close(syscall.ECONNRESET) }
 
+// close closes both directions and removes c from the network's open connections. After the bytes
+// in flight, the peer reads the error peerReads.
 func (c *Conn) close(peerReads error) {
 	c.closeOnce.Do(func() {
-		c.in.closeReader(peerReads != io.EOF)
+		c.in.closeReader(peerReads != io.EOF /* reset */)
 		c.out.closeWriter(peerReads)
 		c.host.net.takeConns(func(other *Conn) bool { return other == c })
 	})

@@ -29,11 +29,11 @@ func (h *Host) Network() *Network { return h.net }
 
 // Kill ends the process as kill -9 does: its listeners are gone, and its peers get a reset after
 // the bytes that were in flight.
-func (h *Host) Kill() { h.end(true) }
+func (h *Host) Kill() { h.end(true /* sendResets */) }
 
 // PowerOff ends the process as a power cut does: its peers notice nothing until another process
 // listens on the machine.
-func (h *Host) PowerOff() { h.end(false) }
+func (h *Host) PowerOff() { h.end(false /* sendResets */) }
 
 func (h *Host) end(sendResets bool) {
 	h.endOnce.Do(func() {

@@ -136,6 +136,7 @@ func (s *stream) abort(err error) {
 	})
 }
 
+// write queues b, and blocks while the buffer is full.
 func (s *stream) write(b []byte) (written int, err error) {
 	s.writing <- struct{}{}
 	defer func() { <-s.writing }()
@@ -152,13 +153,13 @@ func (s *stream) write(b []byte) (written int, err error) {
 			err = s.writeErr
 		case hasCome(s.writeDeadline):
 			err = os.ErrDeadlineExceeded
-		case hasCome(s.resetAt) && backOpen:
+		case hasCome(s.resetAt) && backOpen: // the reader's reset has come back
 			err = syscall.EPIPE
-		case written == len(b):
+		case written == len(b): // an empty write
 		case room == 0:
 			s.wait(linksChanged, s.writeDeadline, time.Time{})
 			continue
-		case s.readerClosed:
+		case s.readerClosed: // the bytes are dropped, and cause a reset after a round trip
 			written = len(b)
 			if s.resetAt.IsZero() {
 				s.resetAt = time.Now().Add(2 * delay)
@@ -176,6 +177,7 @@ func (s *stream) write(b []byte) (written int, err error) {
 	}
 }
 
+// read blocks until bytes or the end of the stream have arrived over an open link.
 func (s *stream) read(b []byte) (n int, err error) {
 	for len(b) > 0 {
 		open, linksChanged := s.net.passable(s.link)
