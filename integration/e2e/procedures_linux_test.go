@@ -286,7 +286,7 @@ func (s *manualSite) replaceMachine() {
 	}
 	h4.run("systemctl stop pingd")
 
-	s.awaitStatus("proxy h1: 2 of 2 servers up") // wait out the loss of h3, which other tests cover
+	s.awaitStatus("proxy h1: 2 of 2 backends up") // wait out the loss of h3, which other tests cover
 	clients := s.startClients(h1, h2)
 	h4.run(steps[0])
 	h1.run(steps[1])
@@ -310,7 +310,7 @@ func (s *manualSite) restoreIntoNewCluster() {
 	}
 
 	s.startAll()
-	s.awaitStatus("proxy h1: 3 of 3 servers up") // the new cluster has written its own keys
+	s.awaitStatus("proxy h1: 3 of 3 backends up") // the new cluster has written its own keys
 	h1.run("cd /root\n" + steps[0])
 	s.checkLedger("the restore")
 	if visit := atoi(s.t, h1.run("curl -fsS h4:8080")); visit != lastVisit+1 {
