@@ -172,11 +172,11 @@ func (c *conn) markRequestStart() {
 func (c *conn) prepareBuffer() {
 	rest, size := c.in[c.consumed:], cap(c.in)
 	switch {
-	case len(rest) == size:
+	case len(rest) == size: // the buffer is full
 		size = min(2*size, maxHeaderBytes)
 	case c.pipelined && size < pipelinedBufferSize:
 		size = pipelinedBufferSize
-	case size > maxKeptBufferSize && !c.pipelined && len(rest) <= initialBufferSize && c.consumed > 0:
+	case size > maxKeptBufferSize && !c.pipelined && len(rest) <= initialBufferSize && c.consumed > 0: // a large request is finished
 		size = initialBufferSize
 	}
 	if size != cap(c.in) {
@@ -272,7 +272,7 @@ func (c *conn) flushLocked() {
 		c.lastConnHeader = c.connectionHeader(&v.reply)
 		c.unreadBody = v.reply.unreadBody
 		out = v.reply.append(out, date, c.lastConnHeader)
-		if v.reply.state != replyAbandoned {
+		if v.reply.state != replyAbandoned { // the batcher still refers to an abandoned visit
 			c.spare = append(c.spare, v)
 		}
 		if c.lastConnHeader == sayClose {
@@ -390,6 +390,7 @@ func (c *conn) handleReadError(err error) {
 		}
 		return
 	}
+	// The rest of the input cannot be parsed, so treat it like an unread body.
 	v := c.beginRequest(request{close: true, hasBody: true})
 	if v == nil {
 		return

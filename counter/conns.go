@@ -77,7 +77,7 @@ func (c *Counter) accept() error {
 // it closes the connection that was just accepted.
 func (c *Counter) closeIdlest() {
 	var idlest *conn
-	since := c.now() + 1
+	since := c.now() + 1 // later than the idleSince of any connection
 	for _, cn := range c.conns.snapshot(nil) {
 		cn.mu.Lock()
 		if !cn.busy() && !cn.closed && cn.idleSince < since {

@@ -39,7 +39,8 @@ func newParser() *http1.Request {
 func summarizeRequest(p *http1.Request, buf []byte) request {
 	kind, _ := p.Body()
 	r := request{path: servedPath(p.Path(buf)), close: !p.KeepAlive(), hasBody: kind != http1.NoBody}
-	r.sayKeepAlive = p.Minor() == 0 && !r.close
+	isHTTP10 := p.Minor() == 0
+	r.sayKeepAlive = isHTTP10 && !r.close
 	switch p.Method {
 	case http1.GET:
 		r.method = "GET"

@@ -44,9 +44,13 @@ func (c *Counter) Status() any {
 
 // stats holds the numbers behind Status and the metrics.
 type stats struct {
-	visits, batches, batched, errors, abandoned atomic.Uint64
-	last                                        atomic.Int64
-	storeDown                                   atomic.Bool // the last call failed; logged once
+	visits    atomic.Uint64 // visits that got a number
+	batches   atomic.Uint64 // successful calls to the store
+	batched   atomic.Uint64 // visits in those calls
+	errors    atomic.Uint64 // visits that got status 503
+	abandoned atomic.Uint64 // visits whose clients disconnected before the response
+	last      atomic.Int64  // the latest number
+	storeDown atomic.Bool   // the last call failed; logged once
 
 	visitSeconds, callSeconds, callSize prometheus.Histogram
 	failures                            *prometheus.CounterVec
@@ -57,17 +61,17 @@ func newStats(reg prometheus.Registerer, c *Counter) (*stats, error) {
 		visitSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "pingd_counter_visit_seconds",
 			Help:    "Time from a visit's arrival until it has its number.",
-			Buckets: prometheus.ExponentialBuckets(0.00025, 2, 16),
+			Buckets: prometheus.ExponentialBuckets(0.00025, 2, 16), // 0.25 ms to 8 s
 		}),
 		callSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "pingd_counter_store_seconds",
 			Help:    "Duration of one call to the store.",
-			Buckets: prometheus.ExponentialBuckets(0.00025, 2, 16),
+			Buckets: prometheus.ExponentialBuckets(0.00025, 2, 16), // 0.25 ms to 8 s
 		}),
 		callSize: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "pingd_counter_batch_visits",
 			Help:    "Visits counted by one call to the store.",
-			Buckets: prometheus.ExponentialBuckets(1, 2, 12),
+			Buckets: prometheus.ExponentialBuckets(1, 2, 12), // 1 to 2048
 		}),
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "pingd_counter_errors_total",

@@ -40,6 +40,7 @@ func (c *Counter) awaitQuiet(ctx context.Context) {
 	defer cancel()
 	from := time.Now()
 	for {
+		// lastVisit is stored as the time since the counter started.
 		if last := c.started.Add(time.Duration(c.lastVisit.Load())); last.After(from) {
 			from = last
 		}

@@ -58,10 +58,10 @@ func (r *reply) append(dst []byte, date string, connection connHeader) []byte {
 func (c *conn) handle(v *visit, r request) {
 	head := r.method == "HEAD"
 	switch {
-	case r.path == "":
+	case r.path == "": // neither / nor /healthz
 		c.respond(v, textResponse{status: http.StatusNotFound, text: "not found\n", omitBody: head})
 		return
-	case r.method == "":
+	case r.method == "": // neither GET nor HEAD
 		c.respond(v, textResponse{status: http.StatusMethodNotAllowed, text: "method not allowed\n", header: headerAllow})
 		return
 	case r.hasBody:
@@ -124,7 +124,7 @@ func (c *conn) done(v *visit, o outcome, now time.Time) {
 // timeOut sets the response to a visit whose deadline has passed. The caller holds c.mu.
 func (c *conn) timeOut(v *visit) {
 	c.counter.stats.recordFailure(errTimedOut)
-	if c.counter.batcher.withdraw(v) {
+	if c.counter.batcher.withdraw(v) { // it had not been sent to the store
 		v.reply.text, v.reply.state = unavailable(textNotCounted), replyReady
 	} else {
 		v.reply.text, v.reply.state = unavailable(textUncertain), replyAbandoned
@@ -162,7 +162,7 @@ func (c *conn) enforceTimeouts(now time.Duration) {
 		}
 		c.flushLocked()
 	case c.busy(): // writing and lingering have their own deadlines
-	case c.requestStart != never:
+	case c.requestStart != never: // a request has begun, but its headers are incomplete
 		if now-c.requestStart >= readHeaderTimeout {
 			c.closeLocked()
 		}

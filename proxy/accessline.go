@@ -8,10 +8,12 @@ import (
 	"pingd/proxy/rawconn"
 )
 
+// This file formats an exchange.Record, the summary of a finished request, as a line of the access
+// log. It runs for every request, so it appends to a buffer instead of using fmt or encoding/json.
 // timeFormatter formats timestamps. It caches the text of the current second.
 type timeFormatter struct {
-	second int64
-	text   []byte
+	second int64  // Unix time
+	text   []byte // that second, formatted without a fraction
 }
 
 // append appends t as 2006-01-02T15:04:05.000Z.
@@ -25,7 +27,11 @@ func (f *timeFormatter) append(b []byte, t time.Time) []byte {
 	return append(b, '.', byte('0'+ms/100), byte('0'+ms/10%10), byte('0'+ms%10), 'Z')
 }
 
-// appendTextLine appends r in the text format that is described at accessLog.
+// appendTextLine appends r in the text format, in which "-" marks a missing value:
+//
+//	client [start] backend queue/connect/response/total status bytes retries/redispatches "end" "method host target" id service
+//
+// The durations are in milliseconds, and "end" says how the request ended, for example "ok".
 func appendTextLine(b []byte, r *exchange.Record, times *timeFormatter) []byte {
 	b = appendWord(b, r.Client)
 	b = append(b, " ["...)
@@ -85,23 +91,31 @@ func appendJSONLine(b []byte, r *exchange.Record, times *timeFormatter) []byte {
 			b = appendMillis(b, d)
 		}
 	}
-	for _, f := range [...]struct {
-		name string
-		n    int64
-	}{{"status", int64(r.Status)}, {"bytes_in", r.In}, {"bytes_out", r.Out}, {"retries", int64(r.Retries)}, {"redispatches", int64(r.Redispatches)}} {
+	numbers := [...]struct {
+		name  string
+		value int64
+	}{
+		{"status", int64(r.Status)},
+		{"bytes_in", r.In},
+		{"bytes_out", r.Out},
+		{"retries", int64(r.Retries)},
+		{"redispatches", int64(r.Redispatches)},
+	}
+	for _, f := range numbers {
 		b = append(b, `,"`...)
 		b = append(b, f.name...)
 		b = append(b, `":`...)
-		b = strconv.AppendInt(b, f.n, 10)
+		b = strconv.AppendInt(b, f.value, 10)
 	}
-	for _, f := range [...]struct {
-		name string
-		s    []byte
-	}{{"method", r.Method}, {"host", r.Host}, {"target", r.Target}, {"id", r.ID}} {
+	texts := [...]struct {
+		name  string
+		value []byte
+	}{{"method", r.Method}, {"host", r.Host}, {"target", r.Target}, {"id", r.ID}}
+	for _, f := range texts {
 		b = append(b, `,"`...)
 		b = append(b, f.name...)
 		b = append(b, `":"`...)
-		b = appendEscaped(b, f.s)
+		b = appendEscaped(b, f.value)
 		b = append(b, '"')
 	}
 	b = append(b, `,"service":"`...)
@@ -137,7 +151,7 @@ func phaseDurations(r *exchange.Record) [4]time.Duration {
 
 // appendMillis appends d in milliseconds with three decimals.
 func appendMillis(b []byte, d time.Duration) []byte {
-	us := int64((d + 500) / 1000)
+	us := int64((d + time.Microsecond/2) / time.Microsecond) // rounded
 	b = strconv.AppendInt(b, us/1000, 10)
 	us %= 1000
 	return append(b, '.', byte('0'+us/100), byte('0'+us/10%10), byte('0'+us%10))

@@ -92,7 +92,7 @@ func (b *accessBatch) Flush() {
 	select {
 	case b.lines = <-b.log.free:
 	default:
-		b.lines = make([]byte, 0, flushSize+1024)
+		b.lines = make([]byte, 0, flushSize+1024) // with room for the line that crosses flushSize
 	}
 }
 

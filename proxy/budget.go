@@ -29,7 +29,9 @@ type fileBudget struct {
 // At least a fifth is kept for idle connections and health checks, because opening a new backend
 // connection for every request would cost more than serving slightly fewer clients at once.
 func divideFiles(files, maxConn int) fileBudget {
+	// Requests may use four fifths of the descriptors, at two descriptors each.
 	requests := max(minMaxConn, min(maxConn, files/5*2))
+	// Two thirds of the rest are for idle connections, and one third is for health checks.
 	rest := max(3, files-2*requests)
 	return fileBudget{requests: min(requests, maxConn), spares: rest / 3 * 2, checks: rest / 3}
 }
@@ -62,9 +64,10 @@ func newHTTP2Gate(memory int64) *exchange.Gate {
 // availableFiles returns the default for Config.Files. The Go runtime has already raised the soft
 // limit to the hard limit.
 func availableFiles() int {
+	const unlimited = 1 << 30
 	var l syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil || l.Cur > 1<<30 {
-		return 1 << 30
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil || l.Cur > unlimited {
+		return unlimited
 	}
 	return max(int(l.Cur)-reservedFiles, reservedFiles)
 }

@@ -10,8 +10,8 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// Direct configures a port of a virtual address whose connections the kernel forwards with direct
-// server return; see package direct.
+// Direct configures a port with direct server return; see package direct. The port belongs to a
+// virtual address, an IP address that moves to another proxy if its holder fails.
 type Direct struct {
 	// Config is completed by New, which sets the backends, the store and the logger.
 	direct.Config
@@ -74,7 +74,8 @@ func (p *Proxy) directOnly(service string) bool {
 }
 
 // addDirectStatus adds the connection counts and the probe result of direct server return to the
-// status row of a backend.
+// status row of a backend. The probe is a test, in addition to the health check, of whether the
+// backend accepts packets for the virtual address.
 func (p *Proxy) addDirectStatus(row *BackendStatus) {
 	for _, d := range p.directPorts {
 		if d.service != row.Service {
@@ -85,12 +86,12 @@ func (p *Proxy) addDirectStatus(row *BackendStatus) {
 		row.Requests += status.Total
 		switch {
 		case status.Problem == "":
-		case status.Probed:
+		case status.Probed: // the probe found that direct return does not work with this backend
 			row.Check += "; direct return: " + status.Problem
 			if d.exclusive {
 				row.State = health.Down.String()
 			}
-		case d.exclusive && row.State == health.Up.String():
+		case d.exclusive && row.State == health.Up.String(): // healthy, but not probed yet
 			row.State = health.New.String()
 		}
 	}

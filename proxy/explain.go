@@ -24,20 +24,20 @@ type Request struct {
 	TLS      bool      `json:"tls"`
 	Service  string    `json:"service"`
 
-	Attempts []Attempt `json:"attempts"` // failed attempts
+	Attempts []Attempt `json:"attempts"` // failed attempts, before the final backend (Server)
 	Server   string    `json:"server,omitempty"`
 	Addr     string    `json:"addr,omitempty"`
 	Why      string    `json:"why,omitempty"`   // why Server was picked
 	State    string    `json:"state,omitempty"` // state of Server when the request ended
 	Reused   bool      `json:"reused"`          // the backend connection had carried earlier requests
 
-	Picked    *float64 `json:"picked_ms,omitempty"`
-	Connected *float64 `json:"connected_ms,omitempty"`
-	Answered  *float64 `json:"answered_ms,omitempty"`
-	Done      *float64 `json:"done_ms,omitempty"`
+	Picked    *float64 `json:"picked_ms,omitempty"`    // the backend was chosen
+	Connected *float64 `json:"connected_ms,omitempty"` // a connection to it was available
+	Answered  *float64 `json:"answered_ms,omitempty"`  // its response began
+	Done      *float64 `json:"done_ms,omitempty"`      // the request ended
 
 	Status  int    `json:"status"`
-	End     string `json:"end"`
+	End     string `json:"end"` // how the request ended: "ok", or the reason for the failure
 	Retries int    `json:"retries"`
 	In      int64  `json:"bytes_in"`
 	Out     int64  `json:"bytes_out"`
@@ -50,7 +50,8 @@ type Attempt struct {
 	At     float64 `json:"at_ms"`
 }
 
-// toRequest converts s to its exported form.
+// toRequest converts an entry of the request history, which is stored in a compact form, to a
+// Request.
 func (s *storedRequest) toRequest() Request {
 	r := &s.rec
 	since := func(at rawconn.Instant) *float64 {

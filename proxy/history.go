@@ -50,10 +50,10 @@ const maxTextLen = 48
 
 // storedRequest is a fixed-size copy of an exchange.Record.
 type storedRequest struct {
-	rec     exchange.Record // with its byte slices set to nil
-	state   health.State    // state of the backend when the request ended
-	texts   [192]byte       // the truncated contents of the byte slices, concatenated
-	lengths [textCount]uint8
+	rec     exchange.Record  // with its byte slices set to nil
+	state   health.State     // state of the backend when the request ended
+	texts   [192]byte        // the truncated contents of the byte slices, concatenated
+	lengths [textCount]uint8 // length of each part of texts
 }
 
 // newRequestHistory returns an empty requestHistory, which allocates memory as it is
@@ -68,7 +68,10 @@ func (h *requestHistory) Add(r *exchange.Record) {
 		return // the request could never be looked up
 	}
 	ring := &h.recent
-	if r.Status >= 500 || r.Status == 0 || r.FailedCount > 0 || r.End != exchange.EndOK || r.Done.Sub(r.Start) >= slowRequest {
+	failed := r.Status >= 500 || r.Status == 0 || r.End != exchange.EndOK // status 0: no response was sent
+	retried := r.FailedCount > 0
+	slow := r.Done.Sub(r.Start) >= slowRequest
+	if failed || retried || slow {
 		ring = &h.troubled
 	}
 	h.mu.Lock()

@@ -29,7 +29,7 @@ type quicPort struct {
 }
 
 // altSvcHeader returns the header line that advertises HTTP/3 to HTTP/1 and HTTP/2 clients (RFC
-// 7838).
+// 7838). Clients may remember it for a day (ma, the maximum age in seconds).
 func altSvcHeader(port string) string { return `Alt-Svc: h3=":` + port + `"; ma=86400` + "\r\n" }
 
 // listenHTTP3 starts reading the UDP sockets. New does not do this, because during a hot restart
@@ -98,7 +98,10 @@ func (q *quicPort) close() (err error) {
 }
 
 // handshakeRate counts the QUIC handshakes that began in the current second.
-type handshakeRate struct{ second, n atomic.Int64 }
+type handshakeRate struct {
+	second atomic.Int64 // Unix time
+	count  atomic.Int64
+}
 
 // maxUnverifiedHandshakes is how many clients per second may connect without proving their address.
 // The proof costs a round trip, but without it packets with forged addresses make the proxy do the
@@ -109,9 +112,9 @@ const maxUnverifiedHandshakes = 100
 func (h *handshakeRate) exceeded(net.Addr) bool {
 	now := time.Now().Unix()
 	if previous := h.second.Swap(now); previous != now {
-		h.n.Store(0)
+		h.count.Store(0)
 	}
-	return h.n.Add(1) > maxUnverifiedHandshakes
+	return h.count.Add(1) > maxUnverifiedHandshakes
 }
 
 // quicConfig returns the TLS configuration for HTTP/3. It refers to s.http3 for each handshake, so

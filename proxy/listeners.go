@@ -32,11 +32,11 @@ type Listener struct {
 
 // httpPort is a bound HTTP listener.
 type httpPort struct {
-	eventloop.Port
-	addr          string
-	secure        bool // clients connect with TLS
-	usesEventLoop bool
-	quic          *quicPort // nil without HTTP/3
+	eventloop.Port // the socket, and in the field On its name and port number as routes see them
+	addr           string
+	secure         bool      // clients connect with TLS
+	usesEventLoop  bool      // served by the event loops instead of a goroutine per connection
+	quic           *quicPort // nil without HTTP/3
 }
 
 // addrsKey returns the port's key in the result of Proxy.Addrs. first is true for the first port
@@ -86,14 +86,16 @@ func bindPorts(cfg *Config) (ports []httpPort, err error) {
 		all = append(all, l)
 		return nil
 	}
-	if err := listen(cfg.Addr, "proxy-addr", false); err != nil {
+	if err := listen(cfg.Addr, "proxy-addr", false /* useTLS */); err != nil {
 		return nil, err
 	}
 	if cfg.TLS != nil {
-		if err := listen(cfg.TLS.Addr, "proxy-tls-addr", true); err != nil {
+		if err := listen(cfg.TLS.Addr, "proxy-tls-addr", true /* useTLS */); err != nil {
 			return nil, err
 		}
 	}
+	// The keys for QUIC's stateless resets are expensive to derive, so all HTTP/3 ports share one
+	// result.
 	deriveResetKeys := sync.OnceValues(func() (resetKeys, error) { return newResetKeys(cfg.Secrets) })
 	for _, l := range append(all, cfg.Listeners...) {
 		info := &exchange.Listener{Name: l.Name, Port: l.Addr().String(), ProxyProtocolFrom: l.Announced}
@@ -159,7 +161,7 @@ func (p *Proxy) serveHTTP(ctx context.Context) error {
 	// them.
 	release := p.perConn.Hold()
 	var engine, listeners sync.WaitGroup
-	engine.Go(func() { _ = p.perConn.Serve(ctx, nil) })
+	engine.Go(func() { _ = p.perConn.Serve(ctx, nil) }) // no listener: Listen below supplies the connections
 	for _, l := range p.ports {
 		if l.usesEventLoop {
 			continue

@@ -12,7 +12,8 @@ import (
 	"pingd/proxy/router"
 )
 
-// Closure is a host and path that is closed for maintenance.
+// Closure is a host and path, in its field At, that is closed for maintenance. Requests for it get
+// status 503.
 type Closure = router.Closure
 
 // Maintenance is the body of a POST to /maintenance.
@@ -41,6 +42,7 @@ func (p *Proxy) Maintain(ctx context.Context, m Maintenance) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// Keep the closures of other hosts and paths, unless all are being reopened.
 	var closures []Closure
 	for _, c := range p.router.Closures() {
 		if c.At != m.At && m.At != "" {

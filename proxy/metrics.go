@@ -10,6 +10,7 @@ import (
 	"pingd/proxy/upstream"
 )
 
+// newDesc describes a Prometheus metric of the proxy.
 func newDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("pingd_proxy_"+name, help, labels, nil)
 }
@@ -72,6 +73,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		gauge(descServiceQueue, int64(n), s.Name)
 	}
 	stats := c.p.gate.Stats()
+	// stats.Own counts the responses that the proxy generated itself. It is indexed by the first
+	// digit of the status, so index 0 is unused.
 	for i := 1; i < len(statusClasses); i++ {
 		counter(descRequests, stats.Own[i], "none", "none", statusClasses[i])
 	}
@@ -85,6 +88,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		counter(descHandshakes, n.Handshakes-n.Resumed, "new")
 		counter(descHandshakes, n.Resumed, "resumed")
 		counter(descHandshakes, n.Failed, "failed")
+		// Certificates are labelled with their first name. Prometheus rejects duplicate labels, so
+		// only the first certificate for each name is exported.
 		seen := map[string]bool{}
 		for _, info := range s.certs.List() {
 			name := ""
@@ -121,11 +126,14 @@ func sanitizeLabels(labels []string) []string {
 	return labels
 }
 
+// collectBackend exports the metrics of one backend through the functions counter and gauge.
 func (c collector) collectBackend(service string, backend *upstream.Server, counter, gauge func(*prometheus.Desc, int64, ...string)) {
 	name, view := backend.Name(), backend.View()
 	for i := 1; i < len(statusClasses); i++ {
 		counter(descRequests, backend.Responses[i].Load(), service, name, statusClasses[i])
 	}
+	// Direct server return can change the state and the number of connections, as it does in the
+	// status.
 	row := BackendStatus{Service: service, Name: name, State: view.State.String(), Current: view.Active}
 	c.p.addDirectStatus(&row)
 	up := int64(0)

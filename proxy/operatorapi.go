@@ -186,7 +186,7 @@ func (a Action) Apply(o Override) (Override, error) {
 	case "ready":
 		o.Drain = false
 	case "weight":
-		if a.Weight < -1 || a.Weight > 256 {
+		if a.Weight < -1 || a.Weight > 256 { // -1 restores the configured weight
 			return o, fmt.Errorf("weight %d is not between 0 and 256: %w", a.Weight, errInvalidAction)
 		}
 		o.Weight, o.Weighted = max(a.Weight, 0), a.Weight >= 0

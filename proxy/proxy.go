@@ -48,13 +48,13 @@ type Proxy struct {
 	sources  []Source          // sources[i] provides the backends of services[i]
 
 	// Each of these is nil if its feature is off.
-	watcher     *liveness.Watcher
+	watcher     *liveness.Watcher // detects backends that no longer respond at the TCP level
 	compressor  *compress.Compressor
 	accessLog   *accessLog
 	rateLimiter *ratelimit.Limiter
 	tls         *tlsState
 	acme        *acme.Renewer
-	peerSync    *peers.Sync
+	peerSync    *peers.Sync // shares state with the other proxies through the store
 
 	began     chan struct{} // closed when Run starts serving
 	closeOnce sync.Once
@@ -83,7 +83,7 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	p.history = p.newHistory()
 	if cfg.RateLimit != (Rate{}) {
-		p.rateLimiter = ratelimit.NewLimiter(cfg.RateLimit, rand.Uint64(), rateReportInterval, 1)
+		p.rateLimiter = ratelimit.NewLimiter(cfg.RateLimit, rand.Uint64(), rateReportInterval, 1 /* proxies */)
 	}
 	if limit := maxConnForMemory(cfg.Memory); cfg.MaxConn > limit {
 		p.log.Info("maxconn reduced to fit the memory of the process", "maxconn", limit, "configured", cfg.MaxConn, "memory", cfg.Memory)
@@ -119,10 +119,18 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	p.perConn = perconn.New(exchangeCfg)
 	if eventloop.Supported && cfg.Loops > 0 {
-		p.loops, err = eventloop.New(eventloop.Config{Exchange: exchangeCfg, Loops: cfg.Loops, Spares: p.spares, Sets: p.sets(), Adopt: p.perConn.Adopt, Recorder: p.newLoopRecorder}, p.eventLoopPorts()...)
+		p.loops, err = eventloop.New(eventloop.Config{
+			Exchange: exchangeCfg,
+			Loops:    cfg.Loops,
+			Spares:   p.spares,
+			Sets:     p.sets(),
+			Adopt:    p.perConn.Adopt, // takes the connections that a loop cannot serve
+			Recorder: p.newLoopRecorder,
+		}, p.eventLoopPorts()...)
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("serve %s: %w", p.joinAddrs(false), err), p.Close())
+			return nil, errors.Join(fmt.Errorf("serve %s: %w", p.joinAddrs(false /* secure */), err), p.Close())
 		}
+		// The goroutine engine offers each TLS client to the event loops after its handshake.
 		p.perConn.Offload(p.loops.Admit)
 	}
 	if err := p.initOptionalParts(&exchangeCfg); err != nil {
@@ -137,7 +145,7 @@ func (p *Proxy) exchangeConfig(router exchange.Router) (exchangeCfg exchange.Con
 	exchangeCfg = exchange.Config{
 		Router: router, NoRequestID: cfg.NoRequestID, ProxyProtocolFrom: cfg.Announced, Limits: cfg.Limits, Timeouts: cfg.Timeouts, Gate: p.gate, HTTP2: p.http2Gate, Queue: cfg.Queue,
 		Retry:  exchange.RetryPolicy{Connects: cfg.Retries, Replays: min(cfg.Retries, 1)},
-		Budget: exchange.NewRetryBudget(cfg.RetryPercent, 100), Trusted: cfg.Trusted, Logger: p.log, Record: p.record,
+		Budget: exchange.NewRetryBudget(cfg.RetryPercent, 100 /* floor: 10 per second, in a window of 10 s */), Trusted: cfg.Trusted, Logger: p.log, Record: p.record,
 	}
 	if exchangeCfg.Pages, err = p.router.LoadPages(cfg.Errors); err != nil {
 		return exchangeCfg, fmt.Errorf("error pages: %w", err)
@@ -191,7 +199,8 @@ func (p *Proxy) initOptionalParts(exchangeCfg *exchange.Config) (err error) {
 	return nil
 }
 
-// rateReportInterval is how often proxies report busy clients to each other.
+// rateReportInterval is how often proxies report their busiest clients to each other, so that the
+// rate limit applies across the cluster.
 const rateReportInterval = 250 * time.Millisecond
 
 // publishCheckResults tells the other proxies that this proxy's health check results have changed.
@@ -236,7 +245,8 @@ func (p *Proxy) Addrs() map[string]string {
 	seenSecure := map[bool]bool{}
 	for _, l := range p.ports {
 		if l.On.Port != l.addr { // they are equal for a Unix socket
-			addrs[l.addrsKey(!seenSecure[l.secure])] = l.addr
+			first := !seenSecure[l.secure]
+			addrs[l.addrsKey(first)] = l.addr
 			seenSecure[l.secure] = true
 		}
 	}
@@ -309,7 +319,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 		cancel()
 	}
 	close(p.began)
-	p.log.Info("proxy serving", "addr", p.joinAddrs(false))
+	p.log.Info("proxy serving", "addr", p.joinAddrs(false /* secure */))
 	err := p.serve(serving)
 	stop()
 	wg.Wait()

@@ -52,7 +52,7 @@ func newResetKeys(secrets tlscert.Secrets) (resetKeys, error) {
 	if err != nil {
 		return resetKeys{}, fmt.Errorf("derive the key for stateless resets: %w", err)
 	}
-	return resetKeys{root}, nil
+	return resetKeys{root: root}, nil
 }
 
 // forAddress returns the key of a local address, or nil, which disables resets, if the address is not known.

@@ -20,9 +20,9 @@ const (
 	maxLocalAddresses = 256
 	// addressBacklog is how many packets may wait for one transport. Further ones are dropped.
 	addressBacklog = 1024
-	readBatchSize  = 16
+	readBatchSize  = 16   // packets per read
 	maxPacketSize  = 1452 // the largest packet that quic-go reads
-	maxControlSize = 128
+	maxControlSize = 128  // room for a packet's control messages, which include its destination address
 )
 
 // batchReader is the interface through which quic-go reads from a socket, if the socket implements
@@ -172,6 +172,7 @@ func (l *splitListener) Accept(ctx context.Context) (*quic.Conn, error) {
 // Close closes the transports and their connections. The caller closes the socket afterwards.
 func (l *splitListener) Close() (err error) {
 	l.cancel(net.ErrClosed)
+	// A deadline in the past interrupts the blocked read.
 	_ = l.socket.SetReadDeadline(time.Unix(1, 0)) // fails only if the socket is closed, which ends the read too
 	l.reader.Wait()
 	for _, transport := range l.transports {

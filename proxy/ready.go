@@ -37,12 +37,14 @@ func (p *Proxy) Serves() error {
 		for _, backend := range service.Set.Servers() {
 			backends++
 			state := backend.State()
+			// A Refusing backend has just refused connections, but is not yet considered down.
 			usable := state == health.Up || state == health.Refusing
 			if usable && !backend.Draining() && backend.View().Weight > 0 {
 				return nil
 			}
 		}
 	}
+	// Such a route serves static files, or has a response of its own: a redirect or a fixed text.
 	needsNoBackend := func(r Route) bool { return r.Files != nil || (r.Rules != nil && r.Rules.Own != nil) }
 	if backends == 0 && slices.ContainsFunc(p.cfg.Routes, needsNoBackend) {
 		return nil

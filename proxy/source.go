@@ -34,7 +34,7 @@ type staticSource []Backend
 func (s staticSource) Watch(ctx context.Context, fn func([]Backend)) error {
 	list := slices.Clone(s)
 	for i := range list {
-		list[i].Local = true
+		list[i].Local = true // configured on this proxy, as opposed to registered in the store
 	}
 	fn(list)
 	<-ctx.Done()
@@ -82,6 +82,7 @@ func (m mergedSource) Watch(ctx context.Context, fn func([]Backend)) error {
 	return firstErr
 }
 
+// union concatenates lists, keeping only the first backend with each name.
 func union(lists [][]Backend) []Backend {
 	var all []Backend
 	seen := map[string]bool{}

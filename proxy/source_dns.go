@@ -27,7 +27,7 @@ const (
 type resolvingSource struct {
 	Source
 	lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	every  time.Duration
+	every  time.Duration // interval between lookups of the same name
 }
 
 // Watch implements Source.
@@ -45,8 +45,9 @@ func (s resolvingSource) Watch(ctx context.Context, fn func([]Backend)) error {
 	}()
 	tick := time.NewTicker(s.every)
 	defer tick.Stop()
-	known := map[string][]netip.Addr{}
-	var list, last []Backend
+	known := map[string][]netip.Addr{} // addresses by host name
+	var list []Backend                 // the latest list from the wrapped source
+	var last []Backend                 // the previous result of expanding it
 	for {
 		refresh := false
 		select {

@@ -84,9 +84,11 @@ var statusClasses = [6]string{"", "1xx", "2xx", "3xx", "4xx", "5xx"}
 func (p *Proxy) Status() any {
 	stats := p.gate.Stats()
 	s := Status{
-		Addr: p.joinAddrs(false), Connections: stats.Connections, MaxConnections: stats.Limit, PeakConnections: stats.Peak,
+		Addr: p.joinAddrs(false /* secure */), Connections: stats.Connections, MaxConnections: stats.Limit, PeakConnections: stats.Peak,
 		Accepted: stats.Accepted, Latency: p.durations.Counts(), Refused: map[string]int64{}, Backends: []BackendStatus{},
 	}
+	// stats.Own counts the responses that the proxy generated itself, by the first digit of the
+	// status.
 	for i, n := range stats.Own {
 		if i > 0 {
 			s.Refused[statusClasses[i]] = n
@@ -94,7 +96,7 @@ func (p *Proxy) Status() any {
 	}
 	if p.tls != nil {
 		n := p.perConn.TLSStats()
-		s.TLS = &TLSStatus{Addr: p.joinAddrs(true), Handshakes: n.Handshakes, Resumed: n.Resumed, Failed: n.Failed, Certificates: p.tls.certs.List()}
+		s.TLS = &TLSStatus{Addr: p.joinAddrs(true /* secure */), Handshakes: n.Handshakes, Resumed: n.Resumed, Failed: n.Failed, Certificates: p.tls.certs.List()}
 	}
 	for _, service := range p.services {
 		s.addService(p, service)
@@ -121,6 +123,8 @@ func (s *Status) addService(p *Proxy, service *router.Service) {
 		if d.service == service.Name {
 			row.Routes = append(row.Routes, "tcp "+d.addr.String()+" return=direct")
 		}
+		// Unless another algorithm is configured, direct server return hashes the client's address
+		// and port.
 		if d.service == service.Name && d.exclusive && service.Balance == (Balance{}) {
 			row.Balance = "hash:connection"
 		}
@@ -134,6 +138,7 @@ func (s *Status) addService(p *Proxy, service *router.Service) {
 			row.Up++
 		}
 	}
+	// These backends have been removed from the service, but still have requests in flight.
 	for _, backend := range service.Set.Leaving() {
 		b := backendStatus(service.Name, backend)
 		b.State = "LEAVING"

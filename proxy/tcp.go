@@ -45,7 +45,7 @@ func (p *Proxy) addTCPPort(t TCP, exchangeCfg *exchange.Config) error {
 			if t.Names == nil {
 				c.Set = set
 			} else {
-				c.SNIRoutes = append(c.SNIRoutes, sniRoute{t.Names, set})
+				c.SNIRoutes = append(c.SNIRoutes, sniRoute{names: t.Names, set: set})
 			}
 			return nil
 		}
@@ -59,11 +59,19 @@ func (p *Proxy) addTCPPort(t TCP, exchangeCfg *exchange.Config) error {
 	}
 	port := &tcpPort{ln: ln, addr: ln.Addr().String(), configuredAddr: t.Addr, name: t.Service.Name}
 	port.proxy = newTCPProxy(tcpProxyConfig{
-		Set: set, Gate: p.gate, TCPGate: p.tcpGate, Announces: exchangeCfg.ExpectsProxyHeader, Timeouts: exchangeCfg.Timeouts.WithDefaults(), Retries: p.cfg.Retries, Logger: p.log.With("service", port.name),
+		Set:       set,
+		Gate:      p.gate,
+		TCPGate:   p.tcpGate,
+		Announces: exchangeCfg.ExpectsProxyHeader,
+		Timeouts:  exchangeCfg.Timeouts.WithDefaults(),
+		Retries:   p.cfg.Retries,
+		Logger:    p.log.With("service", port.name),
 	})
+	// A service with server names gets only the connections that ask for those names, so the
+	// listener has no default backends yet.
 	if t.Names != nil {
 		port.proxy.cfg.Set = nil
-		port.proxy.cfg.SNIRoutes = []sniRoute{{t.Names, set}}
+		port.proxy.cfg.SNIRoutes = []sniRoute{{names: t.Names, set: set}}
 	}
 	p.tcpPorts = append(p.tcpPorts, port)
 	return nil

@@ -33,8 +33,8 @@ type tcpProxyConfig struct {
 	// Announces, if not nil, reports whether connections from an address begin with a PROXY
 	// protocol header.
 	Announces func(netip.Addr) bool
-	// Timeouts holds the timeouts. The TCP proxy uses Connect, Head (for the PROXY header and the
-	// ClientHello), Body (for writes), Tunnel (for idle connections) and Grace.
+	// Timeouts holds the timeouts. The TCP proxy uses Connect, Headers (for the PROXY header and
+	// the ClientHello), Body (for writes), Tunnel (for idle connections) and Grace.
 	Timeouts exchange.Timeouts
 	// Retries is the number of further backends to try after a failed connection attempt.
 	Retries int
@@ -82,6 +82,9 @@ func (s *tcpProxy) Serve(ctx context.Context, ln net.Listener) error {
 	return err
 }
 
+// acceptLoop accepts clients until ctx is done. Their connections use connCtx, which lasts through
+// the grace period. A slot in both gates is reserved before each Accept, so that excess clients
+// wait in the listener's backlog.
 func (s *tcpProxy) acceptLoop(ctx, connCtx context.Context, ln net.Listener) error {
 	for s.acquireSlot(ctx.Done()) {
 		conn, err := socket.Accept(ctx, ln, s.log)
@@ -204,6 +207,8 @@ func (s *tcpProxy) connect(ctx context.Context, set *upstream.Set, src, dst neti
 			return conn
 		}
 		set.Release(backend)
+		// Keep trying beyond the retry limit while the service waits for a backend to return
+		// (Config.Hold).
 		exhausted := tries > s.cfg.Retries && rawconn.Now().Sub(began) >= set.Hold()
 		if ctx.Err() != nil || exhausted {
 			return nil

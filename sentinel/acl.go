@@ -6,7 +6,8 @@ import (
 	"pingd/kv/resp/session"
 )
 
-// aclCommands returns the subcommands of ACL, which Sentinel has since Redis 6.2.
+// aclCommands returns the subcommands of ACL, which Sentinel has since Redis 6.2. Package session,
+// which the store shares, implements them; onSession adapts its methods to handlers.
 func aclCommands() map[string]command {
 	return map[string]command{
 		"deluser": {arity: -3, run: onSession((*session.Session).ACLChange)},
@@ -22,6 +23,7 @@ func aclCommands() map[string]command {
 	}
 }
 
+// aclHelp is the reply to ACL HELP: each subcommand, followed by its description.
 var aclHelp = []string{
 	"GETUSER <username>", "    Get the user's details.",
 	"LIST", "    Show the user in the form of a configuration file.",

@@ -50,7 +50,7 @@ func newClient(s *Server, conn net.Conn) *client {
 	c.OnAuth = func(bool) { c.reader.SetLimits(c.readLimits()) }
 	c.Failed = func(string) { s.errors.Add(1) }
 	c.reader = resp.NewReader(conn, c.readLimits())
-	c.replaceable = !c.Authed || socket.BelowTLS(conn) != conn
+	c.replaceable = !c.Authed || socket.BelowTLS(conn) != conn // a TLS client has yet to complete its handshake
 	c.updateSnapshot()
 	return c
 }
@@ -63,8 +63,8 @@ func (c *client) readLimits() resp.Limits {
 	return commandLimits
 }
 
-// maxRepliesBeforeAuth replaces maxPending until the client has authenticated, so that many
-// unauthenticated clients that never read cannot use much memory.
+// maxRepliesBeforeAuth limits the bytes of buffered replies until the client has authenticated, so
+// that many unauthenticated clients that never read cannot use much memory.
 const maxRepliesBeforeAuth = 2 << 10
 
 // maxBufferedReplies returns how many bytes of replies may accumulate before they are written.
@@ -75,7 +75,8 @@ func (c *client) maxBufferedReplies() int {
 	return maxPending
 }
 
-// Drop closes the connection without waiting. It is safe for concurrent use.
+// Drop closes the TCP connection without waiting, also if it carries TLS. It is safe for concurrent
+// use.
 func (c *client) Drop() { _ = socket.BelowTLS(c.conn).Close() }
 
 // rejectOverLimit sends an error to a client that exceeds MaxClients, and closes its connection.
@@ -157,7 +158,8 @@ func (c *client) flush() error {
 	_ = c.conn.SetWriteDeadline(time.Now().Add(c.server.cfg.WriteTimeout))
 	_, err := c.conn.Write(c.Out)
 	c.Out = c.Out[:0]
-	if cap(c.Out) > 64<<10 {
+	const maxKeptBuffer = 64 << 10
+	if cap(c.Out) > maxKeptBuffer {
 		c.Out = nil
 	}
 	return err
@@ -217,8 +219,8 @@ func (c *client) updateSnapshot() {
 	info.NoTouch = c.NoTouch
 	info.Tracking = c.tracking
 	info.Active = time.Now()
-	info.Channels = len(c.subs.names(false))
-	info.Patterns = len(c.subs.names(true))
+	info.Channels = len(c.subs.names(false /* isPattern */))
+	info.Patterns = len(c.subs.names(true /* isPattern */))
 }
 
 // Info describes the client. Info, End, Cut and Unblock implement session.Conn, and are safe for
@@ -242,7 +244,7 @@ func (c *client) Info() session.Info {
 // End closes the connection after the current command.
 func (c *client) End() {
 	c.ending.Store(true)
-	_ = c.conn.SetReadDeadline(time.Unix(1, 0))
+	_ = c.conn.SetReadDeadline(time.Unix(1, 0)) // a deadline in the past interrupts a blocked read
 }
 
 // Cut closes the connection.

@@ -13,8 +13,9 @@ func onSession(f func(*session.Session, [][]byte)) func(*client, context.Context
 	return func(c *client, _ context.Context, args [][]byte) { f(&c.Session, args) }
 }
 
-// clientCommands returns the subcommands of CLIENT. It is a function because a variable would cause
-// an initialization cycle.
+// clientCommands returns the subcommands of CLIENT. Those marked operator are denied to clients
+// with an application password. It is a function because a variable would cause an initialization
+// cycle.
 func clientCommands() map[string]command {
 	withoutContext := func(f func(c *client, args [][]byte)) func(*client, context.Context, [][]byte) {
 		return func(c *client, _ context.Context, args [][]byte) { f(c, args) }
@@ -41,6 +42,7 @@ func clientCommands() map[string]command {
 	}
 }
 
+// kill implements CLIENT KILL. A client that kills itself is disconnected after the reply.
 func (c *client) kill(args [][]byte) {
 	c.updateSnapshot()
 	if c.server.clients.ClientKill(&c.Writer, c, args) {

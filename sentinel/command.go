@@ -33,16 +33,16 @@ func commandTable() map[string]command {
 		"hello":        {arity: -1, run: (*client).hello, beforeAuth: true},
 		"info":         {arity: -1, run: (*client).info},
 		"ping":         {arity: -1, run: (*client).ping, whileSubscribed: true},
-		"psubscribe":   {arity: -2, run: subscriptionHandler(true, true), whileSubscribed: true},
+		"psubscribe":   {arity: -2, run: subscriptionHandler(true /* isPattern */, true /* subscribe */), whileSubscribed: true},
 		"publish":      {arity: 3, run: (*client).publish},
-		"punsubscribe": {arity: -1, run: subscriptionHandler(true, false), whileSubscribed: true},
+		"punsubscribe": {arity: -1, run: subscriptionHandler(true /* isPattern */, false /* subscribe */), whileSubscribed: true},
 		"quit":         {arity: -1, run: (*client).quitCommand, beforeAuth: true, whileSubscribed: true},
 		"reset":        {arity: 1, run: (*client).reset, beforeAuth: true, whileSubscribed: true},
 		"role":         {arity: 1, run: (*client).role},
 		"sentinel":     {arity: -2, run: dispatchSubcommand("sentinel")},
 		"shutdown":     {arity: -1, run: (*client).shutdown},
-		"subscribe":    {arity: -2, run: subscriptionHandler(false, true), whileSubscribed: true},
-		"unsubscribe":  {arity: -1, run: subscriptionHandler(false, false), whileSubscribed: true},
+		"subscribe":    {arity: -2, run: subscriptionHandler(false /* isPattern */, true /* subscribe */), whileSubscribed: true},
+		"unsubscribe":  {arity: -1, run: subscriptionHandler(false /* isPattern */, false /* subscribe */), whileSubscribed: true},
 	}
 }
 
@@ -99,6 +99,8 @@ func (c *client) execute(ctx context.Context, args [][]byte) {
 		return
 	}
 	before := len(c.Out)
+	// After CLIENT REPLY SKIP, the mode is ReplySkip. It is ReplySkipping while the next command
+	// runs, whose reply is discarded.
 	if c.Mode == session.ReplySkip {
 		c.Mode = session.ReplySkipping
 	}
@@ -115,7 +117,8 @@ func (c *client) execute(ctx context.Context, args [][]byte) {
 // dispatch looks up a command, checks that the client may run it now, and runs it.
 func (c *client) dispatch(ctx context.Context, args [][]byte) {
 	cmd, ok := lookup(commands, args[0])
-	name := strings.ToLower(string(args[0][:min(len(args[0]), 128)]))
+	const maxNameLen = 128
+	name := strings.ToLower(string(args[0][:min(len(args[0]), maxNameLen)]))
 	if ok {
 		c.lastCommand = name
 		if len(args) > 1 && c.server.subcommands[name] != nil {
@@ -170,7 +173,7 @@ func (c *client) quitCommand(context.Context, [][]byte) {
 func (c *client) reset(context.Context, [][]byte) {
 	for _, pattern := range []bool{false, true} {
 		for _, name := range c.subs.names(pattern) {
-			c.subs.change(pattern, false, name)
+			c.subs.change(pattern, false /* subscribe */, name)
 		}
 	}
 	c.Reset()
@@ -224,11 +227,11 @@ func subscriptionHandler(isPattern, subscribe bool) func(*client, context.Contex
 		for _, a := range args[1:] {
 			names = append(names, string(a))
 		}
-		if len(names) == 0 {
+		if len(names) == 0 { // unsubscribe from everything
 			names = c.subs.names(isPattern)
 			slices.Sort(names)
 		}
-		if len(names) == 0 {
+		if len(names) == 0 { // there were no subscriptions
 			c.Push(3)
 			c.BulkString(kind)
 			c.Null()

@@ -39,7 +39,7 @@ func (c *client) command(ctx context.Context, args [][]byte) {
 		dispatchSubcommand("command")(c, ctx, args)
 		return
 	}
-	c.commandInfo(ctx, [][]byte{nil, nil})
+	c.commandInfo(ctx, [][]byte{nil, nil}) // placeholders for the words COMMAND INFO
 }
 
 // commandInfo implements COMMAND INFO [name ...]. Without names it describes all commands.

@@ -13,4 +13,12 @@
 // to the pure function nextState. That function returns the new state, from which replies are
 // built, and the events that Redis Sentinel would publish for the same change, such as
 // +switch-master. The events go to subscribers and to the log.
+//
+// Replies and events use Sentinel's terms. An instance is a master, a replica ("slave") or a
+// Sentinel. "sdown" (subjectively down) means that one Sentinel considers an instance down, and
+// "odown" (objectively down) that a quorum agrees. This package reports both together for a master.
+//
+// Commands are declared in tables, with an arity as in Redis: the number of arguments including the
+// command's name, where -n means at least n. A handler replies by calling methods such as Array,
+// BulkString, Int and Fail on its client, which append RESP to the client's output buffer.
 package sentinel

@@ -15,7 +15,7 @@ type Event struct {
 // transition collects the events that lead from one state to the next.
 type transition struct {
 	masterName        string
-	prev              state
+	prev              state // prev.down is true if there was no live leader
 	next              *state
 	events            []Event
 	replicasAnnounced bool // addReplicas has been called
@@ -97,6 +97,7 @@ func (t *transition) addFailover() {
 		// The old master was reported down, but it is up as a replica.
 		t.add("-sdown", t.asSlave(oldNode, newMaster))
 	case stillMember && !demoted && oldNode.Name != newMaster.Name:
+		// The old master is now a replica that is down.
 		t.add("+sdown", t.asSlave(oldNode, newMaster))
 	}
 }
@@ -108,10 +109,12 @@ func (t *transition) addMembershipChanges() {
 	for _, n := range t.next.view.Nodes {
 		before, existed := t.prev.view.node(n.Name)
 		isReplica := n.Name != m.Name
-		if isReplica && !t.replicasAnnounced && (!existed || before.addr() != n.addr()) {
+		hasNewAddress := !existed || before.addr() != n.addr()
+		if isReplica && !t.replicasAnnounced && hasNewAddress {
 			t.add("+slave", t.asSlave(n, m))
 		}
-		if n.SentinelPort != 0 && n.Name != t.next.view.Self && (!existed || before.SentinelPort != n.SentinelPort) {
+		isOtherSentinel := n.SentinelPort != 0 && n.Name != t.next.view.Self
+		if isOtherSentinel && (!existed || before.SentinelPort != n.SentinelPort) {
 			t.add("+sentinel", t.asSentinel(n, m))
 		}
 		if !existed || (n.Name == t.prev.master.Name && t.replicasAnnounced) {

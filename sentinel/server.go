@@ -161,6 +161,8 @@ func (s *Server) accept(ctx context.Context, wg *sync.WaitGroup) error {
 		}
 		s.accepted.Add(1)
 		c := newClient(s, conn)
+		// At the limit, a new client displaces a client that has not authenticated. Either kind of
+		// rejection counts as refused.
 		added, displaced := s.clients.Add(c.ID, c, int64(s.cfg.MaxClients), c.replaceable)
 		if displaced {
 			s.refused.Add(1)

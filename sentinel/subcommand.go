@@ -78,7 +78,8 @@ func (s *Server) isMaster(name []byte) bool {
 	if string(name) == s.cfg.MasterName {
 		return true
 	}
-	name = name[:min(len(name), 100)]
+	const maxLoggedName = 100
+	name = name[:min(len(name), maxLoggedName)]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.unknownMasters[string(name)] && len(s.unknownMasters) < maxUnknownMasters {
@@ -207,9 +208,9 @@ func (c *client) isMasterDown(_ context.Context, args [][]byte) {
 		}
 	}
 	c.Array(3)
-	c.Int(0)
-	c.BulkString("*")
-	c.Int(0)
+	c.Int(0)          // the master is not down
+	c.BulkString("*") // no vote for a Sentinel to lead the failover
+	c.Int(0)          // the epoch of that vote
 }
 
 func (c *client) set(_ context.Context, args [][]byte) {
@@ -243,7 +244,7 @@ func (c *client) debug(_ context.Context, args [][]byte) {
 	_, cfg := c.server.refresh()
 	fields := make([]field, 0, len(debugNames))
 	for _, name := range debugNames {
-		fields = append(fields, field{name, strconv.FormatInt(cfg.debug[name], 10)})
+		fields = append(fields, field{name: name, value: strconv.FormatInt(cfg.debug[name], 10)})
 	}
 	c.writeFields(fields)
 }
@@ -259,6 +260,7 @@ var globalConfig = []field{
 	{"sentinel-pass", ""},
 }
 
+// config implements SENTINEL CONFIG GET pattern, and rejects SENTINEL CONFIG SET name value.
 func (c *client) config(_ context.Context, args [][]byte) {
 	switch strings.ToLower(string(args[2])) {
 	case "get":

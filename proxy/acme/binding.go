@@ -38,7 +38,8 @@ func readBinding(path string) (*acme.ExternalAccountBinding, error) {
 		return nil, err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, 1<<16))
+	const maxFileSize = 64 << 10
+	text, err := io.ReadAll(io.LimitReader(f, maxFileSize))
 	if err != nil {
 		return nil, err
 	}
@@ -62,8 +63,10 @@ func parseBinding(data []byte) (*acme.ExternalAccountBinding, error) {
 	case len(words) != 2:
 		return nil, errNoBinding
 	}
+	// Accept both base64 alphabets, with or without padding.
 	key, err := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(words[1]))
-	if err != nil || len(key) < 16 {
+	const minKeySize = 16
+	if err != nil || len(key) < minKeySize {
 		return nil, errHMACKey
 	}
 	return &acme.ExternalAccountBinding{KID: words[0], Key: key}, nil

@@ -94,13 +94,14 @@ func (r *Renewer) prepareResponse(client *acme.Client, name string, c *acme.Chal
 	if err != nil {
 		return "", "", "", err
 	}
-	value, err = r.box.Seal(text)
+	value, err = r.box.Seal(text) // encrypt it, because it includes a private key
 	return proofPrefix + name, value, name + ":443", err
 }
 
 // publishResponse writes a challenge response to the store. It waits until the response arrives
 // through this proxy's own watch, and then a little longer so that the other proxies have it too.
 func (r *Renewer) publishResponse(ctx context.Context, key, value string) error {
+	// The watch on the store (applyStore) closes the channel when the key appears.
 	seen := make(chan struct{})
 	r.mu.Lock()
 	r.awaited[key] = seen

@@ -54,12 +54,12 @@ func (r *Renewer) obtainCertificate(ctx context.Context, name string) error {
 	if err != nil {
 		return fmt.Errorf("create the certificate signing request: %w", err)
 	}
-	chain, _, err := client.CreateOrderCert(ctx, order.FinalizeURL, request, true)
+	chain, _, err := client.CreateOrderCert(ctx, order.FinalizeURL, request, true /* with the chain */)
 	if err != nil {
 		// x/crypto/acme expects the order's URL in the response, which RFC 8555 section 7.4
 		// does not require.
 		if done, err2 := client.WaitOrder(ctx, orderURL); err2 == nil && done.CertURL != "" {
-			chain, err = client.FetchCert(ctx, done.CertURL, true)
+			chain, err = client.FetchCert(ctx, done.CertURL, true /* with the chain */)
 		}
 	}
 	if err != nil {
@@ -69,21 +69,22 @@ func (r *Renewer) obtainCertificate(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	value, err := r.box.Seal(text)
+	value, err := r.box.Seal(text) // encrypts with the cluster's secret
 	if err != nil {
 		return err
 	}
 	if _, err := r.decryptCertificate(value); err != nil {
 		return fmt.Errorf("invalid certificate from the CA: %w", err)
 	}
-	if err := r.cfg.Store.Set(ctx, certPrefix+name, value, 0); err != nil {
+	if err := r.cfg.Store.Set(ctx, certPrefix+name, value, 0 /* no expiry */); err != nil {
 		return fmt.Errorf("store the certificate: %w", err)
 	}
 	return nil
 }
 
-// requestBackoff returns the delay before the nth retry of a request to the CA. It returns 0, which
-// means no retry, if the CA reports a rate limit.
+// requestBackoff returns the delay before the nth retry of a request to the CA. The delay starts at
+// one second and doubles up to ten seconds. It is 0, which means no retry, if the CA reports a rate
+// limit.
 func requestBackoff(n int, _ *http.Request, res *http.Response) time.Duration {
 	if res.StatusCode == http.StatusTooManyRequests {
 		return 0
@@ -129,7 +130,7 @@ func (r *Renewer) loadAccountKey(ctx context.Context) (crypto.Signer, error) {
 	if text, err = r.box.Seal(plain); err != nil {
 		return nil, err
 	}
-	if err := r.cfg.Store.Set(ctx, accountKey, text, 0); err != nil {
+	if err := r.cfg.Store.Set(ctx, accountKey, text, 0 /* no expiry */); err != nil {
 		return nil, fmt.Errorf("store the account key: %w", err)
 	}
 	r.mu.Lock()

@@ -23,7 +23,9 @@ import (
 
 // This file implements ACME Renewal Information (RFC 9773). The CA suggests a time window for
 // renewing each certificate, to spread its load and to get certificates replaced before it has to
-// revoke them.
+// revoke them. The results are kept in the schedule entry of each host name: Certificate identifies
+// the certificate, RenewAt is the chosen time within the window, and AskAt is when to ask the CA
+// again.
 
 const (
 	userAgent = "pingd"
@@ -53,7 +55,7 @@ func certificateID(c *x509.Certificate) string {
 func (r *Renewer) updateRenewalTimes(ctx context.Context, now time.Time) {
 	r.mu.Lock()
 	updated := r.schedule.clone()
-	ids := map[string]string{}
+	ids := map[string]string{} // the certificates to ask about, by host name
 	for _, name := range r.cfg.Names {
 		c := r.certs[name]
 		if c == nil || !r.box.HasSecret() {
@@ -83,7 +85,7 @@ func (r *Renewer) updateRenewalTimes(ctx context.Context, now time.Time) {
 			}
 			updated[name] = e
 		}
-		r.setSchedule(ctx, updated, true)
+		r.setSchedule(ctx, updated, true /* share */)
 		return err
 	})
 	if err != nil && !errors.Is(err, errLocked) {
@@ -248,6 +250,8 @@ func (t *replacesTransport) addReplaces(text []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	// An ES256 signature consists of the two numbers, each padded to 32 bytes (RFC 7518 section
+	// 3.4).
 	signature := make([]byte, 64)
 	a.FillBytes(signature[:32])
 	b.FillBytes(signature[32:])

@@ -79,7 +79,7 @@ type Config struct {
 type Renewer struct {
 	cfg              Config
 	log              *slog.Logger
-	box              *tlscert.SecretBox
+	box              *tlscert.SecretBox                // encrypts ("seals") the private keys in the store
 	tokens           atomic.Pointer[map[string]string] // http-01 responses by token
 	wake             chan struct{}                     // wakes Run when the store has first been read
 	propagationDelay time.Duration                     // the constant, except in tests
@@ -160,7 +160,7 @@ func (r *Renewer) applyStore(values map[string]string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	tokens := map[string]string{}
-	certs, proofs := map[string]*tls.Certificate{}, map[string]*tls.Certificate{}
+	certs, proofs := map[string]*tls.Certificate{}, map[string]*tls.Certificate{} // proofs are for tls-alpn-01
 	for key, value := range values {
 		if token, ok := strings.CutPrefix(key, tokenPrefix); ok {
 			tokens[token] = value
@@ -232,7 +232,7 @@ func (r *Renewer) reencryptKeys(ctx context.Context) {
 	}
 	err := r.withStoreLock(ctx, func(ctx context.Context) error {
 		for key, text := range stale {
-			if err := r.cfg.Store.Set(ctx, key, text, 0); err != nil {
+			if err := r.cfg.Store.Set(ctx, key, text, 0 /* no expiry */); err != nil {
 				return err
 			}
 		}
@@ -273,7 +273,8 @@ func needsRenewal(notBefore, notAfter, now time.Time) bool {
 	return now.After(notAfter.Add(-notAfter.Sub(notBefore) / 3))
 }
 
-// retryDelay returns the delay after a number of consecutive failures.
+// retryDelay returns the delay after a number of consecutive failures. It starts at a minute and
+// doubles up to an hour.
 func retryDelay(failed int) time.Duration { return min(time.Minute<<min(failed-1, 10), time.Hour) }
 
 // errLocked is returned by withStoreLock if another proxy holds the lock.
@@ -308,7 +309,7 @@ func (r *Renewer) renew(ctx context.Context, name string) {
 		err = r.withStoreLock(ctx, func(orderCtx context.Context) error {
 			err := r.obtainCertificate(orderCtx, name)
 			if ctx.Err() == nil {
-				r.recordResult(ctx, name, err, true)
+				r.recordResult(ctx, name, err, true /* share */)
 			}
 			recorded = true
 			return err
@@ -318,7 +319,7 @@ func (r *Renewer) renew(ctx context.Context, name string) {
 	case errors.Is(err, errLocked), ctx.Err() != nil:
 		return // Run tries again in a minute
 	case !recorded:
-		r.recordResult(ctx, name, err, false)
+		r.recordResult(ctx, name, err, false /* share */)
 	}
 }
 
@@ -350,7 +351,7 @@ func (r *Renewer) setSchedule(ctx context.Context, updated schedule, share bool)
 	}
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	if err := r.cfg.Store.Set(ctx, scheduleKey, updated.String(), 0); err != nil {
+	if err := r.cfg.Store.Set(ctx, scheduleKey, updated.String(), 0 /* no expiry */); err != nil {
 		r.log.Warn("could not share the certificate renewal schedule with other proxies", "err", err)
 	}
 }

@@ -79,7 +79,9 @@ func (s schedule) recordFailure(name string, now time.Time, err error) (wait tim
 	e.Failed++
 	e.FailedAt = now.Unix()
 	s[name] = e
-	wait = max(retryDelay(e.Failed), time.Duration(s.recentFailures(now)-1)*2*time.Minute)
+	const delayPerFailingName = 2 * time.Minute
+	otherFailingNames := s.recentFailures(now) - 1
+	wait = max(retryDelay(e.Failed), time.Duration(otherFailingNames)*delayPerFailingName)
 	var refused *acme.Error
 	if errors.As(err, &refused) {
 		if retryAfter, limited := acme.RateLimit(refused); limited {

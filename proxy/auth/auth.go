@@ -79,7 +79,7 @@ func (m *Manager) NewAuthenticator(cfg Config) (*Authenticator, error) {
 	}
 	if m.files == nil {
 		m.files = map[string]*userFile{}
-		m.failures = ratelimit.NewLimiter(failureRate, rand.Uint64(), time.Second, 1)
+		m.failures = ratelimit.NewLimiter(failureRate, rand.Uint64(), time.Second /* drainInterval */, 1 /* proxies */)
 		m.bcryptSlots = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4))
 	}
 	if m.files[cfg.UsersFile] == nil {

@@ -20,4 +20,8 @@
 // Authentication therefore has two steps. Authenticator.Begin never blocks and returns an Attempt.
 // If Attempt.MayBlock is true, the router moves the request out of the event loop before it calls
 // Attempt.Admit.
+//
+// Throughout the package, q (exchange.Query) is the request, and p (exchange.Plan) says what the
+// proxy does with it. Setting p.Own or p.File makes the proxy send that response instead of asking
+// a backend.
 package auth

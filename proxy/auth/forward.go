@@ -67,7 +67,7 @@ func ParseHeaderCopies(v string) (all []HeaderCopy, err error) {
 	for pair := range strings.SplitSeq(v, ",") {
 		c := HeaderCopy{from: pair, to: pair}
 		if from, to, renamed := strings.Cut(pair, ">"); renamed {
-			c = HeaderCopy{from, to}
+			c = HeaderCopy{from: from, to: to}
 		}
 		if _, err := http1.SetField(c.to, ""); err != nil || !http1.IsToken(c.from) {
 			return nil, fmt.Errorf("%q is not a header name, such as Remote-User, or X-Auth-Request-User>X-User to rename it", pair)
@@ -100,6 +100,8 @@ func (a *authServer) admit(q *exchange.Query, p *exchange.Plan) bool {
 		return false
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBody+1))
+	// The auth server has rejected the request. Pass its response to the client, unless the
+	// response is unusable.
 	if err != nil || len(body) > maxResponseBody || resp.StatusCode < 300 || http.StatusText(resp.StatusCode) == "" {
 		p.Own = errAuthServer
 		return false

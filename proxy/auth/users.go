@@ -122,7 +122,7 @@ func (u *userFile) reload(log *slog.Logger) {
 		return
 	}
 	text, err := os.ReadFile(u.path)
-	if stampOf(u.path) != current {
+	if stampOf(u.path) != current { // it changed while it was being read
 		return
 	}
 	u.loaded = current
@@ -151,7 +151,7 @@ func (u *userFile) find(name []byte) *user {
 	if found := list[string(name)]; found != nil {
 		return found
 	}
-	for _, other := range list {
+	for _, other := range list { // borrow the hash of an arbitrary user
 		return &user{hash: other.hash}
 	}
 	return new(user)
@@ -203,7 +203,7 @@ type fileStamp struct{ modified, size int64 }
 
 func stampOf(file string) (s fileStamp) {
 	if info, err := os.Stat(file); err == nil {
-		s = fileStamp{info.ModTime().UnixNano(), info.Size()}
+		s = fileStamp{modified: info.ModTime().UnixNano(), size: info.Size()}
 	}
 	return s
 }

@@ -8,7 +8,7 @@ import (
 
 // acceptEncoding holds the weights in a client's Accept-Encoding headers (RFC 9110 section 12.5.3).
 type acceptEncoding struct {
-	codings            [len(codings)]weight
+	codings            [len(codings)]weight // indexed by Coding
 	identity, wildcard weight
 	malformed          bool
 }
@@ -66,6 +66,7 @@ func (a *acceptEncoding) best(offered []Coding) (best Coding) {
 	if a.malformed {
 		return 0
 	}
+	// A coding must be acceptable, and rank at least as high as no compression ("identity").
 	threshold := max(a.orWildcard(a.identity), minAcceptableWeight)
 	for _, c := range offered {
 		if q := a.orWildcard(a.codings[c]); q >= threshold {
@@ -85,14 +86,18 @@ func (a *acceptEncoding) orWildcard(w weight) weight {
 
 // parseWeight parses a parameter such as "q=0.5" (RFC 9110 section 12.4.2).
 func parseWeight(b []byte) (weight, bool) {
-	if len(b) < len("q=0") || len(b) > len("q=0.000") || b[0]|0x20 != 'q' || b[1] != '=' || (b[2] != '0' && b[2] != '1') {
+	if len(b) < len("q=0") || len(b) > len("q=0.000") {
 		return 0, false
 	}
-	q, unit := weight(b[2]-'0')*1000, weight(100)
-	if len(b) > 3 && b[3] != '.' {
+	namedQ := (b[0] == 'q' || b[0] == 'Q') && b[1] == '='
+	if !namedQ || (b[2] != '0' && b[2] != '1') {
 		return 0, false
 	}
-	for _, d := range b[min(4, len(b)):] {
+	q, unit := weight(b[2]-'0')*1000, weight(100) // in thousandths; unit is the value of the next decimal place
+	if len(b) > len("q=0") && b[3] != '.' {
+		return 0, false
+	}
+	for _, d := range b[min(len("q=0."), len(b)):] {
 		if d < '0' || d > '9' {
 			return 0, false
 		}

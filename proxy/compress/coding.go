@@ -35,11 +35,12 @@ var codings = [...]struct {
 	memory     int64 // of one encoder, in multiples of a gzip encoder's 1.1 MiB
 	newEncoder func(w io.Writer, level int) (encoder, error)
 }{
-	Gzip: {"gzip", 1, func(w io.Writer, level int) (encoder, error) { return gzip.NewWriterLevel(w, level) }},
-	Brotli: {"br", 3, func(w io.Writer, _ int) (encoder, error) {
+	Gzip: {name: "gzip", memory: 1, newEncoder: func(w io.Writer, level int) (encoder, error) { return gzip.NewWriterLevel(w, level) }},
+	Brotli: {name: "br", memory: 3, newEncoder: func(w io.Writer, _ int) (encoder, error) {
+		// LGWin is the base-2 logarithm of the window size, here 256 KiB.
 		return brotli.NewWriterOptions(w, brotli.WriterOptions{Quality: 4, LGWin: 18}), nil
 	}},
-	Zstd: {"zstd", 2, func(w io.Writer, _ int) (encoder, error) {
+	Zstd: {name: "zstd", memory: 2, newEncoder: func(w io.Writer, _ int) (encoder, error) {
 		// WithZeroFrames encodes an empty body as well. A concurrency of 1 avoids goroutines.
 		return zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedDefault), zstd.WithWindowSize(128<<10), zstd.WithZeroFrames(true),
 			zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true))

@@ -40,9 +40,9 @@ func (c *Compressor) Decide(req *http1.Request, reqBuf []byte, resp *http1.Respo
 	}
 	kind, size := resp.Body(req.Method)
 	switch {
-	case resp.Status < 200, resp.Status == 204, resp.Status == 205, resp.Status == 206:
+	case resp.Status < 200, resp.Status == 204, resp.Status == 205, resp.Status == 206: // no content, or only a range of it
 		return Decision{}
-	case kind == http1.Length && size < c.options.MinSize, kind == http1.NoBody && req.Method != http1.HEAD:
+	case kind == http1.Length && size < c.options.MinSize, kind == http1.NoBody && req.Method != http1.HEAD: // too small
 		return Decision{}
 	case t.noTransform || t.contentTypes != 1 || !c.isCompressible(t.mediaType):
 		return Decision{}
@@ -57,8 +57,9 @@ func (c *Compressor) Decide(req *http1.Request, reqBuf []byte, resp *http1.Respo
 	return d
 }
 
-// addHeader records one response header. The switch on the length of the name avoids most
-// comparisons.
+// addHeader records one response header. A body must not be changed if it is already encoded, is a
+// range, has a checksum, or is marked no-transform. The switch on the length of the name avoids
+// most comparisons; names of equal length share a case.
 func (t *responseTraits) addHeader(name, value []byte) {
 	switch len(name) {
 	case len("vary"):

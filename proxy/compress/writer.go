@@ -49,7 +49,7 @@ type Writer struct {
 	coding  Coding
 	encoder encoder
 	out     output
-	in      int64
+	in      int64 // bytes written, before compression
 }
 
 // output buffers the compressed bytes until Take is called.
@@ -64,6 +64,8 @@ func (o *output) Write(p []byte) (int, error) {
 // Writer returns a Writer for one of Options.Codings, or nil if the limit Options.Streams has been
 // reached.
 func (c *Compressor) Writer(coding Coding) *Writer {
+	// A Writer counts against the limit according to the memory of its encoder. One Writer is
+	// always allowed, however low the limit is.
 	memory := codings[coding].memory
 	if c.streamsInUse.Add(memory) > max(int64(c.options.Streams), memory) {
 		c.streamsInUse.Add(-memory)

@@ -32,11 +32,11 @@ type Balancer struct {
 
 	// Only the goroutine of Run uses these fields.
 	link       *link
-	linkErr    error // of the last refresh of link and of the address on lo
-	refreshed  time.Time
-	targets    map[netip.Addr]*target
-	isBackend  bool   // this machine has been a backend, so other proxies may have flows to it
-	lastLogged string // the last error of a round
+	linkErr    error                  // of the last refresh of link and of the address on lo
+	refreshed  time.Time              // when link and the address on lo were last refreshed
+	targets    map[netip.Addr]*target // the backend machines, with their probe state
+	isBackend  bool                   // this machine has been a backend, so other proxies may have flows to it
+	lastLogged string                 // the last error of a round
 
 	closeOnce  sync.Once
 	active     atomic.Bool
@@ -46,8 +46,8 @@ type Balancer struct {
 	backends     map[string]backendReport
 	failure      error // of the last round
 	lastAccepted time.Time
-	open, totals map[backendID]int64
-	sharedIDs    map[backendID]bool // the backends of the flows in the store
+	open, totals map[backendID]int64 // connections of each backend: open now, and since the start
+	sharedIDs    map[backendID]bool  // the backends of the flows in the store
 }
 
 // backendReport is the state of a listed backend after a round.
@@ -164,6 +164,7 @@ func (b *Balancer) runRound() {
 // updateTargets applies the list of backends, and returns their reports by name.
 func (b *Balancer) updateTargets(list []Backend) map[string]backendReport {
 	now := time.Now()
+	// Reset every target. The loop below gives weights back to those that are listed and healthy.
 	for _, t := range b.targets {
 		t.weight, t.backup = 0, true
 	}
@@ -190,6 +191,7 @@ func (b *Balancer) updateTargets(list []Backend) map[string]backendReport {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	// Forget a target some time after it has left the list and its last connection has ended.
 	for ip, t := range b.targets {
 		if t.state != lost && (b.open[t.id] > 0 || b.sharedIDs[t.id]) {
 			t.lastNeeded = now
@@ -223,7 +225,7 @@ func (b *Balancer) updateTable(checked bool) error {
 		probed = probed && t.state != unprobed
 		switch {
 		case t.local:
-			r.macs[t.id] = macAddr{}
+			r.macs[t.id] = macAddr{} // the zero value means "deliver locally"
 		case t.reachable():
 			r.macs[t.id] = t.mac
 		}

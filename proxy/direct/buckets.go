@@ -14,7 +14,7 @@ import (
 // breaks open connections when the address moves between an old and a new version.
 const (
 	bucketCount = 4096
-	hashSeed    = 0x70696e67
+	hashSeed    = 0x70696e67 // "ping"
 )
 
 // backendID identifies a backend in the kernel's maps and in the store.
@@ -39,7 +39,8 @@ func assignBuckets(weights map[backendID]int) []backendID {
 	return buckets
 }
 
-// flowKey returns a client's address and port as the kernel's maps store them, padded to 32-bit words.
+// flowKey returns a client's address and port as the kernel's maps store them: the address, the
+// port in two bytes, and two bytes of padding to fill a 32-bit word.
 func flowKey(client netip.AddrPort) []byte {
 	key := binary.BigEndian.AppendUint16(client.Addr().AsSlice(), client.Port())
 	return append(key, 0, 0)
@@ -54,12 +55,15 @@ func parseFlowKey(key []byte) (client netip.AddrPort, ok bool) {
 	return netip.AddrPortFrom(ip, binary.BigEndian.Uint16(key[len(key)-4:])), ok
 }
 
-// bucketOf returns the bucket that the kernel computes for a client.
+// bucketOf returns the bucket that the kernel computes for a client. With byClient, the port is not
+// hashed.
 func bucketOf(client netip.AddrPort, byClient bool) int {
 	key := flowKey(client)
 	if byClient {
 		key = client.Addr().AsSlice()
 	}
+	// Scale the 32-bit hash to the number of buckets, as the kernel does instead of taking a
+	// remainder.
 	return int(uint64(jenkinsHash(key, hashSeed)) * bucketCount >> 32)
 }
 

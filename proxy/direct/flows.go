@@ -15,8 +15,9 @@ type flows map[netip.AddrPort]backendID
 // maxSharedFlows limits the flows in one key of the store, which then has at most 0.6 MB.
 const maxSharedFlows = 10_000
 
-// displaced returns the flows that the buckets would send to another backend, up to maxSharedFlows, and
-// the number of flows beyond that limit.
+// displaced returns the flows that the buckets would send to another backend, up to maxSharedFlows,
+// and the number of flows beyond that limit. If buckets is nil, all flows count as displaced.
+// byClient is Config.ByClient.
 func (f flows) displaced(buckets []backendID, byClient bool) (result flows, omitted int) {
 	var clients []netip.AddrPort
 	for client, id := range f {
@@ -65,7 +66,9 @@ func decodeFlows(values map[string]string, virtual netip.Addr) flows {
 			client, clientErr := netip.ParseAddrPort(clientText)
 			id, idErr := strconv.ParseUint(idText, 16, 32)
 			ip := client.Addr()
-			if clientErr == nil && idErr == nil && ip.BitLen() == virtual.BitLen() && ip.Zone() == "" && len(result) < maxFlows {
+			valid := clientErr == nil && idErr == nil && ip.Zone() == ""
+			sameFamily := ip.BitLen() == virtual.BitLen()
+			if valid && sameFamily && len(result) < maxFlows {
 				result[client] = backendID(id)
 			}
 		}

@@ -39,8 +39,8 @@ func findLink(cfg *Config) (*link, error) {
 	isVirtual := func(ip netip.Addr) bool { return ip == virtual || slices.Contains(cfg.Virtual, ip) }
 	addrs = slices.DeleteFunc(addrs, func(a interfaceAddr) bool { return a.index == loopbackIndex })
 	l := &link{}
-	longest := -1 // prefix length of the best network so far
-	holds := false
+	longest := -1  // prefix length of the best network so far
+	holds := false // an interface has the virtual address
 	for _, a := range addrs {
 		l.machineAddrs = append(l.machineAddrs, a.prefix.Addr())
 		switch {
@@ -102,7 +102,7 @@ func (l *link) anySourceFor(ip netip.Addr) (src netip.Addr) {
 
 // interfaceAddr is an address of this machine.
 type interfaceAddr struct {
-	index     int
+	index     int // of its interface
 	prefix    netip.Prefix
 	permanent bool // it has no lifetime
 }
@@ -121,7 +121,7 @@ func listAddresses() ([]interfaceAddr, error) {
 		if a.IPNet != nil {
 			ip, _ := netip.AddrFromSlice(a.IP)
 			bits, _ := a.Mask.Size()
-			addrs = append(addrs, interfaceAddr{a.LinkIndex, netip.PrefixFrom(ip.Unmap(), bits), a.Flags&unix.IFA_F_PERMANENT != 0})
+			addrs = append(addrs, interfaceAddr{index: a.LinkIndex, prefix: netip.PrefixFrom(ip.Unmap(), bits), permanent: a.Flags&unix.IFA_F_PERMANENT != 0})
 		}
 	}
 	return addrs, nil

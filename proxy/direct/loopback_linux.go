@@ -86,7 +86,7 @@ func (l *Loopback) renew(ip netip.Addr) error {
 		return err
 	}
 	i := slices.IndexFunc(addrs, func(a interfaceAddr) bool { return a.index == loopbackIndex && a.prefix.Addr() == ip })
-	manual := i >= 0 && addrs[i].permanent
+	manual := i >= 0 && addrs[i].permanent // the administrator has added it
 	if ip.Is4() {
 		inherited := i >= 0 && !manual && !l.added[ip]
 		if err := l.restrictARP(inherited); err != nil {
@@ -119,9 +119,9 @@ func (l *Loopback) restrictARP(inherited bool) error {
 		}
 		adopt := inherited && arpIgnore.read(device.Name) == arpIgnore.value
 		for _, setting := range []arpSetting{arpIgnore, arpAnnounce} {
-			key, current := interfaceSetting{device.Index, setting}, setting.read(device.Name)
+			key, current := interfaceSetting{index: device.Index, arpSetting: setting}, setting.read(device.Name)
 			if _, known := l.original[key]; adopt && !known && current == setting.value {
-				l.original[key] = 0
+				l.original[key] = 0 // the earlier value is unknown, so assume the kernel's default
 			}
 			if max(current, setting.read("all")) >= setting.enough { // the kernel uses the higher value
 				continue

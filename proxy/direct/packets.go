@@ -60,11 +60,14 @@ func checksum(data []byte) uint16 {
 func ipPacket(src, dst netip.Addr, proto, ttl byte, payload []byte, checksumOffset int) []byte {
 	addrs := slices.Concat(src.AsSlice(), dst.AsSlice())
 	length := byte(len(payload))
+	// The checksum also covers a pseudo-header with the addresses, the protocol and the length.
 	binary.BigEndian.PutUint16(payload[checksumOffset:], checksum(slices.Concat(addrs, []byte{0, proto, 0, length}, payload)))
 	if src.Is6() {
-		return slices.Concat([]byte{0x60, 0, 0, 0, 0, length, proto, ttl}, addrs, payload)
+		return slices.Concat([]byte{0x60 /* version 6 */, 0, 0, 0, 0, length, proto, ttl}, addrs, payload)
 	}
 	const dontFragment = 0x40
+	// Version 4 with 5 words of header, type of service, length (2 bytes), ID (2), flags (2), TTL,
+	// protocol, checksum (2).
 	header := slices.Concat([]byte{0x45, 0, 0, 20 + length, 0, 0, dontFragment, 0, ttl, proto, 0, 0}, addrs)
 	binary.BigEndian.PutUint16(header[10:], checksum(header))
 	return append(header, payload...)
@@ -76,32 +79,39 @@ func tcpPacket(src, dst netip.AddrPort, seq uint32, flags byte) []byte {
 	binary.BigEndian.PutUint16(segment[0:], src.Port())
 	binary.BigEndian.PutUint16(segment[2:], dst.Port())
 	binary.BigEndian.PutUint32(segment[4:], seq)
-	segment[12], segment[13] = 5<<4, flags
+	segment[12] = 5 << 4 // the size of the header, in words
+	segment[13] = flags
 	binary.BigEndian.PutUint16(segment[14:], 0xffff) // the window
-	return ipPacket(src.Addr(), dst.Addr(), protoTCP, ForwardedTTL, segment, 16)
+	return ipPacket(src.Addr(), dst.Addr(), protoTCP, ForwardedTTL, segment, 16 /* checksumOffset */)
 }
 
 // neighborRequest returns an ARP request or a neighbor solicitation for ip, and the group MAC address
 // that reaches ip.
 func neighborRequest(srcMAC macAddr, src, ip netip.Addr) (etherType uint16, group macAddr, packet []byte) {
 	if ip.Is4() {
+		// Hardware type Ethernet (2 bytes), protocol type (2), the sizes of both kinds of address,
+		// operation (2).
 		header := []byte{0, 1, etherTypeIPv4 >> 8, 0, 6, 4, 0, arpRequest}
 		return etherTypeARP, broadcastMAC, slices.Concat(header, srcMAC[:], src.AsSlice(), make([]byte, 6), ip.AsSlice())
 	}
 	wanted := ip.As16()
+	// The multicast group ff02::1:ffXX:XXXX, which ends in the last three bytes of the address.
 	solicitedNode := netip.AddrFrom16([16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff, 13: wanted[13], 14: wanted[14], 15: wanted[15]})
-	sourceLinkOption := []byte{1, 1}
+	sourceLinkOption := []byte{1, 1} // type, and length in units of 8 bytes
 	message := slices.Concat([]byte{neighborSolicitation, 0, 0, 0, 0, 0, 0, 0}, wanted[:], sourceLinkOption, srcMAC[:])
 	group = macAddr{0x33, 0x33, 0xff, wanted[13], wanted[14], wanted[15]}
-	return etherTypeIPv6, group, ipPacket(src, solicitedNode, protoICMPv6, 255, message, 2)
+	return etherTypeIPv6, group, ipPacket(src, solicitedNode, protoICMPv6, 255 /* ttl */, message, 2 /* checksumOffset */)
 }
 
 // parseNeighborReply reads an ARP reply or a neighbor advertisement that came from the MAC address sender.
 func parseNeighborReply(etherType uint16, sender macAddr, packet []byte) (ip netip.Addr, mac macAddr, ok bool) {
+	isARPReply := etherType == etherTypeARP && len(packet) >= 28 && packet[7] == arpReply
+	// A hop limit of 255 proves that no router has forwarded the packet.
+	isLocalICMPv6 := etherType == etherTypeIPv6 && len(packet) >= 64 && packet[6] == protoICMPv6 && packet[7] == 255
 	switch {
-	case etherType == etherTypeARP && len(packet) >= 28 && packet[7] == arpReply:
+	case isARPReply:
 		ip, mac = netip.AddrFrom4([4]byte(packet[14:])), macAddr(packet[8:])
-	case etherType == etherTypeIPv6 && len(packet) >= 64 && packet[6] == protoICMPv6 && packet[7] == 255 && packet[40] == neighborAdvertisement:
+	case isLocalICMPv6 && packet[40] == neighborAdvertisement:
 		ip, mac = netip.AddrFrom16([16]byte(packet[48:])), sender
 		const targetLinkOption = 2
 		if len(packet) >= 72 && packet[64] == targetLinkOption {
@@ -126,7 +136,8 @@ func parseTCPReply(etherType uint16, packet []byte) (reply tcpReply, ok bool) {
 	switch {
 	case etherType == etherTypeIPv4 && len(packet) >= 20 && packet[9] == protoTCP:
 		src, dst = netip.AddrFrom4([4]byte(packet[12:])), netip.AddrFrom4([4]byte(packet[16:]))
-		segment = packet[min(len(packet), 4*int(packet[0]&0xf)):]
+		headerLen := 4 * int(packet[0]&0xf)
+		segment = packet[min(len(packet), headerLen):]
 	case etherType == etherTypeIPv6 && len(packet) >= 40 && packet[6] == protoTCP:
 		src, dst = netip.AddrFrom16([16]byte(packet[8:])), netip.AddrFrom16([16]byte(packet[24:]))
 		segment = packet[40:]
@@ -134,5 +145,10 @@ func parseTCPReply(etherType uint16, packet []byte) (reply tcpReply, ok bool) {
 	if len(segment) < 20 {
 		return reply, false
 	}
-	return tcpReply{netip.AddrPortFrom(src, binary.BigEndian.Uint16(segment)), dst, binary.BigEndian.Uint32(segment[8:]), segment[13]}, true
+	return tcpReply{
+		src:   netip.AddrPortFrom(src, binary.BigEndian.Uint16(segment)),
+		dst:   dst,
+		ack:   binary.BigEndian.Uint32(segment[8:]),
+		flags: segment[13],
+	}, true
 }

@@ -93,15 +93,24 @@ func (p *prober) attachFilter() error {
 	load := func(offset uint32, size int) []bpf.Instruction {
 		return []bpf.Instruction{bpf.LoadAbsolute{Off: offset, Size: size}}
 	}
+	// Offsets from the start of the network header.
+	const (
+		ipv4Protocol   = 9
+		ipv6NextHeader = 6
+		ipv6TCPPort    = 42 // the destination port
+		icmpv6Type     = 40
+		arpOperation   = 6
+	)
+	// The IPv4 header has a variable length, which LoadMemShift reads.
 	loadIPv4Port := []bpf.Instruction{bpf.LoadMemShift{}, bpf.LoadIndirect{Off: 2, Size: 2}}
 	otherwise := []bpf.Instruction{reject}
 	program, err := bpf.Assemble(slices.Concat(
 		[]bpf.Instruction{bpf.LoadExtension{Num: bpf.ExtProto}},
-		when(etherTypeIPv4, load(9, 1), when(protoTCP, loadIPv4Port, acceptIf(uint32(p.port))), otherwise),
-		when(etherTypeIPv6, load(6, 1),
-			when(protoTCP, load(42, 2), acceptIf(uint32(p.port))),
-			when(protoICMPv6, load(40, 1), acceptIf(neighborAdvertisement)), otherwise),
-		when(etherTypeARP, load(6, 2), acceptIf(arpReply)),
+		when(etherTypeIPv4, load(ipv4Protocol, 1), when(protoTCP, loadIPv4Port, acceptIf(uint32(p.port))), otherwise),
+		when(etherTypeIPv6, load(ipv6NextHeader, 1),
+			when(protoTCP, load(ipv6TCPPort, 2), acceptIf(uint32(p.port))),
+			when(protoICMPv6, load(icmpv6Type, 1), acceptIf(neighborAdvertisement)), otherwise),
+		when(etherTypeARP, load(arpOperation, 2), acceptIf(arpReply)),
 		otherwise,
 	))
 	if err != nil {
@@ -130,7 +139,9 @@ func (p *prober) close() {
 	}
 }
 
-// probe sends the packets of one round to a target. A packet that cannot be sent counts as a missed reply.
+// probe sends the packets of one round to a backend: a SYN and, if its MAC address is unknown or it
+// missed the last SYN, a request for its MAC address. A packet that cannot be sent counts as a
+// missed reply.
 func (p *prober) probe(l *link, t *target) {
 	known := t.mac != macAddr{}
 	if t.local || known {
@@ -141,7 +152,7 @@ func (p *prober) probe(l *link, t *target) {
 	}
 	if src, ok := l.sourceFor(t.ip); ok {
 		etherType, dst, request := neighborRequest(l.mac, src, t.ip)
-		if known && t.unheard == 0 {
+		if known && t.unheard == 0 { // it replied to something in the last round, so avoid a broadcast
 			dst = t.mac
 		}
 		p.sendFrame(l, etherType, dst, request)
@@ -183,6 +194,8 @@ const maxRepliesPerRound = 1 << 14
 
 // collect returns the replies since the last call, and resets the connections that the probes opened.
 func (p *prober) collect(l *link, targets map[netip.Addr]*target) map[netip.Addr]roundResult {
+	// Each target has its own sequence number, so the acknowledgment identifies the sender of a
+	// reply.
 	byAck := make(map[uint32]*target, len(targets))
 	for _, t := range targets {
 		byAck[t.seq+1] = t

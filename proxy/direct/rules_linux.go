@@ -11,6 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file builds the nftables rules that forward packets. A rule is a concatenation of small
+// helpers, which end the file. networkField and transportField take the offset and size of a header
+// field; in TCP, the source port is at offset 0, the destination port at 2 and the flags at 13.
+//
+// The rules use these maps: open and closing hold the backend of each flow that this proxy has seen,
+// shared the flows that other proxies have published, buckets the backend of each bucket, macs the
+// MAC address of each remote backend, and local the backends on this machine.
 // The chains of the table. "nft list ruleset" shows their rules. While a packet passes through them, its
 // mark holds the ID of its backend.
 const (
@@ -133,7 +140,7 @@ func (b *ruleBuilder) icmpRules(l *link, macs map[backendID]macAddr) []rule {
 		slices.Concat(b.isIP(), isEthernet(), b.setForwardedTTL(), immediate(l.mac[:]...), setMAC(sourceMAC)))
 	last := expr.VerdictDrop
 	for _, mac := range macs {
-		if mac == (macAddr{}) {
+		if mac == (macAddr{}) { // a backend on this machine, which gets the original packet
 			last = expr.VerdictAccept
 		} else {
 			rules = append(rules, slices.Concat(isEthernet(), immediate(mac[:]...), setMAC(destinationMAC), sendCopy(l)))
@@ -144,7 +151,7 @@ func (b *ruleBuilder) icmpRules(l *link, macs map[backendID]macAddr) []rule {
 
 // deliverRules returns the rules of chainDeliver.
 func (b *ruleBuilder) deliverRules(l *link) []rule {
-	finish := slices.Concat(b.setForwardedTTL(), immediate(0, 0, 0, 0), setMark())
+	finish := slices.Concat(b.setForwardedTTL(), immediate(0, 0, 0, 0), setMark()) // and clear the mark
 	toLocal := slices.Concat(b.isIP(), meta(expr.MetaKeyMARK), rule{&expr.Lookup{SourceRegister: regKey, SetName: b.sets.local.Name}},
 		finish, verdict(expr.VerdictAccept))
 	// The nftables library lacks the statement fwd. A dup followed by a drop has the same effect.
@@ -191,7 +198,7 @@ func (b *ruleBuilder) clientKey() rule {
 func (b *ruleBuilder) markByBucket() rule {
 	key, length := b.clientKey(), b.ip.addrSize+4
 	if b.byClient {
-		key, length = key[:1], b.ip.addrSize
+		key, length = key[:1], b.ip.addrSize // load only the address
 	}
 	hash := &expr.Hash{Type: expr.HashTypeJenkins, SourceRegister: regKey, DestRegister: regKey, Length: length, Modulus: bucketCount, Seed: hashSeed}
 	// The hash passes through the mark, so that nft lists the lookup with the type of the map.
@@ -224,6 +231,7 @@ func lookUp(set *nftables.Set) rule {
 	return rule{&expr.Lookup{SourceRegister: regKey, SetName: set.Name, DestRegister: regKey, IsDestRegSet: true}}
 }
 
+// hasFlags compares the TCP flags in mask with value.
 func hasFlags(mask byte, op expr.CmpOp, value byte) rule {
 	masked := &expr.Bitwise{SourceRegister: regKey, DestRegister: regKey, Len: 1, Mask: []byte{mask}, Xor: []byte{0}}
 	return compare(append(transportField(13, 1), masked), op, value)

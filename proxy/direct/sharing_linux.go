@@ -60,7 +60,7 @@ func (b *Balancer) watchOwnFlows(ctx context.Context) {
 		open, err := b.countFlows(forget)
 		pause = max(countInterval, time.Duration(len(open))*pausePerFlow)
 		switch {
-		case err != nil:
+		case err != nil: // logged below
 		case forget:
 			published = publication{}
 		case b.cfg.Store != nil:
@@ -141,7 +141,7 @@ func (b *Balancer) publishLocalFlows(ctx context.Context) error {
 		isLocal[t.id] = t.local
 	}
 	maps.DeleteFunc(open, func(_ netip.AddrPort, id backendID) bool { return !isLocal[id] })
-	return b.publish(ctx, &publication{}, open, nil)
+	return b.publish(ctx, &publication{}, open, nil /* no buckets: all flows count as displaced */)
 }
 
 // watchSharedFlows loads the displaced flows of all proxies into the table until ctx ends.

@@ -94,7 +94,8 @@ func (t *table) create(l *link) (err error) {
 	t.writer, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(socket *netlink.Conn) error {
 		t.socket = socket
 		// A transaction is one message. Without NET_ADMIN the sizes are capped, and the next step fails.
-		return errors.Join(socket.SetWriteBuffer(32<<20), socket.SetReadBuffer(4<<20))
+		const writeBuffer, readBuffer = 32 << 20, 4 << 20
+		return errors.Join(socket.SetWriteBuffer(writeBuffer), socket.SetReadBuffer(readBuffer))
 	}))
 	if err != nil {
 		return err
@@ -153,6 +154,8 @@ func (t *table) createOwnedTable() error {
 	if err != nil {
 		return err
 	}
+	// Each message begins with an address family, a version and a two-byte resource ID (struct
+	// nfgenmsg).
 	batch := []byte{unix.AF_UNSPEC, unix.NFNETLINK_V0, 0, unix.NFNL_SUBSYS_NFTABLES}
 	_, err = t.socket.SendMessages([]netlink.Message{
 		{Header: netlink.Header{Type: unix.NFNL_MSG_BATCH_BEGIN, Flags: netlink.Request}, Data: batch},
@@ -288,7 +291,7 @@ func (t *table) activate() error {
 	if err := t.replaceElements(t.sets.open, elements[:min(len(elements), maxFlows)]); err != nil {
 		return err
 	}
-	t.replaceRules(chainIngress, t.rules.ingressRules(true))
+	t.replaceRules(chainIngress, t.rules.ingressRules(true /* active */))
 	if err := t.commit(); err != nil {
 		return err
 	}
@@ -415,4 +418,6 @@ func flowElements(f flows) []nftables.SetElement {
 	return elements
 }
 
+// markBytes encodes a backend ID or a bucket number as a packet mark, which is how the rules handle
+// both.
 func markBytes[T ~uint32](n T) []byte { return binary.NativeEndian.AppendUint32(nil, uint32(n)) }

@@ -59,7 +59,7 @@ type target struct {
 
 	// weight is 0 unless the backend is listed, healthy and not drained.
 	weight int
-	backup bool
+	backup bool // used only if no other backend accepts connections
 	// lastNeeded is the last time at which the backend was listed or had connections.
 	lastNeeded time.Time
 
@@ -81,7 +81,8 @@ func (t *target) observe(result roundResult) {
 	t.missed++
 	t.unheard++
 	if t.missed == silentRounds-1 {
-		// A backend that has lost the address still retransmits its last SYN-ACK, which must not count.
+		// A backend that has lost the address still retransmits its last SYN-ACK, which must not
+		// count. A distant sequence number makes that reply unrecognizable.
 		t.seq += 1 << 30
 	}
 	if t.local || len(result.macs) > 0 {

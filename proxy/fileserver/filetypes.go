@@ -74,7 +74,7 @@ func init() {
 	} {
 		for ext := range strings.FieldsSeq(extensions) {
 			bare, compressible := strings.CutPrefix(ext, "+")
-			fileTypes[bare] = fileType{contentType, compressible}
+			fileTypes[bare] = fileType{name: contentType, compressible: compressible}
 		}
 	}
 }

@@ -52,7 +52,8 @@ func (s *Server) renderListing(dir string) []byte {
 		return cmp.Or(strings.Compare(strings.ToLower(a.Name()), strings.ToLower(b.Name())), strings.Compare(a.Name(), b.Name()))
 	})
 	b := bytes.NewBufferString(listingHead)
-	if dir != "." || s.prefixLen > 0 {
+	hasParent := dir != "." || s.prefixLen > 0 // false only if the page's URL is "/"
+	if hasParent {
 		b.WriteString("<tr><td><a href=\"../\">../</a></td></tr>\n")
 	}
 	for _, info := range all {

@@ -11,12 +11,13 @@ import (
 )
 
 // prepareResponse evaluates the conditional and Range headers of the request (RFC 9110 sections 13
-// and 14). It sets the status and headers in r, and the part of the file to send.
+// and 14) against e, the cached description of the requested file. It sets the status and headers
+// in r, and the part of the file to send.
 func (e *entry) prepareResponse(q *exchange.Query, r *exchange.File) {
 	*r = exchange.File{Status: http.StatusOK, Headers: e.headers, Size: e.size, TotalSize: e.size}
 	header := func(name string) string { return string(q.Request.Value(q.Buf, name)) }
 	if tags := header("if-match"); tags != "" {
-		if !matchesETag(tags, e.etag, false) {
+		if !matchesETag(tags, e.etag, false /* weak */) {
 			r.Status, r.Size = http.StatusPreconditionFailed, 0
 			return
 		}
@@ -25,7 +26,7 @@ func (e *entry) prepareResponse(q *exchange.Query, r *exchange.File) {
 		return
 	}
 	if tags := header("if-none-match"); tags != "" {
-		if matchesETag(tags, e.etag, true) {
+		if matchesETag(tags, e.etag, true /* weak */) {
 			r.Status, r.Size = http.StatusNotModified, 0
 			return
 		}
@@ -39,6 +40,7 @@ func (e *entry) prepareResponse(q *exchange.Query, r *exchange.File) {
 	if rangeHeader == "" || q.Request.Method != http1.GET {
 		return
 	}
+	// If-Range asks for the entire file if the client's copy is outdated.
 	if ifRange := header("if-range"); ifRange != "" && ifRange != e.etag && ifRange != e.lastModified {
 		return
 	}
@@ -81,7 +83,8 @@ func matchesETag(list, tag string, weak bool) bool {
 func parseRange(text string, size int64) (from, to int64, ok bool) {
 	text, ok = strings.CutPrefix(text, "bytes=")
 	first, last, dash := strings.Cut(strings.TrimSpace(text), "-")
-	if !ok || !dash || first+last == "" || strings.Trim(first+last, "0123456789") != "" {
+	onlyDigits := strings.Trim(first+last, "0123456789") == ""
+	if !ok || !dash || first+last == "" || !onlyDigits {
 		return 0, 0, false
 	}
 	number := func(s string) int64 {

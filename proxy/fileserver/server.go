@@ -79,7 +79,8 @@ type Server struct {
 	root      atomic.Pointer[os.Root]
 
 	mu sync.RWMutex // protects cache and cachedBytes
-	// The key of cache is the undecoded path followed by one byte, the client's codingSet.
+	// The key of cache is the undecoded path followed by one byte, the set of content codings that
+	// the client accepts (a codingSet).
 	cache       map[string]*entry
 	cachedBytes int64 // total size of the bodies in cache
 
@@ -120,7 +121,7 @@ func Open(cfg *Config, prefixLen int) (*Server, error) {
 	if err := server.openRoot(); err != nil {
 		return nil, err
 	}
-	if cfg.Fallback != "" && server.lookup(cfg.Fallback, 0).name == "" {
+	if cfg.Fallback != "" && server.lookup(cfg.Fallback, 0 /* no codings */).name == "" {
 		return nil, fmt.Errorf("%s does not contain the fallback file %s", cfg.Dir, cfg.Fallback)
 	}
 	return server, nil
@@ -180,7 +181,9 @@ func (s *Server) revalidate(log *slog.Logger, now time.Duration) {
 		case used > time.Duration(old.validatedAt.Load()):
 			path, accepted := key[:len(key)-1], codingSet(key[len(key)-1])
 			fresh := s.lookup(path, accepted)
-			if fresh.redirect == old.redirect && fresh.sameFile(old) && !old.compressionSkipped && !old.listing {
+			// Listings, and files that are still to be compressed, are always rebuilt.
+			unchanged := fresh.redirect == old.redirect && fresh.sameFile(old)
+			if unchanged && !old.compressionSkipped && !old.listing {
 				old.validatedAt.Store(int64(now))
 				continue
 			}
@@ -250,7 +253,8 @@ func (s *Server) lookup(path string, accepted codingSet) *entry {
 	case err == nil && strings.HasSuffix(path, "/"): // a file was requested as a directory
 		err = fs.ErrNotExist
 	}
-	if (err != nil || !info.Mode().IsRegular()) && s.Fallback != "" && !isAsset(name) {
+	missing := err != nil || !info.Mode().IsRegular()
+	if missing && s.Fallback != "" && !isAsset(name) {
 		name = strings.Trim(s.Fallback, "/")
 		info, err = s.stat(name)
 	}
@@ -310,7 +314,7 @@ func (e *entry) loadFile(s *Server, accepted codingSet) {
 	version := uint64(e.info.ModTime().UnixNano())
 	shouldCompress := e.compressible && e.coding == "" && accepted != 0 && e.size >= minCompressSize && e.size <= maxCompressSize
 	if e.size <= maxInlineSize || shouldCompress {
-		if file, err := s.openFile(e, 0, false); err == nil {
+		if file, err := s.openFile(e, 0 /* offset */, false /* allowModified */); err == nil {
 			body := make([]byte, e.size)
 			if _, err := io.ReadFull(file, body); err == nil {
 				if shouldCompress {

@@ -16,7 +16,7 @@ func (s *Sync) CloseSite(ctx context.Context, c router.Closure) error {
 	key := maintenancePrefix + c.At
 	c.At = ""                  // it is part of the key
 	text, _ := json.Marshal(c) // cannot fail for this type
-	if err := s.cfg.Store.Set(ctx, key, string(text), 0); err != nil {
+	if err := s.cfg.Store.Set(ctx, key, string(text), 0 /* no expiry */); err != nil {
 		return fmt.Errorf("store the start of the maintenance: %w", err)
 	}
 	return nil
@@ -30,7 +30,8 @@ func (s *Sync) OpenSite(ctx context.Context, at string) error {
 	return nil
 }
 
-// applyClosures passes the closures in the store to the router.
+// applyClosures passes the closures in the store to the router, which then responds to requests for
+// them with status 503. values maps each closed host and path to a router.Closure in JSON.
 func (s *Sync) applyClosures(values map[string]string) {
 	list := make([]router.Closure, 0, len(values))
 	for at, text := range values {

@@ -17,7 +17,8 @@ const overrideTTL = 30 * 24 * time.Hour
 // errInvalidOverride is returned for an override that cannot be parsed or is out of range.
 var errInvalidOverride = errors.New("invalid backend override")
 
-// overrideJSON is the stored form of an upstream.Override.
+// overrideJSON is the stored form of an upstream.Override, an operator's setting that drains a
+// backend or changes its weight. Weight is nil if the configured weight applies.
 type overrideJSON struct {
 	Drain  bool `json:"drain,omitempty"`
 	Weight *int `json:"weight,omitempty"`
@@ -49,7 +50,7 @@ func parseOverride(text string) (o upstream.Override, err error) {
 }
 
 // parseOverrides returns the valid overrides by service and backend, and an error for each invalid
-// key.
+// key. The keys of values have the form "<service>/<backend>".
 func parseOverrides(values map[string]string) (overrides map[string]map[string]upstream.Override, errs map[string]error) {
 	overrides, errs = map[string]map[string]upstream.Override{}, map[string]error{}
 	for rest, text := range values {

@@ -59,9 +59,9 @@ type Config struct {
 type Sync struct {
 	cfg          Config
 	log          *slog.Logger
-	box          *tlscert.SecretBox
-	changed      chan struct{} // signals a change of this proxy's check results
-	restored     chan struct{} // closed when the state from before a restart has been read
+	box          *tlscert.SecretBox // encrypts the ticket keys
+	changed      chan struct{}      // signals a change of this proxy's check results
+	restored     chan struct{}      // closed when the state from before a restart has been read
 	restoredOnce sync.Once
 
 	mu              sync.Mutex // protects the fields below
@@ -158,7 +158,7 @@ func (s *Sync) publishState(ctx context.Context) {
 	daily := time.NewTicker(24 * time.Hour)
 	defer daily.Stop()
 	for {
-		s.trySet(ctx, statePrefix+s.cfg.Name, s.currentState(true).Encode(), stateTTL)
+		s.trySet(ctx, statePrefix+s.cfg.Name, s.currentState(true /* serving */).Encode(), stateTTL)
 		s.applyVotes() // drop the votes that have expired
 		select {
 		case <-renew.C:
@@ -166,7 +166,7 @@ func (s *Sync) publishState(ctx context.Context) {
 		case <-daily.C:
 			s.renewOverrides(ctx)
 		case <-ctx.Done():
-			s.trySet(context.WithoutCancel(ctx), statePrefix+s.cfg.Name, s.currentState(false).Encode(), stateTTL)
+			s.trySet(context.WithoutCancel(ctx), statePrefix+s.cfg.Name, s.currentState(false /* serving */).Encode(), stateTTL)
 			return
 		}
 	}
@@ -280,6 +280,9 @@ func (s *Sync) applyTickets(values map[string]string) {
 	}
 }
 
+// ticketKeysTTL is the lifetime of the ticket keys in the store.
+const ticketKeysTTL = 2 * 24 * time.Hour
+
 // rotateTicketKeys adds a new ticket key when the newest is too old. If two proxies rotate at once,
 // both adopt the later write.
 func (s *Sync) rotateTicketKeys(ctx context.Context) {
@@ -313,7 +316,7 @@ func (s *Sync) rotateTicketKeys(ctx context.Context) {
 			var sealed string
 			sealed, err = s.box.Seal(text)
 			if err == nil {
-				s.trySet(ctx, ticketsKey, sealed, 2*24*time.Hour)
+				s.trySet(ctx, ticketsKey, sealed, ticketKeysTTL)
 			}
 		}
 		if err != nil {
@@ -326,6 +329,7 @@ func (s *Sync) rotateTicketKeys(ctx context.Context) {
 func (s *Sync) publishUsage(ctx context.Context) {
 	tick := time.NewTicker(s.cfg.ReportInterval)
 	defer tick.Stop()
+	// Starting from the current time keeps the sequence numbers unique across restarts.
 	for sequence := time.Now().UnixNano(); ; sequence++ {
 		select {
 		case <-tick.C:

@@ -66,6 +66,8 @@ func appendText(b []byte, src, dst netip.Addr, srcPort, dstPort uint16, isIPv4 b
 	return append(b, '\r', '\n')
 }
 
+// appendBinary appends a version 2 header: the signature, the command, the address family, the
+// length of the body in two bytes (of which the first is 0 here), and the addresses and ports.
 func appendBinary(b []byte, src, dst netip.Addr, srcPort, dstPort uint16, isIPv4 bool) []byte {
 	b = append(b, v2Signature...)
 	if isIPv4 {

@@ -31,7 +31,7 @@ func Accept(conn net.Conn, deadline time.Time) (*Conn, error) {
 			return nil, perr
 		case size > 0:
 			_ = conn.SetReadDeadline(time.Time{}) // fails only if conn is closed, which the next call reports
-			return &Conn{conn, h, buf[size:]}, nil
+			return &Conn{Conn: conn, Header: h, buffered: buf[size:]}, nil
 		case err != nil:
 			return nil, errors.Join(ErrMalformed, err)
 		}

@@ -90,7 +90,7 @@ func parseText(buf []byte) (h Header, n int, err error) {
 	if !ok1 || !ok2 {
 		return h, 0, ErrMalformed
 	}
-	return Header{src, dst}, n, nil
+	return Header{Source: src, Destination: dst}, n, nil
 }
 
 func parseAddrPort(host, port []byte, isIPv4 bool) (netip.AddrPort, bool) {
@@ -117,7 +117,8 @@ func parseBinary(buf []byte) (h Header, n int, err error) {
 	command, family := buf[12], buf[13]
 	size := int(binary.BigEndian.Uint16(buf[14:]))
 	knownCommand := command == commandLocal || command == commandProxy
-	knownFamily := family>>4 <= 3 && family&0x0f <= 2 // up to AF_UNIX and DGRAM
+	addressFamily, transport := family>>4, family&0x0f
+	knownFamily := addressFamily <= 3 && transport <= 2 // up to AF_UNIX and DGRAM
 	if !knownCommand || !knownFamily || size > maxBody {
 		return h, 0, ErrMalformed
 	}

@@ -75,7 +75,8 @@ func NewLimiter(rate Rate, seed uint64, drainInterval time.Duration, proxies int
 // share the limit. Drain reports a client that uses more than half of this proxy's share of the
 // rate.
 func (l *Limiter) SetSharing(drainInterval time.Duration, proxies int) {
-	l.reportThreshold.Store(uint32(max(1, drainInterval/(l.rate.Every*time.Duration(2*max(proxies, 1))))))
+	halfShareEvery := l.rate.Every * time.Duration(2*max(proxies, 1)) // time between requests at that rate
+	l.reportThreshold.Store(uint32(max(1, drainInterval/halfShareEvery)))
 }
 
 // Take counts a request of client at now, the time since any fixed start. It returns 0 if
@@ -84,6 +85,8 @@ func (l *Limiter) Take(client Client, now time.Duration) (wait time.Duration) {
 	s := l.setFor(client)
 	s.mu.Lock()
 	e := s.findOrInsert(client)
+	// The request adds Every to the client's debt. It is allowed if the debt then does not exceed
+	// the debt of an empty bucket.
 	fullAt := max(e.fullAt, now) + l.rate.Every
 	wait = fullAt - now - l.rate.maxDebt()
 	if wait > 0 {
@@ -151,7 +154,7 @@ func (l *Limiter) Drain() []Usage {
 		s := l.setFor(client)
 		s.mu.Lock()
 		if e := s.findOrInsert(client); e.period == period && e.used > 0 {
-			uses = append(uses, Usage{client, e.used})
+			uses = append(uses, Usage{Client: client, Count: e.used})
 			e.used = 0
 		}
 		s.mu.Unlock()

@@ -15,8 +15,8 @@ type Rate struct {
 	Burst int
 }
 
-// maxRefill limits the time to refill an empty bucket, so that maxDebtInBuckets times as many
-// nanoseconds do not overflow.
+// maxRefill limits the time to refill an empty bucket. A client's debt can reach several times that
+// duration (maxDebtInBuckets), which must still fit in a time.Duration.
 const maxRefill = 365 * 24 * time.Hour
 
 // ParseRate reads "100/s", "6000/m" or "5/h", optionally followed by " burst=200". The
@@ -35,7 +35,8 @@ func ParseRate(text string) (r Rate, err error) {
 	if err != nil || n < 1 || n > 1_000_000 || per == 0 {
 		return fail()
 	}
-	r = Rate{Every: per / time.Duration(n), Burst: max(1, int(time.Second/(per/time.Duration(n))))}
+	every := per / time.Duration(n)
+	r = Rate{Every: every, Burst: max(1, int(time.Second/every))}
 	if len(words) == 2 {
 		burst, ok := strings.CutPrefix(words[1], "burst=")
 		r.Burst, err = strconv.Atoi(burst)

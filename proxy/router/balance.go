@@ -66,13 +66,14 @@ func ParseBalance(text string) (Balance, error) {
 	for i, a := range algorithms {
 		prefix, hasParam := strings.CutSuffix(a.name, "NAME")
 		param, ok := strings.CutPrefix(text, prefix)
+		// An algorithm that takes a parameter needs a valid one, and any other algorithm must have none.
 		if !ok || hasParam != (param != "") || (hasParam && !http1.IsToken(param)) {
 			continue
 		}
 		if a.ignoreCase {
 			param = strings.ToLower(param)
 		}
-		return Balance{i, param}, nil
+		return Balance{index: i, param: param}, nil
 	}
 	return Balance{}, fmt.Errorf("%q: %s", text, BalanceRule())
 }

@@ -39,7 +39,7 @@ type headerCondition struct {
 
 // parseHeaderCondition parses NAME, NAME:VALUE or NAME~REGEXP.
 func parseHeaderCondition(v string) (h headerCondition, err error) {
-	end := strings.IndexAny(v+":", ":~")
+	end := strings.IndexAny(v+":", ":~") // end of the name; the added colon covers a bare NAME
 	h.name = strings.ToLower(v[:end])
 	if !http1.IsToken(h.name) {
 		return h, fmt.Errorf("%q is not a valid header name; use X-Canary:1 to require a value, or X-Canary to accept any value", v[:end])
@@ -71,6 +71,8 @@ func (h *headerCondition) match(value []byte) bool {
 // parts between the asterisks.
 type glob []string
 
+// match reports whether text begins with the first part of g, ends with the last part, and contains
+// the other parts in order between them.
 func (g glob) match(text []byte) bool {
 	last := len(g) - 1
 	if last == 0 {

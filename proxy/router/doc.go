@@ -5,8 +5,10 @@
 // holds the backends and the route's other options. ParseSpec turns the text of a route into a
 // Spec, from which package proxy builds the Service.
 //
-// Router implements exchange.Router: it reads a request (exchange.Query) and fills in an
-// exchange.Plan. The first of these steps that applies determines the plan:
+// Router implements exchange.Router: it reads a request (exchange.Query, named q in this package)
+// and fills in an exchange.Plan (named p). A plan either names the backends (Plan.Set) or holds a
+// response that the proxy sends itself (Plan.Own or Plan.File). The first of these steps that
+// applies determines the plan:
 //
 //	the request is an ACME challenge       the challenge response
 //	HTTPS is required but was not used     a redirect

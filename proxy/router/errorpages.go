@@ -96,7 +96,11 @@ func isPageName(name string) bool {
 		return true
 	}
 	digits := func(s string) bool { return strings.Trim(s, "0123456789") == "" }
-	return len(name) == 3 && (name[0] == '4' || name[0] == '5') && (name[1:] == "xx" || digits(name[1:]))
+	if len(name) != 3 {
+		return false
+	}
+	isErrorClass := name[0] == '4' || name[0] == '5'
+	return isErrorClass && (name[1:] == "xx" || digits(name[1:]))
 }
 
 // readPages reads the files that listFiles returned. The keys of the result are the file names

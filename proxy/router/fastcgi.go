@@ -7,6 +7,9 @@ import (
 	"pingd/proxy/fileserver"
 )
 
+// This file supports routes that combine static files with FastCGI backends, such as a PHP site.
+// The file server sends the static files of a directory, and the backends run the scripts in the
+// same directory. A front controller is the script that handles all paths that match no file.
 // withFastCGIRoot adds a default for fastcgi-root= to the options of a FastCGI backend: the
 // directory of the route's static files. It returns the options of other backends unchanged.
 func (s *Spec) withFastCGIRoot(options string) string {
@@ -38,7 +41,10 @@ func (s *Spec) linkFastCGI() {
 			continue
 		}
 		b.Site.Dir = f.Dir
-		if !f.FullPath && (s.Rules == nil || s.Rules.Cut == 0) {
+		// If the route's prefix is neither part of the file names (root=) nor already removed from
+		// the request (path=), the backend must remove it to find a script.
+		keepsPrefix := s.Rules == nil || s.Rules.Cut == 0
+		if !f.FullPath && keepsPrefix {
 			b.Site.Base = s.Pattern.Path
 		}
 		f.IndexScript = b.Site.Index

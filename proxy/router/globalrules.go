@@ -9,6 +9,8 @@ import (
 	"pingd/proxy/exchange"
 )
 
+// Rules (exchange.Rules) are the options of a route that modify its requests and responses, such as
+// added headers, a body size limit or timeouts. This file adds the rules of "*" routes to all others.
 const (
 	// maxConditionalRules limits the number of "*" routes with conditions, because each needs one
 	// bit of mergeKey.matched.
@@ -51,7 +53,7 @@ func (c *Config) extractGlobalRules() *globalRules {
 		switch {
 		case r.Pattern != GlobalPattern:
 		case r.If != nil && len(g.conditional) < maxConditionalRules:
-			g.conditional = append(g.conditional, conditionalRules{r.If, r.To.Rules})
+			g.conditional = append(g.conditional, conditionalRules{when: r.If, rules: r.To.Rules})
 		case r.If == nil && g.unconditional == nil:
 			g.unconditional = r.To.Rules
 		}

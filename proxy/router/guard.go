@@ -71,7 +71,7 @@ func (g *Guard) Check() error {
 
 // parseLogin parses the value of auth-login= into the rules of a redirect to the login page.
 func parseLogin(v string) (r *exchange.Rules, err error) {
-	r = &exchange.Rules{Redirect: true, Exact: true}
+	r = &exchange.Rules{Redirect: true, Exact: true} // Exact: the request's path is not appended to the URL
 	r.Own, r.Location, err = parseRedirect("302:" + v)
 	return r, err
 }
@@ -107,7 +107,7 @@ func (g *Guard) activate(manager *auth.Manager) (active *activeGuard, err error)
 		return nil, err
 	}
 	if g.Rate != (ratelimit.Rate{}) {
-		active.limit = ratelimit.NewLimiter(g.Rate, rand.Uint64(), time.Second, 1)
+		active.limit = ratelimit.NewLimiter(g.Rate, rand.Uint64(), time.Second /* drainInterval */, 1 /* proxies */)
 	}
 	return active, nil
 }

@@ -25,11 +25,13 @@ type closureSet struct {
 	table *table[[]netip.Prefix]
 }
 
-// parse converts c to an entry of a closureSet's table.
+// parse converts c to an entry of a closureSet's table. The entry's pattern is the closed host and
+// path, and its value (To) lists the exempt networks.
 func (c *Closure) parse() (r Route[[]netip.Prefix], err error) {
 	if r.Pattern, err = ParsePattern(c.At); err != nil {
 		return r, err
 	}
+	// Except has the syntax of the route option if-client, so use that option's parser.
 	var exempt Conditions
 	if len(c.Except) > 0 {
 		_, err = exempt.setOption("if-client", strings.Join(c.Except, ","))

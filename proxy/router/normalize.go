@@ -16,7 +16,8 @@ var errDisguisedPath = &http1.Error{Status: 400, Reason: "the path is an ambiguo
 // isProtected reports whether the route restricts access, with a Guard or with a fixed response
 // such as answer=403.
 func (s *Service) isProtected() bool {
-	return s.Guard != nil || (s.Rules != nil && s.Rules.Own != nil && !s.Rules.Redirect)
+	hasFixedResponse := s.Rules != nil && s.Rules.Own != nil && !s.Rules.Redirect
+	return s.Guard != nil || hasFixedResponse
 }
 
 // disguisesProtectedRoute reports whether target, which matched the route s, would match a

@@ -30,7 +30,11 @@ func ParsePattern(text string) (p Pattern, err error) {
 	if problem := hostProblem(p.Host); problem != "" {
 		return Pattern{}, fmt.Errorf("%q: %s", host, problem)
 	}
-	if i := strings.IndexFunc(path, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '?' || r == '#' }); i >= 0 {
+	invalidInPath := func(r rune) bool {
+		printableASCII := r > ' ' && r < 0x7f
+		return !printableASCII || r == '?' || r == '#'
+	}
+	if i := strings.IndexFunc(path, invalidInPath); i >= 0 {
 		return Pattern{}, fmt.Errorf("path %q contains the invalid character %q; routes do not match the query or fragment", "/"+path, path[i])
 	}
 	path = strings.TrimRight(path, "/")

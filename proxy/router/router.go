@@ -164,6 +164,9 @@ var (
 // challengePath is the path of http-01 challenges (RFC 8555 section 8.3).
 const challengePath = "/.well-known/acme-challenge/"
 
+// maintenanceRetryAfter is the Retry-After value, in seconds, of a site that is closed for maintenance.
+const maintenanceRetryAfter = 60
+
 // Route implements exchange.Router.
 func (r *Router) Route(q *exchange.Query, p *exchange.Plan) {
 	r.route(q, p)
@@ -184,7 +187,7 @@ func (r *Router) route(q *exchange.Query, p *exchange.Plan) {
 		p.Rules, p.Pages = s.Rules, s.pages
 	}
 	if c := r.closed.Load(); c != nil && c.blocks(q, path) {
-		p.Own, p.RetryAfter = exchange.ErrMaintenance, 60
+		p.Own, p.RetryAfter = exchange.ErrMaintenance, maintenanceRetryAfter
 		return
 	}
 	if r.disguisesProtectedRoute(s, path, q) {
@@ -205,7 +208,7 @@ func (r *Router) route(q *exchange.Query, p *exchange.Plan) {
 		return
 	}
 	p.Service, p.Rules = s.Name, s.Rules
-	// An event loop (q.Plain) cannot serve backends with special protocols, such as TLS or FastCGI.
+	// An event loop cannot serve backends with special protocols, such as TLS or FastCGI.
 	if q.InEventLoop && s.Set.NeedsGeneralEngine() {
 		p.SwitchEngine = true
 		return
@@ -253,6 +256,8 @@ func selectBackends(s *Service, q *exchange.Query, p *exchange.Plan) {
 	}
 	if s.Cookie != "" {
 		p.Cookie = s.Cookie
+		// A mark is the cookie value that identifies a backend. A client whose mark is not the
+		// backend's current mark, because the secret has changed since, needs a new cookie.
 		mark := cookieValue(q, s.Cookie)
 		p.Want.Prefer = s.Set.ServerByMark(mark)
 		if p.Want.Prefer != nil {

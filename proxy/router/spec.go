@@ -63,17 +63,18 @@ func ParseSpec(text string) (s Spec, err error) {
 	var o optionParser
 	for _, w := range words[1:] {
 		if err := o.apply(&s, w); err != nil {
-			return Spec{}, &OptionError{w, err}
+			return Spec{}, &OptionError{Word: w, err: err}
 		}
 	}
 	if err := o.finish(&s); err != nil {
 		return Spec{}, err
 	}
 	backendOptions := strings.Join(o.backendOptions, " ")
+	hasServiceOptions := backendOptions != "" || s.Balance != (Balance{}) || s.Cookie != ""
 	switch {
 	case s.Pattern == GlobalPattern && s.invalidAsGlobal():
 		return Spec{}, errGlobalRoute
-	case target == "default" && backendOptions == "" && s.Balance == (Balance{}) && s.Cookie == "":
+	case target == "default" && !hasServiceOptions:
 		return s, nil
 	case target == "":
 		return s, s.checkWithoutTarget(backendOptions)
@@ -112,8 +113,9 @@ func (s *Spec) invalidAsGlobal() bool {
 	if r == nil {
 		return true
 	}
-	changesPath := r.Cut+len(r.Path)+len(r.Rewrite) > 0
-	return changesPath || r.Own != nil || s.Guard != nil || s.Files != nil || s.Errors != ""
+	changesPath := r.Cut+len(r.Path)+len(r.Rewrite) > 0 // strips a prefix, adds a prefix, or rewrites
+	respondsItself := r.Own != nil                      // with a redirect or a fixed response
+	return changesPath || respondsItself || s.Guard != nil || s.Files != nil || s.Errors != ""
 }
 
 // splitWords splits a route at white space. A word in double quotes may contain spaces.

@@ -18,6 +18,14 @@ import (
 	"pingd/proxy/sticky"
 )
 
+// This file parses the key=value options of a route into a Spec. Several options end up in
+// exchange.Rules, in these fields:
+//
+//	Cut, Path   remove Cut bytes from the front of the request's path, and put Path there
+//	Own         a response that the proxy sends itself, instead of asking a backend
+//	Redirect    Own is a redirect to Location, followed by the rest of the request's path
+//	Exact       the redirect goes to Location alone
+//
 // optionParser collects the options of a route that can be interpreted only after all of them have
 // been read.
 type optionParser struct {
@@ -112,7 +120,7 @@ func (o *optionParser) checkRewrites(s *Spec) error {
 	r := s.Rules
 	switch {
 	case r == nil || r.Rewrite == nil:
-	case r.Exact || (r.Own != nil && !r.Redirect):
+	case r.Exact || (r.Own != nil && !r.Redirect): // location= or answer=
 		return errors.New("rewrite cannot be combined with location= or answer=; to redirect to the rewritten path, use redirect=https://HOST or redirect=301:/")
 	case r.Redirect:
 		if s.If == nil {
@@ -122,9 +130,9 @@ func (o *optionParser) checkRewrites(s *Spec) error {
 			s.If.rewriteRegexps = append(s.If.rewriteRegexps, r.Rewrite[i].Regexp())
 			o.conditions = append(o.conditions, "rewrite="+r.Rewrite[i].Regexp().String())
 		}
-	case r.Cut+len(r.Path) > 0:
+	case r.Cut+len(r.Path) > 0: // path=
 		return errors.New("rewrite cannot be combined with path=, because it replaces the entire path")
-	case s.Files != nil && !s.Files.FullPath && s.Pattern.Path != "":
+	case s.Files != nil && !s.Files.FullPath && s.Pattern.Path != "": // files= below a path prefix
 		return fmt.Errorf("rewrite replaces the entire path, so use root=DIRECTORY instead of files=%s", s.Files.Dir)
 	}
 	return nil

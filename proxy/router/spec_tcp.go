@@ -32,19 +32,25 @@ func ParseTCP(text string) (addr string, s Spec, err error) {
 	if err != nil {
 		return "", s, err
 	}
+	// The remaining words have the syntax of an HTTP route, so parse them as a route for "/" and
+	// then reject the options that need HTTP.
 	if s, err = ParseSpec("/=" + strings.Join(words, " ")); err != nil {
 		return "", s, err
 	}
 	s.ServerNames, s.Direct = names, directAddr
-	if s.Rules != nil || s.If != nil || s.Guard != nil || s.Errors != "" || s.Files != nil || s.UsesDefaultService() {
+	hasHTTPOptions := s.Rules != nil || s.If != nil || s.Guard != nil || s.Errors != "" || s.Files != nil
+	if hasHTTPOptions || s.UsesDefaultService() {
 		return "", s, fmt.Errorf("rules and conditions apply only to HTTP routes; a TCP listener looks like %s=10.0.0.5:5432", addr)
 	}
 	if s.Cookie != "" {
 		return "", s, errors.New("sticky applies only to HTTP routes; use balance=hash:client to keep a client on one backend")
 	}
-	if b := s.Balance; b.algorithm().key != nil && b.String() != "hash:client" {
+	hashes := s.Balance.algorithm().key != nil
+	if hashes && s.Balance.String() != "hash:client" {
 		return "", s, errors.New("balance: the only hash for TCP connections is hash:client")
 	}
+	// A service without a key prefix in the store is named after its port and server names, as in
+	// tcp:443[shop.example.org].
 	if s.Prefix == "" {
 		s.Name = "tcp" + addr[strings.LastIndexByte(addr, ':'):]
 		if names != nil {
@@ -54,8 +60,9 @@ func ParseTCP(text string) (addr string, s Spec, err error) {
 	return addr, s, nil
 }
 
-// parseReturn removes the option return= from the words of a TCP listener. It returns the listener's
-// address if the option asks for direct return.
+// parseReturn removes the option return= from the words of a TCP listener. It returns the
+// listener's address if the option asks for direct server return, in which the kernel forwards the
+// packets and the backends reply straight to the clients.
 func parseReturn(addr string, words []string, hasServerNames bool) (direct netip.AddrPort, rest []string, err error) {
 	wanted, balance := false, ""
 	for _, word := range words {

@@ -63,7 +63,7 @@ func newTable[T any](entries []Route[T]) (*table[T], error) {
 			}
 			seen[e.Pattern] = true
 		}
-		p := pathRoute[T]{e.Pattern.Path, e.If, e.To}
+		p := pathRoute[T]{prefix: e.Pattern.Path, when: e.If, to: e.To}
 		switch suffix, isWild := strings.CutPrefix(e.Pattern.Host, "*"); {
 		case isWild:
 			wild[suffix] = append(wild[suffix], p)
@@ -79,7 +79,7 @@ func newTable[T any](entries []Route[T]) (*table[T], error) {
 	sortByPrecedence(t.anyHost)
 	for suffix, paths := range wild {
 		sortByPrecedence(paths)
-		t.wildcards = append(t.wildcards, wildcardHost[T]{suffix, paths})
+		t.wildcards = append(t.wildcards, wildcardHost[T]{suffix: suffix, paths: paths})
 	}
 	slices.SortFunc(t.wildcards, func(a, b wildcardHost[T]) int { return cmp.Compare(len(b.suffix), len(a.suffix)) })
 	return t, nil
@@ -100,7 +100,7 @@ func sortByPrecedence[T any](paths []pathRoute[T]) {
 }
 
 // maxHost is the length of the longest host name (RFC 1035 section 2.3.4) with a port.
-const maxHost = 253 + 6
+const maxHost = 253 + len(":65535")
 
 // Match returns the value of the route that matches host (the Host header) and the request target.
 // ok is false if no route matches. q is used to evaluate conditions. Match does not allocate.
@@ -150,7 +150,7 @@ func appendCanonicalHost(dst, host []byte) []byte {
 	}
 	if i := slices.Index(host, ':'); i >= 0 && host[0] != '[' {
 		host = host[:i]
-	} else if j := slices.Index(host, ']'); j >= 0 && host[0] == '[' {
+	} else if j := slices.Index(host, ']'); j >= 0 && host[0] == '[' { // an IPv6 address
 		host = host[:j+1]
 	}
 	if n := len(host); n > 0 && host[n-1] == '.' {
@@ -158,7 +158,7 @@ func appendCanonicalHost(dst, host []byte) []byte {
 	}
 	for _, c := range host {
 		if c >= 'A' && c <= 'Z' {
-			c |= 0x20
+			c += 'a' - 'A'
 		}
 		dst = append(dst, c)
 	}

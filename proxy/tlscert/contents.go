@@ -116,8 +116,9 @@ func normalizePEM(data []byte) []byte {
 	return []byte(strings.Join(lines, "\n") + "\n")
 }
 
-// oidSignedData appears near the start of a PKCS #7 file, and pfxVersion near the start of a PKCS
-// #12 file.
+// These DER fragments identify container formats. oidSignedData, the object identifier
+// 1.2.840.113549.1.7.2, appears near the start of a PKCS #7 file. pfxVersion, the integer 3,
+// appears near the start of a PKCS #12 file.
 var (
 	oidSignedData = []byte{0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x07, 0x02}
 	pfxVersion    = []byte{0x02, 0x01, 0x03}
@@ -143,6 +144,8 @@ func parseDER(file string, data []byte) (c contents, err error) {
 	return contents{}, fmt.Errorf("truncated or damaged: %w", err)
 }
 
+// errPKCS7 returns the error for a PKCS #7 file. form holds the openssl option for the file's
+// encoding, and is empty for PEM.
 func errPKCS7(file, form string) error {
 	return fmt.Errorf("the certificate is in a PKCS #7 file; convert it with: openssl pkcs7 -print_certs%s -in %s -out %s", form, shellQuote(file), shellQuote(withExtension(file, ".crt")))
 }

@@ -52,7 +52,7 @@ type fileStamp struct{ modified, size int64 }
 
 func stampOf(file string) (s fileStamp) {
 	if info, err := os.Stat(file); err == nil {
-		s = fileStamp{info.ModTime().UnixNano(), info.Size()}
+		s = fileStamp{modified: info.ModTime().UnixNano(), size: info.Size()}
 	}
 	return s
 }
@@ -164,9 +164,9 @@ func (f *Files) logFailures(failures []loadFailure) {
 func (w *watchedPath) load() (certs []*tls.Certificate, changed bool, failures []loadFailure) {
 	w.stamp = stampOf(w.path)
 	files, err := findFilePairs(w.path)
-	single := len(files) == 1 && files[0].cert == w.path
+	single := len(files) == 1 && files[0].cert == w.path // the path is a file, not a directory
 	switch {
-	case w.keyFile == "" || err != nil:
+	case w.keyFile == "" || err != nil: // there is no key= to apply
 	case single:
 		files[0].key = w.keyFile
 	default:
@@ -215,6 +215,7 @@ func (w *watchedPath) load() (certs []*tls.Certificate, changed bool, failures [
 		}
 		w.pairs = next
 	}
+	// Report a problem with the path itself only once.
 	problem := ""
 	if err != nil && len(certs) == 0 {
 		problem = err.Error()

@@ -39,7 +39,7 @@ func findFilePairs(path string) ([]filePair, error) {
 	if !info.IsDir() {
 		for _, key := range keyNames(path) {
 			if _, err := os.Stat(key); !errors.Is(err, fs.ErrNotExist) {
-				return []filePair{{path, key}}, nil
+				return []filePair{{cert: path, key: key}}, nil
 			}
 		}
 		return []filePair{{cert: path}}, nil
@@ -58,9 +58,9 @@ func findFilePairs(path string) ([]filePair, error) {
 		switch {
 		case strings.HasPrefix(e.Name(), ".."): // skip the hidden directories of a Kubernetes secret volume
 		case mayHoldCertificate(file, names) && (isSymlink || e.Type().IsRegular()):
-			found = append(found, filePair{file, firstExisting(keyNames(file), names)})
+			found = append(found, filePair{cert: file, key: firstExisting(keyNames(file), names)})
 		case isSymlink || e.IsDir(): // certbot has a subdirectory for each certificate
-			pair := filePair{filepath.Join(file, "fullchain.pem"), filepath.Join(file, "privkey.pem")}
+			pair := filePair{cert: filepath.Join(file, "fullchain.pem"), key: filepath.Join(file, "privkey.pem")}
 			if _, err := os.Stat(pair.cert); err != nil {
 				continue
 			}

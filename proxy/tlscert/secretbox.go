@@ -22,6 +22,8 @@ var (
 		"hint: start all processes with --secret-file=FILE; create the file with (umask 077; head -c 24 /dev/urandom | base64 > FILE)")
 )
 
+// The stored form of a private key is one of these prefixes, followed by base64. "Sealed" means
+// encrypted.
 const (
 	unsealedPrefix = "open:" // written by early versions that had no secret
 	sealedPrefix   = "sealed:"
@@ -61,7 +63,8 @@ func NewSecretBox(s Secrets, purpose string) (*SecretBox, error) {
 }
 
 func newAEAD(secret, purpose string) (cipher.AEAD, error) {
-	key, err := hkdf.Key(sha256.New, []byte(secret), nil, "pingd "+purpose, 32)
+	const aes256KeySize = 32
+	key, err := hkdf.Key(sha256.New, []byte(secret), nil /* salt */, "pingd "+purpose, aes256KeySize)
 	if err != nil {
 		return nil, err
 	}

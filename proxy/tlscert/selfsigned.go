@@ -34,7 +34,8 @@ func newSelfSigned(now time.Time) (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
+	serialLimit := new(big.Int).Lsh(big.NewInt(1), 127) // a positive number that fits in 16 bytes
+	serial, err := rand.Int(rand.Reader, serialLimit)
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ func detectUTF16(data []byte) binary.ByteOrder {
 	if len(data) < 2 {
 		return nil
 	}
-	switch binary.BigEndian.Uint16(data) {
+	switch binary.BigEndian.Uint16(data) { // the byte order mark, U+FEFF
 	case 0xfffe:
 		return binary.LittleEndian
 	case 0xfeff:

@@ -26,12 +26,15 @@ func ParseAddress(text string) (a Address, err error) {
 		a.Prefix = netip.PrefixFrom(ip, ip.BitLen())
 	}
 	ip := a.Addr()
-	if ip.IsLoopback() || ip.IsMulticast() || ip.IsUnspecified() || ip.Is4In6() || (a.IsSingleIP() && ip.IsLinkLocalUnicast()) {
+	isSpecial := ip.IsLoopback() || ip.IsMulticast() || ip.IsUnspecified() || ip.Is4In6()
+	linkLocalWithoutNetwork := a.IsSingleIP() && ip.IsLinkLocalUnicast()
+	if isSpecial || linkLocalWithoutNetwork {
 		return a, fmt.Errorf("%s cannot move between machines", ip)
 	}
+	const maxDeviceName = 15 // Linux's limit
 	for _, w := range words[1:] {
 		device, ok := strings.CutPrefix(w, "dev=")
-		if !ok || device == "" || len(device) > 15 {
+		if !ok || device == "" || len(device) > maxDeviceName {
 			return a, fmt.Errorf("%q is not a valid option; name the interface with dev=eth0", w)
 		}
 		a.Device = device

@@ -31,10 +31,10 @@ type conflict struct {
 	// then, so the move does not wait for a probe.
 	recentlyHeld bool
 
-	probed           time.Time
+	probed           time.Time // when the last probe was sent
 	verified         time.Time // when a claim was last verified
 	defended         time.Time // when a verified claim was last answered with announcements
-	unverifiedLogged bool
+	unverifiedLogged bool      // an unverified claim has been logged
 }
 
 // findRival returns the hardware address of a rival to which this machine must leave the address,
@@ -43,18 +43,18 @@ func (t *tenure) findRival(ctx context.Context) string {
 	switch {
 	case t.cfg.Notify != nil: // in a cloud, the network replies to ARP for the address wherever it is
 		return ""
-	case !t.activeUntil.IsZero():
+	case !t.activeUntil.IsZero(): // this machine already uses the address
 		return t.defend()
 	case t.recentlyHeld && t.lease.Rival == "":
 		return ""
-	case t.lease.Rival != "" && time.Since(t.probed) < rivalProbeInterval:
+	case t.lease.Rival != "" && time.Since(t.probed) < rivalProbeInterval: // a known rival, and no probe is due
 		t.readClaim()
 		return t.lease.Rival
 	}
 	t.probe()
 	backoff.Sleep(ctx, probeTime)
 	claim := t.readClaim()
-	if claim.From != "" && !claim.Verified {
+	if claim.From != "" && !claim.Verified { // reading the claim has sent a ping, so wait for the reply
 		backoff.Sleep(ctx, probeTime)
 		t.readClaim()
 	}
@@ -73,14 +73,14 @@ func (t *tenure) defend() (rival string) {
 		claim = t.readClaim()
 	}
 	switch {
-	case claim.Verified && time.Since(t.defended) <= 2*defendInterval:
+	case claim.Verified && time.Since(t.defended) <= 2*defendInterval: // the announcements did not help
 		return claim.From
 	case claim.Verified:
 		t.defended = time.Now()
 		t.restartAnnouncements()
 		t.probe()
 	case claim.From != "":
-		t.contested = true
+		t.contested = true // the claim may have misled the neighbours, so announce again soon
 	case time.Since(t.probed) >= defendInterval:
 		t.probe() // the next renewal reads the replies
 	}

@@ -21,8 +21,12 @@ import (
 // Every role may have some, so they are found through the descriptors of the process.
 func (h *Host) AbortDeadConnections(a Address) (aborted int, err error) {
 	configs, err := readAddressConfigs(a)
-	if err != nil || len(configs.ours) > 0 || len(configs.foreign) > 0 {
+	if err != nil {
 		return 0, err
+	}
+	hasAddress := len(configs.ours) > 0 || len(configs.foreign) > 0 // added by pingd, or by another program
+	if hasAddress {
+		return 0, nil
 	}
 	var directPorts []uint16
 	if h.cfg.DirectPorts != nil {

@@ -13,6 +13,11 @@
 // machine outside the cluster that uses the address; pingd leaves the address to it. An address
 // "answers" while the machine replies to packets for it, and is "silent" otherwise.
 //
+// A tenure is one period during which a machine holds a lease. An announcement is a gratuitous ARP
+// packet, or its IPv6 equivalent, that tells the neighbours where the address is. A probe asks the
+// neighbours who has the address, and a claim is a reply to that question. An address is "foreign"
+// if another program has configured it on this machine.
+//
 // Keeper implements the protocol, and is tested in fake time: keeper.go competes for leases,
 // tenure.go renews one, conflict.go looks for rivals, and notify.go runs --vip-notify. Host is the
 // Linux side: the fence, the address on its interface, its route, and ARP and neighbour discovery.

@@ -119,7 +119,7 @@ func openFence(ip netip.Addr, directPorts []uint16) (_ *fence, err error) {
 // addressHash returns a number that identifies an address and is unlikely to be in use as a mark or
 // as the number of a routing table.
 func addressHash(ip netip.Addr) uint32 {
-	return 1<<30 | crc32.ChecksumIEEE(ip.AsSlice())>>2
+	return 1<<30 | crc32.ChecksumIEEE(ip.AsSlice())>>2 // 30 bits of hash, in the range from 2^30 to 2^31
 }
 
 func tableSuffix(ip netip.Addr) string { return strings.ReplaceAll(ip.String(), ":", "-") }
@@ -135,8 +135,9 @@ func markedSocket(domain int, mark uint32) (int, error) {
 	return s, nil
 }
 
-// drawTicket draws a ticket for a lease that ends within+heldTime from now. When drawTicket
-// returns, the kernel has the ticket.
+// drawTicket draws a ticket for a lease that ends within+heldTime from now. within is the time
+// allowed for the store's reply, and must be one of replyTimes. When drawTicket returns, the kernel
+// has the ticket.
 func (f *fence) drawTicket(within time.Duration) error {
 	i := slices.Index(replyTimes, within)
 	if i < 0 {

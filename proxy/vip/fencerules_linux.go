@@ -13,6 +13,16 @@ import (
 	"pingd/proxy/direct"
 )
 
+// This file builds the nftables rules of a fence. They drop the packets of a virtual address while
+// the set "fenced" has an element and the set "held" has none. Elements expire by themselves, and the
+// process renews them by sending control packets, which the chain "control" executes:
+//
+//	commandArm, commandArmLong   fill "fenced"
+//	commandDrawTicket            put a ticket, a random address, into the sets "left-N"; it stays in each
+//	                             while at least N milliseconds of the lease are left
+//	commandGrant                 fill "held" for the longest time N whose set still has the ticket
+//
+// A rule is written as a list of statements, such as equal, in and drop at the end of this file.
 // Names of the sets of a fence. The names of the ticket sets come from ticketSet.
 const (
 	fencedSet = "fenced"
@@ -103,8 +113,9 @@ func (b *tableBuilder) addSets() error {
 func (b *tableBuilder) addIPChains() {
 	isIPv4 := equal(meta(expr.MetaKeyNFPROTO), unix.NFPROTO_IPV4)
 	isFamily, icmp := isIPv4, byte(unix.IPPROTO_ICMP)
+	// The arguments of networkHeader and transportHeader are the offset and size of a field.
 	source, destination, ttl := networkHeader(12, 4), networkHeader(16, 4), networkHeader(8, 1)
-	ticket := destination
+	ticket := destination // control packets always use IPv4
 	if b.ip.Is6() {
 		isFamily, icmp = equal(meta(expr.MetaKeyNFPROTO), unix.NFPROTO_IPV6), unix.IPPROTO_ICMPV6
 		source, destination, ttl = networkHeader(8, 16), networkHeader(24, 16), networkHeader(7, 1)
@@ -115,6 +126,9 @@ func (b *tableBuilder) addIPChains() {
 
 	control := b.addControlChain(slices.Concat(isIPv4, isProtocol(unix.IPPROTO_UDP)), destinationPort, ticket)
 
+	// Loopback traffic always passes. So do the packets that a direct-return balancer has
+	// forwarded, which have a special TTL, because this machine serves them as a backend even if it
+	// does not hold the address.
 	incoming := b.addChain("to-address")
 	toDirectPort := slices.Concat(isProtocol(unix.IPPROTO_TCP), in(destinationPort, directSet))
 	b.addRule(incoming, equal(meta(expr.MetaKeyIIF), loopback...), accept())

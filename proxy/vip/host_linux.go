@@ -34,8 +34,8 @@ type hostAddress struct {
 
 	moved         bool // the interface or its hardware address has changed since the latest Activate
 	mayHaveRoute  bool // this process or an earlier one may have added the network route
-	oldTablesGone bool
-	foreignLogged bool
+	oldTablesGone bool // the nftables tables of pingd 0.2 have been removed
+	foreignLogged bool // the log says that another program has configured the address
 }
 
 const (
@@ -142,6 +142,8 @@ func (h *Host) checkAddress(a Address) error {
 	}
 	for _, c := range configs.foreign {
 		own := a.Addr() == h.cfg.Advertised
+		// The machine's first or only address on an interface is its own, unless it looks as if a
+		// cloud agent has added it and the interface has no default route.
 		if !own && configs.isMainAddress(c) {
 			byAgent := h.cfg.Cloud || prefixOf(c).IsSingleIP()
 			own = !byAgent || hasDefaultRoute(c.LinkIndex, family(a.Addr()))
@@ -211,6 +213,8 @@ func (h *Host) inspectAddresses(addr *hostAddress) (*addressConfigs, error) {
 	return configs, nil
 }
 
+// arm puts the fence in force. It lasts longer if another program has configured the address,
+// because the kernel never removes such an address.
 func (addr *hostAddress) arm(configs *addressConfigs) error {
 	if err := addr.fence.arm(len(configs.foreign) > 0); err != nil {
 		return err
@@ -235,7 +239,8 @@ func (h *Host) BeginRenewal(a Address, within time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if addr.device == nil || device.Index != addr.device.Index || !slices.Equal(device.HardwareAddr, addr.device.HardwareAddr) {
+	sameDevice := addr.device != nil && device.Index == addr.device.Index && slices.Equal(device.HardwareAddr, addr.device.HardwareAddr)
+	if !sameDevice {
 		addr.moved = true
 		addr.neighbours.useDevice(device)
 	}
@@ -279,6 +284,8 @@ func (h *Host) Activate(a Address) (fresh bool, err error) {
 	return fresh, nil
 }
 
+// grant lets the address answer through the fence, with the ticket that BeginRenewal has drawn for
+// this renewal.
 func (addr *hostAddress) grant() error {
 	if err := addr.fence.grant(); err != nil || addr.oldTablesGone {
 		return err

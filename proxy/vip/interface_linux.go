@@ -26,6 +26,8 @@ type addressConfigs struct {
 	machine    []netlink.Addr // the machine's own addresses
 }
 
+// readAddressConfigs lists the machine's addresses and classifies them with respect to a. If
+// addresses change during the listing, it retries, and finally accepts an inconsistent list.
 func readAddressConfigs(a Address) (*addressConfigs, error) {
 	const attempts = 5
 	all, err := netlink.AddrList(nil, family(a.Addr()))
@@ -232,6 +234,8 @@ func (c *addressConfigs) add(device *netlink.LinkAttrs, seconds int) (added bool
 			return false, err
 		}
 	}
+	// Each change wakes all programs that watch addresses, so once a second is enough. The kernel
+	// reports the remaining lifetime in seconds.
 	// Each change wakes all programs that watch addresses, so once a second is enough.
 	if present && seconds == addressLifetime && c.ours[0].ValidLft == addressLifetime {
 		return false, nil
@@ -242,7 +246,8 @@ func (c *addressConfigs) add(device *netlink.LinkAttrs, seconds int) (added bool
 	return !present, nil
 }
 
-// matches reports whether a configured address has the wanted form and position.
+// matches reports whether a configured address has the wanted form. An IPv4 address must also come
+// after the machine's own address on the interface; see wantedConfig.
 func (c *addressConfigs) matches(config, want netlink.Addr) bool {
 	if config.LinkIndex != want.LinkIndex || prefixOf(config) != prefixOf(want) {
 		return false

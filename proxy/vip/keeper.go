@@ -172,7 +172,7 @@ func (k *Keeper) Status() any {
 		observed := k.leases[a]
 		value, _ := observed.get()
 		l := ParseLease(value)
-		_, wait := observed.timeUntilFree("")
+		_, wait := observed.timeUntilFree("" /* for any machine */)
 		k.mu.Lock()
 		here := k.held[a]
 		k.mu.Unlock()
@@ -184,7 +184,7 @@ func (k *Keeper) Status() any {
 		}
 		list = append(list, status)
 	}
-	return &Statuses{list}
+	return &Statuses{Addresses: list}
 }
 
 func (k *Keeper) describeNotifyError(err error) string {
@@ -236,7 +236,9 @@ func (k *Keeper) competeFor(ctx context.Context, a Address, lease *observedLease
 				}
 			}
 		}
-		t := time.NewTimer(max(min(wait, renewInterval-time.Since(standbyChecked)), time.Millisecond))
+		// Wake up when the lease may be free or the next standby check is due, whichever comes first.
+		untilStandbyCheck := renewInterval - time.Since(standbyChecked)
+		t := time.NewTimer(max(min(wait, untilStandbyCheck), time.Millisecond))
 		select {
 		case <-ctx.Done():
 		case <-lease.changed:

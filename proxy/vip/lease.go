@@ -157,7 +157,7 @@ func (s *observedLease) timeUntilFree(name string) (value string, wait time.Dura
 	}
 	l := ParseLease(s.value)
 	wait = l.Wait()
-	if l.Holder == "" && l.For == name {
+	if l.Holder == "" && l.For == name { // free, and reserved for this machine
 		wait = 0
 	}
 	return s.value, wait - time.Since(s.changedAt)

@@ -24,9 +24,9 @@ type neighbours struct {
 	device *netlink.LinkAttrs
 
 	// Packet sockets; -1 if closed. They stay open because closing one takes many milliseconds.
-	sender      int
-	claims      int
-	echoReplies int
+	sender      int // sends all frames
+	claims      int // receives ARP packets and neighbour advertisements for the address
+	echoReplies int // receives the replies to pings
 
 	pinged net.HardwareAddr // the latest machine that was sent a ping since the last probe
 }
@@ -37,6 +37,10 @@ const (
 	// maxFrames bounds the frames that are read at once, so that a flood cannot delay a renewal.
 	maxFrames = 1000
 )
+
+// sourceMAC returns the sender of an Ethernet frame. The header consists of the destination (6
+// bytes), the source (6) and the protocol (2).
+func sourceMAC(frame []byte) net.HardwareAddr { return frame[6:12] }
 
 func newNeighbours(a Address) neighbours {
 	return neighbours{ip: a.Addr(), sender: -1, claims: -1, echoReplies: -1}
@@ -101,7 +105,7 @@ func (n *neighbours) readClaim(pingSource netip.Addr) (claim Claim) {
 	}
 	var toPing []net.HardwareAddr
 	readFrames(&n.claims, func(frame []byte) {
-		from, isRequest := net.HardwareAddr(frame[6:12]), false
+		from, isRequest := sourceMAC(frame), false
 		if n.ip.Is4() {
 			packet := frame[ethernetHeaderLen:]
 			from = packet[arpSenderMACOffset:][:6]
@@ -117,7 +121,7 @@ func (n *neighbours) readClaim(pingSource netip.Addr) (claim Claim) {
 		}
 	})
 	readFrames(&n.echoReplies, func(frame []byte) {
-		if from := net.HardwareAddr(frame[6:12]); n.pinged != nil && !isOwn(from) {
+		if from := sourceMAC(frame); n.pinged != nil && !isOwn(from) {
 			claim = Claim{From: from.String(), Verified: true}
 		}
 	})
@@ -131,6 +135,7 @@ func (n *neighbours) readClaim(pingSource netip.Addr) (claim Claim) {
 	return claim
 }
 
+// send sends a frame to the destination and with the protocol that its Ethernet header names.
 func (n *neighbours) send(frame []byte) error {
 	to := unix.SockaddrLinklayer{Ifindex: n.device.Index, Halen: 6, Protocol: binary.NativeEndian.Uint16(frame[12:])}
 	copy(to.Addr[:], frame[:6])

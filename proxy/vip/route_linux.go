@@ -28,7 +28,7 @@ func (addr *hostAddress) updateRoute(configs *addressConfigs) error {
 	}
 	addr.mayHaveRoute = true
 	route := addr.networkRoute()
-	if addr.moved {
+	if addr.moved { // the interface has changed since the last renewal
 		_ = netlink.RouteDel(route) // there may be a route through the previous interface
 	}
 	route.LinkIndex = addr.device.Index
@@ -67,6 +67,7 @@ func (addr *hostAddress) policyRule() *netlink.Rule {
 	return rule
 }
 
+// routeTable returns the number of the routing table that belongs to a virtual address.
 func routeTable(ip netip.Addr) int { return int(addressHash(ip)) }
 
 // hasDefaultRoute reports whether a default route of the main table uses the interface.

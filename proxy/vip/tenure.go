@@ -60,7 +60,7 @@ type tenure struct {
 	lastAnnounced time.Time
 	contested     bool // a claim since the last announcement may have misled the neighbours
 
-	conflict
+	conflict // what is known about rivals
 }
 
 // hold takes the lease, whose current value is old. It keeps the address until the lease is lost,
@@ -125,7 +125,9 @@ func (k *Keeper) hold(ctx context.Context, a Address, observed *observedLease, o
 	}
 }
 
-// successor returns a machine that has asked for the address and should get it, with the reason.
+// successor returns a machine that has asked for the address and should get it, with the reason. A
+// machine gets it if this machine cannot move the address in the cloud, or holds at least two
+// addresses more.
 func (t *tenure) successor() (name string, why error) {
 	_, wish := t.observed.get()
 	if wish == "" || wish == t.cfg.Name {
@@ -220,6 +222,8 @@ func (t *tenure) activate(ctx context.Context) error {
 
 func (t *tenure) restartAnnouncements() { t.announced, t.lastAnnounced = 0, time.Time{} }
 
+// announceIfDue tells the neighbours where the address is, if the pause since the last announcement
+// is over.
 func (t *tenure) announceIfDue() {
 	wait := announceInterval
 	if t.announced < len(initialAnnounceDelays) {
