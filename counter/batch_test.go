@@ -38,7 +38,7 @@ func TestWaitingVisitsShareACall(t *testing.T) {
 			inFlight.Add(-1)
 			return nil
 		}}
-		b := newBatcher(store, "hits", 1000, 1000, noObserver)
+		b := newBatcher(store, "hits", 1000 /* maxWaiting */, 1000 /* maxBatch */, noObserver)
 		ctx, cancel := context.WithCancel(t.Context())
 		go b.run(ctx)
 		var visits []*channelVisitor
@@ -71,10 +71,11 @@ func TestWaitingVisitsShareACall(t *testing.T) {
 	})
 }
 
+// The queue holds at most maxWaiting visits, and a call to the store carries at most maxBatch.
 func TestBatchesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &memoryStore{}
-		b := newBatcher(store, "hits", 10, 4, noObserver)
+		b := newBatcher(store, "hits", 10 /* maxWaiting */, 4 /* maxBatch */, noObserver)
 		var visits []*channelVisitor
 		for i := range 10 {
 			visits = append(visits, newTestVisit(fmt.Sprint(i), time.Second))
@@ -112,7 +113,7 @@ func TestCallLastsUntilLatestDeadline(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		}}
-		b := newBatcher(store, "hits", 10, 10, noObserver)
+		b := newBatcher(store, "hits", 10 /* maxWaiting */, 10 /* maxBatch */, noObserver)
 		short, long := newTestVisit("a", time.Second), newTestVisit("b", 3*time.Second)
 		for _, v := range []*channelVisitor{short, long} {
 			if _, err := b.add(v.visit); err != nil {
@@ -132,11 +133,12 @@ func TestCallLastsUntilLatestDeadline(t *testing.T) {
 	})
 }
 
+// A visit can be withdrawn, and is then not counted, only until it has been sent to the store.
 func TestWithdraw(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		store := &memoryStore{before: func(context.Context, []string) error { <-release; return nil }}
-		b := newBatcher(store, "hits", 10, 10, noObserver)
+		b := newBatcher(store, "hits", 10 /* maxWaiting */, 10 /* maxBatch */, noObserver)
 		ctx, cancel := context.WithCancel(t.Context())
 		go b.run(ctx)
 		sent, waiting, stays := newTestVisit("a", time.Second), newTestVisit("b", time.Second), newTestVisit("c", time.Second)
@@ -162,10 +164,12 @@ func TestWithdraw(t *testing.T) {
 	})
 }
 
+// When the batcher stops, the outcome of a visit in flight is unknown, while a waiting visit is
+// definitely not counted.
 func TestStopFailsWaitingVisits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &memoryStore{before: func(ctx context.Context, _ []string) error { <-ctx.Done(); return ctx.Err() }}
-		b := newBatcher(store, "hits", 10, 1, noObserver)
+		b := newBatcher(store, "hits", 10 /* maxWaiting */, 1 /* maxBatch */, noObserver)
 		ctx, cancel := context.WithCancel(t.Context())
 		go b.run(ctx)
 		sent, waiting := newTestVisit("a", time.Hour), newTestVisit("b", time.Hour)
@@ -185,7 +189,7 @@ func TestStopFailsWaitingVisits(t *testing.T) {
 
 // BenchmarkBatch measures the cost of a visit without HTTP and the store.
 func BenchmarkBatch(b *testing.B) {
-	batch := newBatcher(instantStore{}, "hits", 1<<16, 1024, noObserver)
+	batch := newBatcher(instantStore{}, "hits", 1<<16 /* maxWaiting */, 1024 /* maxBatch */, noObserver)
 	ctx, cancel := context.WithCancel(b.Context())
 	go batch.run(ctx)
 	b.ReportAllocs()

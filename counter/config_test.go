@@ -11,6 +11,7 @@ import (
 	"pingd/integration/testkit"
 )
 
+// New rejects each invalid setting with an error that names it.
 func TestConfigIsChecked(t *testing.T) {
 	valid := func() Config { return Config{Listener: newPipeListener(), Store: instantStore{}} }
 	for _, tc := range []struct {
@@ -47,6 +48,7 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
+// The metrics count visits, and registering them twice is an error.
 func TestMetrics(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		reg := prometheus.NewRegistry()

@@ -64,7 +64,8 @@ func readResponse(in *bufio.Reader, head bool) (string, *http.Response, error) {
 }
 
 // TestRawRequests sends raw bytes. A request that could smuggle a second request must end the
-// connection.
+// connection. Each expected response is its status and body, followed by "close" if the connection
+// ends.
 func TestRawRequests(t *testing.T) {
 	const get = "GET / HTTP/1.1\r\nHost: x\r\n"
 	bad := func(reason string) string { return "400 " + reason + " close" }
@@ -81,7 +82,7 @@ func TestRawRequests(t *testing.T) {
 		{"HTTP/1.0", "GET / HTTP/1.0\r\n\r\n", []string{"200 1 close"}},
 		{"HTTP/1.0 with keep-alive", "GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\nGET / HTTP/1.0\r\n\r\n", []string{"200 1", "200 2 close"}},
 		{"HEAD", "HEAD / HTTP/1.1\r\nHost: x\r\n\r\nHEAD /a HTTP/1.1\r\nHost: x\r\n\r\nHEAD / HTTP/1.0\r\n\r\n", []string{"200", "404", "200 close"}},
-		{"headers of exactly 16 KiB", get + "A: " + strings.Repeat("a", maxHeaderBytes-len(get)-7) + "\r\n\r\n", []string{"200 1"}},
+		{"headers of exactly 16 KiB", get + "A: " + strings.Repeat("a", maxHeaderBytes-len(get)-7) + "\r\n\r\n", []string{"200 1"}}, // 7 is the length of "A: " and two CRLFs
 		{"headers of one byte more", get + "A: " + strings.Repeat("a", maxHeaderBytes-len(get)-6) + "\r\n\r\n" + get + "\r\n", []string{"431 the headers are larger than the limit close"}},
 		{"endless header", get + "A: " + strings.Repeat("a", 200<<10), []string{"431 the headers are larger than the limit close"}},
 
@@ -234,7 +235,7 @@ func (p *pipeListener) serve(t *testing.T, cfg Config) (c *Counter, stop func(),
 // sendGet sends one GET request on conn and reads the response.
 func sendGet(conn net.Conn, path string) (string, *http.Response, error) {
 	go fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: x\r\n\r\n", path)
-	return readResponse(bufio.NewReader(conn), false)
+	return readResponse(bufio.NewReader(conn), false /* head */)
 }
 
 // timeUntilClosed returns how long the counter keeps the connection open.
@@ -250,6 +251,8 @@ func timeUntilClosed(t *testing.T, conn net.Conn) time.Duration {
 // withinSweepDelay reports whether got equals want, allowing for the delay of the periodic sweep.
 func withinSweepDelay(got, want time.Duration) bool { return got >= want && got <= want+2*sweepMax }
 
+// The header timeout counts from the first byte of a request, however the rest trickles in. The
+// longer idle timeout applies between requests.
 func TestSlowClientsAreDisconnected(t *testing.T) {
 	const get = "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 	for _, tc := range []struct {
@@ -301,7 +304,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 		defer other.Close()
 		begin := time.Now()
 		go io.WriteString(other, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-		if a, _, err := readResponse(bufio.NewReader(other), false); a != "200 2" || time.Since(begin) != 0 {
+		if a, _, err := readResponse(bufio.NewReader(other), false /* head */); a != "200 2" || time.Since(begin) != 0 {
 			t.Errorf("the other client got %q, %v, after %v", a, err, time.Since(begin))
 		}
 		time.Sleep(c.writeTimeout() + time.Second)
@@ -323,7 +326,7 @@ func TestAcceptErrorsAreRetried(t *testing.T) {
 			t.Errorf("accepted after %v, want three growing pauses", got)
 		}
 		go io.WriteString(conn, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-		if a, _, err := readResponse(bufio.NewReader(conn), false); a != "200 1" {
+		if a, _, err := readResponse(bufio.NewReader(conn), false /* head */); a != "200 1" {
 			t.Errorf("response %q, %v", a, err)
 		}
 	}, errNoFiles, errNoFiles, errNoFiles)
@@ -390,7 +393,7 @@ func TestLargeReadBufferIsReleased(t *testing.T) {
 		in := bufio.NewReader(conn)
 		for _, fill := range []int{10, 3000, 12000, 10} {
 			go fmt.Fprintf(conn, "GET / HTTP/1.1\r\nHost: x\r\nA: %s\r\n\r\n", strings.Repeat("a", fill))
-			if a, _, err := readResponse(in, false); !strings.HasPrefix(a, "200") {
+			if a, _, err := readResponse(in, false /* head */); !strings.HasPrefix(a, "200") {
 				t.Errorf("response %q, %v", a, err)
 			}
 			synctest.Wait()
@@ -410,7 +413,7 @@ func TestStopWaitsForIncompleteRequest(t *testing.T) {
 		stop()
 		time.Sleep(3 * time.Second) // the listener is closed by now
 		go io.WriteString(conn, "x\r\n\r\n")
-		if a, _, err := readResponse(bufio.NewReader(conn), false); a != "200 1 close" {
+		if a, _, err := readResponse(bufio.NewReader(conn), false /* head */); a != "200 1 close" {
 			t.Errorf("response %q, %v", a, err)
 		}
 	})

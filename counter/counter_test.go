@@ -149,6 +149,8 @@ func (r *testCounter) try(method, path string, header ...string) (*http.Response
 	return resp, string(body), err
 }
 
+// Only GET / is counted, with any query. The cases run in order against one counter, so the last
+// number shows that no request in between was counted.
 func TestWhichRequestsAreCounted(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCounter(t, Config{})
@@ -190,6 +192,8 @@ func TestWhichRequestsAreCounted(t *testing.T) {
 	})
 }
 
+// A visit that repeats an Idempotency-Key gets its earlier number, and an invalid key is rejected.
+// The cases run in order against one counter.
 func TestIdempotencyKey(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := &memoryStore{}
@@ -226,30 +230,32 @@ func TestIdempotencyKey(t *testing.T) {
 // An Idempotency-Key cannot equal a generated token.
 func TestKeyCannotEqualGeneratedToken(t *testing.T) {
 	tokens := newTokenSource("hits")
-	generated, _ := tokens.next(0, nil)
+	generated, _ := tokens.next(0 /* keyCount */, nil)
 	for _, key := range []string{generated, strings.ReplaceAll(generated, " ", "")} {
-		if got, err := tokens.next(1, []byte(key)); err == nil && got == generated {
+		if got, err := tokens.next(1 /* keyCount */, []byte(key)); err == nil && got == generated {
 			t.Errorf("key %q became the token %q", key, got)
 		}
 	}
-	again, _ := newTokenSource("hits").next(0, nil)
+	again, _ := newTokenSource("hits").next(0 /* keyCount */, nil)
 	if generated == again {
 		t.Errorf("two processes share the token %q", generated)
 	}
-	a, _ := newTokenSource("a").next(1, []byte("x"))
-	b, _ := newTokenSource("b").next(1, []byte("x"))
+	a, _ := newTokenSource("a").next(1 /* keyCount */, []byte("x"))
+	b, _ := newTokenSource("b").next(1 /* keyCount */, []byte("x"))
 	if a == b {
 		t.Errorf("counters with different keys share the token %q", a)
 	}
 }
 
+// Exactly the valid Idempotency-Keys become tokens, which contain the counter's key and the
+// client's key.
 func FuzzToken(f *testing.F) {
 	for _, seed := range []string{"", "a", "a b", "\x7f", strings.Repeat("x", 256), "v AAAA 1", "é"} {
 		f.Add(seed)
 	}
 	tokens := newTokenSource("hits")
 	f.Fuzz(func(t *testing.T, key string) {
-		got, err := tokens.next(1, []byte(key))
+		got, err := tokens.next(1 /* keyCount */, []byte(key))
 		if valid := len(key) <= 255 && isVisibleASCII(key); valid != (err == nil) {
 			t.Fatalf("key %q: err %v", key, err)
 		}
@@ -259,6 +265,7 @@ func FuzzToken(f *testing.F) {
 	})
 }
 
+// Concurrent visits share calls to the store, but never a number.
 func TestEveryVisitorGetsANumberOfItsOwn(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := &memoryStore{before: func(context.Context, []string) error { return nil }}
@@ -299,6 +306,7 @@ type definiteError struct{}
 func (definiteError) Error() string  { return "no leader" }
 func (definiteError) Definite() bool { return true }
 
+// When the store fails, the response says whether the visit may have been counted.
 func TestStoreFailures(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var fail error

@@ -12,6 +12,8 @@ import (
 	"pingd/integration/testkit"
 )
 
+// These tests pipeline requests on one connection. Responses are compared as their status and body,
+// so "200 3" is the response to the third visit.
 const getVisit = "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 
 // Visits that arrive together are counted by one call to the store. Their responses are sent in
@@ -29,7 +31,7 @@ func TestPipelinedVisitsShareACall(t *testing.T) {
 		}
 		in := bufio.NewReader(strings.NewReader(string(all[:n])))
 		for _, want := range append(append(numberedResponses(5), "404 not found"), numberedResponses(10)[5:]...) {
-			if got, _, err := readResponse(in, false); got != want {
+			if got, _, err := readResponse(in, false /* head */); got != want {
 				t.Errorf("response %q, %v, want %q", got, err, want)
 			}
 		}
@@ -66,6 +68,8 @@ func TestPipelinedTimeouts(t *testing.T) {
 		defer conn.Close()
 		in := bufio.NewReader(conn)
 		expect := func(want string) { t.Helper(); expectResponse(t, in, want) }
+		// The first three visits are stuck in a call to the store, which counts them late. The next
+		// two time out in the queue.
 		_, _ = io.WriteString(conn, strings.Repeat(getVisit, 3))
 		synctest.Wait()
 		_, _ = io.WriteString(conn, strings.Repeat(getVisit, 2))
@@ -122,7 +126,7 @@ func TestPipelinedAndHalfClosed(t *testing.T) {
 // expectResponse reads the next response and compares it with want.
 func expectResponse(t *testing.T, in *bufio.Reader, want string) {
 	t.Helper()
-	if a, _, err := readResponse(in, false); a != want {
+	if a, _, err := readResponse(in, false /* head */); a != want {
 		t.Errorf("response %q, %v, want %q", a, err, want)
 	}
 }

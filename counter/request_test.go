@@ -23,6 +23,8 @@ func parse(text string) (request, *http1.Error) {
 	return summarizeRequest(p, []byte(text)), nil
 }
 
+// summarizeRequest extracts what the counter needs. The method or path stays empty if the counter
+// does not serve it.
 func TestValidRequests(t *testing.T) {
 	for _, tc := range []struct {
 		head string
@@ -64,6 +66,7 @@ func equalRequests(a, b request) bool {
 		a.hasBody == b.hasBody && a.keyCount == b.keyCount
 }
 
+// Malformed requests, including those with ambiguous framing, are rejected with the right status.
 func TestInvalidRequests(t *testing.T) {
 	const get = "GET / HTTP/1.1\r\nHost: x\r\n"
 	for _, tc := range []struct {
@@ -126,7 +129,8 @@ func TestRequestInParts(t *testing.T) {
 	p := newParser()
 	for n := range len(text) {
 		size, err := p.Parse(text[:n])
-		if err != nil || (size != 0 && size != want) || (n >= want) != (size == want) {
+		complete := n >= want
+		if err != nil || (size != 0 && size != want) || complete != (size == want) {
 			t.Fatalf("%d bytes: size %d, %v", n, size, err)
 		}
 		if size != 0 {
@@ -168,6 +172,7 @@ func FuzzHead(f *testing.F) {
 			return
 		}
 		keys := theirs.Header["Idempotency-Key"]
+		// The method, the path, the presence of a body and the Idempotency-Key headers must agree.
 		switch {
 		case r.method != "" && r.method != theirs.Method,
 			r.path != "" && r.path != theirs.URL.Path && (r.path != "/" || theirs.URL.Path != ""),

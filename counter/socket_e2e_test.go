@@ -14,6 +14,7 @@ import (
 	"pingd/integration/testkit"
 )
 
+// The error for a port that is in use has a hint.
 func TestAddressInUse(t *testing.T) {
 	l := testkit.Listen(t)
 	_, err := New(Config{Addr: l.Addr().String(), Store: instantStore{}})
@@ -52,7 +53,7 @@ func TestResponsesFillTheSocket(t *testing.T) {
 	})
 	in := bufio.NewReader(conn)
 	for _, want := range numberedResponses(visits) {
-		if got, _, err := readResponse(in, false); got != want {
+		if got, _, err := readResponse(in, false /* head */); got != want {
 			t.Fatalf("response %q, %v, want %q", got, err, want)
 		}
 	}

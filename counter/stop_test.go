@@ -23,7 +23,7 @@ type fakeRegistrar struct {
 	removed      chan struct{} // closed when its context has ended
 	leave        chan struct{} // if not nil, Register does not return until it is closed
 	err          error         // Register returns it at once
-	whenRemoving func()
+	whenRemoving func()        // if not nil, called just before removed is closed
 }
 
 func newFakeRegistrar() *fakeRegistrar {
@@ -181,6 +181,7 @@ func TestStopIsBounded(t *testing.T) {
 	})
 }
 
+// A connection that never sends anything delays the shutdown by Grace, not by the header timeout.
 func TestSilentConnectionsAreClosedEarly(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCounter(t, Config{Grace: 20 * time.Millisecond})

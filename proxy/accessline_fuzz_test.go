@@ -22,6 +22,8 @@ func FuzzLines(f *testing.F) {
 			Start: rawconn.Instant(start % int64(100*365*24*time.Hour)), Done: rawconn.Instant(done),
 		}
 		text := appendAccessText(nil, r)
+		// The text format has exactly two quoted fields: how the request ended, and the request
+		// itself.
 		if n := bytes.Count(text, []byte{'"'}); n != 4 {
 			t.Fatalf("%d quotes in %q", n, text)
 		}
@@ -52,7 +54,8 @@ func FuzzLines(f *testing.F) {
 	})
 }
 
-// latin1 converts each byte to a character.
+// latin1 converts each byte to a character. That is what a JSON parser makes of the log's \u00XX
+// escapes.
 func latin1(b []byte) string {
 	runes := make([]rune, len(b))
 	for i, c := range b {

@@ -17,6 +17,8 @@ import (
 	"pingd/proxy/rawconn"
 )
 
+// accessRecord returns a finished request whose target and service need escaping. It spent 1 ms in
+// the queue, 2 ms connecting, 3 ms waiting for the response, and 10 ms in total.
 func accessRecord() *exchange.Record {
 	ms := rawconn.Instant(time.Millisecond)
 	return &exchange.Record{
@@ -34,6 +36,7 @@ func appendAccessJSON(b []byte, r *exchange.Record) []byte {
 	return appendJSONLine(b, r, new(timeFormatter))
 }
 
+// The text format escapes special characters, and shows "-" for missing values.
 func TestAccessLogText(t *testing.T) {
 	line := string(appendAccessText(nil, accessRecord()))
 	_, rest, _ := strings.Cut(line, "] ")
@@ -55,6 +58,7 @@ func TestAccessLogNamesHTTP3(t *testing.T) {
 	}
 }
 
+// The JSON format can be parsed, and omits the phases that a request did not reach.
 func TestAccessLogJSON(t *testing.T) {
 	var got map[string]any
 	if err := json.Unmarshal(appendAccessJSON(nil, accessRecord()), &got); err != nil {
@@ -97,7 +101,7 @@ func (s *recordingWriter) Write(p []byte) (int, error) {
 func TestAccessLogBatchesAndFlushesOnStop(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var s recordingWriter
-		l := newAccessLog(&s, false, slog.New(slog.DiscardHandler))
+		l := newAccessLog(&s, false /* json */, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { l.Run(ctx); close(ended) }()
@@ -123,7 +127,7 @@ func TestAccessLogDropsInsteadOfBlocking(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var logs bytes.Buffer
 		var s recordingWriter
-		l := newAccessLog(&s, true, slog.New(slog.NewTextHandler(&logs, nil)))
+		l := newAccessLog(&s, true /* json */, slog.New(slog.NewTextHandler(&logs, nil)))
 		r := accessRecord()
 		b := l.NewBatch()
 		added := int64(0)
@@ -153,7 +157,7 @@ func TestAccessLogDropsInsteadOfBlocking(t *testing.T) {
 func TestAccessLogReportsWriteError(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var logs bytes.Buffer
-		l := newAccessLog(&recordingWriter{err: errors.New("disk full")}, false, slog.New(slog.NewTextHandler(&logs, nil)))
+		l := newAccessLog(&recordingWriter{err: errors.New("disk full")}, false /* json */, slog.New(slog.NewTextHandler(&logs, nil)))
 		l.Add(accessRecord())
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -168,7 +172,7 @@ func TestAccessLogReportsWriteError(t *testing.T) {
 func TestAccessLogConcurrentWriters(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var s recordingWriter
-		l := newAccessLog(&s, false, slog.New(slog.DiscardHandler))
+		l := newAccessLog(&s, false /* json */, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { l.Run(ctx); close(ended) }()
@@ -191,7 +195,7 @@ func TestAccessLogConcurrentWriters(t *testing.T) {
 		cancel()
 		<-ended
 		lines := strings.SplitAfter(s.buf.String(), "\n")
-		if len(lines) != 8001 {
+		if len(lines) != 8001 { // 4 × 2000 lines, and an empty string after the last
 			t.Fatalf("%d lines", len(lines)-1)
 		}
 		for _, line := range lines[:8000] {
@@ -224,7 +228,7 @@ func TestAppendMillis(t *testing.T) {
 }
 
 func TestAccessLogAddDoesNotAllocate(t *testing.T) {
-	l := newAccessLog(&recordingWriter{}, false, nil)
+	l := newAccessLog(&recordingWriter{}, false /* json */, nil)
 	b := l.NewBatch()
 	b.lines = make([]byte, 0, flushSize)
 	r := accessRecord()
@@ -234,7 +238,7 @@ func TestAccessLogAddDoesNotAllocate(t *testing.T) {
 }
 
 func BenchmarkAccessLogAdd(b *testing.B) {
-	l := newAccessLog(&recordingWriter{}, false, nil)
+	l := newAccessLog(&recordingWriter{}, false /* json */, nil)
 	batch, r := l.NewBatch(), accessRecord()
 	for b.Loop() {
 		batch.Add(r)

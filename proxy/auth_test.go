@@ -45,6 +45,8 @@ func TestPasswords(t *testing.T) {
 		}})
 		clients := clientsByProtocol(t, p, pool)
 		type login struct{ user, password string }
+		// expectStatus requests path with each login, in each protocol. It also checks the realm of
+		// a 401 response, and the user name that the route copies to X-User.
 		expectStatus := func(want int, path string, logins ...login) {
 			t.Helper()
 			for _, l := range logins {
@@ -87,6 +89,9 @@ func TestPasswords(t *testing.T) {
 func TestAuthServer(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		var down atomic.Bool
+		// The auth server drops the connection if it is "down" or its request is wrong. It admits
+		// the cookie session=1, and otherwise responds with 303, or with 401 if the request has
+		// X-Strict.
 		authServer := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
 			h := r.Header
@@ -121,10 +126,10 @@ func TestAuthServer(t *testing.T) {
 		c := plainClient(t)
 		c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 		for _, tc := range []struct {
-			cookie, strict string
+			cookie, strict string // the request's Cookie and X-Strict; the cookie "down" also breaks the auth server
 			status         int
-			header, value  string
-			body           string
+			header, value  string // a header that the response must have
+			body           string // checked if not empty
 		}{
 			{"session=1", "", 200, "Set-Cookie", "session=2", `/in/a?b ["{host} anna"] [] hello`},
 			{"session=3", "", 303, "Location", "https://login.example/", "log in"},

@@ -18,7 +18,8 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
-// startTLSBackend starts a TLS server whose certificate is in file. It returns the server and a
+// startTLSBackend starts a TLS server whose certificate is in file. It responds with the protocol,
+// the TLS server name and the size of the request body. startTLSBackend returns the server and a
 // count of its connections. onRequest, if not nil, is called for each request.
 func startTLSBackend(t *testing.T, file string, onRequest func(*http.Request)) (srv *httptest.Server, conns *atomic.Int64) {
 	t.Helper()
@@ -50,6 +51,9 @@ func startTLSBackend(t *testing.T, file string, onRequest func(*http.Request)) (
 // the health check.
 func TestBackendTLS(t *testing.T) {
 	const named, bare = "https://localhost:PORT", "https://127.0.0.1:PORT"
+	// value is the backend, where PORT and FILE stand for its port and certificate. want begins the
+	// response, or is empty if requests must fail. check is the result of the health check, in
+	// HAProxy's notation.
 	for _, c := range []struct{ name, value, want, check string }{
 		{"private CA", named + " tls-ca=FILE", "HTTP/1.1 localhost", "L4OK"},
 		{"HTTP health check", named + "/ check=/ tls-ca=FILE", "HTTP/1.1 localhost", "L7OK 200"},

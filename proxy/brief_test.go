@@ -14,6 +14,7 @@ func init() {
 	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the command line sets the flag
 }
 
+// Random backend rows survive the compact binary form that Proxy.Brief sends to monitors.
 func TestPackedBackends(t *testing.T) {
 	word := rapid.SampledFrom([]string{"", "UP", "DOWN", "10.0.0.1:80", "Müller", "L7OK 200"})
 	count := rapid.OneOf(rapid.Just(int64(0)), rapid.Int64Min(0))
@@ -27,7 +28,7 @@ func TestPackedBackends(t *testing.T) {
 			Latency: Latency{Bounds: []float64{1, 2}, Counts: []uint64{uint64(n()), uint64(n()), uint64(n())}},
 		}
 		if at := n(); at != 0 {
-			b.LastChange = time.UnixMilli(at % (1 << 41))
+			b.LastChange = time.UnixMilli(at % (1 << 41)) // up to the year 2039
 		}
 		if len(b.Responses) == 0 {
 			b.Responses = nil
@@ -51,7 +52,8 @@ func TestPackedBackends(t *testing.T) {
 	})
 }
 
-// TestPackedByALaterVersion: a list and numbers that this version does not know are skipped.
+// A reader skips the lists and numbers that a later version has added. In the packed form, each
+// string and each list begins with its length, and a row begins with its number of lists.
 func TestPackedByALaterVersion(t *testing.T) {
 	packed := []byte{
 		// The string table: "a" and "UP".
@@ -68,17 +70,19 @@ func TestPackedByALaterVersion(t *testing.T) {
 		// A row of this version.
 		packedLists, 4, 0, 0, 0, 1, 0, 0, 0, 0,
 	}
-	got, err := unpackBackends(packed, 3)
+	got, err := unpackBackends(packed, 3 /* buckets */)
 	if err != nil || len(got) != 2 || got[0].State != "UP" || got[0].Weight != 3 || got[0].Latency.Counts[0] != 5 || got[1].State != "UP" {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
 
+// Arbitrary input neither crashes unpackBackends nor makes it allocate more rows than there are
+// bytes.
 func FuzzUnpack(f *testing.F) {
 	f.Add(packBackends([]BackendStatus{{Name: "a", State: "UP", Responses: map[string]int64{"2xx": 3}, Latency: Latency{Counts: []uint64{1, 2}}}}))
 	f.Add([]byte{0, 200, 200, 200, 1})
 	f.Fuzz(func(t *testing.T, packed []byte) {
-		if got, err := unpackBackends(packed, 3); err == nil && len(got) > len(packed) {
+		if got, err := unpackBackends(packed, 3 /* buckets */); err == nil && len(got) > len(packed) {
 			t.Errorf("%d backends from only %d bytes", len(got), len(packed))
 		}
 	})

@@ -2,23 +2,26 @@ package proxy
 
 import "testing"
 
+// divideFiles shares the file descriptors among requests (two each), idle backend connections and
+// health checks. It reduces maxConn to fit, but not below a floor of 16.
 func TestDivideFiles(t *testing.T) {
 	for _, c := range []struct {
 		files, maxConn int
 		want           fileBudget
 	}{
-		{1 << 30, 10_000, fileBudget{10_000, 715_814_548, 357_907_274}},
-		{30_000, 10_000, fileBudget{10_000, 6666, 3333}},
-		{10_000, 10_000, fileBudget{4000, 1332, 666}},
-		{1000, 100, fileBudget{100, 532, 266}},
-		{1000, 10_000, fileBudget{400, 132, 66}},
-		{10, 10_000, fileBudget{16, 2, 1}},
-		{10, 4, fileBudget{4, 2, 1}},
+		{files: 1 << 30, maxConn: 10_000, want: fileBudget{requests: 10_000, spares: 715_814_548, checks: 357_907_274}},
+		{files: 30_000, maxConn: 10_000, want: fileBudget{requests: 10_000, spares: 6666, checks: 3333}},
+		{files: 10_000, maxConn: 10_000, want: fileBudget{requests: 4000, spares: 1332, checks: 666}},
+		{files: 1000, maxConn: 100, want: fileBudget{requests: 100, spares: 532, checks: 266}},
+		{files: 1000, maxConn: 10_000, want: fileBudget{requests: 400, spares: 132, checks: 66}},
+		{files: 10, maxConn: 10_000, want: fileBudget{requests: 16, spares: 2, checks: 1}},
+		{files: 10, maxConn: 4, want: fileBudget{requests: 4, spares: 2, checks: 1}},
 	} {
 		got := divideFiles(c.files, c.maxConn)
 		if got != c.want {
 			t.Errorf("%d files, maxconn %d: %+v, want %+v", c.files, c.maxConn, got, c.want)
 		}
+		// With very few descriptors, the floor may exceed them.
 		if all := 2*got.requests + got.spares + got.checks; c.files > 100 && all > c.files {
 			t.Errorf("%d files, maxconn %d: the budget needs %d files", c.files, c.maxConn, all)
 		}

@@ -40,9 +40,9 @@ func TestCompression(t *testing.T) {
 				url    string
 				client *http.Client
 			}{
-				{"http://" + p.Addrs()["proxy"], tlsClient(t, pool, false)},
-				{"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, false)},
-				{"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, true)},
+				{"http://" + p.Addrs()["proxy"], tlsClient(t, pool, false /* h2 */)},
+				{"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, false /* h2 */)},
+				{"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, true /* h2 */)},
 			} {
 				for range 3 {
 					fetchCompressed(t, c.client, c.url, page)
@@ -50,6 +50,7 @@ func TestCompression(t *testing.T) {
 			}
 			synctest.Wait() // a client may receive the end of its response before the proxy has counted it
 			text := metricsText(t, reg)
+			// Three clients have fetched the page three times each.
 			for _, want := range []string{`pingd_proxy_compressed_total{result="compressed"} 9`, fmt.Sprintf(`pingd_proxy_compression_bytes_total{direction="in"} %d`, 9*len(page))} {
 				if !strings.Contains(text, want+"\n") {
 					t.Errorf("backend%s: %s is not in\n%s", proto, want, text)

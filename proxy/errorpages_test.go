@@ -27,11 +27,15 @@ func TestErrorPages(t *testing.T) {
 			}
 		}
 		p, pool := runWithTLS(t, Config{Loops: loops, Source: Static(nil), Errors: filepath.Join(dir, "general"), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, Routes: []Route{
+			// Nothing listens at testkit.Addr, so the proxy itself responds with 503 to /shop and
+			// /api.
 			parseRoute(t, "/shop="+testkit.Addr(t)+" errors="+dir+"/sorry.html"),
 			parseRoute(t, "/api="+testkit.Addr(t)),
 			parseRoute(t, "/text answer=503:gone"),
 		}})
 		clients := clientsByProtocol(t, p, pool)
+		// expectPage sends a request with an optional "Name: value" header in each protocol, and
+		// checks the status, content type and body of the response.
 		expectPage := func(method, path, header string, status int, contentType, want string) {
 			t.Helper()
 			for base, client := range clients {
@@ -52,8 +56,9 @@ func TestErrorPages(t *testing.T) {
 		expectPage("GET", "/shop", "", 503, html, "<h1>Sorry</h1>")
 		expectPage("GET", "/api", "", 503, html, large)
 		expectPage("HEAD", "/api", "", 503, html, large)
-		expectPage("GET", "/none", "", 404, "text/html", "\xe9")
-		expectPage("GET", "/text", "", 503, text, "gone\n")
+		expectPage("GET", "/none", "", 404, "text/html", "\xe9") // not UTF-8, so no charset is declared
+		expectPage("GET", "/text", "", 503, text, "gone\n")      // a route's fixed response is not replaced
+		// During maintenance, only clients in the exempt network get past the maintenance page.
 		if err := p.Maintain(t.Context(), Maintenance{Closure: Closure{At: "/api/v2", Except: []string{"192.0.2.0/24"}}}); err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +69,7 @@ func TestErrorPages(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := plainClient(t)
-		testkit.Eventually(t, "the page is read again", func() bool { _, body := getWithHeaders(t, c, p, "h", "/shop"); return body == "Back soon" })
+		testkit.Eventually(t, "the page is read again", func() bool { _, body := getWithHeaders(t, c, p, testHost, "/shop"); return body == "Back soon" })
 		if err := p.Maintain(t.Context(), Maintenance{Open: true}); err != nil || len(p.router.Closures()) > 0 {
 			t.Error(err, p.router.Closures())
 		}

@@ -29,6 +29,8 @@ func startFastCGI(t *testing.T, ln net.Listener, h http.HandlerFunc) (addr strin
 // in its directory.
 func TestFastCGI(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
+		// The application responds with the method, the script that it was asked to run, and the
+		// request body.
 		addr := startFastCGI(t, testkit.Listen(t), func(w http.ResponseWriter, r *http.Request) {
 			env := fcgi.ProcessEnv(r)
 			if r.URL.Path == "/big" {
@@ -42,6 +44,7 @@ func TestFastCGI(t *testing.T) {
 			body, _ := io.ReadAll(r.Body)
 			_, _ = fmt.Fprintf(w, "%s %s %s", r.Method, strings.TrimPrefix(env["SCRIPT_FILENAME"], env["DOCUMENT_ROOT"]), body)
 		})
+		// No response may contain "secret", the source code of the scripts.
 		dir := writeSite(t, map[string]string{"index.php": "secret", "index.html": "no", "admin/index.php": "secret", "a.css": "css", "conf.php.bak": "secret", "docs/index.html": "docs"})
 		big := bytes.Repeat([]byte("0123456789abcdef"), 50_000)
 		p, pool := runWithTLS(t, Config{
@@ -53,9 +56,9 @@ func TestFastCGI(t *testing.T) {
 		})
 		clients := clientsByProtocol(t, p, pool)
 		for _, c := range []struct {
-			method, path, sent string
+			method, path, sent string // sent is the request body
 			status             int
-			want               string
+			want               string // the response body; not checked if empty
 		}{
 			{"GET", "/", "", 200, "GET /index.php "},
 			{"HEAD", "/", "", 200, ""},
@@ -113,7 +116,9 @@ func TestFastCGIRewritten(t *testing.T) {
 			"/7/chair?x=%20": "/srv/show.php /7/chair?x=%20 []",
 			"/a.php?x=1":     "/srv/a.php /a.php?x=1 []",
 		} {
-			if _, got := getWithHeaders(t, plainClient(t), p, "h", target, "X-Pingd-Asked: /forged"); got != want {
+			// The proxy passes the original path in X-Pingd-Asked internally, so a client's own
+			// header must have no effect.
+			if _, got := getWithHeaders(t, plainClient(t), p, testHost, target, "X-Pingd-Asked: /forged"); got != want {
 				t.Errorf("%s: got %s, want %s", target, got, want)
 			}
 		}
@@ -126,7 +131,9 @@ func TestFastCGIFails(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		var dropsLeft atomic.Int64 // how many more requests the backend drops without a response
 		ln := testkit.Listen(t)
-		const firstRecord = "\x01\x06\x00\x01\x00\x09\x00\x00A: b\r\n\r\nx" // an incomplete response
+		// A FastCGI record (version 1, type STDOUT, request 1, 9 bytes) with a header and one byte of body.
+		// The record that would end the response never follows.
+		const firstRecord = "\x01\x06\x00\x01\x00\x09\x00\x00A: b\r\n\r\nx"
 		go func() {
 			for {
 				c, err := ln.Accept()
@@ -156,6 +163,7 @@ func TestFastCGIFails(t *testing.T) {
 		if text, err := io.ReadAll(resp.Body); err == nil || string(text) != "x" || resp.Header.Get("A") != "b" {
 			t.Errorf("%q, %v", text, err)
 		}
+		// A POST that the backend may have received is not retried.
 		dropsLeft.Store(1)
 		if resp, _ := fetch(t, plainClient(t), "POST", url, strings.NewReader("x")); resp.StatusCode != http.StatusBadGateway {
 			t.Errorf("status %d", resp.StatusCode)

@@ -47,8 +47,8 @@ func clientsByProtocol(t *testing.T, p *Proxy, pool *x509.CertPool) map[string]*
 	plainURL, tlsURL := "http://"+p.Addrs()["proxy"], "https://"+p.Addrs()["proxy-tls"]
 	all := map[string]*http.Client{
 		plainURL:      plainClient(t),
-		tlsURL:        tlsClient(t, pool, false),
-		tlsURL + "/.": tlsClient(t, pool, true),
+		tlsURL:        tlsClient(t, pool, false /* h2 */),
+		tlsURL + "/.": tlsClient(t, pool, true /* h2 */),
 	}
 	for _, c := range all {
 		c.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -77,7 +77,7 @@ func TestFiles(t *testing.T) {
 			parseRoute(t, "/mixed answer=404"),
 		}})
 		clients, etag := clientsByProtocol(t, p, pool), ""
-		_, gzipped := getWithHeaders(t, plainClient(t), p, "h", "/long.svg", "Accept-Encoding: gzip")
+		_, gzipped := getWithHeaders(t, plainClient(t), p, testHost, "/long.svg", "Accept-Encoding: gzip")
 		if z, err := gzip.NewReader(strings.NewReader(gzipped)); err != nil {
 			t.Fatal(err)
 		} else if text, err := io.ReadAll(z); err != nil || string(text) != strings.Repeat("<svg>", 60_000) {
@@ -87,7 +87,7 @@ func TestFiles(t *testing.T) {
 			method, path string
 			reqHeaders   string // separated by "|"; ETAG stands for the ETag of "/a b.txt"
 			status       int
-			body, header string
+			body, header string // expected in the response; the body is checked only for a status below 300
 		}{
 			{"GET", "/", "", 200, "home", "Content-Type: text/html; charset=utf-8"},
 			{"GET", "/a%20b.txt?x", "", 200, "text", "Last-Modified: " + modified},
@@ -175,17 +175,17 @@ func TestFilesFallBackToBackends(t *testing.T) {
 		p := runProxy(t, Config{Loops: loops, Source: namedBackend(t, "app"), Routes: []Route{parseRoute(t, "/ files="+link)}})
 		c := plainClient(t)
 		waitForBackends(t, p, 1)
-		if _, body := getWithHeaders(t, c, p, "h", "/"); body != "one" {
+		if _, body := getWithHeaders(t, c, p, testHost, "/"); body != "one" {
 			t.Errorf("%q", body)
 		}
-		if _, body := getWithHeaders(t, c, p, "h", "/page"); !strings.HasPrefix(body, "app") {
+		if _, body := getWithHeaders(t, c, p, testHost, "/page"); !strings.HasPrefix(body, "app") {
 			t.Errorf("%q", body)
 		}
 		_ = os.Remove(link)
 		if err := os.Symlink("two", link); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Eventually(t, "the new directory", func() bool { _, body := getWithHeaders(t, c, p, "h", "/"); return body == "two" })
+		testkit.Eventually(t, "the new directory", func() bool { _, body := getWithHeaders(t, c, p, testHost, "/"); return body == "two" })
 	})
 }
 
@@ -210,7 +210,7 @@ func TestListing(t *testing.T) {
 		}})
 		c := plainClient(t)
 		listed := func(path string) (all string) {
-			_, body := getWithHeaders(t, c, p, "h", path)
+			_, body := getWithHeaders(t, c, p, testHost, path)
 			for _, link := range links.FindAllStringSubmatch(body, -1) {
 				all += link[1] + " "
 			}
@@ -224,11 +224,11 @@ func TestListing(t *testing.T) {
 				t.Errorf("%s: %s", path, got)
 			}
 		}
-		if _, body := getWithHeaders(t, c, p, "h", "/home/"); body != "home" {
+		if _, body := getWithHeaders(t, c, p, testHost, "/home/"); body != "home" {
 			t.Errorf("%q", body)
 		}
 		for range 3 {
-			if n := strings.Count(listed("/many/"), " "); n != 201 {
+			if n := strings.Count(listed("/many/"), " "); n != 201 { // 200 entries and the parent
 				t.Errorf("%d links", n)
 			}
 		}

@@ -14,6 +14,8 @@ import (
 // request, with the status in the trailers, like gRPC.
 func TestBidirectionalHTTP2(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
+		// The backend replies to each message with "re:" and the message. gRPC status 0 is OK, and
+		// 12 is UNIMPLEMENTED.
 		srv := simhttp.NewUnstartedServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.ProtoMajor != 2 || r.Header.Get("Te") != "trailers" || r.Header.Get("Content-Type") != "application/grpc" {
 				t.Errorf("%s, te %q", r.Proto, r.Header.Get("Te"))
@@ -51,7 +53,7 @@ func TestBidirectionalHTTP2(t *testing.T) {
 			*http.Client
 			url string
 		}{
-			"TLS": {tlsClient(t, pool, true), "https://" + p.Addrs()["proxy-tls"]}, "without TLS": {&http.Client{Transport: plain}, "http://" + p.Addrs()["proxy"]},
+			"TLS": {tlsClient(t, pool, true /* h2 */), "https://" + p.Addrs()["proxy-tls"]}, "without TLS": {&http.Client{Transport: plain}, "http://" + p.Addrs()["proxy"]},
 		} {
 			pr, pw := io.Pipe()
 			req, _ := http.NewRequestWithContext(t.Context(), "POST", c.url+"/echo", pr)
@@ -118,7 +120,7 @@ func TestLargeEchoOverHTTP2(t *testing.T) {
 		p, pool := runWithTLS(t, Config{Loops: loops, Source: Static([]Backend{mustParseBackend(t, "a", addr+" proto=h2")})})
 		for range 5 {
 			req, _ := http.NewRequestWithContext(t.Context(), "POST", "https://"+p.Addrs()["proxy-tls"]+"/", strings.NewReader(body.String()))
-			if _, got := fetchReq(t, tlsClient(t, pool, true), req); got != body.String() {
+			if _, got := fetchReq(t, tlsClient(t, pool, true /* h2 */), req); got != body.String() {
 				t.Fatalf("%d of %d bytes came back", len(got), body.Len())
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"pingd/proxy/upstream"
 )
 
+// testRecord returns a successful request that took 10 ms.
 func testRecord(id string) *exchange.Record {
 	ms := rawconn.Instant(time.Millisecond)
 	return &exchange.Record{
@@ -31,6 +32,8 @@ func twoBackends(t *testing.T) (a, b *upstream.Server) {
 	return s.Servers()[0], s.Servers()[1]
 }
 
+// Find returns recent requests by their exact ID, newest first. Successful requests push out older
+// successful requests, but not a failed request.
 func TestHistoryFind(t *testing.T) {
 	h := newRequestHistory()
 	for i := range 3 * recentCapacity {
@@ -73,11 +76,13 @@ func TestHistoryTruncatesLongTexts(t *testing.T) {
 	r.Host, r.Target, r.Method, r.Client = []byte(strings.Repeat("h", 500)), []byte(strings.Repeat("t", 5000)), []byte(strings.Repeat("M", 500)), []byte(strings.Repeat("1", 60))
 	h.Add(r)
 	got := h.Find("id")
-	if len(got) != 1 || len(got[0].Host) != 48 || len(got[0].Target) < 40 || strings.Trim(got[0].Target, "t") != "" {
+	if len(got) != 1 || len(got[0].Host) != maxTextLen || len(got[0].Target) < 40 || strings.Trim(got[0].Target, "t") != "" {
 		t.Errorf("%+v", got)
 	}
 }
 
+// The output of "pingd explain" for a request that failed on one backend and succeeded on another,
+// and for a request that never got a backend.
 func TestRequestTimeline(t *testing.T) {
 	a, b := twoBackends(t)
 	h := newRequestHistory()
@@ -88,7 +93,7 @@ func TestRequestTimeline(t *testing.T) {
 	r.Server = b
 	h.Add(r)
 	q := h.Find("id")[0]
-	if len(q.Attempts) != 1 || q.Attempts[0] != (Attempt{"app1", "no connection could be made", 0.5}) || q.Server != "app2" || *q.Done != 10 || q.State != "NEW" {
+	if len(q.Attempts) != 1 || q.Attempts[0] != (Attempt{Server: "app1", What: "no connection could be made", At: 0.5}) || q.Server != "app2" || *q.Done != 10 || q.State != "NEW" {
 		t.Errorf("%+v", q)
 	}
 	q.Proxy = "p1"

@@ -33,7 +33,7 @@ type simulatedUDP struct {
 // listenSimulatedUDP returns a socket with the address and port of a TCP listener.
 func listenSimulatedUDP(tcp net.Addr) simulatedUDP {
 	router := new(quicsim.PerfectRouter)
-	return simulatedUDP{quicsim.NewBlockingSimConn(net.UDPAddrFromAddrPort(tcpAddress(tcp)), router), router}
+	return simulatedUDP{SimConn: quicsim.NewBlockingSimConn(net.UDPAddrFromAddrPort(tcpAddress(tcp)), router), router: router}
 }
 
 // quicDialer returns a function that connects to the HTTP/3 port of p, from a simulated or real socket.
@@ -42,7 +42,7 @@ func quicDialer(t *testing.T, p *Proxy) func(context.Context, string, *tls.Confi
 	if !testkit.Simulated(t) {
 		return quic.DialAddr
 	}
-	server := p.ports[1].quic.packets.(simulatedUDP)
+	server := p.ports[1].quic.packets.(simulatedUDP) // the TLS port follows the plain port
 	socket := quicsim.NewBlockingSimConn(net.UDPAddrFromAddrPort(netip.MustParseAddrPort(testkit.Addr(t))), server.router)
 	transport := &quic.Transport{Conn: socket}
 	t.Cleanup(func() { _, _ = transport.Close(), socket.Close() })
@@ -90,7 +90,7 @@ func TestHTTP3(t *testing.T) {
 			Timeouts: Timeouts{Grace: time.Second},
 		})
 		url := "https://" + p.Addrs()["proxy-tls"]
-		resp, _ := fetch(t, tlsClient(t, pool, true), "GET", url+"/", nil)
+		resp, _ := fetch(t, tlsClient(t, pool, true /* h2 */), "GET", url+"/", nil)
 		if _, port, _ := net.SplitHostPort(p.Addrs()["proxy-tls"]); resp.Header.Get("Alt-Svc") != `h3=":`+port+`"; ma=86400` {
 			t.Errorf("%v", resp.Header)
 		}
@@ -102,6 +102,7 @@ func TestHTTP3(t *testing.T) {
 		if _, body := fetch(t, c, "POST", url+"/echo", strings.NewReader(text)); body != text {
 			t.Errorf("with a length: %d bytes", len(body))
 		}
+		// MultiReader hides the length of the body.
 		if _, body := fetch(t, c, "POST", url+"/echo", io.MultiReader(strings.NewReader(text))); body != text {
 			t.Errorf("without a length: %d bytes", len(body))
 		}
@@ -113,6 +114,7 @@ func TestHTTP3(t *testing.T) {
 		if resp, _ := fetchReq(t, c, req); resp.StatusCode != 431 {
 			t.Errorf("large headers: %v", resp)
 		}
+		// When a client cancels its request, the proxy cancels the request to the backend.
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { <-arrived; cancel() }()
 		req, _ = http.NewRequestWithContext(ctx, "GET", url+"/wait", nil)

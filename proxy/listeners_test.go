@@ -32,12 +32,14 @@ func TestListeners(t *testing.T) {
 			},
 		})
 		addrs := p.Addrs()
-		if len(addrs) != 7 {
+		if len(addrs) != 7 { // these five, and a plain and a TLS listener that runProxy adds
 			t.Errorf("%v", addrs)
 		}
-		plain, http1Client, http2Client := plainClient(t), tlsClient(t, pool, false), tlsClient(t, pool, true)
+		plain, http1Client, http2Client := plainClient(t), tlsClient(t, pool, false /* h2 */), tlsClient(t, pool, true /* h2 */)
+		// A listener without a route of its own leads to the backend, whose response begins with
+		// the method.
 		for _, c := range []struct {
-			c         *http.Client
+			client    *http.Client
 			url, want string
 		}{
 			{plain, "http://" + addrs["proxy"], "GET "},
@@ -46,7 +48,7 @@ func TestListeners(t *testing.T) {
 			{http2Client, "https://" + addrs["proxy-tls partners"], "partners\n"},
 			{http1Client, "https://" + addrs["proxy-tls"], "GET "},
 		} {
-			if resp, body := fetch(t, c.c, "GET", c.url+"/", nil); resp.StatusCode != 200 || !strings.HasPrefix(body, c.want) {
+			if resp, body := fetch(t, c.client, "GET", c.url+"/", nil); resp.StatusCode != 200 || !strings.HasPrefix(body, c.want) {
 				t.Errorf("%s: %s %q", c.url, resp.Status, body)
 			}
 		}

@@ -21,6 +21,9 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
+// These tests fill the proxy up to Config.MaxConn. Each client connection, and each further request
+// on an HTTP/2 connection, takes one of MaxConn slots. When all slots are taken and another client
+// is waiting, the proxy evicts clients that are idle or too slow.
 // slowBackend returns a backend whose responses take some time, so that fake time advances while
 // clients keep it busy.
 func slowBackend(t *testing.T) Source {
@@ -79,7 +82,7 @@ func TestOverloadedListenersAllServe(t *testing.T) {
 		addrs := p.Addrs()
 		counts := map[string]*atomic.Int64{}
 		for name, url := range map[string]string{"plain": "http://" + addrs["proxy"], "TLS": "https://" + addrs["proxy-tls"], "TCP": "http://" + addrs["proxy-tcp tcp"]} {
-			c := tlsClient(t, pool, false)
+			c := tlsClient(t, pool, false /* h2 */)
 			c.Transport.(*http.Transport).DisableKeepAlives = true
 			counts[name] = startClients(t, c, url, 6)
 		}
@@ -151,7 +154,7 @@ func TestIdleClientsAreEvicted(t *testing.T) {
 		forEachEngine(t, func(t *testing.T, loops int) {
 			p := runProxy(t, Config{Source: echoBackend(t), Loops: loops, MaxConn: maxConn, Timeouts: longTimeouts})
 			for range maxConn - 1 {
-				getWithHeaders(t, plainClient(t), p, "h", "/")
+				getWithHeaders(t, plainClient(t), p, testHost, "/")
 			}
 			expectNewClientServed(t, p)
 		})
@@ -160,7 +163,7 @@ func TestIdleClientsAreEvicted(t *testing.T) {
 		simulate(t, func(t *testing.T) {
 			p, pool := runWithTLS(t, Config{Source: echoBackend(t), MaxConn: maxConn, Timeouts: longTimeouts})
 			occupySlots(t, maxConn, p.Addrs()["proxy-tls"], "", "")
-			if !getSucceeds(t.Context(), tlsClient(t, pool, false), "https://"+p.Addrs()["proxy-tls"]) {
+			if !getSucceeds(t.Context(), tlsClient(t, pool, false /* h2 */), "https://"+p.Addrs()["proxy-tls"]) {
 				t.Error("a new client gets no response")
 			}
 		})
@@ -258,7 +261,7 @@ func TestIdleStreamsAreEvicted(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const maxConn = 4
 		p, pool := runWithTLS(t, Config{Source: echoBackend(t), MaxConn: maxConn, Timeouts: longTimeouts})
-		idleClient := tlsClient(t, pool, true)
+		idleClient := tlsClient(t, pool, true /* h2 */)
 		idleClient.Timeout = 0
 		// Open the connection first, so that all streams share it.
 		fetch(t, idleClient, http.MethodGet, "https://"+p.Addrs()["proxy-tls"], nil)
@@ -310,8 +313,8 @@ func TestTCPLeavesRoom(t *testing.T) {
 // heldBackend responds only after it is released, except to /now.
 type heldBackend struct {
 	*httptest.Server
-	inFlight, peak atomic.Int64
-	release        func()
+	inFlight, peak atomic.Int64 // requests being held: now, and at most
+	release        func()       // lets all present and future requests finish
 }
 
 func newHeldBackend(t *testing.T) *heldBackend {
@@ -347,7 +350,7 @@ func TestHTTP2RequestsCountAgainstMaxConn(t *testing.T) {
 		var served, refused atomic.Int64
 		var clients [3]*http.Client
 		for i := range clients {
-			clients[i] = tlsClient(t, pool, true)
+			clients[i] = tlsClient(t, pool, true /* h2 */)
 			clients[i].Timeout = 0
 			fetch(t, clients[i], http.MethodGet, url+"/now", nil) // or each request would make a connection
 		}
@@ -377,6 +380,8 @@ func TestHTTP2RequestsCountAgainstMaxConn(t *testing.T) {
 				})
 			}
 		}
+		// Of the 3 × 40 requests, about maxConn are being served and maxConn are waiting. The rest
+		// are refused.
 		testkit.Eventually(t, "the excess requests to be refused", func() bool { return refused.Load() >= 120-2*maxConn-3 })
 		testkit.Eventually(t, "requests at the backend", func() bool { return srv.peak.Load() >= maxConn/2 })
 		if s := p.Status().(Status); s.Connections > maxConn || s.PeakConnections > maxConn {
@@ -400,10 +405,12 @@ func TestHTTP2TakesItsShareOfMemory(t *testing.T) {
 		url := "https://" + p.Addrs()["proxy-tls"]
 		var first *http.Client
 		for i := range minMaxConn + 4 {
-			c := tlsClient(t, pool, true)
+			c := tlsClient(t, pool, true /* h2 */)
 			c.Transport.(*http.Transport).Protocols.SetHTTP1(true)
 			first = cmp.Or(first, c)
 			resp, _ := fetch(t, c, http.MethodGet, url+"/now", nil)
+			// With so little memory, the first minMaxConn clients get HTTP/2, and the others
+			// HTTP/1.1.
 			if want := 2 - i/minMaxConn; resp.StatusCode != 200 || resp.ProtoMajor != want {
 				t.Errorf("client %d: %s, want HTTP/%d", i, resp.Proto, want)
 			}

@@ -20,6 +20,7 @@ func runWithTwoBackends(t *testing.T, cfg Config) (p *Proxy, shares func(n int) 
 	t.Helper()
 	var list []Backend
 	for _, name := range []string{"a", "b"} {
+		// Watch with a cancelled context delivers the backend once and returns.
 		_ = namedBackend(t, name).Watch(cancelledContext(), func(l []Backend) { list = append(list, l...) })
 	}
 	cfg.Source = Static(list)
@@ -29,13 +30,15 @@ func runWithTwoBackends(t *testing.T, cfg Config) (p *Proxy, shares func(n int) 
 	return p, func(n int) map[string]int {
 		got := map[string]int{}
 		for range n {
-			_, body := getWithHeaders(t, c, p, "h", "/")
-			got[body[:1]]++
+			_, body := getWithHeaders(t, c, p, testHost, "/")
+			got[body[:1]]++ // the response begins with the backend's name
 		}
 		return got
 	}
 }
 
+// An operator's actions (drain, ready and weight) change how requests are shared, and invalid
+// actions are rejected.
 func TestAct(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		p, shares := runWithTwoBackends(t, Config{Loops: loops})
@@ -59,7 +62,7 @@ func TestAct(t *testing.T) {
 		}
 		act(Action{Server: "a", Do: "drain"})
 		act(Action{Server: "b", Do: "weight", Weight: 0})
-		if resp, body := getWithHeaders(t, plainClient(t), p, "h", "/"); resp.StatusCode != 503 {
+		if resp, body := getWithHeaders(t, plainClient(t), p, testHost, "/"); resp.StatusCode != 503 {
 			t.Errorf("all drained: %s %q", resp.Status, body)
 		}
 		act(Action{Server: "b", Do: "weight", Weight: -1})
@@ -75,6 +78,7 @@ func TestAct(t *testing.T) {
 	})
 }
 
+// If two services have a backend with the same name, an action must name the service.
 func TestSameNameInTwoServices(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		src := Static([]Backend{{Name: "a", Addr: testkit.Addr(t), Weight: 1}})
@@ -89,11 +93,12 @@ func TestSameNameInTwoServices(t *testing.T) {
 	})
 }
 
+// Explain finds a request by the X-Request-Id of its response.
 func TestExplain(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		p, _ := runWithTwoBackends(t, Config{Loops: loops, Name: "p1"})
 		c := plainClient(t)
-		resp, body := getWithHeaders(t, c, p, "h", "/why?x")
+		resp, body := getWithHeaders(t, c, p, testHost, "/why?x")
 		id := resp.Header.Get("X-Request-Id")
 		testkit.Eventually(t, "the record of the request", func() bool { return len(p.Explain(id)) > 0 })
 		found := p.Explain(id)
@@ -136,6 +141,8 @@ func TestTroubledRequests(t *testing.T) {
 	}
 }
 
+// The operators' HTTP API lists backends, executes actions and explains requests, and rejects
+// invalid requests with the right status.
 func TestAPI(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		p, shares := runWithTwoBackends(t, Config{})
@@ -162,7 +169,7 @@ func TestAPI(t *testing.T) {
 				t.Errorf("%.40s: %d %s", body, code, text)
 			}
 		}
-		resp, _ := getWithHeaders(t, plainClient(t), p, "h", "/")
+		resp, _ := getWithHeaders(t, plainClient(t), p, testHost, "/")
 		synctest.Wait() // the request is recorded
 		code, text = do("GET", "/proxy/explain?id="+resp.Header.Get("X-Request-Id"), "")
 		var found []Request

@@ -15,6 +15,7 @@ import (
 	"pingd/integration/testkit"
 )
 
+// The proxy passes h2spec, the HTTP/2 conformance suite.
 func TestH2spec(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow under the race detector")
@@ -38,6 +39,7 @@ func TestH2spec(t *testing.T) {
 	}
 }
 
+// curl can use the proxy with each protocol version, except TLS 1.1.
 func TestCurl(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow under the race detector")
@@ -49,7 +51,7 @@ func TestCurl(t *testing.T) {
 	plain, secure := "http://"+p.Addrs()["proxy"]+"/x", "https://"+p.Addrs()["proxy-tls"]+"/x"
 	for name, c := range map[string]struct {
 		args []string
-		want string
+		want string // the HTTP version and status that curl reports, and the method that the backend echoes
 	}{
 		"HTTP/1.0":             {[]string{"--http1.0", plain}, "1.1 200 GET"},
 		"HTTP/1.1":             {[]string{"--http1.1", plain}, "1.1 200 GET"},
@@ -70,7 +72,7 @@ func TestCurl(t *testing.T) {
 		cmd.Stdout, cmd.Stderr = &out, &stderr
 		err := cmd.Run()
 		body := out.String()
-		if strings.HasPrefix(body, "HTTP/") {
+		if strings.HasPrefix(body, "HTTP/") { // -I prints the headers
 			body = ""
 		}
 		if got := stderr.String() + " " + body; err != nil || !strings.HasPrefix(got, c.want) {
@@ -83,6 +85,7 @@ func TestCurl(t *testing.T) {
 	}
 }
 
+// h2load completes 2000 requests on 10 HTTP/2 connections with 20 concurrent streams each.
 func TestH2load(t *testing.T) {
 	t.Parallel()
 	h2load := testkit.Need(t, "h2load", "nghttp2-client")

@@ -145,6 +145,8 @@ func plainClient(t *testing.T) *http.Client {
 	return &http.Client{Transport: tr, Timeout: testkit.Patience}
 }
 
+// A request that arrives before the first health check is served, and its target and body reach the
+// backend unchanged.
 func TestServesFromTheFirstRequest(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -178,6 +180,8 @@ func TestServesFromTheFirstRequest(t *testing.T) {
 	})
 }
 
+// One request shows up consistently in the access log, the status, the brief status and the
+// metrics.
 func TestStatusAndMetrics(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }))

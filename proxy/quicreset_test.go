@@ -7,6 +7,9 @@ import (
 	"pingd/proxy/tlscert"
 )
 
+// The key for QUIC's stateless resets depends only on the cluster's current secret and the local
+// address and port. A proxy that takes a virtual address over can thus reset its predecessor's
+// connections, and nobody else can.
 func TestResetKeys(t *testing.T) {
 	derive := func(secrets tlscert.Secrets) resetKeys {
 		keys, err := newResetKeys(secrets)
@@ -23,7 +26,7 @@ func TestResetKeys(t *testing.T) {
 		name string
 		keys resetKeys
 		addr string
-		same bool
+		same bool // whether the key equals the key of "here" for 10.0.0.100:443
 	}{
 		{"another machine has the address", peer, "10.0.0.100:443", true},
 		{"dual-stack socket", peer, "[::ffff:10.0.0.100]:443", true},

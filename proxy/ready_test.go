@@ -13,7 +13,7 @@ import (
 func TestUnreachableBackendIsDown(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		p := runProxy(t, Config{
-			Source: Static([]Backend{{Name: "a", Addr: testkit.Addr(t), Weight: 1}}),
+			Source: Static([]Backend{{Name: "a", Addr: testkit.Addr(t), Weight: 1}}), // nothing listens there
 			Checks: Checks{Interval: time.Second, Fall: 2},
 		})
 		time.Sleep(time.Second) // the second check is due by then
@@ -27,6 +27,7 @@ func TestUnreachableBackendIsDown(t *testing.T) {
 	})
 }
 
+// The proxy is ready only while a backend can take requests, unless ReadyWithoutServers is set.
 func TestReady(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		if err := runProxy(t, Config{Source: Static(nil)}).Ready(); !errors.Is(err, errNoServers) {

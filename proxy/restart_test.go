@@ -77,7 +77,7 @@ func TestLastBackendRestarts(t *testing.T) {
 
 // Requests wait at most Hold for the only backend to return. Later requests fail at once.
 func TestLastBackendStaysDown(t *testing.T) {
-	simulate(t, func(t *testing.T) { testLastBackendStaysDown(t, 0) })
+	simulate(t, func(t *testing.T) { testLastBackendStaysDown(t, 0 /* tolerance */) })
 }
 
 // testLastBackendStaysDown accepts a delay of up to tolerance for a request that should fail at
@@ -91,7 +91,7 @@ func testLastBackendStaysDown(t *testing.T, tolerance time.Duration) {
 	r.stop()
 	timeFailedRequest := func() time.Duration {
 		began := time.Now()
-		if resp, body := getWithHeaders(t, c, p, "h", "/"); resp.StatusCode != 503 {
+		if resp, body := getWithHeaders(t, c, p, testHost, "/"); resp.StatusCode != 503 {
 			t.Errorf("%s %q", resp.Status, body)
 		}
 		return time.Since(began)

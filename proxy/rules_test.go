@@ -49,6 +49,9 @@ func TestRules(t *testing.T) {
 				parseRoute(t, "/ response-header=X-Frame-Options:DENY"),
 			},
 		})
+		// The backend responds with the host, target and headers that it received. server, security
+		// and frame are the expected response headers Server, Strict-Transport-Security and
+		// X-Frame-Options.
 		for _, c := range []struct{ path, body, server, security, frame string }{
 			{"/api/x?y", "app.internal /x?y env=a b real=127.0.0.1 prefix=/api cookie=", "", "max-age=63072000", ""},
 			{"/apix", "h /apix env= real= prefix= cookie=a=b", "secret", "", "DENY"},
@@ -60,7 +63,7 @@ func TestRules(t *testing.T) {
 			for _, endpoint := range []struct {
 				base string
 				c    *http.Client
-			}{{"http://" + p.Addrs()["proxy"], plainClient(t)}, {"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, true)}} {
+			}{{"http://" + p.Addrs()["proxy"], plainClient(t)}, {"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, true /* h2 */)}} {
 				req, _ := http.NewRequestWithContext(t.Context(), "GET", endpoint.base+c.path, nil)
 				req.Host = "h"
 				req.Header.Set("Cookie", "a=b")
@@ -156,6 +159,8 @@ func TestConditions(t *testing.T) {
 			parseRoute(t, "/ answer=200:script if-path=*.php,/cgi/*/run"),
 			parseRoute(t, "/ answer=200:number if-path=~^/(?:n|m)/\\d{1,3}$"),
 		}})
+		// Each route responds with its own word, which want names. client is sent in
+		// X-Forwarded-For, and header and value are one further request header.
 		for _, c := range []struct{ method, path, client, header, value, want string }{
 			{"GET", "/admin/x", "198.51.100.1", "", "", "Forbidden"},
 			{"GET", "/admin/x", "192.0.2.77", "", "", "office"},
@@ -197,7 +202,7 @@ func TestMaxBody(t *testing.T) {
 		for _, endpoint := range []struct {
 			base string
 			c    *http.Client
-		}{{"http://" + p.Addrs()["proxy"], plainClient(t)}, {"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, true)}} {
+		}{{"http://" + p.Addrs()["proxy"], plainClient(t)}, {"https://" + p.Addrs()["proxy-tls"], tlsClient(t, pool, true /* h2 */)}} {
 			for _, c := range []struct {
 				path      string
 				size      int
@@ -238,9 +243,9 @@ func TestRulesForEveryRoute(t *testing.T) {
 			parseRoute(t, "/none="+testkit.Addr(t)+" max-body=10"),
 		}})
 		for _, c := range []struct {
-			path, body  string
+			path, body  string // of the request
 			status      int
-			frame, link string
+			frame, link string // the response headers X-Frame-Options and Link
 		}{
 			{"/own", "", 200, "SAMEORIGIN", "a,b"},
 			{"/plain", "", 200, "DENY", "a"},

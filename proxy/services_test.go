@@ -30,6 +30,9 @@ func namedBackend(t *testing.T, name string) Source {
 	return Static([]Backend{mustParseBackend(t, name, srv.Listener.Addr().String())})
 }
 
+// testHost is the Host header of requests whose host does not matter.
+const testHost = "h"
+
 // getWithHeaders sends a GET with additional "Name: value" headers and returns the response.
 func getWithHeaders(t *testing.T, c *http.Client, p *Proxy, host, path string, headers ...string) (*http.Response, string) {
 	t.Helper()
@@ -63,6 +66,7 @@ func mustParsePattern(t *testing.T, text string) Pattern {
 	return p
 }
 
+// Routes select a service by host and path, and routes that name the same service share it.
 func TestServicesByHostAndPath(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		reg := prometheus.NewPedanticRegistry()
@@ -118,53 +122,57 @@ func TestInvalidRoutes(t *testing.T) {
 	})
 }
 
+// The proxy gives each request a new ID, which both the backend and the client see. It keeps the ID
+// from a trusted proxy, and with NoRequestID it leaves the header alone.
 func TestRequestIDs(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		c := plainClient(t)
 		p := runProxy(t, Config{Loops: loops, Source: namedBackend(t, "a")})
-		resp, body := getWithHeaders(t, c, p, "h", "/", "X-Request-Id: mine", "X-Forwarded-For: 9.9.9.9")
+		resp, body := getWithHeaders(t, c, p, testHost, "/", "X-Request-Id: mine", "X-Forwarded-For: 9.9.9.9")
 		id := resp.Header.Get("X-Request-Id")
 		if len(id) != 16 || body != "a id="+id+" for=127.0.0.1 proto=http" || len(resp.Header["X-Request-Id"]) != 1 {
 			t.Errorf("id %q, body %q", resp.Header["X-Request-Id"], body)
 		}
-		if resp, _ := getWithHeaders(t, c, p, "h", "/"); resp.Header.Get("X-Request-Id") == id {
+		if resp, _ := getWithHeaders(t, c, p, testHost, "/"); resp.Header.Get("X-Request-Id") == id {
 			t.Error("the same ID twice")
 		}
 		trusting := runProxy(t, Config{Loops: loops, Source: namedBackend(t, "a"), Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
-		resp, body = getWithHeaders(t, c, trusting, "h", "/", "X-Request-Id: mine", "X-Forwarded-For: 9.9.9.9", "X-Forwarded-Proto: https")
+		resp, body = getWithHeaders(t, c, trusting, testHost, "/", "X-Request-Id: mine", "X-Forwarded-For: 9.9.9.9", "X-Forwarded-Proto: https")
 		if resp.Header.Get("X-Request-Id") != "mine" || body != "a id=mine for=9.9.9.9, 127.0.0.1 proto=https" {
 			t.Errorf("from a trusted proxy: %q, %q", resp.Header["X-Request-Id"], body)
 		}
 		withoutIDs := runProxy(t, Config{Loops: loops, Source: namedBackend(t, "a"), NoRequestID: true})
-		resp, body = getWithHeaders(t, c, withoutIDs, "h", "/", "X-Request-Id: mine")
+		resp, body = getWithHeaders(t, c, withoutIDs, testHost, "/", "X-Request-Id: mine")
 		if resp.Header.Get("X-Request-Id") != "from the backend" || !strings.HasPrefix(body, "a id=mine ") {
 			t.Errorf("without ids: %q, %q", resp.Header["X-Request-Id"], body)
 		}
 	})
 }
 
+// A client with a valid sticky cookie stays on its backend, and an unknown cookie is replaced.
 func TestStickyCookie(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		var list []Backend
 		for _, name := range []string{"a", "b", "c"} {
+			// Watch with a cancelled context delivers the backend once and returns.
 			_ = namedBackend(t, name).Watch(cancelledContext(), func(l []Backend) { list = append(list, l...) })
 		}
 		p := runProxy(t, Config{Loops: loops, Source: Static(list), Cookie: "srv", Secrets: tlscert.Secrets{Cluster: []string{"s"}}})
 		c := plainClient(t)
 		waitForBackends(t, p, 3)
-		resp, first := getWithHeaders(t, c, p, "h", "/")
+		resp, first := getWithHeaders(t, c, p, testHost, "/")
 		cookies := resp.Cookies()
 		if len(cookies) != 1 || cookies[0].Name != "srv" || !cookies[0].HttpOnly {
 			t.Fatalf("%v", resp.Header)
 		}
 		cookieHeader := "Cookie: x=y; srv=" + cookies[0].Value
 		for range 6 {
-			resp, body := getWithHeaders(t, c, p, "h", "/", cookieHeader)
-			if body[:1] != first[:1] || len(resp.Cookies()) != 0 {
+			resp, body := getWithHeaders(t, c, p, testHost, "/", cookieHeader)
+			if body[:1] != first[:1] || len(resp.Cookies()) != 0 { // a response begins with the backend's name
 				t.Fatalf("the client moved from %s to %s, %v", first, body, resp.Header)
 			}
 		}
-		if resp, _ := getWithHeaders(t, c, p, "h", "/", "Cookie: srv=0000000000000000"); len(resp.Cookies()) != 1 {
+		if resp, _ := getWithHeaders(t, c, p, testHost, "/", "Cookie: srv=0000000000000000"); len(resp.Cookies()) != 1 {
 			t.Error("an unknown cookie is not replaced")
 		}
 	})
@@ -191,13 +199,14 @@ func waitForBackends(t *testing.T, p *Proxy, n int) {
 	})
 }
 
+// After its burst of three requests, a client gets status 429 with the time until its next request.
 func TestRateLimit(t *testing.T) {
 	forEachEngine(t, func(t *testing.T, loops int) {
 		p := runProxy(t, Config{Loops: loops, Source: namedBackend(t, "a"), RateLimit: Rate{Every: time.Hour, Burst: 3}})
 		c := plainClient(t)
 		began := time.Now()
 		for i := range 5 {
-			resp, body := getWithHeaders(t, c, p, "h", "/")
+			resp, body := getWithHeaders(t, c, p, testHost, "/")
 			want := 200
 			if i >= 3 {
 				want = 429
@@ -242,7 +251,7 @@ func TestSendProxy(t *testing.T) {
 		p := runProxy(t, Config{Loops: loops, Source: Static([]Backend{mustParseBackend(t, "a", ln.Addr().String()+" send-proxy=v1")})})
 		c := plainClient(t)
 		for range 2 {
-			if resp, body := getWithHeaders(t, c, p, "h", "/"); resp.StatusCode != 200 || body != "ok" {
+			if resp, body := getWithHeaders(t, c, p, testHost, "/"); resp.StatusCode != 200 || body != "ok" {
 				t.Fatalf("%s %q", resp.Status, body)
 			}
 			want := "PROXY TCP4 127.0.0.1 127.0.0.1 "

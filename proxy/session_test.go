@@ -18,6 +18,9 @@ func TestOperatorSessionCookieIsNotForwarded(t *testing.T) {
 		source := Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())})
 		check := func(name string, c *http.Client, url string) {
 			t.Helper()
+			// pingd's web page stores an operator's login in the cookie "pingd". The proxy
+			// recognizes it by the format of its value, so an application's cookie of the same name
+			// passes.
 			for sent, want := range map[string]string{
 				"a=b; pingd=1798000000.ABC-D.c2ln; c=d": "a=b; c=d",
 				"pingd=1798000000.c2ln":                 "", // the format of early versions
@@ -35,7 +38,7 @@ func TestOperatorSessionCookieIsNotForwarded(t *testing.T) {
 		}
 		p, pool := runWithTLS(t, Config{Loops: loops, Source: source})
 		check("HTTP/1.1", plainClient(t), "http://"+p.Addrs()["proxy"])
-		check("HTTP/1.1 over TLS", tlsClient(t, pool, false), "https://"+p.Addrs()["proxy-tls"])
-		check("HTTP/2", tlsClient(t, pool, true), "https://"+p.Addrs()["proxy-tls"])
+		check("HTTP/1.1 over TLS", tlsClient(t, pool, false /* h2 */), "https://"+p.Addrs()["proxy-tls"])
+		check("HTTP/2", tlsClient(t, pool, true /* h2 */), "https://"+p.Addrs()["proxy-tls"])
 	})
 }

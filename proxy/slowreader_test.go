@@ -54,6 +54,7 @@ func testSlowReaderAfterKeepAlive(t *testing.T) {
 // reading. The argument of pause stops the proxy. The responses have many sizes, because the
 // capacity of a connection's buffers is unknown.
 func testSlowReader(t *testing.T, timeouts Timeouts, pause func(stop func())) {
+	// The backend responds to /N with N bytes.
 	srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n, _ := strconv.Atoi(r.URL.Path[1:])
 		_, _ = w.Write(make([]byte, n))
@@ -67,13 +68,13 @@ func testSlowReader(t *testing.T, timeouts Timeouts, pause func(stop func())) {
 	dial := testkit.Dialer(t)
 	for _, size := range []int{100 << 10, 280 << 10, 310 << 10, 600 << 10, 1100 << 10, 1600 << 10} {
 		paused := make(chan struct{})
-		c := tlsClient(t, pool, true)
+		c := tlsClient(t, pool, true /* h2 */)
 		c.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
 			conn, err := dial(ctx, addr)
 			if tcp, ok := conn.(*net.TCPConn); ok {
 				err = tcp.SetReadBuffer(16 << 10)
 			}
-			return pausedConn{conn, paused, resumed}, err
+			return pausedConn{Conn: conn, paused: paused, resumed: resumed}, err
 		}
 		resp, err := c.Get(fmt.Sprintf("https://%s/%d", p.Addrs()["proxy-tls"], size))
 		if err != nil {

@@ -36,6 +36,7 @@ func TestSNIRouting(t *testing.T) {
 		}
 		serverTLS := &tls.Config{Certificates: []tls.Certificate{cert}}
 		var tcps []TCP
+		// Three values of --proxy-tcp for one port. The second has no if-sni, so it is the default.
 		for _, text := range []string{
 			":0=" + startNamedTLSServer(t, serverTLS, "shop") + " if-sni=shop.example,*.shop.example",
 			":0=" + startTCPServer(t, func(c net.Conn) { // not TLS

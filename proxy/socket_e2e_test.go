@@ -98,10 +98,10 @@ func TestListenerOnUnixSocket(t *testing.T) {
 		local.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", file)
 		}
-		if resp, body := getWithHeaders(t, local, p, "h", "/"); resp.StatusCode != 200 || body != "local\n" {
+		if resp, body := getWithHeaders(t, local, p, testHost, "/"); resp.StatusCode != 200 || body != "local\n" {
 			t.Errorf("over the Unix socket: %s %q", resp.Status, body)
 		}
-		if resp, body := getWithHeaders(t, plainClient(t), p, "h", "/"); !strings.HasPrefix(body, "GET ") {
+		if resp, body := getWithHeaders(t, plainClient(t), p, testHost, "/"); !strings.HasPrefix(body, "GET ") {
 			t.Errorf("over TCP: %s %q", resp.Status, body)
 		}
 	})

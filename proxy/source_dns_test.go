@@ -45,10 +45,14 @@ func (r *fakeResolver) lookup(_ context.Context, host string) (all []netip.Addr,
 func TestNameWithSeveralAddresses(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		r := &fakeResolver{names: map[string]string{"one": "10.0.0.1", "dual": "10.0.0.2 fd00::2", "app": "::ffff:10.0.0.4 10.0.0.3 fd00::3"}}
-		src := resolvingSource{Static([]Backend{
-			mustParseBackend(t, "", "one:80"), mustParseBackend(t, "", "dual:80"), mustParseBackend(t, "", "none:80"), mustParseBackend(t, "", "10.0.0.9:80"),
-			mustParseBackend(t, "", "https://app:443 check=/ weight=3"),
-		}), r.lookup, time.Second}
+		src := resolvingSource{
+			Source: Static([]Backend{
+				mustParseBackend(t, "", "one:80"), mustParseBackend(t, "", "dual:80"), mustParseBackend(t, "", "none:80"), mustParseBackend(t, "", "10.0.0.9:80"),
+				mustParseBackend(t, "", "https://app:443 check=/ weight=3"),
+			}),
+			lookup: r.lookup,
+			every:  time.Second,
+		}
 		var got []string
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -65,6 +69,8 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 			})
 		}()
 		const others = "one:80=one:80 dual:80=dual:80 none:80=none:80 10.0.0.9:80=10.0.0.9:80 "
+		// expectUpdates waits for the next lookup and checks the lists that were delivered since
+		// the last call. A list is written as NAME=ADDRESS for each backend.
 		expectUpdates := func(what, want string) {
 			t.Helper()
 			time.Sleep(1500 * time.Millisecond)
@@ -85,6 +91,7 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 	})
 }
 
+// Requests are balanced evenly among the addresses of one host name.
 func TestRequestsGoToAllAddresses(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		r := &fakeResolver{names: map[string]string{"app": "127.0.0.1 127.0.0.2"}}
@@ -98,7 +105,7 @@ func TestRequestsGoToAllAddresses(t *testing.T) {
 		waitForBackends(t, p, 2)
 		c, served := plainClient(t), map[string]int{}
 		for range 4 {
-			_, body := getWithHeaders(t, c, p, "h", "/")
+			_, body := getWithHeaders(t, c, p, testHost, "/")
 			served[body]++
 		}
 		if served["127.0.0.1"] != 2 || served["127.0.0.2"] != 2 {

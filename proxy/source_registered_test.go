@@ -5,6 +5,9 @@ import (
 	"testing"
 )
 
+// A backend that an application registers in the store may name only allowed TLS files, and no Unix
+// socket or FastCGI. The map holds a part of the expected error for each registration, or "" if it
+// is valid.
 func TestRegistrationsNameOnlyListedFiles(t *testing.T) {
 	allowed := []string{"/etc/ca.crt", "/etc/client.crt", "/etc/client.key"}
 	const server, notListed = "https://127.0.0.1:1 ", "not listed in --proxy-registered-files"

@@ -12,7 +12,8 @@ import (
 )
 
 // SuspectHost finds the backends on a host by name and by address, and never removes the last
-// backend that is up.
+// backend that is up. A suspected backend has the state REFUSING, in which it gets requests only as
+// a last resort.
 func TestSuspectHost(t *testing.T) {
 	listen := func(ip string) (port int) {
 		ln, err := net.Listen("tcp", ip+":0")

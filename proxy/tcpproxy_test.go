@@ -59,6 +59,7 @@ func (l watchedListener) Close() error {
 	return l.Listener.Close()
 }
 
+// testTCPProxy is a running TCP proxy. Its backends are named s0, s1 and so on.
 type testTCPProxy struct {
 	addr   string
 	set    *upstream.Set
@@ -90,7 +91,7 @@ func runTCPProxy(t *testing.T, change func(*tcpProxyConfig), backends ...string)
 		change(&cfg)
 	}
 	closed := make(chan struct{})
-	ln := watchedListener{testkit.Listen(t), sync.OnceFunc(func() { close(closed) })}
+	ln := watchedListener{Listener: testkit.Listen(t), onClose: sync.OnceFunc(func() { close(closed) })}
 	ctx, cancel := context.WithCancel(context.Background())
 	checkCtx, stopChecks := context.WithCancel(context.Background())
 	var checks sync.WaitGroup

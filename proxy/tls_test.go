@@ -82,6 +82,7 @@ func tlsClient(t testing.TB, pool *x509.CertPool, h2 bool) *http.Client {
 	return &http.Client{Transport: tr, Timeout: testkit.Patience}
 }
 
+// fetch sends a request and returns the response with its body.
 func fetch(t *testing.T, c *http.Client, method, url string, body io.Reader) (*http.Response, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, body)
@@ -116,6 +117,8 @@ func echoBackend(t *testing.T) Source {
 	return Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())})
 }
 
+// Each HTTP version over TLS carries headers, trailers and large bodies, and reaches the backend as
+// HTTP/1.1.
 func TestOverTLS(t *testing.T) {
 	for _, name := range []string{"HTTP/1.1", "HTTP/2.0", "HTTP/3.0"} {
 		t.Run(name, func(t *testing.T) {
@@ -163,7 +166,7 @@ func TestOverTLS(t *testing.T) {
 func TestStrictOverHTTP2(t *testing.T) {
 	inBothTiers(t, func(t *testing.T) {
 		p, pool := runWithTLS(t, Config{Source: echoBackend(t)})
-		c := tlsClient(t, pool, true)
+		c := tlsClient(t, pool, true /* h2 */)
 		url := "https://" + p.Addrs()["proxy-tls"]
 		req, _ := http.NewRequestWithContext(t.Context(), "GET", url+"/", nil)
 		req.Header.Set("X-Big", strings.Repeat("x", 40<<10))
@@ -184,6 +187,7 @@ func TestStrictOverHTTP2(t *testing.T) {
 	})
 }
 
+// fetchReq is like fetch for a prepared request.
 func fetchReq(t *testing.T, c *http.Client, req *http.Request) (*http.Response, string) {
 	t.Helper()
 	resp, err := c.Do(req)
@@ -207,7 +211,7 @@ func TestRedirectToHTTPS(t *testing.T) {
 		if resp, _ := fetch(t, c, "GET", "http://"+p.Addrs()["proxy"]+"/a?b", nil); resp.StatusCode != 308 || resp.Header.Get("Location") != "https://127.0.0.1:8443/a?b" {
 			t.Errorf("%s to %q", resp.Status, resp.Header.Get("Location"))
 		}
-		if resp, _ := fetch(t, tlsClient(t, pool, true), "GET", "https://"+p.Addrs()["proxy-tls"]+"/", nil); resp.StatusCode != 200 {
+		if resp, _ := fetch(t, tlsClient(t, pool, true /* h2 */), "GET", "https://"+p.Addrs()["proxy-tls"]+"/", nil); resp.StatusCode != 200 {
 			t.Error(resp.Status)
 		}
 	})
@@ -238,6 +242,8 @@ func TestProxyProtocol(t *testing.T) {
 				t.Errorf("%s: %q", name, got)
 			}
 		}
+		// A binary header (version 2) without addresses, as a load balancer sends for its own
+		// health checks.
 		if got := read(dial("proxy", "\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00", request)); !strings.Contains(got, " for=127.0.0.1 ") {
 			t.Errorf("with the LOCAL command: %q", got)
 		}
@@ -276,13 +282,14 @@ func dialHTTP2(t *testing.T, p *Proxy, pool *x509.CertPool) rawHTTP2 {
 	if _, err := io.WriteString(conn, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	c := rawHTTP2{t, conn}
-	c.sendFrame(frameSettings, 0, 0, nil)
+	c := rawHTTP2{t: t, conn: conn}
+	c.sendFrame(frameSettings, 0 /* flags */, 0 /* stream */, nil)
 	return c
 }
 
 func (c rawHTTP2) sendFrame(kind, flags, stream byte, payload []byte) {
 	c.t.Helper()
+	// The length in three bytes, the type, the flags, and the stream in four bytes.
 	header := []byte{0, byte(len(payload) >> 8), byte(len(payload)), kind, flags, 0, 0, 0, stream}
 	if _, err := c.conn.Write(append(header, payload...)); err != nil {
 		c.t.Fatal(err)
@@ -297,7 +304,7 @@ func (c rawHTTP2) sendHeaders(flags byte, pairs ...string) {
 	for pair := range slices.Chunk(pairs, 2) {
 		_ = encoder.WriteField(hpack.HeaderField{Name: pair[0], Value: pair[1]})
 	}
-	c.sendFrame(frameHeaders, flags|flagEndHeaders, 1, block.Bytes())
+	c.sendFrame(frameHeaders, flags|flagEndHeaders, 1 /* stream */, block.Bytes())
 }
 
 // readResponse returns "status:body". If the stream is reset, it appends "reset CODE".
@@ -316,7 +323,7 @@ func (c rawHTTP2) readResponse() (response string) {
 		return b
 	}
 	for {
-		header := read(9)
+		header := read(9) // laid out as in sendFrame
 		kind, flags, payload := header[3], header[4], read(int(binary.BigEndian.Uint32(header)>>8))
 		switch kind {
 		case frameHeaders:
@@ -365,9 +372,9 @@ func TestWebSocketOverHTTP2(t *testing.T) {
 		}()
 		p, pool := runWithTLS(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", ln.Addr().String())})})
 		c := dialHTTP2(t, p, pool)
-		c.sendHeaders(0, ":method", "CONNECT", ":protocol", "websocket", ":scheme", "https", ":path", "/chat", ":authority", "localhost", "sec-websocket-version", "13")
-		c.sendFrame(frameData, 0, 1, []byte("and "))
-		c.sendFrame(frameData, flagEndStream, 1, []byte("back"))
+		c.sendHeaders(0 /* flags */, ":method", "CONNECT", ":protocol", "websocket", ":scheme", "https", ":path", "/chat", ":authority", "localhost", "sec-websocket-version", "13")
+		c.sendFrame(frameData, 0 /* flags */, 1 /* stream */, []byte("and "))
+		c.sendFrame(frameData, flagEndStream, 1 /* stream */, []byte("back"))
 		if got := c.readResponse(); got != "200:hello and back" {
 			t.Error(got)
 		}
@@ -404,7 +411,7 @@ func eventDelays(t *testing.T) map[string][]time.Duration {
 		*http.Client
 		url string
 	}{
-		"plain": {plainClient(t), "http://" + p.Addrs()["proxy"]}, "TLS": {tlsClient(t, pool, false), "https://" + p.Addrs()["proxy-tls"]}, "HTTP/2": {tlsClient(t, pool, true), "https://" + p.Addrs()["proxy-tls"]},
+		"plain": {plainClient(t), "http://" + p.Addrs()["proxy"]}, "TLS": {tlsClient(t, pool, false /* h2 */), "https://" + p.Addrs()["proxy-tls"]}, "HTTP/2": {tlsClient(t, pool, true /* h2 */), "https://" + p.Addrs()["proxy-tls"]},
 	} {
 		resp, err := c.Get(c.url + "/events")
 		if err != nil {
@@ -448,7 +455,7 @@ func TestGoAwayOverHTTP2(t *testing.T) {
 		p, stop := startProxy(t, Config{Source: Static([]Backend{mustParseBackend(t, "a", srv.Listener.Addr().String())}), TLS: &TLS{Certificates: []string{file}}})
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			resp, err := tlsClient(t, pool, true).Get("https://" + p.Addrs()["proxy-tls"] + "/")
+			resp, err := tlsClient(t, pool, true /* h2 */).Get("https://" + p.Addrs()["proxy-tls"] + "/")
 			if err != nil {
 				t.Error(err)
 				return

@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// The tests start from threeNodes, a healthy cluster of a (10.0.0.1, the leader), b (10.0.0.2) and c
+// (host-c), and derive further views with the with... helpers. withLastContact(v, i, d) is v as c
+// sees it, with its last contact to node number i (0 is a) d ago. The master's name is "m".
 // Each scenario is a sequence of views of a cluster. Subscribers must get exactly the listed
 // events, in this order.
 func TestEventsOfScenarios(t *testing.T) {
@@ -229,6 +232,8 @@ func TestNextStateDoesNotChangeItsArguments(t *testing.T) {
 	}
 }
 
+// A replica's down time counts from the first view in which it is down, and disappears when it
+// recovers.
 func TestDownTimes(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
 	s, _ := nextState(state{}, threeNodes(), at(0), "m")
@@ -280,6 +285,7 @@ func TestFlagsOfDisconnectedNodes(t *testing.T) {
 	}
 }
 
+// A replica that has no vote, or that leaves leadership to others, has priority 0.
 func TestPriorityOfNodesThatDoNotLead(t *testing.T) {
 	v := modified(threeNodes(), func(v *View) { v.Nodes[1].Yields, v.Nodes[2].Voter = true, false })
 	s, _ := nextState(state{}, v, time.Unix(0, 0), "m")

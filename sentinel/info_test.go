@@ -14,6 +14,8 @@ func TestACLHidesTheSecret(t *testing.T) {
 		s := startServer(t, newFakeCluster(threeNodes()), func(c *Config) { c.Passwords.Full = []string{"pw"} })
 		conn := dial(t, s)
 		zeros := strings.Repeat("0", 64)
+		// want is the RESP reply, with a space for each CRLF. Zeros take the place of the
+		// password's hash.
 		for _, tc := range []struct{ send, want string }{
 			{"AUTH pw", "+OK "},
 			{"ACL WHOAMI", "$7 default "},

@@ -17,6 +17,8 @@ import (
 	"pingd/integration/testkit"
 )
 
+// Most tests run an endpoint for threeNodes, a healthy cluster whose leader is at 10.0.0.1:6379 and
+// has the master name "master". Expected replies are RESP with a space for each CRLF (see oneLine).
 // sendCommands sends inline commands and returns their replies. It finds the end of the replies
 // with a final PING, or by the end of the connection.
 func sendCommands(t *testing.T, conn net.Conn, lines ...string) string {
@@ -50,6 +52,7 @@ func readUntil(t *testing.T, conn net.Conn, mark string) string {
 // oneLine returns RESP on one line.
 func oneLine(s string) string { return strings.ReplaceAll(s, "\r\n", " ") }
 
+// Each command gets exactly the expected reply. ID stands for the client's ID, which varies.
 func TestExactReplies(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := startServer(t, newFakeCluster(threeNodes()))
@@ -95,6 +98,7 @@ func TestExactReplies(t *testing.T) {
 	})
 }
 
+// After HELLO 3, replies use RESP3's maps (%), nulls (_) and pushes (>).
 func TestRESP3Types(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := startServer(t, newFakeCluster(threeNodes()))
@@ -124,6 +128,8 @@ func TestRESP3Types(t *testing.T) {
 	})
 }
 
+// A command that only Redis Sentinel can execute fails with an error that explains why or what to
+// do instead.
 func TestRejectedSubcommands(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := startServer(t, newFakeCluster(threeNodes()))
@@ -211,6 +217,8 @@ func TestWithoutLeader(t *testing.T) {
 	})
 }
 
+// SENTINEL FAILOVER replies after the transfer and publishes Sentinel's events. It rejects a
+// concurrent call, and reports a failure on one line.
 func TestFailover(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		cluster := newFakeCluster(threeNodes())
@@ -259,6 +267,8 @@ func sendRaw(t *testing.T, conn net.Conn, send, mark string) string {
 	return readUntil(t, conn, mark)
 }
 
+// A RESP2 subscriber gets the events that match its channels and patterns, and may send only
+// Pub/Sub commands.
 func TestSubscriptions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		cluster := newFakeCluster(threeNodes())
@@ -339,6 +349,7 @@ func TestSlowSubscriber(t *testing.T) {
 	})
 }
 
+// With a password, a client can do little but authenticate, and RESET logs it out again.
 func TestAuth(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := startServer(t, newFakeCluster(threeNodes()), func(c *Config) { c.Passwords.Full = []string{"right"} })
@@ -362,6 +373,7 @@ func TestAuth(t *testing.T) {
 		} {
 			conn := dial(t, s)
 			got := oneLine(sendRaw(t, conn, tc.send+"\r\nQUIT\r\n", "+OK\r\n"))
+			// The first +OK was the reply to AUTH, so read on until the reply to QUIT.
 			if strings.HasPrefix(tc.want, "+OK ") {
 				got = "+OK " + oneLine(readUntil(t, conn, "+OK\r\n"))
 			}
@@ -564,6 +576,7 @@ func TestClientListAndKill(t *testing.T) {
 	})
 }
 
+// CLIENT REPLY SKIP suppresses one reply, and OFF all replies, so only the first PING is answered.
 func TestReplyModes(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := startServer(t, newFakeCluster(threeNodes()))

@@ -24,7 +24,8 @@ import (
 
 func init() { logging.Disable() } // go-redis would write to standard error
 
-// startRedis starts a redis-server on a free port and returns its address.
+// startRedis starts a redis-server on a free port and returns its address. config is added to its
+// configuration file, and args to its command line.
 func startRedis(t *testing.T, config string, args ...string) string {
 	t.Helper()
 	path := testkit.Need(t, "redis-server", "redis-server")
@@ -147,6 +148,8 @@ func startRedisPair(t *testing.T) (view func(leader string) View, addrs map[stri
 	return view, map[string]string{"a": a, "b": b}
 }
 
+// A go-redis failover client finds the master through the endpoint, and follows a change of the
+// leader.
 func TestGoRedisFollowsTheMaster(t *testing.T) {
 	view, addrs := startRedisPair(t)
 	cluster := newFakeCluster(view("a"))
@@ -199,6 +202,7 @@ m.set("k", "v")
 print(m.get("k").decode())
 `
 
+// redis-py finds the master and the replica through the endpoint, and can write to the master.
 func TestRedisPyFindsTheMaster(t *testing.T) {
 	python := testkit.Need(t, "/usr/bin/python3", "python3") // Debian's, which finds Debian's packages
 	if err := exec.Command(python, "-c", "import redis.sentinel").Run(); err != nil {
@@ -214,6 +218,7 @@ func TestRedisPyFindsTheMaster(t *testing.T) {
 	}
 }
 
+// redis-cli can display the endpoint's replies. want is a part of its output.
 func TestRedisCli(t *testing.T) {
 	cli := testkit.Need(t, "redis-cli", "redis-tools")
 	s := startServer(t, newFakeCluster(threeNodes()))

@@ -73,6 +73,7 @@ func modified(v View, f func(*View)) View {
 	return v
 }
 
+// withLeader returns a copy of v in the next term, with the named leader.
 func withLeader(v View, name string) View {
 	return modified(v, func(v *View) { v.Leader = name; v.Term++ })
 }
@@ -82,6 +83,8 @@ func withLastContact(v View, i int, contact time.Duration) View {
 	return modified(v, func(v *View) { v.Self, v.Nodes[i].LastContact = "c", contact })
 }
 
+// withDeadNode returns a copy of v in which the named node is down. If it was the leader, there is
+// no leader.
 func withDeadNode(v View, name string) View {
 	return modified(v, func(v *View) {
 		for i := range v.Nodes {

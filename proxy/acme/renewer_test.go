@@ -94,6 +94,9 @@ func (n noRequests) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, errors.ErrUnsupported
 }
 
+// newTestRenewer returns a Renewer for a.example.org and b.example.org that must not contact a CA.
+// Its current secret is "s", and "before" is an older secret. change, if not nil, modifies the
+// configuration.
 func newTestRenewer(t *testing.T, store *fakeStore, change func(*Config)) *Renewer {
 	t.Helper()
 	cfg := Config{Names: []string{"a.example.org", "b.example.org"}, Store: store, Proxy: "p1", Secrets: tlscert.Secrets{Cluster: []string{"s", "before"}}, Certificates: tlscert.New()}
@@ -137,6 +140,8 @@ func newCertificatePEM(t *testing.T, name string, from time.Time) []byte {
 	return text
 }
 
+// A certificate for 90 days is due after 60 days. The delay after a failed order doubles from a
+// minute to an hour.
 func TestRenewalAndRetryTimes(t *testing.T) {
 	begins := time.Unix(1e9, 0)
 	ends := begins.Add(90 * 24 * time.Hour)
@@ -417,6 +422,7 @@ func TestTLSALPNChallenge(t *testing.T) {
 		store.values[proofPrefix+"elsewhere.example.org"] = value
 		other.applyStore(store.values)
 		isChallengeCert := func(c *tls.Certificate) bool {
+			// This is the acmeIdentifier extension (RFC 8737, section 6.1).
 			return slices.ContainsFunc(c.Leaf.Extensions, func(e pkix.Extension) bool { return e.Id.String() == "1.3.6.1.5.5.7.1.31" })
 		}
 		if c, proto, err := handshake(tlscert.ProtocolACME); err != nil || !isChallengeCert(c) || proto != tlscert.ProtocolACME {
@@ -547,9 +553,9 @@ func TestRenewalTime(t *testing.T) {
 		t.Errorf("identifier %s", id)
 	}
 	for _, tc := range []struct {
-		renew, at int64 // hours
-		id        string
-		want      bool
+		renew, at int64  // the suggested time (0 for none) and the current time, in hours of the certificate's 100
+		id        string // the certificate for which the time was suggested
+		want      bool   // whether a renewal is due
 	}{
 		{0, 60, "", false},
 		{0, 67, "", true},

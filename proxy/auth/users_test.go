@@ -22,6 +22,8 @@ func bcryptOf(t testing.TB, password string) string {
 	return string(hash)
 }
 
+// parseUsers accepts a byte order mark, comments and Windows line endings, and the first line for a
+// name wins. The map holds a part of the expected error for each invalid file.
 func TestParseUsers(t *testing.T) {
 	hash := bcryptOf(t, "x")
 	hash2y := strings.Replace(hash, "$2a$", "$2y$", 1)
@@ -37,7 +39,7 @@ func TestParseUsers(t *testing.T) {
 		"bob:$2y$31$" + hash[7:]:    "cost over 17",
 		"bob":                       "line 1 is not NAME:PASSWORD",
 		":" + hash:                  "line 1 is not NAME:PASSWORD",
-		"b\x00o\x00b\x00:\x00$\x00": "the password of bob",
+		"b\x00o\x00b\x00:\x00$\x00": "the password of bob", // UTF-16
 		"\xff\xfeb":                 "save it as UTF-8",
 	} {
 		if _, errs := parseUsers("f", []byte(text)); len(errs) != 1 || !strings.Contains(errs[0].Error(), want) {
@@ -46,7 +48,8 @@ func TestParseUsers(t *testing.T) {
 	}
 }
 
-// TestHalfWrittenUsers: while a program writes the file, the previous users stay.
+// While a program writes the htpasswd file, the previous users stay valid: a change takes effect
+// only when two consecutive reloads see the same file.
 func TestHalfWrittenUsers(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users")
 	write := func(names ...string) {

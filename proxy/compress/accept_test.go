@@ -5,10 +5,11 @@ import (
 	"testing"
 )
 
+// The weights, wildcards and syntax errors in Accept-Encoding decide whether a client gets gzip.
 func TestAcceptEncoding(t *testing.T) {
 	for _, c := range []struct {
-		lines string // separated by |
-		want  bool
+		lines string // values of Accept-Encoding headers, separated by |
+		want  bool   // whether the response is compressed
 	}{
 		{"gzip", true},
 		{"GZIP", true},
@@ -75,7 +76,7 @@ func TestAcceptEncoding(t *testing.T) {
 func TestBestCoding(t *testing.T) {
 	for _, c := range []struct {
 		accept string
-		want   [3]Coding // offered: br zstd gzip, gzip br, br
+		want   [3]Coding // the choice for three configurations: "br zstd gzip", "gzip br" and "br"; 0 is none
 	}{
 		{"gzip, deflate, br, zstd", [3]Coding{Brotli, Gzip, Brotli}},
 		{"gzip, deflate, br", [3]Coding{Brotli, Gzip, Brotli}},
@@ -97,6 +98,8 @@ func TestBestCoding(t *testing.T) {
 	}
 }
 
+// A weight is the quality value in thousandths plus 1, because 0 stands for a coding that is not
+// listed.
 func TestWeights(t *testing.T) {
 	for text, want := range map[string]weight{
 		"q=0": 1, "q=1": 1001, "q=0.": 1, "q=1.": 1001, "q=0.5": 501, "q=0.25": 251, "q=0.999": 1000, "Q=0.001": 2, "q=1.000": 1001,

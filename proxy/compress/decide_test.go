@@ -40,6 +40,8 @@ const (
 	lengthHeader = "Content-Length: 5000|"
 )
 
+// Decide compresses only suitable responses for clients that accept it. It adds Vary whenever
+// another client might get another coding, and weakens the ETag of a compressed body.
 func TestDecide(t *testing.T) {
 	c := newCompressor(t, Options{})
 	compressed, varyOnly := Decision{Coding: Gzip, Vary: true}, Decision{Vary: true}
@@ -145,12 +147,16 @@ func FuzzDecide(f *testing.F) {
 		}
 		d := c.Decide(req, reqBuf, resp, respBuf)
 		kind, _ := resp.Body(req.Method)
-		if d.Coding != 0 && (kind == http1.NoBody || req.Minor() == 0 || resp.Value(respBuf, "content-encoding") != nil || req.Value(reqBuf, "accept-encoding") == nil) {
+		mustStayUnchanged := kind == http1.NoBody || req.Minor() == 0 ||
+			resp.Value(respBuf, "content-encoding") != nil || req.Value(reqBuf, "accept-encoding") == nil
+		if d.Coding != 0 && mustStayUnchanged {
 			t.Errorf("compressed: %q, %q", request, response)
 		}
 		if d.Weak && d.Coding == 0 && resp.Status != 304 {
 			t.Errorf("weak tag for an unchanged body: %q, %q", request, response)
 		}
+		// The headers that result from the decision must be valid, and a compressed body must be
+		// chunked.
 		reply := &http1.Reply{Method: req.Method, Minor: req.Minor(), Weak: d.Weak, Chunk: d.Coding != 0 && kind != http1.ChunkedBody}
 		if d.Coding != 0 {
 			reply.Coding = d.Coding.String()

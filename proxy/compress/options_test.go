@@ -7,6 +7,8 @@ import (
 	"testing"
 )
 
+// Parse fills in defaults and accepts codings separated by spaces or commas. The last map holds a
+// part of the expected error for each invalid setting.
 func TestParse(t *testing.T) {
 	o, err := Parse("gzip")
 	if err != nil || o.MinSize != 1024 || o.Level != 5 || o.Streams != 256 || len(o.Types) < 5 {

@@ -75,7 +75,7 @@ func testWriter(t *testing.T, coding Coding) {
 		}
 		w.Release()
 	}
-	if s := c.Stats(); s.Responses != 3 || s.In != 3*11+4 || s.Out == 0 || s.Busy != 0 {
+	if s := c.Stats(); s.Responses != 3 || s.In != int64(3*len("hello world")+len("more")) || s.Out == 0 || s.Busy != 0 {
 		t.Errorf("%+v", s)
 	}
 }

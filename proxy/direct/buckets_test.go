@@ -41,7 +41,7 @@ func TestBucketsAreConsistent(t *testing.T) {
 		}
 		for id, weight := range weights {
 			want := float64(bucketCount*weight) / float64(total)
-			if math.Abs(float64(counts[id])-want) > 5*math.Sqrt(want)+1 {
+			if math.Abs(float64(counts[id])-want) > 5*math.Sqrt(want)+1 { // five standard deviations
 				t.Fatalf("weight %d of %d has %d buckets, want about %.0f", weight, total, counts[id], want)
 			}
 		}
@@ -49,6 +49,7 @@ func TestBucketsAreConsistent(t *testing.T) {
 		grows := weight > weights[changed]
 		weights[changed] = weight
 		for i, id := range assignBuckets(weights) {
+			// If the backend grows, it may only gain buckets. Otherwise it may only lose them.
 			if id != before[i] && ((grows && id != changed) || (!grows && before[i] != changed)) {
 				t.Fatalf("bucket %d moved from %x to %x when %x changed", i, before[i], id, changed)
 			}
@@ -65,8 +66,8 @@ func TestBucketsMatchTheKernel(t *testing.T) {
 	t.Parallel()
 	first := testID(1)
 	for _, c := range []struct {
-		client, second    string
-		toFirst, toSecond []uint16
+		client, second    string   // addresses of the client and of the second backend
+		toFirst, toSecond []uint16 // the client's ports whose connections went to each backend
 	}{
 		{"10.0.0.3", "10.0.0.2", []uint16{56708, 56718, 56720, 56726, 56764, 56792}, []uint16{56712, 56732, 56748, 56776}},
 		{"fd00::3", "fd00::2", []uint16{32784, 32796, 32798, 32814, 32824, 32832, 32836}, []uint16{32816, 32848, 32852}},
@@ -76,7 +77,7 @@ func TestBucketsMatchTheKernel(t *testing.T) {
 		for want, ports := range map[backendID][]uint16{first: c.toFirst, second: c.toSecond} {
 			for _, port := range ports {
 				client := netip.AddrPortFrom(netip.MustParseAddr(c.client), port)
-				if got := buckets[bucketOf(client, false)]; got != want {
+				if got := buckets[bucketOf(client, false /* byClient */)]; got != want {
 					t.Errorf("%s goes to %x, want %x", client, got, want)
 				}
 			}
@@ -117,14 +118,16 @@ func TestPublishedFlowsCompleteTheBuckets(t *testing.T) {
 	})
 }
 
+// A proxy publishes at most maxSharedFlows flows, and always the same ones. Decoding skips invalid
+// lines, and a later key overrides an earlier key.
 func TestSharedFlowsAreLimitedAndValidated(t *testing.T) {
 	t.Parallel()
 	ip, open := netip.MustParseAddr("192.0.2.1"), flows{}
 	for port := range maxSharedFlows + 5 {
 		open[netip.AddrPortFrom(ip, uint16(port))] = 1
 	}
-	first, omitted := open.displaced(nil, false)
-	second, _ := open.displaced(nil, false)
+	first, omitted := open.displaced(nil /* buckets */, false /* byClient */)
+	second, _ := open.displaced(nil /* buckets */, false /* byClient */)
 	if len(first) != maxSharedFlows || omitted != 5 || !first.contains(second) || first.contains(open) {
 		t.Errorf("%d flows are shared and %d omitted, or the choice varies", len(first), omitted)
 	}

@@ -12,8 +12,9 @@ import (
 	"pingd/integration/testkit/procs"
 )
 
-// A probe whose RST was lost leaves a half-open connection on the backend, with the same addresses and
-// ports as all later probes. The backend rejects SYNs with another sequence number for a minute.
+// A probe whose RST was lost leaves a half-open connection on the backend, with the same addresses
+// and ports as all later probes. The backend would reject SYNs with another sequence number for a
+// minute, so the prober must reset that connection.
 func TestProbeClearsHalfOpenConnection(t *testing.T) {
 	t.Parallel()
 	lan := procs.NewLAN(t)
@@ -37,6 +38,7 @@ func TestProbeClearsHalfOpenConnection(t *testing.T) {
 
 	mac, _ := net.ParseMAC(backend.MAC)
 	probed := &target{ip: netip.MustParseAddr(backend.IP), mac: macAddr(mac), seq: 1 << 31}
+	// Leave a half-open connection, and then probe with another sequence number.
 	p.sendSYN(l, probed)
 	probed.seq = 1
 	rounds := 0

@@ -6,10 +6,14 @@ import (
 	"testing"
 )
 
+// The replies to successive probes determine a backend's state and MAC address; see the package
+// comment.
 func TestProbeStates(t *testing.T) {
 	t.Parallel()
 	macA, macB := macAddr{2, 0xa}, macAddr{2, 0xb}
-	// Each character of a case's rounds stands for the result of one round of probes.
+	// Each character of a case's rounds stands for the result of one round of probes: + is a
+	// SYN-ACK, r is a reset, a dot is no reply, and a, b and 2 are ARP replies with one MAC address
+	// or both.
 	results := map[rune]roundResult{
 		'+': {accepted: true}, 'r': {refused: true}, '.': {},
 		'a': {macs: []macAddr{macA}}, 'b': {macs: []macAddr{macB}}, '2': {macs: []macAddr{macB, macA}},
@@ -40,6 +44,8 @@ func TestProbeStates(t *testing.T) {
 	}
 }
 
+// New connections go to the backends that accept probes, or else to accepting backups, or else to
+// healthy backends that are still reachable.
 func TestSelectWeights(t *testing.T) {
 	t.Parallel()
 	targets := map[netip.Addr]*target{}
@@ -54,10 +60,12 @@ func TestSelectWeights(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", what, got, want)
 		}
 	}
-	primary, backup := add(1, accepting, 3, false), add(2, accepting, 1, true)
-	add(3, accepting, 0, false)
-	add(4, lost, 1, false)
-	add(5, unprobed, 1, false)
+	primary := add(1, accepting, 3 /* weight */, false /* backup */)
+	backup := add(2, accepting, 1 /* weight */, true /* backup */)
+	// These backends are never selected.
+	add(3, accepting, 0 /* weight */, false /* backup */)
+	add(4, lost, 1 /* weight */, false /* backup */)
+	add(5, unprobed, 1 /* weight */, false /* backup */)
 	check("the primary accepts", map[backendID]int{1: 3})
 	primary.state = silent
 	check("only the backup accepts", map[backendID]int{2: 1})

@@ -20,13 +20,14 @@ type fakeStore struct {
 	expiry map[string]time.Time
 	// the wake-up channel of each watch, and its prefix
 	watchers    map[chan struct{}]string
-	unavailable bool
+	unavailable bool // makes Set fail
 }
 
 func newFakeStore() *fakeStore {
 	return &fakeStore{values: map[string]string{}, expiry: map[string]time.Time{}, watchers: map[chan struct{}]string{}}
 }
 
+// currentValues deletes the expired keys, and returns the remaining keys that begin with prefix.
 func (m *fakeStore) currentValues(prefix string) map[string]string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -36,6 +36,8 @@ func TestMaintenance(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		// Two invalid keys: the first has an invalid host and path, and the second a value that is
+		// not JSON.
 		_ = store.Set(t.Context(), maintenancePrefix+"no path", "{}", 0)
 		_ = store.Set(t.Context(), maintenancePrefix+"/x/", "soon", 0)
 		_, late := start("c")

@@ -13,6 +13,8 @@ import (
 	"pingd/proxy/upstream"
 )
 
+// Each state below comes from another proxy. A proxy votes only on the services that it lists:
+// Others counts these proxies, and Down counts those among them that found the backend down.
 func TestCountVotes(t *testing.T) {
 	tally := countVotes([]proxyState{
 		{Services: []string{"a", "b"}, Down: map[string][]string{"a": {"x"}, "b": {"x", "y"}}},
@@ -36,6 +38,7 @@ func TestCountVotes(t *testing.T) {
 	}
 }
 
+// A published state lists at most maxDown backends.
 func TestStateIsBounded(t *testing.T) {
 	s := proxyState{Services: []string{"a", "b"}, Down: map[string][]string{}}
 	for i := range 900 {
@@ -54,6 +57,8 @@ func TestStateIsBounded(t *testing.T) {
 // TestPeerTable checks which proxies have a vote, and for how long.
 func TestPeerTable(t *testing.T) {
 	table := peerTable{self: "me"}
+	// text encodes the state of a proxy that checks the service "s". A new beat makes the state
+	// count as renewed.
 	text := func(beat int64, down ...string) string {
 		return proxyState{Services: []string{"s"}, Down: map[string][]string{"s": down}, Beat: beat}.Encode()
 	}
@@ -78,6 +83,8 @@ func TestPeerTable(t *testing.T) {
 	}
 }
 
+// The service and backend can be recovered from the key of an override, although both may contain
+// slashes.
 func TestServerKeyRoundTrip(t *testing.T) {
 	for _, c := range [][2]string{{"app/servers", "app1"}, {"default", "127.0.0.1:80"}, {"shop.example.org/", "10.0.0.1:80"}, {"s", "a/b"}} {
 		rest := strings.TrimPrefix(serverKey(c[0], c[1]), serversPrefix)
@@ -91,6 +98,7 @@ func TestServerKeyRoundTrip(t *testing.T) {
 	}
 }
 
+// Overrides survive their encoding, and an invalid key does not affect the valid keys.
 func TestOverrides(t *testing.T) {
 	for _, o := range []upstream.Override{{Drain: true}, {Weighted: true}, {Weighted: true, Weight: 7, Drain: true}, {}} {
 		if got, err := parseOverride(encodeOverride(o)); err != nil || got != o {
@@ -109,6 +117,7 @@ func TestOverrides(t *testing.T) {
 	}
 }
 
+// A report of busy clients survives its encoding, also with extreme numbers.
 func TestUsageRoundTrip(t *testing.T) {
 	uses := []ratelimit.Usage{{Client: 1<<63 + 5, Count: 1<<32 - 1}, {Client: 0, Count: 1}}
 	number, got, err := parseUsage(encodeUsage(-42, uses))
@@ -120,6 +129,7 @@ func TestUsageRoundTrip(t *testing.T) {
 	}
 }
 
+// Arbitrary text in the store never yields an oversized report or an invalid weight.
 func FuzzParse(f *testing.F) {
 	f.Add(encodeUsage(5, []ratelimit.Usage{{Client: 9, Count: 3}}))
 	f.Add(proxyState{Services: []string{"a"}, Down: map[string][]string{"a": {"b"}}}.Encode())

@@ -53,17 +53,18 @@ func (s *testProxy) state(server string) health.State {
 			return m.State()
 		}
 	}
-	return 99
+	return 99 // no such backend; this equals no real state
 }
 
-// startProxy starts a proxy. Call it in testkit.Simulate.
+// startProxy starts a proxy with the service "app", whose backends a, b and c have the addresses
+// a:1, b:1 and c:1. It limits each client to 100 requests a second. Call it in testkit.Simulate.
 func startProxy(t *testing.T, store Store, name string) *testProxy {
 	t.Helper()
 	s := &testProxy{broken: map[string]bool{}}
 	began := time.Now()
 	s.now = func() time.Duration { return time.Since(began) + time.Hour }
 	s.set = upstream.NewSet(upstream.Config{Name: "app", Dial: s.dial, Changed: func() { s.Publish() }})
-	s.limit = ratelimit.NewLimiter(ratelimit.Rate{Every: 10 * time.Millisecond, Burst: 100}, 1, 250*time.Millisecond, 1)
+	s.limit = ratelimit.NewLimiter(ratelimit.Rate{Every: 10 * time.Millisecond, Burst: 100}, 1 /* seed */, 250*time.Millisecond, 1 /* proxies */)
 	var err error
 	s.Sync, err = New(Config{
 		Name: name, Store: store, Sets: map[string]*upstream.Set{"app": s.set}, Limit: s.limit, ReportInterval: 250 * time.Millisecond, Now: s.now, Secrets: tlscert.Secrets{Cluster: []string{"s"}},
@@ -108,8 +109,9 @@ func expectState(t *testing.T, what string, want health.State, proxies ...*testP
 	}
 }
 
-// TestQuorum: one proxy with a broken link does not take a backend out of service for the others.
-// The majority decides for all, and a stopped proxy has no vote.
+// One proxy with a broken link does not take a backend out of service for the others. It is
+// outvoted and uses the backend only as a last resort (health.Refusing). The majority decides for
+// all, and a stopped proxy has no vote.
 func TestQuorum(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store := newFakeStore()
@@ -278,7 +280,7 @@ func TestSharedRateLimit(t *testing.T) {
 		advance(5 * time.Second)
 		got := 0
 		for ms := range 10_000 { // 1,000 requests a second
-			if s := proxies[ms%3]; s.limit.Take(7, s.now()) == 0 {
+			if s := proxies[ms%3]; s.limit.Take(7 /* any client */, s.now()) == 0 {
 				got++
 			}
 			<-time.After(time.Millisecond)

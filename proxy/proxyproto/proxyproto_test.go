@@ -14,10 +14,12 @@ import (
 )
 
 func headerFor(src, dst string) Header {
-	return Header{netip.MustParseAddrPort(src), netip.MustParseAddrPort(dst)}
+	return Header{Source: netip.MustParseAddrPort(src), Destination: netip.MustParseAddrPort(dst)}
 }
 
-// Version 2 headers without the signature.
+// Version 2 headers without the signature. Each consists of the version and command (0x21 is PROXY,
+// 0x20 is LOCAL), the address family and transport (0x11 is TCP over IPv4, 0x21 TCP over IPv6), the
+// length of the rest in two bytes, two addresses and two ports.
 var (
 	v2TCP4 = "\x21\x11\x00\x0c\xc0\x00\x02\x01\xc0\x00\x02\x02\xdc\x04\x01\xbb"
 	v2TCP6 = "\x21\x21\x00\x24" + strings.Repeat("\x20\x01\x0d\xb8\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01", 2) + "\xdc\x04\x01\xbb"
@@ -43,6 +45,7 @@ var validHeaders = []struct {
 	{v2Signature + "\x21\x31\x00\xd8" + strings.Repeat("x", 216), Header{}}, // UNIX
 }
 
+// Parse consumes exactly the header, and asks for more data if the header is incomplete.
 func TestParse(t *testing.T) {
 	for _, c := range validHeaders {
 		got, n, err := Parse([]byte(c.bytes + "GET / HTTP/1.1\r\n"))
@@ -57,6 +60,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
+// Other protocols, and headers with any invalid field, are rejected.
 func TestMalformed(t *testing.T) {
 	for _, s := range []string{
 		"GET / HTTP/1.1\r\n", "\x16\x03\x01", "PROXX", "PROXY \r\n", "PROXY TCP4 192.0.2.1 192.0.2.2 1 2\n",
@@ -75,6 +79,8 @@ func TestMalformed(t *testing.T) {
 	}
 }
 
+// Append writes both versions. It uses IPv6 for addresses of different families, and no addresses
+// if one is missing.
 func TestAppend(t *testing.T) {
 	for _, c := range []struct {
 		v        Version
@@ -118,7 +124,9 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, n, err := Parse(b)
-		if n > len(b) || n > maxLen || (err != nil && n != 0) || (n == 0 && err == nil && len(b) >= maxLen) {
+		tooLong := n > len(b) || n > maxLen
+		waitsBeyondLimit := n == 0 && err == nil && len(b) >= maxLen
+		if tooLong || waitsBeyondLimit || (err != nil && n != 0) {
 			t.Fatalf("%d bytes, %v", n, err)
 		}
 		if h.Source.IsValid() != h.Destination.IsValid() {

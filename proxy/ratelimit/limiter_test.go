@@ -17,17 +17,18 @@ func init() {
 
 const drainEvery = 250 * time.Millisecond
 
+// client returns the nth client of the network 10.0.0.0/8.
 func client(n int) Client {
 	return ClientOf(netip.AddrFrom4([4]byte{10, byte(n >> 16), byte(n >> 8), byte(n)}))
 }
 
 func TestParseRate(t *testing.T) {
 	for text, want := range map[string]Rate{
-		"100/s":            {10 * time.Millisecond, 100},
-		"6000/m":           {10 * time.Millisecond, 100},
-		"5/h":              {12 * time.Minute, 1},
-		"100/s burst=200":  {10 * time.Millisecond, 200},
-		" 1/s   burst=10 ": {time.Second, 10},
+		"100/s":            {Every: 10 * time.Millisecond, Burst: 100},
+		"6000/m":           {Every: 10 * time.Millisecond, Burst: 100},
+		"5/h":              {Every: 12 * time.Minute, Burst: 1},
+		"100/s burst=200":  {Every: 10 * time.Millisecond, Burst: 200},
+		" 1/s   burst=10 ": {Every: time.Second, Burst: 10},
 	} {
 		if got, err := ParseRate(text); err != nil || got != want {
 			t.Errorf("%q: %+v, %v", text, got, err)
@@ -56,7 +57,7 @@ func FuzzParseRate(f *testing.F) {
 		if r.Every <= 0 || r.Burst < 1 || r.maxDebt() <= 0 || r.maxDebt() > maxRefill {
 			t.Fatalf("%q: %+v", text, r)
 		}
-		limiter := NewLimiter(r, 1, time.Second, 1)
+		limiter := NewLimiter(r, 1 /* seed */, time.Second, 1 /* proxies */)
 		const now = 10 * 365 * 24 * time.Hour // of uptime
 		limiter.Charge(1, 1<<30, now)
 		if wait := limiter.Take(1, now); wait <= 0 {
@@ -80,7 +81,7 @@ func TestClientOf(t *testing.T) {
 
 // TestBucket follows the bucket of one client.
 func TestBucket(t *testing.T) {
-	limiter := NewLimiter(Rate{100 * time.Millisecond, 5}, 1, drainEvery, 1)
+	limiter := NewLimiter(Rate{Every: 100 * time.Millisecond, Burst: 5}, 1 /* seed */, drainEvery, 1 /* proxies */)
 	now := time.Hour
 	for i := range 5 {
 		if w := limiter.Take(client(1), now); w != 0 {
@@ -111,9 +112,9 @@ func TestBucket(t *testing.T) {
 // The limiter behaves like a plain token bucket.
 func TestAgainstTokenBucket(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		rate := Rate{time.Duration(rapid.IntRange(1, 1000).Draw(t, "every")) * time.Millisecond, rapid.IntRange(1, 20).Draw(t, "burst")}
+		rate := Rate{Every: time.Duration(rapid.IntRange(1, 1000).Draw(t, "every")) * time.Millisecond, Burst: rapid.IntRange(1, 20).Draw(t, "burst")}
 		limiter := NewLimiter(rate, rapid.Uint64().Draw(t, "seed"), drainEvery, 1)
-		now, tokens := time.Hour, rate.maxDebt()
+		now, tokens := time.Hour, rate.maxDebt() // tokens are measured in time; a request costs rate.Every
 		for range rapid.IntRange(1, 100).Draw(t, "requests") {
 			gap := time.Duration(rapid.IntRange(0, 500).Draw(t, "gap")) * time.Millisecond
 			now += gap
@@ -132,7 +133,7 @@ func TestAgainstTokenBucket(t *testing.T) {
 // TestMemoryIsFixed: a million addresses neither grow the table nor block a first request, and a
 // busy client is still limited.
 func TestMemoryIsFixed(t *testing.T) {
-	limiter := NewLimiter(Rate{100 * time.Millisecond, 10}, 42, drainEvery, 1)
+	limiter := NewLimiter(Rate{Every: 100 * time.Millisecond, Burst: 10}, 42 /* seed */, drainEvery, 1 /* proxies */)
 	now, refused := time.Hour, 0
 	for i := range 1_000_000 {
 		now += time.Microsecond
@@ -151,10 +152,10 @@ func TestMemoryIsFixed(t *testing.T) {
 // TestShared: three proxies that exchange reports limit a client to about the rate of one
 // proxy.
 func TestShared(t *testing.T) {
-	rate := Rate{10 * time.Millisecond, 100}
+	rate := Rate{Every: 10 * time.Millisecond, Burst: 100}
 	var limiters []*Limiter
 	for i := range 3 {
-		limiters = append(limiters, NewLimiter(rate, uint64(i), drainEvery, 3))
+		limiters = append(limiters, NewLimiter(rate, uint64(i) /* seed */, drainEvery, 3 /* proxies */))
 	}
 	now, got, slow := time.Hour, 0, 0
 	for ms := range 10_000 {
@@ -187,15 +188,17 @@ func TestShared(t *testing.T) {
 	}
 }
 
+// Drain reports only the clients that were busy in the last period, and at most MaxReported of
+// them. The wait that other proxies' reports can cause is bounded.
 func TestDrain(t *testing.T) {
-	limiter := NewLimiter(Rate{time.Millisecond, 1000}, 1, drainEvery, 1) // a client is reported at 125 requests per period
+	limiter := NewLimiter(Rate{Every: time.Millisecond, Burst: 1000}, 1 /* seed */, drainEvery, 1 /* proxies */) // a client is reported at 125 requests per period
 	for range 124 {
 		limiter.Take(client(1), time.Hour)
 	}
 	for range 300 {
 		limiter.Take(client(2), time.Hour)
 	}
-	if got := fmt.Sprint(limiter.Drain()); got != fmt.Sprint([]Usage{{client(2), 300}}) {
+	if got := fmt.Sprint(limiter.Drain()); got != fmt.Sprint([]Usage{{Client: client(2), Count: 300}}) {
 		t.Error(got)
 	}
 	limiter.Take(client(1), time.Hour) // the previous period does not count
@@ -216,8 +219,9 @@ func TestDrain(t *testing.T) {
 	}
 }
 
+// Concurrent requests get exactly the burst.
 func TestTakeInParallel(t *testing.T) {
-	limiter := NewLimiter(Rate{time.Hour, 1000}, 1, drainEvery, 1)
+	limiter := NewLimiter(Rate{Every: time.Hour, Burst: 1000}, 1 /* seed */, drainEvery, 1 /* proxies */)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	got := 0
@@ -242,7 +246,7 @@ func TestTakeInParallel(t *testing.T) {
 }
 
 func BenchmarkTake(b *testing.B) {
-	limiter := NewLimiter(Rate{time.Microsecond, 1000}, 1, drainEvery, 1)
+	limiter := NewLimiter(Rate{Every: time.Microsecond, Burst: 1000}, 1 /* seed */, drainEvery, 1 /* proxies */)
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		limiter.Take(client(i&0xffff), time.Duration(i))

@@ -41,6 +41,8 @@ func TestWrongPasswordsAreLimited(t *testing.T) {
 			t.Fatal(i, p.Own)
 		}
 	}
+	// planFor routes a request. In its result, Own is the proxy's own response, and Set is the set
+	// of backends if the request is admitted.
 	if p := planFor(t, r, requestWithPassword("192.0.2.1", "anna", "right")); p.Own != auth.ErrTooManyFailures || p.RetryAfter != 3 {
 		t.Errorf("%v, retry after %d", p.Own, p.RetryAfter)
 	}
@@ -67,7 +69,7 @@ func TestRouteRateLimit(t *testing.T) {
 	a, b := newService(t, "a", "", "a:1"), newService(t, "b", "", "b:1")
 	a.Guard = &Guard{Rate: ratelimit.Rate{Every: 10 * time.Second, Burst: 2}}
 	r := newRouter(t, Config{Default: b, Routes: []Route[*Service]{{Pattern: Pattern{Path: "/login"}, To: a}}})
-	for i, want := range []bool{true, true, false} {
+	for i, want := range []bool{true, true, false} { // whether the request is admitted; the burst is 2
 		q := testRequest{text: "GET /login HTTP/1.1|Host: h||", client: "192.0.2.1", now: rawconn.Instant(time.Hour)}
 		if p := planFor(t, r, q); (p.Own == nil) != want {
 			t.Errorf("request %d: %v", i, p.Own)

@@ -16,6 +16,7 @@ func TestOptionErrorSuggestsValidRoute(t *testing.T) {
 		if w, ok := baseRoutes[key]; ok {
 			route = w
 		}
+		// No option accepts this value, with its control character and invalid escape.
 		_, err := ParseSpec(route + " " + key + "=\x01%zz,")
 		var optionErr *OptionError
 		if !errors.As(err, &optionErr) {

@@ -95,6 +95,8 @@ func newRouter(t testing.TB, cfg Config) *Router {
 	return r
 }
 
+// The host takes precedence over the path. With routes, a default service without backends yields
+// 404; without routes, it is always used.
 func TestServiceSelection(t *testing.T) {
 	shop, api, rest := newService(t, "shop", "", "a:1"), newService(t, "api", "", "b:1"), newService(t, "rest", "")
 	r := newRouter(t, Config{Routes: newRoutes(t, map[string]*Service{"shop.example/": shop, "/api": api}), Default: rest})
@@ -146,10 +148,11 @@ func TestConditionalGlobalRules(t *testing.T) {
 		all = append(all, Route[*Service]{Pattern: s.Pattern, To: to, If: s.If})
 	}
 	r := newRouter(t, Config{Routes: all, Default: newService(t, "rest", "", "y:1")})
+	// The expected value lists the resulting max-body, timeout-response and timeout-silence.
 	for request, want := range map[string]string{
 		"GET /": "1 1s 0s", "GET /a?x": "1 2s 2s", "GET /b": "1 2s 9s", "POST /b": "1 2s 9s", "POST /x": "1 3s 0s", "POST /c": "1 3s 0s", "GET /b/c": "1 1s 9s",
 	} {
-		for range 2 {
+		for range 2 { // the second request uses the cache of merged rules
 			p := planFor(t, r, testRequest{text: request + " HTTP/1.1|Host: a||"})
 			if got := fmt.Sprint(p.Rules.MaxBody, p.Rules.ResponseTimeout, p.Rules.SilenceTimeout); got != want {
 				t.Errorf("%s: %s, want %s", request, got, want)
@@ -162,7 +165,7 @@ func TestConditionalGlobalRules(t *testing.T) {
 // afterwards.
 func TestEngineSwitch(t *testing.T) {
 	grpc := newService(t, "grpc", "", "a:1", "b:1 proto=h2")
-	limiter := ratelimit.NewLimiter(ratelimit.Rate{Every: time.Hour, Burst: 1}, 1, time.Second, 1)
+	limiter := ratelimit.NewLimiter(ratelimit.Rate{Every: time.Hour, Burst: 1}, 1 /* seed */, time.Second, 1 /* proxies */)
 	r := newRouter(t, Config{Default: grpc, Limit: limiter})
 	req := get()
 	req.inEventLoop = true
@@ -177,11 +180,15 @@ func TestEngineSwitch(t *testing.T) {
 	}
 }
 
+// A client over the rate limit gets status 429. Forwarding headers identify the client only if they
+// come from a trusted proxy, which is one in 10.0.0.0/8.
 func TestRateLimit(t *testing.T) {
 	s := newService(t, "s", "", "a:1")
 	newLimitedRouter := func() *Router {
-		return newRouter(t, Config{Default: s, Limit: ratelimit.NewLimiter(ratelimit.Rate{Every: 10 * time.Second, Burst: 1}, 1, time.Second, 1)})
+		return newRouter(t, Config{Default: s, Limit: ratelimit.NewLimiter(ratelimit.Rate{Every: 10 * time.Second, Burst: 1}, 1 /* seed */, time.Second, 1 /* proxies */)})
 	}
+	// from returns a request from an address, which is a trusted proxy or not, with additional
+	// header lines.
 	from := func(client string, trusted bool, lines ...string) testRequest {
 		a := get(lines...)
 		a.client, a.trusted, a.now = client, trusted, rawconn.Instant(time.Hour)
@@ -204,7 +211,7 @@ func TestRateLimit(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		a, b testRequest
-		same bool
+		same bool // whether a and b count as the same client
 	}{
 		{"two clients", from("192.0.2.1", false), from("192.0.2.2", false), false},
 		{"X-Forwarded-For of an untrusted client", from("192.0.2.1", false, "X-Forwarded-For: 1.1.1.1"), from("192.0.2.1", false, "X-Forwarded-For: 2.2.2.2"), true},
@@ -224,6 +231,8 @@ func TestRateLimit(t *testing.T) {
 	}
 }
 
+// Requests without TLS are redirected to HTTPS, except ACME challenges and requests that reached a
+// trusted proxy over TLS.
 func TestRedirect(t *testing.T) {
 	s := newService(t, "s", "", "a:1")
 	responses := map[string]string{"tok-1": "tok-1.print"}
@@ -276,11 +285,13 @@ func TestRedirect(t *testing.T) {
 	}
 }
 
+// Each hashing algorithm derives its key from the right part of a request, or from the client's
+// address if that part is missing.
 func TestHashKeys(t *testing.T) {
 	for _, c := range []struct {
 		balance string
 		a, b    testRequest
-		same    bool
+		same    bool // whether a and b get the same key
 	}{
 		{"hash:client", testRequest{text: get().text, client: "1.1.1.1"}, testRequest{text: get().text, client: "1.1.1.2"}, false},
 		{"hash:client", testRequest{text: get("X: 1").text, client: "1.1.1.1"}, testRequest{text: get().text, client: "1.1.1.1"}, true},
@@ -302,6 +313,8 @@ func TestHashKeys(t *testing.T) {
 	}
 }
 
+// A cookie with a backend's mark, its keyed hash, selects that backend. Any other client is sent a
+// cookie, which is Secure over TLS.
 func TestStickyCookie(t *testing.T) {
 	s := newService(t, "s", "", "a:1", "b:1")
 	s.Cookie = "srv"

@@ -9,6 +9,8 @@ import (
 	"pingd/proxy/ratelimit"
 )
 
+// ParseSpec fills in a Spec for each kind of valid --route, and rejects every route in the list at
+// the end.
 func TestParseSpec(t *testing.T) {
 	s, err := ParseSpec("shop.example.org/cart=/app/shop balance=leastconn sticky=srv")
 	if err != nil || s.Pattern != (Pattern{Host: "shop.example.org", Path: "/cart"}) || s.Prefix != "/app/shop/" || s.Name != "app/shop" ||
@@ -82,6 +84,8 @@ func TestParseSpec(t *testing.T) {
 	}
 }
 
+// Routes with the same key prefix define the same service only if their balance and sticky options
+// agree.
 func TestSameService(t *testing.T) {
 	parse := func(text string) *Spec {
 		s, err := ParseSpec(text)
@@ -96,6 +100,8 @@ func TestSameService(t *testing.T) {
 	}
 }
 
+// A route that parses has a name, and either a well-formed key prefix, or a list of backends, or
+// neither.
 func FuzzParseSpec(f *testing.F) {
 	f.Add("shop.example.org/cart=/app/shop balance=leastconn sticky=srv")
 	f.Add("/=10.0.0.1:80 check=/")
@@ -112,6 +118,8 @@ func FuzzParseSpec(f *testing.F) {
 	})
 }
 
+// An option in double quotes may contain spaces and quotes. The target "default" takes no options
+// of its own.
 func TestQuotedOptions(t *testing.T) {
 	s, err := ParseSpec(`/ "response-header=Content-Security-Policy:default-src 'none'; x "y"" response-header=Alt-Svc:h3=":443"` + "\t" + `"answer=200:a b"`)
 	if err != nil || s.Rules.Text != "a b\n" || len(s.Rules.Response) != 2 {

@@ -36,6 +36,8 @@ func tableOf(t testing.TB, patterns ...string) *table[string] {
 	return tab
 }
 
+// The most specific host wins, and then the longest path prefix of complete segments. want is the
+// pattern of the route that must match.
 func TestMatch(t *testing.T) {
 	full := tableOf(t, "/", "/api", "/api/v2/", "a.example/", "a.example/api", "*.example.org/", "*.b.example.org/x", "[::1]/", "c.example/only")
 	for _, c := range []struct{ host, target, want string }{
@@ -126,7 +128,7 @@ func TestMatchAgainstLinearSearch(t *testing.T) {
 		for _, h := range hosts {
 			for _, p := range paths {
 				if rapid.Bool().Draw(t, "in") {
-					e := Pattern{h, p}
+					e := Pattern{Host: h, Path: p}
 					entries = append(entries, Route[Pattern]{Pattern: e, To: e})
 				}
 			}
@@ -141,7 +143,8 @@ func TestMatchAgainstLinearSearch(t *testing.T) {
 		for i := range entries {
 			e := &entries[i].Pattern
 			wild := strings.TrimPrefix(e.Host, "*")
-			if e.Host != "" && e.Host != host && (wild == e.Host || !strings.HasSuffix(host, wild)) {
+			matchesWildcard := wild != e.Host && strings.HasSuffix(host, wild)
+			if e.Host != "" && e.Host != host && !matchesWildcard {
 				continue
 			}
 			if e.Path != "" && target != e.Path && !strings.HasPrefix(target, e.Path+"/") {
@@ -170,6 +173,7 @@ func hostRank(p *Pattern, host string) int {
 	return len(p.Host)
 }
 
+// A route never matches a target that lacks its path prefix.
 func FuzzMatch(f *testing.F) {
 	f.Add("a.example/api", "a.example:80", "/api/x?y")
 	f.Fuzz(func(t *testing.T, pattern, host, target string) {
@@ -203,7 +207,7 @@ func TestOpenPathDoesNotBypassGuard(t *testing.T) {
 // TestDisguisedPaths: no alternative spelling of a path bypasses a protected route.
 func TestDisguisedPaths(t *testing.T) {
 	all, admin, shop := newService(t, "all", "", "a:1"), newService(t, "admin", "", "b:1"), newService(t, "shop", "", "c:1")
-	admin.Rules = &exchange.Rules{Own: &http1.Error{Status: 403}}
+	admin.Rules = &exchange.Rules{Own: &http1.Error{Status: 403}} // as with answer=403
 	r := newRouter(t, Config{Routes: newRoutes(t, map[string]*Service{"/": all, "/admin": admin, "/shop": shop})})
 	for target, want := range map[string]*http1.Error{
 		"/admin/x": admin.Rules.Own, "/admin/%78": admin.Rules.Own,

@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+// A mark, the value of a sticky cookie, is hexadecimal and depends on exactly the key, the service
+// and the backend.
 func TestMarks(t *testing.T) {
 	a := MarkOf([]byte("key"), "app", "one")
 	if a != MarkOf([]byte("key"), "app", "one") {
@@ -21,6 +23,7 @@ func TestMarks(t *testing.T) {
 	}
 }
 
+// Find returns the first cookie whose name is exactly "srv".
 func TestFind(t *testing.T) {
 	for _, c := range []struct{ header, want string }{
 		{"srv=abc", "abc"},
@@ -76,6 +79,7 @@ func TestCheckName(t *testing.T) {
 	}
 }
 
+// Find returns only values that follow the name in the header.
 func FuzzFind(f *testing.F) {
 	f.Add("a=1; srv=abc", "srv")
 	f.Fuzz(func(t *testing.T, header, name string) {

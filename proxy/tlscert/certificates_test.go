@@ -82,11 +82,13 @@ func loadPath(path string) ([]*tls.Certificate, error) {
 	return set.sources[path], err
 }
 
+// The loader finds certificates and keys in each conventional layout, skips other files, and
+// reports what is missing. The map lists the host names that each path must yield.
 func TestLoad(t *testing.T) {
 	dir := t.TempDir()
-	c1, k1 := testPair(t, false, "one.example")
-	c2, k2 := testPair(t, false, "two.example")
-	ca, _ := testPair(t, false, "authority")
+	c1, k1 := testPair(t, false /* useRSA */, "one.example")
+	c2, k2 := testPair(t, false /* useRSA */, "two.example")
+	ca, _ := testPair(t, false /* useRSA */, "authority")
 	both := writeFile(t, filepath.Join(dir, "a.pem"), k1, c1, ca)
 	crt := writeFile(t, filepath.Join(dir, "b.crt"), c2)
 	writeFile(t, filepath.Join(dir, "b.key"), k2)
@@ -164,11 +166,13 @@ func newCertificatesFor(t testing.TB, names ...[]string) *Certificates {
 		if err != nil {
 			t.Fatal(err)
 		}
-		set.Replace(string(rune('z'-i)), certs)
+		set.Replace(string(rune('z'-i)), certs) // sources z, y, ...: precedence must not depend on their names
 	}
 	return set
 }
 
+// A client gets the certificate for its server name, or a wildcard for one label, or else the first
+// certificate.
 func TestCertificateSelectionByName(t *testing.T) {
 	set := newCertificatesFor(t, []string{"first.example"}, []string{"two.example", "*.two.example"}, []string{"www.two.example"}, []string{"10.0.0.1"})
 	for name, want := range map[string]string{
@@ -207,6 +211,8 @@ func TestCertificateSelectionByKeyType(t *testing.T) {
 	}
 }
 
+// Old TLS versions, weak cipher suites and unknown ALPN protocols are refused. A client without
+// ALPN is accepted.
 func TestRefusedHandshakes(t *testing.T) {
 	set := newCertificatesFor(t, []string{"rsa"})
 	for name, change := range map[string]func(*tls.Config){
@@ -228,10 +234,12 @@ func TestRefusedHandshakes(t *testing.T) {
 	}
 }
 
+// A certificate is replaced only when both its files are usable, and stays in use if its file is
+// removed.
 func TestReload(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "c.crt")
 	key := strings.TrimSuffix(path, ".crt") + ".key"
-	c1, k1 := testPair(t, false, "old.example")
+	c1, k1 := testPair(t, false /* useRSA */, "old.example")
 	writeFile(t, path, c1)
 	writeFile(t, key, k1)
 	set := New()
@@ -244,7 +252,7 @@ func TestReload(t *testing.T) {
 	if log.Len() > 0 {
 		t.Errorf("a reload without changes logs: %s", &log)
 	}
-	c2, k2 := testPair(t, false, "new.example")
+	c2, k2 := testPair(t, false /* useRSA */, "new.example")
 	writeFile(t, path, c2)
 	f.reload()
 	if got := handshakeCert(t, set, "", nil); got != "old.example h2" || !strings.Contains(log.String(), "stays in use") {

@@ -20,6 +20,8 @@ import (
 	"unicode/utf16"
 )
 
+// handshakeCert, which these tests use, connects with a server name and returns the common name of
+// the certificate that it gets and the ALPN protocol, as in "a.example h2".
 // loadFilesWithLog loads dir into set, and returns the buffer that receives the log.
 func loadFilesWithLog(t testing.TB, set *Certificates, dir string) (*Files, *bytes.Buffer) {
 	t.Helper()
@@ -35,8 +37,8 @@ func loadFilesWithLog(t testing.TB, set *Certificates, dir string) (*Files, *byt
 // previous version stays in use, the other certificates are reloaded, and the log names the file
 // once.
 func TestBadPairAffectsOnlyItself(t *testing.T) {
-	c1, k1 := testPair(t, false, "a.example")
-	c2, k2 := testPair(t, false, "b.example")
+	c1, k1 := testPair(t, false /* useRSA */, "a.example")
+	c2, k2 := testPair(t, false /* useRSA */, "b.example")
 	for name, damage := range map[string]func(dir string){
 		"key of another certificate": func(dir string) { writeFile(t, filepath.Join(dir, "b.key"), k1) },
 		"truncated":                  func(dir string) { writeFile(t, filepath.Join(dir, "b.crt"), c2[:len(c2)/2]) },
@@ -55,7 +57,7 @@ func TestBadPairAffectsOnlyItself(t *testing.T) {
 			if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "b.crt") || !strings.Contains(log.String(), "the previous one stays") {
 				t.Errorf("want exactly one line about b.crt, got: %s", log)
 			}
-			renewed, k := testPair(t, false, "renewed", "a.example")
+			renewed, k := testPair(t, false /* useRSA */, "renewed", "a.example")
 			writeFile(t, filepath.Join(dir, "a.pem"), renewed, k)
 			f.reload()
 			for server, want := range map[string]string{"a.example": "renewed h2", "b.example": "b.example h2"} {
@@ -86,7 +88,7 @@ func TestBadPairAffectsOnlyItself(t *testing.T) {
 
 // TestUnchangedFilesAreNotRead: a file is reread only if its modification time or size has changed.
 func TestUnchangedFilesAreNotRead(t *testing.T) {
-	c, k := testPair(t, false, "a.example")
+	c, k := testPair(t, false /* useRSA */, "a.example")
 	dir := t.TempDir()
 	file := writeFile(t, filepath.Join(dir, "a.pem"), c, k)
 	f, log := loadFilesWithLog(t, New(), dir)
@@ -228,8 +230,10 @@ func TestFilesThatNeedConversion(t *testing.T) {
 	legacyEncrypted := pem.EncodeToMemory(&pem.Block{
 		Type: "RSA PRIVATE KEY", Bytes: pemToDER(key), Headers: map[string]string{"Proc-Type": "4,ENCRYPTED", "DEK-Info": "AES-256-CBC,00"},
 	})
-	pkcs7 := joined([]byte{0x30, 0x82, 1, 0}, oidSignedData)
+	pkcs7 := joined([]byte{0x30, 0x82, 1, 0}, oidSignedData) // the start of an ASN.1 sequence, and the content type
 	for _, c := range []struct {
+		// files holds the contents of a directory, and want a part of the error, in which DIR
+		// stands for that directory.
 		files map[string][]byte
 		want  string
 	}{
@@ -260,6 +264,7 @@ func TestFilesThatNeedConversion(t *testing.T) {
 	}
 }
 
+// Arbitrary file contents never crash the parser or produce a chain with additional certificates.
 func FuzzContents(f *testing.F) {
 	leaf, middle, _, key := newChain(f, "a.example")
 	for _, seed := range [][]byte{leaf, joined(leaf, middle, key), pemToDER(leaf), pemToDER(key), asUTF16(key), leaf[:100]} {
@@ -279,7 +284,7 @@ func FuzzContents(f *testing.F) {
 
 // BenchmarkUnchangedFiles measures the periodic check of a directory.
 func BenchmarkUnchangedFiles(b *testing.B) {
-	c, k := testPair(b, false, "a.example")
+	c, k := testPair(b, false /* useRSA */, "a.example")
 	for _, n := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			dir := b.TempDir()
@@ -300,14 +305,14 @@ func BenchmarkUnchangedFiles(b *testing.B) {
 func TestExplicitKeyFile(t *testing.T) {
 	dir, set := t.TempDir(), New()
 	cert, key := filepath.Join(dir, "a.pem"), filepath.Join(dir, "secret.txt")
-	c, k := testPair(t, false, "a.example")
+	c, k := testPair(t, false /* useRSA */, "a.example")
 	writeFile(t, cert, c)
 	writeFile(t, key, k)
 	f, _ := loadFilesWithLog(t, set, cert+" key="+key)
 	if got := handshakeCert(t, set, "a.example", nil); got != "a.example h2" {
 		t.Error(got)
 	}
-	c, k = testPair(t, false, "renewed", "a.example")
+	c, k = testPair(t, false /* useRSA */, "renewed", "a.example")
 	writeFile(t, cert, c)
 	writeFile(t, key, k)
 	f.reload()

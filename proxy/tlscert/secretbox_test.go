@@ -27,6 +27,8 @@ func mustSeal(t testing.TB, b *SecretBox, plain string) string {
 // unsealed is a value as early versions stored it when there was no secret.
 const unsealed = "open:cHJpdmF0ZQ=="
 
+// Sealed text differs each time, and can be opened only undamaged and with the same secret and
+// purpose.
 func TestSeal(t *testing.T) {
 	a := newTestBox(t, "certificates", "secret")
 	text := mustSeal(t, a, "private")
@@ -96,6 +98,7 @@ func TestSecretBoxReseal(t *testing.T) {
 	}
 }
 
+// Text that was not sealed with the secret never opens.
 func FuzzOpen(f *testing.F) {
 	f.Add("sealed:AAAA")
 	f.Add("open:AAAA")

@@ -26,14 +26,15 @@ func TestSelfSigned(t *testing.T) {
 		if _, err := c.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: name}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if got := handshakeCert(t, set, name, nil); got != "pingd self-signed h2" {
+		if got := handshakeCert(t, set, name, nil); got != "pingd self-signed h2" { // common name and ALPN protocol
 			t.Errorf("%s: %s", name, got)
 		}
 	}
 	if other, err := newSelfSigned(c.Leaf.NotBefore); err != nil || other.Leaf.SerialNumber.Cmp(c.Leaf.SerialNumber) == 0 {
 		t.Errorf("two certificates have the same serial number: %v", err)
 	}
-	cert, key := testPair(t, false, "file.example")
+	// A file with the special name "self-signed" is loaded like any other file.
+	cert, key := testPair(t, false /* useRSA */, "file.example")
 	if err := os.WriteFile(SelfSigned, append(cert, key...), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -35,11 +35,11 @@ func FuzzText(f *testing.F) {
 // UTF-16.
 func TestDecodeTextWithoutByteOrderMark(t *testing.T) {
 	for data, want := range map[string]string{
-		"a\x00 \x00=\x00\x71\x67\n\x00": "a =東\n",
-		"\x00a\x00\n":                   "a\n",
-		"a\x00b":                        "a\x00b",
-		"\x00a\x01\x00\x17\x00\x99\x12": "\x00a\x01\x00\x17\x00\x99\x12",
-		"\xef\xbb\xbfa\n":               "a\n",
+		"a\x00 \x00=\x00\x71\x67\n\x00": "a =東\n",                        // UTF-16, little-endian
+		"\x00a\x00\n":                   "a\n",                           // UTF-16, big-endian
+		"a\x00b":                        "a\x00b",                        // too few zero bytes
+		"\x00a\x01\x00\x17\x00\x99\x12": "\x00a\x01\x00\x17\x00\x99\x12", // zero bytes at even and odd offsets
+		"\xef\xbb\xbfa\n":               "a\n",                           // UTF-8 with a byte order mark
 	} {
 		if got, err := DecodeText([]byte(data)); err != nil || got != want {
 			t.Errorf("%q is %q, %v", data, got, err)

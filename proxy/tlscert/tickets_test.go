@@ -13,6 +13,8 @@ func init() {
 	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the command line sets the flag
 }
 
+// Rotate adds a session ticket key every RotateEvery, keeps older keys until keyLifetime, and
+// tolerates a key from a clock that is ahead.
 func TestRotate(t *testing.T) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	k, changed := TicketKeys(nil).Rotate(now)
@@ -57,6 +59,7 @@ func TestRotateInvariants(t *testing.T) {
 	})
 }
 
+// Arbitrary text from the store is either rejected with errTicketKeys or safe to rotate.
 func FuzzParseTicketKeys(f *testing.F) {
 	k, _ := TicketKeys(nil).Rotate(time.Unix(0, 0))
 	text, _ := k.Encode()

@@ -157,6 +157,7 @@ func (n *testNetwork) stop() {
 	n.wantClean()
 }
 
+// wantClean checks that the machine has no table, address, rule or route of the virtual address.
 func (n *testNetwork) wantClean() {
 	n.t.Helper()
 	state := n.run("nft list tables; ip -brief address; ip rule; ip -6 rule; ip route show table all")
@@ -167,7 +168,11 @@ func (n *testNetwork) wantClean() {
 	}
 }
 
-// connects reports whether the neighbour can connect to a port of the machine, with a TTL (0: default).
+// defaultTTL leaves the TTL of a connection unchanged.
+const defaultTTL = 0
+
+// connects reports whether the neighbour can connect to a port of the machine, with the given TTL
+// or defaultTTL.
 func (n *testNetwork) connects(ip netip.Addr, port, ttl int) bool {
 	n.t.Helper()
 	if !n.listening[port] {
@@ -192,7 +197,7 @@ func (n *testNetwork) wantReachable(what string) {
 	testkit.Eventually(n.t, what+": a connection to "+n.address.String(), func() bool {
 		n.runInNeighbour("ip neighbour flush dev br0")
 		n.renew()
-		return n.connects(n.address.Addr(), 80, 0)
+		return n.connects(n.address.Addr(), 80, defaultTTL)
 	})
 }
 
@@ -203,13 +208,13 @@ func (n *testNetwork) wantSilent(what string, refresh func()) {
 	ip := n.address.Addr().String()
 	n.runInNeighbour("ip neighbour flush dev br0")
 	refresh()
-	n.connects(n.address.Addr(), 80, 0)
+	n.connects(n.address.Addr(), 80, defaultTTL)
 	if entry := n.runInNeighbour("ip neighbour show " + ip); strings.Contains(entry, "lladdr") {
 		n.t.Errorf("%s: the neighbour has resolved the address: %s", what, entry)
 	}
 	n.pinNeighbourEntry()
 	refresh()
-	if n.connects(n.address.Addr(), 80, 0) {
+	if n.connects(n.address.Addr(), 80, defaultTTL) {
 		n.t.Errorf("%s: the address accepts connections", what)
 	}
 	n.runInNeighbour("ip neighbour del " + ip + " dev br0")
@@ -336,7 +341,7 @@ func TestOwnAddressSurvivesInterfaceRestarts(t *testing.T) {
 			}
 			n.run("ip address add " + own + " dev eth0")
 			n.wantReachable(restart.name)
-			testkit.Eventually(n.t, restart.name+": a connection to "+ownIP, func() bool { return n.connects(netip.MustParseAddr(ownIP), 80, 0) })
+			testkit.Eventually(n.t, restart.name+": a connection to "+ownIP, func() bool { return n.connects(netip.MustParseAddr(ownIP), 80, defaultTTL) })
 			if source := n.sourceFor(n.peer()); source != ownIP {
 				n.t.Errorf("%s: connections come from %s", restart.name, source)
 			}
@@ -442,6 +447,8 @@ func TestAddressOfCloudAgent(t *testing.T) {
 	})
 }
 
+// NewHost refuses an address on which the machine itself depends, and an address without an
+// interface.
 func TestOwnAddressIsRefused(t *testing.T) {
 	forBothFamilies(t, func(n *testNetwork, own, virtual string) {
 		wantError := func(address string, cfg HostConfig, want string) {
@@ -461,6 +468,7 @@ func TestOwnAddressIsRefused(t *testing.T) {
 	})
 }
 
+// The error names the capability that the process lacks.
 func TestMissingCapabilityIsNamed(t *testing.T) {
 	t.Parallel()
 	for name, capability := range map[string]int{"NET_ADMIN": unix.CAP_NET_ADMIN, "NET_RAW": unix.CAP_NET_RAW} {
@@ -490,6 +498,8 @@ func hideNftables() error {
 	skipUnless := func(value uint32, count uint8) unix.SockFilter {
 		return unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: value, Jf: count}
 	}
+	// A seccomp filter that fails socket(AF_NETLINK, _, NETLINK_NETFILTER). Each skip leads to the
+	// last instruction.
 	program := []unix.SockFilter{
 		load(numberOffset), skipUnless(unix.SYS_SOCKET, 5),
 		load(domainOffset), skipUnless(unix.AF_NETLINK, 3),
@@ -549,6 +559,7 @@ func (n *testNetwork) awaitClaim(what string, condition func(Claim) bool) (claim
 	return claims
 }
 
+// A claim is verified only if the device that made it also reacts to a ping.
 func TestOnlyRealMachinesAreRivals(t *testing.T) {
 	forBothFamilies(t, func(n *testNetwork, _, virtual string) {
 		const neighbourMAC = "02:00:00:00:00:50"
@@ -574,6 +585,7 @@ func TestOnlyRealMachinesAreRivals(t *testing.T) {
 	})
 }
 
+// A rival is verified even if the machine has no address of its own from which to ping it.
 func TestRivalInAnotherNetwork(t *testing.T) {
 	n := newTestNetwork(t)
 	n.plug("eth0")
@@ -599,7 +611,7 @@ func TestDirectReturnPorts(t *testing.T) {
 		}
 		n.wantReachable("held")
 		n.renew()
-		if n.connects(ip, port, 0) {
+		if n.connects(ip, port, defaultTTL) {
 			n.t.Error("a connection has bypassed the balancer")
 		}
 		n.must(errors.Join(n.host.Remove(n.address), n.host.Close()))

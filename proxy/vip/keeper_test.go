@@ -46,7 +46,7 @@ type machine struct {
 	servesErr   error         // why the machine cannot serve
 	kernelErr   error         // the error that the kernel returns
 
-	linkDown error
+	linkDown error         // why the machine's interface is unusable
 	latency  time.Duration // of each request to the store, each way
 
 	leaseEnd      map[Address]time.Time
@@ -69,6 +69,7 @@ func (m *machine) waitWhileFrozen() {
 	}
 }
 
+// simulateNetwork delays one message to or from the store, and fails if the machine is partitioned.
 func (m *machine) simulateNetwork(ctx context.Context) error {
 	m.mu.Lock()
 	delay := m.latency + time.Duration(m.rng.Int64N(int64(m.maxJitter+time.Millisecond)))
@@ -159,7 +160,7 @@ func (m *machine) Activate(a Address) (fresh bool, err error) {
 	}
 	now := time.Now()
 	left := min(m.leaseEnd[a].Sub(now), maxActiveTime)
-	if left < 250*time.Millisecond {
+	if left < 250*time.Millisecond { // the shortest time that the fence grants
 		return false, ErrLate
 	}
 	if m.activeUntil[a] == nil {
@@ -231,9 +232,10 @@ func (m *machine) keeper(n int, log *slog.Logger) *Keeper {
 	return New(Config{Name: m.name, Addresses: list, Store: m, Network: m, Serves: m.Serves, Abandoned: abandoned, Log: log})
 }
 
+// start runs a machine that competes for one address until ctx is done.
 func (sim *simulation) start(ctx context.Context, name string) *machine {
 	m := sim.machine(name)
-	go func() { _ = m.keeper(1, slog.New(slog.DiscardHandler)).Run(ctx) }()
+	go func() { _ = m.keeper(1 /* addresses */, slog.New(slog.DiscardHandler)).Run(ctx) }()
 	return m
 }
 
@@ -278,13 +280,15 @@ func (sim *simulation) timeUntil(ok func() bool) time.Duration {
 	return time.Since(began)
 }
 
+// The address stays where it is while its holder is healthy, and moves quickly after each kind of
+// failure. A holder that could not release its lease is reported to Config.Abandoned.
 func TestAddressMoves(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		// lets the keepers finish
 		defer time.Sleep(time.Minute)
 		defer cancel()
-		sim := newSimulation(t, 1)
+		sim := newSimulation(t, 1 /* seed */)
 		all := map[string]*machine{}
 		for _, name := range []string{"h1", "h2", "h3"} {
 			all[name] = sim.start(ctx, name)
@@ -295,6 +299,8 @@ func TestAddressMoves(t *testing.T) {
 			t.Errorf("it moved without a reason: %v", sim.moves)
 		}
 		set := func(m *machine, change func()) { m.mu.Lock(); change(); m.mu.Unlock() }
+		// expectMove applies change to the holder, expects another machine to have the address
+		// within limit, and then repairs the former holder.
 		expectMove := func(what string, limit time.Duration, change func(*machine)) {
 			before := all[sim.holder()]
 			set(before, func() { change(before) })
@@ -325,7 +331,7 @@ func TestAddressMoves(t *testing.T) {
 }
 
 // Whatever happens to machines, processes and the network, two machines never have the address at
-// once.
+// once. The simulated Activate checks that.
 func TestNeverTwoHolders(t *testing.T) {
 	for seed := range uint64(testkit.Cases(3, 200)) {
 		testkit.Simulate(t, func(t *testing.T) {
@@ -398,9 +404,9 @@ func TestReasonIsLogged(t *testing.T) {
 		defer time.Sleep(time.Minute)
 		defer cancel()
 		var log syncLog
-		m := newSimulation(t, 1).machine("h1")
+		m := newSimulation(t, 1 /* seed */).machine("h1")
 		m.kernelErr = errors.New("the interface has gone")
-		go func() { _ = m.keeper(1, slog.New(slog.NewTextHandler(&log, nil))).Run(ctx) }()
+		go func() { _ = m.keeper(1 /* addresses */, slog.New(slog.NewTextHandler(&log, nil))).Run(ctx) }()
 		time.Sleep(time.Second)
 		synctest.Wait()
 		if text := log.String(); text != "" {
@@ -420,15 +426,17 @@ func TestAddressesSpread(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
 		defer cancel()
-		sim := newSimulation(t, 1)
+		sim := newSimulation(t, 1 /* seed */)
 		for i, want := range []string{"map[h0:6]", "map[h0:3 h1:3]", "map[h0:2 h1:2 h2:2]"} {
-			go func() { _ = sim.machine(fmt.Sprint("h", i)).keeper(6, slog.New(slog.DiscardHandler)).Run(ctx) }()
+			go func() {
+				_ = sim.machine(fmt.Sprint("h", i)).keeper(6 /* addresses */, slog.New(slog.DiscardHandler)).Run(ctx)
+			}()
 			time.Sleep(time.Minute)
 			if got := fmt.Sprint(sim.counts()); got != want {
 				t.Errorf("after the start of h%d: %s, want %s", i, got, want)
 			}
 		}
-		if len(sim.moves) != 11 {
+		if len(sim.moves) != 11 { // 6 to h0, then 3 to h1, then 2 to h2
 			t.Errorf("moves: %v", sim.moves)
 		}
 	})
@@ -442,11 +450,11 @@ func TestRivalKeepsAddress(t *testing.T) {
 		defer time.Sleep(time.Minute)
 		defer cancel()
 		var log syncLog
-		sim := newSimulation(t, 1)
+		sim := newSimulation(t, 1 /* seed */)
 		setRival := func(mac string) { sim.mu.Lock(); sim.foreign = Claim{From: mac, Verified: mac != ""}; sim.mu.Unlock() }
 		const mac = "02:00:00:00:00:01"
 		setRival(mac)
-		k := sim.machine("h1").keeper(1, slog.New(slog.NewTextHandler(&log, nil)))
+		k := sim.machine("h1").keeper(1 /* addresses */, slog.New(slog.NewTextHandler(&log, nil)))
 		go func() { _ = k.Run(ctx) }()
 		time.Sleep(time.Minute)
 		check := func(what, holder string, wantLogged int) {
@@ -474,7 +482,7 @@ func TestUnverifiedClaimIsNoRival(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer time.Sleep(time.Minute)
 		defer cancel()
-		sim := newSimulation(t, 1)
+		sim := newSimulation(t, 1 /* seed */)
 		sim.foreign = Claim{From: "02:00:00:00:00:01"}
 		m := sim.start(ctx, "h1")
 		if took := sim.timeUntil(func() bool { return sim.holder() == "h1" }); took > 100*time.Millisecond {
@@ -502,7 +510,7 @@ func TestSlowStore(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer time.Sleep(time.Minute)
 			defer cancel()
-			sim := newSimulation(t, 1)
+			sim := newSimulation(t, 1 /* seed */)
 			h1 := sim.start(ctx, "h1")
 			sim.timeUntil(func() bool { return sim.holder() == "h1" })
 			h2 := sim.start(ctx, "h2")

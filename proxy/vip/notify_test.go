@@ -33,7 +33,7 @@ type cloudMachine struct {
 func (sim *simulation) startInCloud(name string, apiErr error) *cloudMachine {
 	m := &cloudMachine{machine: sim.machine(name), apiErr: apiErr}
 	began := time.Now()
-	cfg := m.machine.keeper(1, slog.New(slog.DiscardHandler)).cfg
+	cfg := m.machine.keeper(1 /* addresses */, slog.New(slog.DiscardHandler)).cfg
 	cfg.Notify = func(ctx context.Context, _ Address, held bool) (err error) {
 		var hangs bool
 		sim.withLock(func() {
@@ -65,6 +65,8 @@ func (sim *simulation) startInCloud(name string, apiErr error) *cloudMachine {
 
 func (m *cloudMachine) status() Status { return m.keeper.Status().(*Statuses).Addresses[0] }
 
+// wantCalls checks the calls of Notify so far. Each is written as its state and the time since the
+// machine started.
 func (m *cloudMachine) wantCalls(want ...string) {
 	m.t.Helper()
 	m.mu.Lock()
@@ -77,9 +79,11 @@ func (m *cloudMachine) wantCalls(want ...string) {
 // errAPI is the error of a failed command. Its output must not appear in the lease.
 var errAPI = errors.New("exit status 1\noutput: token=secret")
 
+// A failing call is retried with growing pauses, and the lease shows the failure until a call
+// succeeds.
 func TestNotifyIsRetriedUntilItSucceeds(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		sim := newSimulation(t, 1)
+		sim := newSimulation(t, 1 /* seed */)
 		m := sim.startInCloud("h1", errAPI)
 		time.Sleep(40 * time.Second)
 		if lease := m.status().Lease; !lease.Pending || lease.NotifyError != "--vip-notify failed on h1: exit status 1" {
@@ -99,7 +103,7 @@ func TestNotifyIsRetriedUntilItSucceeds(t *testing.T) {
 // Keeper from stopping.
 func TestHangingNotify(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		sim := newSimulation(t, 1)
+		sim := newSimulation(t, 1 /* seed */)
 		m := sim.startInCloud("h1", nil)
 		sim.withLock(func() { m.apiHangs = true })
 		time.Sleep(time.Second)
@@ -124,9 +128,11 @@ func TestHangingNotify(t *testing.T) {
 	})
 }
 
+// A failed report of a release appears in the status and is retried, until the machine holds the
+// address again.
 func TestFailedReleaseIsRetriedUntilTheAddressReturns(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		sim := newSimulation(t, 1)
+		sim := newSimulation(t, 1 /* seed */)
 		m := sim.startInCloud("h1", nil)
 		defer m.stop()
 		time.Sleep(10 * time.Second)
@@ -144,9 +150,11 @@ func TestFailedReleaseIsRetriedUntilTheAddressReturns(t *testing.T) {
 	})
 }
 
+// A holder that cannot move the address in the cloud passes it to another machine after
+// notifyGiveUpTime.
 func TestLastingNotifyFailureHandsTheAddressOver(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		sim := newSimulation(t, 1)
+		sim := newSimulation(t, 1 /* seed */)
 		h1 := sim.startInCloud("h1", errAPI)
 		defer h1.stop()
 		sim.timeUntil(func() bool { return sim.holder() == "h1" })
