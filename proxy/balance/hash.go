@@ -43,7 +43,7 @@ func NewHash[T comparable](id func(T) uint64) *Hash[T] { return &Hash[T]{id: id}
 // rebuild regroups the members and clears the cache.
 func (h *Hash[T]) rebuild() {
 	h.changed, h.groups = false, nil
-	if len(h.list) <= refreshPerPick {
+	if len(h.list) <= refreshPerPick { // so few members that examining all of them is cheap
 		h.cache = nil
 	} else if h.cache == nil {
 		h.cache = make([]cachedPick[T], cacheSize)
@@ -86,11 +86,13 @@ func (h *Hash[T]) Pick(key uint64, usable func(T) bool) (item T, ok bool) {
 		return good
 	})
 	if ok && allUsable {
-		*cached = cachedPick[T]{key, item, true}
+		*cached = cachedPick[T]{key: key, item: item, known: true}
 	}
 	return item, ok
 }
 
+// pickAmongAll is Pick without the cache. It finds the highest draw in each weight group, and
+// compares the groups by the weighted scores of those draws.
 func (h *Hash[T]) pickAmongAll(key uint64, usable func(T) bool) (item T, ok bool) {
 	var (
 		bestScore float64
@@ -126,7 +128,7 @@ func (h *Hash[T]) pickAmongAll(key uint64, usable func(T) bool) (item T, ok bool
 // weightedScore turns a uniform draw into the score -w / ln(u), with u in (0, 1). With this
 // formula, the probability that a member has the highest score is proportional to its weight w.
 func weightedScore(drawn uint64, weight int) float64 {
-	u := (float64(drawn>>11) + 0.5) / (1 << 53)
+	u := (float64(drawn>>11) + 0.5) / (1 << 53) // the top 53 bits, which a float64 holds exactly
 	return -float64(weight) / math.Log(u)
 }
 
@@ -134,7 +136,7 @@ func weightedScore(drawn uint64, weight int) float64 {
 // side, because logarithms are rounded.
 func minWinningDraw(score float64, weight int) uint64 {
 	u := math.Exp(-float64(weight) / score)
-	return uint64(max(0, u*(1<<53)-8)) << 11
+	return uint64(max(0, u*(1<<53)-8)) << 11 // the inverse of weightedScore, less a margin of 8
 }
 
 // Mix spreads the bits of n over all 64 (the finalizer of SplitMix64), so that similar

@@ -24,7 +24,7 @@ type LeastLoad[T comparable] struct {
 
 // loadMember is a member of a LeastLoad.
 type loadMember[T comparable] struct {
-	turn
+	turn      // breaks ties between equal loads by weighted round robin, in a virtual time
 	item      T
 	seenLoad  int64 // the load when it was last read, or unusableLoad
 	heapIndex int

@@ -17,7 +17,7 @@ type RoundRobin[T comparable] struct {
 
 // roundRobinMember is a member of a RoundRobin.
 type roundRobinMember[T comparable] struct {
-	turn
+	turn // the weight and the time of the next turn
 	item T
 }
 
@@ -30,7 +30,7 @@ type heapEntry[T comparable] struct {
 
 func (s *heapEntry[T]) before(o *heapEntry[T]) bool {
 	if s.next != o.next {
-		return int64(s.next-o.next) < 0
+		return int64(s.next-o.next) < 0 // virtual times may wrap around
 	}
 	return s.order < o.order
 }
@@ -95,6 +95,7 @@ func (r *RoundRobin[T]) pickAmongAll(usable func(T) bool) (item T, ok bool) {
 		return item, false
 	}
 	r.now = best.next
+	// Move every member whose turn has come to its first turn after now.
 	for i := range r.heap {
 		t := r.heap[i].roundRobinMember
 		if late := int64(r.now - t.next); late >= 0 {
@@ -112,7 +113,7 @@ func (r *RoundRobin[T]) rebuild() {
 	r.heap = r.heap[:0]
 	for _, t := range r.members {
 		if t.weight > 0 {
-			r.heap = append(r.heap, heapEntry[T]{t.next, t})
+			r.heap = append(r.heap, heapEntry[T]{next: t.next, roundRobinMember: t})
 		}
 	}
 	for i := len(r.heap)/2 - 1; i >= 0; i-- {

@@ -1,6 +1,8 @@
 package balance
 
-// turn schedules a member in virtual time. The member's turns are round/weight apart.
+// turn schedules a member for weighted round robin, in RoundRobin and LeastLoad. Time here is
+// virtual: it is a counter that jumps to the turn of each member that is picked. A member's turns
+// are round/weight apart, so a member with twice the weight is picked twice as often.
 type turn struct {
 	weight int
 	next   uint64 // the virtual time of the next turn
@@ -18,8 +20,10 @@ const (
 	maxSkips = 16
 )
 
+// step returns the virtual time between two turns of the member.
 func (t *turn) step() uint64 { return round / uint64(t.weight) }
 
+// before reports whether the next turn of t comes before the next turn of o.
 func (t *turn) before(o *turn) bool {
 	if t.next != o.next {
 		return int64(t.next-o.next) < 0
@@ -33,7 +37,9 @@ func (t *turn) setWeight(weight int, now uint64) bool {
 	if t.weight == weight {
 		return false
 	}
-	fraction := float64(t.order*golden) / (1 << 64) // of a step, until the next turn
+	// fraction is the part of a step that remains until the next turn. A member that had no turns
+	// gets a fraction that depends on its order, so that new members do not all come at once.
+	fraction := float64(t.order*golden) / (1 << 64)
 	if t.weight > 0 {
 		fraction = max(0, float64(int64(t.next-now))/float64(t.step()))
 	}

@@ -29,6 +29,7 @@ func (t *TwoChoices[T]) Pick(_ uint64, usable func(T) bool) (item T, ok bool) {
 	// Usually most members are usable, and a few draws suffice.
 	first := t.drawUsable(usable, nil)
 	second := t.drawUsable(usable, first)
+	// Otherwise draw among the usable members only.
 	if first == nil || second == nil {
 		total := t.sumWeights(usable)
 		t.changed = true // the sums now cover only usable members, so the next pick must redo them
@@ -36,7 +37,7 @@ func (t *TwoChoices[T]) Pick(_ uint64, usable func(T) bool) (item T, ok bool) {
 			return item, false
 		}
 		first = t.drawMember(total, nil)
-		if total == first.weight {
+		if total == first.weight { // it is the only usable member
 			return first.item, true
 		}
 		second = t.drawMember(total, first)
@@ -88,6 +89,7 @@ func (t *TwoChoices[T]) drawMember(total int, except *member[T]) *member[T] {
 			n += except.weight // skip the range that belongs to except
 		}
 	}
+	// Each member owns a range of numbers as long as its weight. Find the owner of n.
 	i, _ := slices.BinarySearchFunc(t.list, n, func(m member[T], n int) int {
 		if m.cumulativeWeight <= n {
 			return -1

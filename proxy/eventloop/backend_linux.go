@@ -13,11 +13,12 @@ import (
 
 // backendConn is one connection to a backend.
 type backendConn struct {
-	pool           *pool
-	client         *client // the client whose request it carries; nil while idle or pipelined
-	fd             int32
-	watched        *liveness.Descriptor // fd as package liveness sees it
-	idleIndex      int                  // position in pool.idle
+	pool      *pool
+	client    *client // the client whose request it carries; nil while idle or pipelined
+	fd        int32
+	watched   *liveness.Descriptor // lets package liveness break the connection if the backend's host goes silent
+	idleIndex int                  // position in pool.idle
+	// when the connection was returned to the pool
 	idleSince      rawconn.Instant
 	connecting     bool
 	redials        int       // earlier connection attempts of this request that got no reply
@@ -36,6 +37,8 @@ type pool struct {
 	pipelined *backendConn // the connection that accepts pipelined requests, or nil
 }
 
+// pool returns the loop's pool for the backend srv, and creates it on first use. The loops share
+// the set's limit of idle connections equally.
 func (l *loop) pool(srv *upstream.Server, set *upstream.Set) *pool {
 	p := l.pools[srv]
 	if p == nil {
@@ -50,15 +53,15 @@ func (l *loop) pool(srv *upstream.Server, set *upstream.Set) *pool {
 // long that the backend may be about to close them.
 func (p *pool) take(verify bool) *backendConn {
 	for n := len(p.idle); n > 0; n = len(p.idle) {
-		s := p.idle[n-1]
+		conn := p.idle[n-1]
 		p.idle = p.idle[:n-1]
 		p.countIdle(-1)
-		tooOld := verify && p.loop.env.Now-s.idleSince >= rawconn.Instant(upstream.MaxIdleWithoutRetry)
-		needsCheck := verify || s.maybeStrayBody
-		if !tooOld && (!needsCheck || isQuiet(s.fd)) {
-			return s
+		tooOld := verify && p.loop.env.Now-conn.idleSince >= rawconn.Instant(upstream.MaxIdleWithoutRetry)
+		needsCheck := verify || conn.maybeStrayBody
+		if !tooOld && (!needsCheck || isQuiet(conn.fd)) {
+			return conn
 		}
-		s.close()
+		conn.close()
 	}
 	return nil
 }
@@ -103,51 +106,52 @@ func (p *pool) closeIdle() {
 }
 
 // returnToPool keeps the connection after a complete exchange, or closes it if it cannot be kept.
-func (s *backendConn) returnToPool() {
-	p := s.pool
+func (conn *backendConn) returnToPool() {
+	p := conn.pool
 	l := p.loop
-	s.client = nil
+	conn.client = nil
 	if p.backend.Removed() || len(p.idle) >= p.maxIdle || l.draining || !l.reserveIdleConn() {
-		s.close()
+		conn.close()
 		return
 	}
-	s.reused = true
-	if l.fds[s.fd].events != readable && l.setInterest(s.fd, readable, removeWhenEmpty) != nil {
-		s.close()
+	conn.reused = true
+	if l.fds[conn.fd].events != readable && l.setInterest(conn.fd, readable, removeWhenEmpty) != nil {
+		conn.close()
 		return
 	}
-	s.idleIndex, s.idleSince = len(p.idle), l.env.Now
-	p.idle = append(p.idle, s)
+	conn.idleIndex, conn.idleSince = len(p.idle), l.env.Now
+	p.idle = append(p.idle, conn)
 	p.countIdle(1)
-	l.setDeadline(s.fd, l.env.Now.After(l.engine.backendIdleTimeout))
+	l.setDeadline(conn.fd, l.env.Now.After(l.engine.backendIdleTimeout))
 }
 
 // closeIdle removes an idle connection from its pool and closes it.
-func (s *backendConn) closeIdle() {
-	if s.pipeline != nil {
-		s.retirePipeline()
+func (conn *backendConn) closeIdle() {
+	if conn.pipeline != nil {
+		conn.retirePipeline()
 		return
 	}
-	p := s.pool
-	if s.idleIndex < len(p.idle) && p.idle[s.idleIndex] == s {
-		copy(p.idle[s.idleIndex:], p.idle[s.idleIndex+1:])
+	p := conn.pool
+	if conn.idleIndex < len(p.idle) && p.idle[conn.idleIndex] == conn {
+		copy(p.idle[conn.idleIndex:], p.idle[conn.idleIndex+1:])
 		p.idle = p.idle[:len(p.idle)-1]
-		for i, k := range p.idle[s.idleIndex:] {
-			k.idleIndex = s.idleIndex + i
+		for i, k := range p.idle[conn.idleIndex:] {
+			k.idleIndex = conn.idleIndex + i
 		}
 		p.countIdle(-1)
 	}
-	s.close()
+	conn.close()
 }
 
 // close closes the socket.
-func (s *backendConn) close() {
-	s.pool.loop.forget(s.fd)
-	s.watched.Release()
-	closeFD(s.fd, false)
+func (conn *backendConn) close() {
+	conn.pool.loop.forget(conn.fd)
+	conn.watched.Release()
+	closeFD(conn.fd, withoutReset)
 }
 
-// pick picks a backend for the client's request, or queues the request.
+// pick picks a backend for the client's request and takes one of its slots, that is, one of the
+// concurrent requests that the backend allows. If no slot is free, pick queues the request.
 func (c *client) pick() {
 	l, m := c.loop, c.machine
 	c.set = m.Set
@@ -208,7 +212,7 @@ func (c *client) connect() {
 			return
 		}
 	}
-	c.dial(p, 0)
+	c.dial(p, 0 /* redials */)
 }
 
 // dial starts a connection attempt. redials is the number of earlier attempts that got no reply.
@@ -216,13 +220,13 @@ func (c *client) dial(p *pool, redials int) {
 	l, m := c.loop, c.machine
 	addr := c.slot.Resolved()
 	if !addr.IsValid() {
-		c.slot.ReportConnect(false)
+		c.slot.ReportConnect(false /* connected */)
 		m.ConnectFailed()
 		return
 	}
 	fd, err := connect(addr)
 	if err == nil && fd >= l.engine.firstReservedFD { // the kernel assigns the lowest free number, so few are left
-		closeFD(fd, false)
+		closeFD(fd, withoutReset)
 		err = errOutOfResources
 	}
 	switch err {
@@ -231,19 +235,19 @@ func (c *client) dial(p *pool, redials int) {
 		m.ConnectImpossible()
 		return
 	default:
-		c.slot.ReportConnect(false)
+		c.slot.ReportConnect(false /* connected */)
 		m.ConnectFailed()
 		return
 	}
-	s := &backendConn{pool: p, client: c, fd: fd, watched: liveness.NewDescriptor(int(fd)), connecting: true, redials: redials}
-	c.slot.Track(s.watched)
-	l.add(fd, nil, s)
+	conn := &backendConn{pool: p, client: c, fd: fd, watched: liveness.NewDescriptor(int(fd)), connecting: true, redials: redials}
+	c.slot.Track(conn.watched)
+	l.add(fd, nil, conn)
 	if l.setInterest(fd, writable, removeWhenEmpty) != nil {
-		s.close()
+		conn.close()
 		m.ConnectImpossible()
 		return
 	}
-	c.backend = s
+	c.backend = conn
 	if wait := c.slot.RedialAfter(); wait > 0 && redials < upstream.MaxRedials {
 		l.setDeadline(fd, l.env.Now.After(wait))
 	}
@@ -251,11 +255,11 @@ func (c *client) dial(p *pool, redials int) {
 
 // redial replaces a connection attempt that got no reply. The connect timeout of the request keeps
 // running.
-func (s *backendConn) redial() {
-	c := s.client
-	c.backend, s.client = nil, nil
-	s.close()
-	c.dial(s.pool, s.redials+1)
+func (conn *backendConn) redial() {
+	c := conn.client
+	c.backend, conn.client = nil, nil
+	conn.close()
+	c.dial(conn.pool, conn.redials+1)
 	c.runActions()
 }
 
@@ -265,14 +269,14 @@ func (c *client) dropBackend() {
 		c.waiter = nil
 		c.set.Leave(w) // if w has just been given a slot, handleQueueResult releases it
 	}
-	switch s := c.backend; {
-	case s == nil:
-	case s.pipeline != nil:
+	switch conn := c.backend; {
+	case conn == nil:
+	case conn.pipeline != nil:
 		c.backend = nil
-		s.leavePipeline(c)
+		conn.leavePipeline(c)
 	default:
-		c.backend, s.client = nil, nil
-		s.close()
+		c.backend, conn.client = nil, nil
+		conn.close()
 	}
 	c.releaseSlot()
 }
@@ -286,52 +290,52 @@ func (c *client) releaseSlot() {
 }
 
 // handleEvent handles an epoll event for the backend's socket.
-func (s *backendConn) handleEvent(mask uint32) {
-	c := s.client
+func (conn *backendConn) handleEvent(mask uint32) {
+	c := conn.client
 	switch {
-	case s.pipeline != nil:
+	case conn.pipeline != nil:
 		if mask&writable != 0 {
-			s.flushPipeline()
+			conn.flushPipeline()
 			return // epoll is level-triggered, so it will report the other events again
 		}
-		s.readPipeline()
+		conn.readPipeline()
 		return
 	case c == nil:
-		s.closeIdle() // the backend has closed the connection, or sent data without a request
+		conn.closeIdle() // the backend has closed the connection, or sent data without a request
 		return
-	case s.connecting:
-		s.finishConnect()
+	case conn.connecting:
+		conn.finishConnect()
 	case mask&writable != 0:
-		s.write()
+		conn.write()
 	case !c.machine.WantBackend():
-		s.updateInterest(afterUnwantedData)
+		conn.updateInterest(afterUnwantedData)
 		return
 	default:
-		s.read()
+		conn.read()
 	}
 	c.runActions()
 }
 
 // finishConnect handles the outcome of a connection attempt.
-func (s *backendConn) finishConnect() {
-	s.connecting = false
-	s.pool.loop.deadlines[s.fd] = 0
-	if socketError(s.fd) != nil {
-		s.reportUnreachable()
-		s.client.machine.ConnectFailed()
+func (conn *backendConn) finishConnect() {
+	conn.connecting = false
+	conn.pool.loop.deadlines[conn.fd] = 0
+	if socketError(conn.fd) != nil {
+		conn.reportUnreachable()
+		conn.client.machine.ConnectFailed()
 		return
 	}
-	s.pool.backend.ReportConnect(true)
-	s.client.machine.Connected(false)
+	conn.pool.backend.ReportConnect(true /* connected */)
+	conn.client.machine.Connected(false /* reused */)
 }
 
 // reportUnreachable reports a failed connection attempt to the backend's passive health check.
-func (s *backendConn) reportUnreachable() { s.pool.backend.ReportConnect(false) }
+func (conn *backendConn) reportUnreachable() { conn.pool.backend.ReportConnect(false /* connected */) }
 
 // read reads once from the socket and passes the result to the machine.
-func (s *backendConn) read() {
-	l, m := s.pool.loop, s.client.machine
-	n, errno := read(s.fd, l.buf)
+func (conn *backendConn) read() {
+	l, m := conn.pool.loop, conn.client.machine
+	n, errno := read(conn.fd, l.buf)
 	switch {
 	case errno == syscall.EAGAIN:
 	case errno != 0:
@@ -344,13 +348,13 @@ func (s *backendConn) read() {
 }
 
 // write writes the machine's output to the backend.
-func (s *backendConn) write() {
-	m := s.client.machine
+func (conn *backendConn) write() {
+	m := conn.client.machine
 	a, b := m.BackendOutput()
 	if len(a)+len(b) == 0 {
 		return
 	}
-	n, errno := write(s.fd, a, b)
+	n, errno := write(conn.fd, a, b)
 	if errno != 0 {
 		m.BackendSendFailed()
 	} else {
@@ -359,8 +363,8 @@ func (s *backendConn) write() {
 }
 
 // updateInterest sets the events that epoll reports for the backend; see client.updateInterest.
-func (s *backendConn) updateInterest(gotUnwantedData bool) {
-	m := s.client.machine
+func (conn *backendConn) updateInterest(gotUnwantedData bool) {
+	m := conn.client.machine
 	var mask uint32
 	if m.WantBackend() {
 		mask = readable
@@ -368,13 +372,13 @@ func (s *backendConn) updateInterest(gotUnwantedData bool) {
 	if a, b := m.BackendOutput(); len(a)+len(b) > 0 {
 		mask |= writable
 	}
-	l := s.pool.loop
-	current := l.fds[s.fd].events
+	l := conn.pool.loop
+	current := l.fds[conn.fd].events
 	if !gotUnwantedData && current&readable != 0 {
 		mask |= readable
 	}
 	if mask != current {
-		_ = l.setInterest(s.fd, mask, removeWhenEmpty)
+		_ = l.setInterest(conn.fd, mask, removeWhenEmpty)
 	}
 }
 

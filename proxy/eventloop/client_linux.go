@@ -38,14 +38,13 @@ type client struct {
 // has just connected or has unread data.
 const lastRequestTimeout = time.Second
 
-// admit starts to serve the connection fd, which was accepted on the listener on. s is its TLS
-// state, or nil. If the connection cannot be registered with epoll, admit closes it and returns
-// nil.
-func (l *loop) admit(fd int32, from netip.Addr, on *exchange.Listener, s *tlsState) *client {
+// admit starts to serve the connection fd, which was accepted on listener. secure is its TLS state,
+// or nil. If the connection cannot be registered with epoll, admit closes it and returns nil.
+func (l *loop) admit(fd int32, from netip.Addr, listener *exchange.Listener, secure *tlsState) *client {
 	c := l.newClient()
-	*c = client{loop: l, fd: fd, tls: s, listener: on}
+	*c = client{loop: l, fd: fd, tls: secure, listener: listener}
 	c.setAddr(from)
-	if s == nil && on.ExpectsProxyHeader(&l.engine.cfg.Exchange, from) {
+	if secure == nil && listener.ExpectsProxyHeader(&l.engine.cfg.Exchange, from) {
 		c.proxyHeader = new(proxyHeader)
 	}
 	l.add(fd, c, nil)
@@ -198,6 +197,7 @@ func (c *client) runActions() {
 		if actions&exchange.Connect != 0 {
 			c.connect()
 		}
+		// SwitchEngine and all actions with higher bits are final actions.
 		if actions >= exchange.SwitchEngine && c.runFinalAction(actions) {
 			return
 		}
@@ -273,16 +273,16 @@ func (l *loop) evictSlowClients() {
 		case c.h2Conn() != nil: // an idle HTTP/2 connection is evicted through its StreamSlots
 			for _, r := range c.tls.h2.requests {
 				if r.machine.ClientTooSlow() {
-					all = append(all, candidate{r, r.machine.Record.Start})
+					all = append(all, candidate{c: r, since: r.machine.Record.Start})
 				}
 			}
 		case c.machine != nil:
 			if c.machine.ClientTooSlow() {
-				all = append(all, candidate{c, c.machine.Record.Start})
+				all = append(all, candidate{c: c, since: c.machine.Record.Start})
 			}
 		default:
 			if since := c.idleSince(); l.env.Now.Sub(since) > exchange.CrowdedIdleTimeout {
-				all = append(all, candidate{c, since})
+				all = append(all, candidate{c: c, since: since})
 			}
 		}
 	}
@@ -319,6 +319,8 @@ func (c *client) updateInterest(gotUnwantedData bool) {
 	}
 }
 
+// handleDeadline closes a client that has been idle for too long, or tells the machine that its
+// deadline has passed.
 func (c *client) handleDeadline() {
 	if h2 := c.h2Conn(); h2 != nil {
 		h2.handleDeadline()
@@ -335,7 +337,7 @@ func (c *client) handleDeadline() {
 	c.runActions()
 }
 
-// The arguments of client.close.
+// The values of the reset argument of client.close and closeFD.
 const (
 	withReset    = true
 	withoutReset = false

@@ -31,7 +31,7 @@ type Config struct {
 // Port is a listener that the loops serve.
 type Port struct {
 	net.Listener
-	On *exchange.Listener
+	On *exchange.Listener // the listener's name and settings
 }
 
 // errOutOfResources means that this process cannot open another connection.

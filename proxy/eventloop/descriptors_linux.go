@@ -11,9 +11,10 @@ const reservedDescriptors = 128
 // descriptorLimit returns how many descriptors the process may open. The Go runtime has already
 // raised the soft limit to the hard limit.
 func descriptorLimit() int {
+	const unlimited = 1 << 30 // stands for no limit, and fits into an int32
 	var r syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &r); err != nil || r.Cur > 1<<30 {
-		return 1 << 30
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &r); err != nil || r.Cur > unlimited {
+		return unlimited
 	}
 	return int(r.Cur)
 }

@@ -66,7 +66,7 @@ func New(cfg Config, listeners ...Port) (*Engine, error) {
 			e.Close()
 			return nil, fmt.Errorf("listen with event loops: %w", err)
 		}
-		e.ports = append(e.ports, port{fd, ln.On})
+		e.ports = append(e.ports, port{fd: fd, listener: ln.On})
 	}
 	for range cfg.Loops {
 		l, err := newLoop(e)
@@ -105,7 +105,7 @@ func duplicateListener(ln Port) (int32, error) {
 // closePorts closes the listeners.
 func (e *Engine) closePorts() {
 	for _, p := range e.ports {
-		closeFD(p.fd, false)
+		closeFD(p.fd, withoutReset)
 	}
 }
 
@@ -242,7 +242,7 @@ func (e *Engine) logAcceptErrors(ctx context.Context) {
 // logged.
 func (e *Engine) reportAcceptError(err error, pause time.Duration) {
 	select {
-	case e.acceptErrors <- acceptError{os.NewSyscallError("accept", err), pause}:
+	case e.acceptErrors <- acceptError{err: os.NewSyscallError("accept", err), pause: pause}:
 	default:
 	}
 }

@@ -47,14 +47,14 @@ const maxRequestsForEagerFlush = 1
 // newH2Conn returns the state of a new HTTP/2 connection.
 func (l *loop) newH2Conn(tls *tlsState, slots exchange.StreamSlots) *h2Conn {
 	timeouts := &l.engine.cfg.Exchange.Timeouts
-	x := &h2Conn{slots: slots}
-	wake := func() { l.post(func(*loop) { x.flush() }) }
-	x.Session = http2.NewSession(tls.conn, http2.ServerConfig{FirstRequestTimeout: timeouts.Headers, IdleTimeout: timeouts.KeepAlive, WriteTimeout: timeouts.Body}, wake)
-	slots.OnEvict(func() { l.post(func(*loop) { x.startShutdown() }) })
+	h2 := &h2Conn{slots: slots}
+	wake := func() { l.post(func(*loop) { h2.flush() }) }
+	h2.Session = http2.NewSession(tls.conn, http2.ServerConfig{FirstRequestTimeout: timeouts.Headers, IdleTimeout: timeouts.KeepAlive, WriteTimeout: timeouts.Body}, wake)
+	slots.OnEvict(func() { l.post(func(*loop) { h2.startShutdown() }) })
 	if l.env.Stopping {
-		x.GoAway(http2.AcceptStreamsInFlight)
+		h2.GoAway(http2.AcceptStreamsInFlight)
 	}
-	return x
+	return h2
 }
 
 // h2Conn returns the client's HTTP/2 state, or nil if the client is not an HTTP/2 connection.
@@ -66,20 +66,20 @@ func (c *client) h2Conn() *h2Conn {
 }
 
 // startShutdown sends GOAWAY, so that the connection closes once its requests have finished.
-func (x *h2Conn) startShutdown() {
-	if x.closed || x.finalGoAwayAt != 0 {
+func (h2 *h2Conn) startShutdown() {
+	if h2.closed || h2.finalGoAwayAt != 0 {
 		return
 	}
-	x.GoAway(http2.AcceptStreamsInFlight)
-	x.finalGoAwayAt = x.owner.loop.env.Now.After(httpconv.ShutdownDelay)
-	x.owner.tightenDeadline(x.finalGoAwayAt)
-	x.flush()
+	h2.GoAway(http2.AcceptStreamsInFlight)
+	h2.finalGoAwayAt = h2.owner.loop.env.Now.After(httpconv.ShutdownDelay)
+	h2.owner.tightenDeadline(h2.finalGoAwayAt)
+	h2.flush()
 }
 
 // stop is like startShutdown, but refuses new requests at once.
-func (x *h2Conn) stop() {
-	x.GoAway(http2.RefuseNewStreams)
-	x.flush()
+func (h2 *h2Conn) stop() {
+	h2.GoAway(http2.RefuseNewStreams)
+	h2.flush()
 }
 
 // tightenDeadline sets the deadline of the client's socket to at, unless at is 0 or the current
@@ -92,51 +92,51 @@ func (c *client) tightenDeadline(at rawconn.Instant) {
 
 // receive handles decrypted input. err is the error that ended the read, which is normally
 // errWouldBlock.
-func (x *h2Conn) receive(p []byte, err error) {
+func (h2 *h2Conn) receive(p []byte, err error) {
 	if len(p) > 0 {
-		if protocolErr := x.Receive(p); protocolErr != nil {
+		if protocolErr := h2.Receive(p); protocolErr != nil {
 			err = protocolErr
 		}
-		x.handleStreamEvents()
+		h2.handleStreamEvents()
 	}
 	if _, wouldBlock := err.(errWouldBlock); wouldBlock { //nolint:errorlint // never wrapped, and checked for each read
-		x.queueFlush()
+		h2.queueFlush()
 		return
 	}
-	x.flush()
-	if !x.closed {
-		x.owner.close(withoutReset)
+	h2.flush()
+	if !h2.closed {
+		h2.owner.close(withoutReset)
 	}
 }
 
 // handleStreamEvents handles every stream whose state has changed.
-func (x *h2Conn) handleStreamEvents() {
-	for st := x.NextReady(); st != nil; st = x.NextReady() {
+func (h2 *h2Conn) handleStreamEvents() {
+	for st := h2.NextReady(); st != nil; st = h2.NextReady() {
 		if c, ok := st.Owner().(*client); ok {
 			c.resumeRequest()
 		} else {
-			x.beginRequest(st)
+			h2.beginRequest(st)
 		}
 	}
 }
 
 // beginRequest starts to serve the request on a new stream.
-func (x *h2Conn) beginRequest(st *http2.Stream) {
-	l, from := x.owner.loop, x.owner
+func (h2 *h2Conn) beginRequest(st *http2.Stream) {
+	l, from := h2.owner.loop, h2.owner
 	if st.Lost() { // the client has already canceled the request
-		x.Close(st)
-		x.queueFlush()
+		h2.Close(st)
+		h2.queueFlush()
 		return
 	}
-	free := x.slots.Take()
+	free := h2.slots.Take()
 	if free == nil { // a loop cannot wait for a slot, but a goroutine can
-		x.slots.Serve(x.Detach(st, nil), nil)
+		h2.slots.Serve(h2.Detach(st, nil), nil)
 		return
 	}
 	c := l.newClient()
 	*c = client{loop: l, fd: -1, listener: from.listener, ip: from.ip, ipLen: from.ipLen, trusted: from.trusted}
-	c.request = &h2Request{conn: x, stream: st, free: free, index: len(x.requests)}
-	x.requests = append(x.requests, c)
+	c.request = &h2Request{conn: h2, stream: st, free: free, index: len(h2.requests)}
+	h2.requests = append(h2.requests, c)
 	st.SetOwner(c)
 	c.machine = l.newMachine()
 	c.machine.Secure, c.machine.HTTP2, c.machine.Listener = true, true, c.listener
@@ -235,7 +235,7 @@ func (c *client) writeStream(first, second []byte) bool {
 // it to a goroutine. It returns false if the request is still running.
 func (c *client) endStream(actions exchange.Actions) bool {
 	req := c.request
-	x := req.conn
+	h2 := req.conn
 	switch {
 	case actions&exchange.HalfClose != 0: // a stream need not linger: closing it cannot destroy the response
 		c.machine.ClientEnded()
@@ -244,13 +244,13 @@ func (c *client) endStream(actions exchange.Actions) bool {
 		unread := slices.Clone(c.machine.Unread())
 		req.consumeUsedInput()
 		c.removeRequest()
-		x.slots.Serve(x.Detach(req.stream, unread), req.free)
+		h2.slots.Serve(h2.Detach(req.stream, unread), req.free)
 	default:
 		c.removeRequest()
-		x.Close(req.stream)
+		h2.Close(req.stream)
 		req.free()
 	}
-	x.queueFlush()
+	h2.queueFlush()
 	return true
 }
 
@@ -280,45 +280,45 @@ func (c *client) handleRequestDeadline() {
 
 // handleDeadline handles the deadline of the socket. That one deadline stands for the earliest of
 // several: the deadlines of the requests, the write timeout, the idle timeout and finalGoAwayAt.
-func (x *h2Conn) handleDeadline() {
-	c, now := x.owner, x.owner.loop.env.Now
-	for _, r := range slices.Clone(x.requests) {
+func (h2 *h2Conn) handleDeadline() {
+	c, now := h2.owner, h2.owner.loop.env.Now
+	for _, r := range slices.Clone(h2.requests) {
 		if req := r.request; req != nil && req.deadline != 0 && req.deadline <= now {
 			r.handleRequestDeadline()
 		}
 	}
 	timeouts := &c.loop.engine.cfg.Exchange.Timeouts
 	if len(c.tls.unsent) > 0 {
-		if now.Sub(x.progressAt) >= timeouts.Body {
+		if now.Sub(h2.progressAt) >= timeouts.Body {
 			c.close(withReset)
 			return
 		}
-		c.tightenDeadline(x.progressAt.After(timeouts.Body))
+		c.tightenDeadline(h2.progressAt.After(timeouts.Body))
 	} else {
-		if len(x.requests) == 0 && x.stillReceiving() {
-			x.Touch() // the connection is not idle yet
+		if len(h2.requests) == 0 && h2.stillReceiving() {
+			h2.Touch() // the connection is not idle yet
 		}
-		idle, err := x.CheckIdle()
+		idle, err := h2.CheckIdle()
 		c.tightenDeadline(idle)
 		if err != nil {
-			x.flush()
-			if !x.closed {
+			h2.flush()
+			if !h2.closed {
 				c.close(withoutReset)
 			}
 			return
 		}
 	}
-	if x.finalGoAwayAt != 0 {
-		if now >= x.finalGoAwayAt {
-			x.GoAway(http2.RefuseNewStreams)
+	if h2.finalGoAwayAt != 0 {
+		if now >= h2.finalGoAwayAt {
+			h2.GoAway(http2.RefuseNewStreams)
 		} else {
-			c.tightenDeadline(x.finalGoAwayAt)
+			c.tightenDeadline(h2.finalGoAwayAt)
 		}
 	}
-	for _, r := range x.requests {
+	for _, r := range h2.requests {
 		c.tightenDeadline(r.request.deadline)
 	}
-	x.flush()
+	h2.flush()
 }
 
 // drainPollInterval is how often a closing connection checks whether the client has received all
@@ -329,23 +329,23 @@ const drainPollInterval = 50 * time.Millisecond
 // buffer, which can take minutes. The socket must stay open until then. A closed socket would
 // respond to the client's next WINDOW_UPDATE with a reset, and the rest of the output would be
 // lost.
-func (x *h2Conn) stillReceiving() bool {
-	n, now, cfg := unackedBytes(x.owner.fd), x.owner.loop.env.Now, &x.owner.loop.engine.cfg.Exchange
-	if n != x.lastUnacked {
-		x.lastUnacked, x.progressAt = n, now
+func (h2 *h2Conn) stillReceiving() bool {
+	n, now, cfg := unackedBytes(h2.owner.fd), h2.owner.loop.env.Now, &h2.owner.loop.engine.cfg.Exchange
+	if n != h2.lastUnacked {
+		h2.lastUnacked, h2.progressAt = n, now
 	}
 	timeout := cfg.Timeouts.Body
 	if cfg.Gate.Crowded() { // other clients are waiting for this slot
 		timeout = exchange.CrowdedIdleTimeout
 	}
-	return n > 0 && now.Sub(x.progressAt) < timeout
+	return n > 0 && now.Sub(h2.progressAt) < timeout
 }
 
 // queueFlush makes the loop call flush soon.
-func (x *h2Conn) queueFlush() {
-	if !x.flushQueued && !x.closed {
-		x.flushQueued = true
-		x.owner.loop.h2ToFlush = append(x.owner.loop.h2ToFlush, x)
+func (h2 *h2Conn) queueFlush() {
+	if !h2.flushQueued && !h2.closed {
+		h2.flushQueued = true
+		h2.owner.loop.h2ToFlush = append(h2.owner.loop.h2ToFlush, h2)
 	}
 }
 
@@ -353,24 +353,24 @@ func (x *h2Conn) queueFlush() {
 func (l *loop) flushH2Conns(maxRequests int) {
 	all := l.h2ToFlush
 	l.h2ToFlush = l.h2ToFlushSpare
-	for _, x := range all {
-		if len(x.requests) > maxRequests {
-			l.h2ToFlush = append(l.h2ToFlush, x)
+	for _, h2 := range all {
+		if len(h2.requests) > maxRequests {
+			l.h2ToFlush = append(l.h2ToFlush, h2)
 			continue
 		}
-		x.flush()
+		h2.flush()
 	}
 	clear(all)
 	l.h2ToFlushSpare = all[:0]
 }
 
 // flush writes as much of the connection's output as the socket accepts.
-func (x *h2Conn) flush() {
-	if x.closed {
+func (h2 *h2Conn) flush() {
+	if h2.closed {
 		return
 	}
-	x.flushQueued = true // the loop below picks up any new output, so there is no need to queue it
-	c, l, tls := x.owner, x.owner.loop, x.owner.tls
+	h2.flushQueued = true // the loop below picks up any new output, so there is no need to queue it
+	c, l, tls := h2.owner, h2.owner.loop, h2.owner.tls
 	for {
 		if len(tls.unsent) > 0 {
 			n, errno := write(c.fd, tls.unsent, nil)
@@ -379,41 +379,41 @@ func (x *h2Conn) flush() {
 				return
 			}
 			if n > 0 {
-				x.progressAt = l.env.Now
+				h2.progressAt = l.env.Now
 			}
 			tls.unsent = tls.unsent[n:]
 			if len(tls.unsent) > 0 {
 				break
 			}
-			x.releaseUnsent()
+			h2.releaseUnsent()
 		}
-		out := x.Output()
+		out := h2.Output()
 		if len(out) == 0 {
 			break
 		}
-		if !x.write(out) {
+		if !h2.write(out) {
 			c.close(withReset)
 			return
 		}
-		x.Sent()
-		x.handleStreamEvents()
+		h2.Sent()
+		h2.handleStreamEvents()
 		if len(tls.unsent) > 0 {
 			break
 		}
 	}
-	x.flushQueued = false
+	h2.flushQueued = false
 	mask := uint32(readable)
 	if len(tls.unsent) > 0 {
 		mask |= writable
-		c.tightenDeadline(x.progressAt.After(l.engine.cfg.Exchange.Timeouts.Body))
-	} else if x.Drained() {
-		if !x.stillReceiving() {
+		c.tightenDeadline(h2.progressAt.After(l.engine.cfg.Exchange.Timeouts.Body))
+	} else if h2.Drained() {
+		if !h2.stillReceiving() {
 			c.close(withoutReset)
 			return
 		}
 		c.tightenDeadline(l.env.Now.After(drainPollInterval))
 	}
-	if len(x.requests) == 0 {
+	if len(h2.requests) == 0 {
 		c.tightenDeadline(l.env.Now.After(l.engine.cfg.Exchange.Timeouts.KeepAlive))
 	}
 	if l.fds[c.fd].events != mask {
@@ -423,8 +423,8 @@ func (x *h2Conn) flush() {
 
 // write encrypts and writes p, and saves the part that the socket does not accept. It returns false
 // if the write fails.
-func (x *h2Conn) write(p []byte) bool {
-	c, l, tls := x.owner, x.owner.loop, x.owner.tls
+func (h2 *h2Conn) write(p []byte) bool {
+	c, l, tls := h2.owner, h2.owner.loop, h2.owner.tls
 	l.pipe.out = l.ciphertext[:0]
 	_, err := tls.conn.Write(p)
 	out := l.pipe.out
@@ -434,10 +434,10 @@ func (x *h2Conn) write(p []byte) bool {
 		return false
 	}
 	if rest := out[n:]; len(rest) > 0 {
-		x.progressAt = l.env.Now
+		h2.progressAt = l.env.Now
 		if len(rest) > maxUnpooledUnsent {
-			x.unsentBuf = unsentBufs.Get().(*[unsentBufSize]byte)
-			tls.unsent = x.unsentBuf[:0]
+			h2.unsentBuf = unsentBufs.Get().(*[unsentBufSize]byte)
+			tls.unsent = h2.unsentBuf[:0]
 		}
 		tls.unsent = append(tls.unsent, rest...)
 	}
@@ -455,28 +455,28 @@ const (
 var unsentBufs = sync.Pool{New: func() any { return new([unsentBufSize]byte) }}
 
 // releaseUnsent frees the buffer for unsent output, all of which has been written.
-func (x *h2Conn) releaseUnsent() {
-	if x.unsentBuf != nil {
-		unsentBufs.Put(x.unsentBuf)
-		x.unsentBuf = nil
+func (h2 *h2Conn) releaseUnsent() {
+	if h2.unsentBuf != nil {
+		unsentBufs.Put(h2.unsentBuf)
+		h2.unsentBuf = nil
 	}
-	x.owner.tls.unsent = nil
+	h2.owner.tls.unsent = nil
 }
 
 // endRequests ends all requests of a connection that is being closed, by calling notify with each
 // request's machine.
-func (x *h2Conn) endRequests(notify func(*exchange.Machine)) {
-	if x.closed {
+func (h2 *h2Conn) endRequests(notify func(*exchange.Machine)) {
+	if h2.closed {
 		return
 	}
-	x.closed = true
-	x.End()
-	for _, r := range slices.Clone(x.requests) {
+	h2.closed = true
+	h2.End()
+	for _, r := range slices.Clone(h2.requests) {
 		notify(r.machine)
 		r.runActions()
 	}
-	for st := x.NextReady(); st != nil; st = x.NextReady() { // requests that have not begun
-		x.Close(st)
+	for st := h2.NextReady(); st != nil; st = h2.NextReady() { // requests that have not begun
+		h2.Close(st)
 	}
-	x.slots.Close()
+	h2.slots.Close()
 }

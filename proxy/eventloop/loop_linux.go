@@ -122,8 +122,8 @@ func (l *loop) close() {
 		return
 	}
 	l.mail.closed = true
-	closeFD(l.mail.fd, false)
-	closeFD(l.ep, false)
+	closeFD(l.mail.fd, withoutReset)
+	closeFD(l.ep, withoutReset)
 }
 
 // post makes the loop call do, unless the loop has been closed. Any goroutine may call post.
@@ -193,7 +193,7 @@ func (l *loop) handleEvents(events []event) {
 // or starved of CPU since it last asked for events, and a peer must not time out because of that.
 func (l *loop) catchUp(events []event) {
 	for range len(l.fds)/maxEvents + 1 { // enough batches for every descriptor to be reported
-		n, _ := epollWait(l.ep, events, 0, false)
+		n, _ := epollWait(l.ep, events, 0 /* ms */, false /* notifyScheduler */)
 		l.handleEvents(events[:n])
 		if n < len(events) {
 			return
@@ -218,7 +218,7 @@ const (
 func (l *loop) waitForEvents(events []event) int {
 	ms := l.timeout()
 	if uint(ms) <= rawWaitMillis { // the conversion makes -1 (no deadline) a large number
-		n, _ := epollWait(l.ep, events, ms, false)
+		n, _ := epollWait(l.ep, events, ms, false /* notifyScheduler */)
 		return n
 	}
 	notifyScheduler := l.emptyWaits >= maxEmptyRawWaits
@@ -249,18 +249,18 @@ func (l *loop) timeout() int {
 	if d <= 0 {
 		return 0
 	}
-	return int(min(d/time.Millisecond, 1<<30)) + 1
+	return int(min(d/time.Millisecond, 1<<30)) + 1 // round up, and stay within the int32 that epoll takes
 }
 
 // dispatch passes an event to the owner of its descriptor.
 func (l *loop) dispatch(ev *event) {
-	s := l.find(ev)
+	entry := l.find(ev)
 	switch {
-	case s == nil:
-	case s.client != nil:
-		s.client.handleEvent(ev.Events)
-	case s.backend != nil:
-		s.backend.handleEvent(ev.Events)
+	case entry == nil:
+	case entry.client != nil:
+		entry.client.handleEvent(ev.Events)
+	case entry.backend != nil:
+		entry.backend.handleEvent(ev.Events)
 	case ev.Fd == l.mail.fd:
 		l.runMailbox()
 	default:
@@ -272,13 +272,13 @@ func (l *loop) dispatch(ev *event) {
 
 // expire handles the deadline of fd.
 func (l *loop) expire(fd int32) {
-	switch s := &l.fds[fd]; {
-	case s.client != nil:
-		s.client.handleDeadline()
-	case s.backend != nil && s.backend.connecting:
-		s.backend.redial()
-	case s.backend != nil:
-		s.backend.closeIdle() // idle for too long
+	switch entry := &l.fds[fd]; {
+	case entry.client != nil:
+		entry.client.handleDeadline()
+	case entry.backend != nil && entry.backend.connecting:
+		entry.backend.redial()
+	case entry.backend != nil:
+		entry.backend.closeIdle() // idle for too long
 	case l.engine.findPort(fd) == nil:
 	case l.acceptState == acceptActive:
 		l.watchListener(fd)
@@ -287,6 +287,7 @@ func (l *loop) expire(fd int32) {
 	}
 }
 
+// picker returns the loop's own Picker for set, which chooses backends without a lock.
 func (l *loop) picker(set *upstream.Set) *upstream.Picker {
 	p := l.pickers[set]
 	if p == nil {

@@ -63,41 +63,41 @@ func (c *client) joinPipeline(p *pool) bool {
 	if !p.backend.Pipelines() || !c.canPipeline() {
 		return false
 	}
-	s := p.pipelined
-	if s == nil {
-		s = p.take(false)
-		if s == nil {
+	conn := p.pipelined
+	if conn == nil {
+		conn = p.take(false /* verify */)
+		if conn == nil {
 			return false // the caller opens a connection, which a later request can pipeline on
 		}
-		s.pipeline = new(pipeline)
-		p.pipelined = s
+		conn.pipeline = new(pipeline)
+		p.pipelined = conn
 	}
-	line := s.pipeline
+	line := conn.pipeline
 	if len(line.waiting) >= maxPipelinedRequests {
 		return false
 	}
 	line.waiting = append(line.waiting, c)
 	line.live++
 	line.unsent++
-	p.loop.deadlines[s.fd] = 0
-	c.backend = s
-	c.machine.Connected(true)
+	p.loop.deadlines[conn.fd] = 0
+	c.backend = conn
+	c.machine.Connected(true /* reused */)
 	return true
 }
 
 // sendRequest writes the client's request. On a pipelined connection it queues the request for
 // flushPipeline instead.
-func (s *backendConn) sendRequest(c *client) {
-	line := s.pipeline
+func (conn *backendConn) sendRequest(c *client) {
+	line := conn.pipeline
 	if line == nil {
-		s.write()
+		conn.write()
 		return
 	}
 	a, b := c.machine.BackendOutput()
 	line.out = append(append(line.out, a...), b...)
 	if !line.flushQueued {
 		line.flushQueued = true
-		s.pool.loop.pipelinesToFlush = append(s.pool.loop.pipelinesToFlush, s)
+		conn.pool.loop.pipelinesToFlush = append(conn.pool.loop.pipelinesToFlush, conn)
 	}
 	c.machine.BackendSent(len(a) + len(b))
 }
@@ -113,23 +113,23 @@ func (l *loop) flushAll() {
 
 func (l *loop) flushPipelines() {
 	for i := 0; i < len(l.pipelinesToFlush); i++ { // a failure may append to the slice
-		s := l.pipelinesToFlush[i]
-		s.pipeline.flushQueued = false
-		s.flushPipeline()
+		conn := l.pipelinesToFlush[i]
+		conn.pipeline.flushQueued = false
+		conn.flushPipeline()
 	}
 	clear(l.pipelinesToFlush)
 	l.pipelinesToFlush = l.pipelinesToFlush[:0]
 }
 
 // flushPipeline writes as much of the queued requests as the socket accepts.
-func (s *backendConn) flushPipeline() {
-	l, line := s.pool.loop, s.pipeline
+func (conn *backendConn) flushPipeline() {
+	l, line := conn.pool.loop, conn.pipeline
 	if len(line.out) == 0 || line.state == pipelineClosed {
 		return
 	}
-	n, errno := write(s.fd, line.out, nil)
+	n, errno := write(conn.fd, line.out, nil)
 	if errno != 0 {
-		s.failPipeline()
+		conn.failPipeline()
 		return
 	}
 	rest := copy(line.out, line.out[n:])
@@ -138,20 +138,20 @@ func (s *backendConn) flushPipeline() {
 	if rest > 0 {
 		mask |= writable
 	}
-	if l.fds[s.fd].events != mask && l.setInterest(s.fd, mask, removeWhenEmpty) != nil {
-		s.failPipeline()
+	if l.fds[conn.fd].events != mask && l.setInterest(conn.fd, mask, removeWhenEmpty) != nil {
+		conn.failPipeline()
 	}
 }
 
 // readPipeline reads once, and passes each complete response to its client.
-func (s *backendConn) readPipeline() {
-	l, line := s.pool.loop, s.pipeline
-	n, errno := read(s.fd, l.buf)
+func (conn *backendConn) readPipeline() {
+	l, line := conn.pool.loop, conn.pipeline
+	n, errno := read(conn.fd, l.buf)
 	switch {
 	case errno == syscall.EAGAIN:
 		return
 	case errno != 0, n == 0:
-		s.failPipeline()
+		conn.failPipeline()
 		return
 	}
 	p := l.buf[:n]
@@ -162,7 +162,7 @@ func (s *backendConn) readPipeline() {
 	line.reading = true
 	for len(p) > 0 && !line.unusable {
 		size, ok := line.nextResponseSize(p)
-		unsolicited := size > 0 && len(line.waiting) <= line.unsent
+		unsolicited := size > 0 && len(line.waiting) <= line.unsent // no request that was written is waiting
 		if !ok || unsolicited {
 			line.unusable = true
 			break
@@ -182,12 +182,12 @@ func (s *backendConn) readPipeline() {
 	line.reading = false
 	line.in = append(line.in[:0], p...)
 	switch {
-	case line.unusable, len(line.waiting) == 0 && len(line.in) > 0:
-		s.failPipeline()
+	case line.unusable, len(line.waiting) == 0 && len(line.in) > 0: // the latter: bytes that no request asked for
+		conn.failPipeline()
 	case line.live == 0 && line.state != pipelineOpen:
-		s.retirePipeline()
+		conn.retirePipeline()
 	case len(line.waiting) == 0:
-		l.setDeadline(s.fd, l.env.Now.After(l.engine.backendIdleTimeout))
+		l.setDeadline(conn.fd, l.env.Now.After(l.engine.backendIdleTimeout))
 	}
 }
 
@@ -216,8 +216,8 @@ func (line *pipeline) nextResponseSize(p []byte) (size int, ok bool) {
 
 // leavePipeline removes a client that no longer waits for its response. The connection is then
 // retired, because closing it is the only way to tell the backend that a request was abandoned.
-func (s *backendConn) leavePipeline(c *client) {
-	line := s.pipeline
+func (conn *backendConn) leavePipeline(c *client) {
+	line := conn.pipeline
 	i := slices.Index(line.waiting, c)
 	if i < 0 { // the client has its response, but its machine found the connection unfit for reuse
 		line.unusable = true
@@ -225,31 +225,31 @@ func (s *backendConn) leavePipeline(c *client) {
 	}
 	line.waiting[i] = nil
 	line.live--
-	s.retirePipeline()
+	conn.retirePipeline()
 }
 
 // retirePipeline stops new requests from joining, and closes the connection if no client is
 // waiting.
-func (s *backendConn) retirePipeline() {
-	if s.pipeline.state == pipelineOpen {
-		s.pipeline.state = pipelineRetired
+func (conn *backendConn) retirePipeline() {
+	if conn.pipeline.state == pipelineOpen {
+		conn.pipeline.state = pipelineRetired
 	}
-	if s.pool.pipelined == s {
-		s.pool.pipelined = nil
+	if conn.pool.pipelined == conn {
+		conn.pool.pipelined = nil
 	}
-	if s.pipeline.live == 0 && !s.pipeline.reading && s.pipeline.state != pipelineClosed {
-		s.pipeline.state = pipelineClosed
-		s.close()
+	if conn.pipeline.live == 0 && !conn.pipeline.reading && conn.pipeline.state != pipelineClosed {
+		conn.pipeline.state = pipelineClosed
+		conn.close()
 	}
 }
 
 // failPipeline closes the connection and reports the failure to the waiting clients, which retry
 // their requests.
-func (s *backendConn) failPipeline() {
-	line := s.pipeline
+func (conn *backendConn) failPipeline() {
+	line := conn.pipeline
 	waiting := line.waiting
 	line.waiting, line.live, line.out = nil, 0, nil
-	s.retirePipeline()
+	conn.retirePipeline()
 	for _, c := range waiting {
 		if c != nil {
 			c.backend = nil

@@ -143,9 +143,10 @@ func connect(addr netip.AddrPort) (fd int32, err error) {
 // Sockets that are accepted from a listener inherit the setting.
 func enableKeepAlive(fd int) {
 	_ = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_KEEPALIVE, 1)
-	_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE, 60)
-	_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, 15)
-	_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_KEEPCNT, 4)
+	const idleSeconds, secondsBetweenProbes, probes = 60, 15, 4
+	_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE, idleSeconds)
+	_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, secondsBetweenProbes)
+	_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_KEEPCNT, probes)
 }
 
 // socketError returns the pending error of a socket.
@@ -157,6 +158,8 @@ func socketError(fd int32) error {
 	return err
 }
 
+// closeFD closes fd. If reset is true, a linger time of 0 makes the kernel send a TCP reset instead
+// of a FIN.
 func closeFD(fd int32, reset bool) {
 	if reset {
 		_ = syscall.SetsockoptLinger(int(fd), syscall.SOL_SOCKET, syscall.SO_LINGER, &syscall.Linger{Onoff: 1})

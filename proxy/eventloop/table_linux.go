@@ -31,7 +31,7 @@ type fdTable struct {
 const never = rawconn.Instant(1<<63 - 1)
 
 // add adds fd to the table without registering it with epoll.
-func (t *fdTable) add(fd int32, c *client, s *backendConn) {
+func (t *fdTable) add(fd int32, c *client, backend *backendConn) {
 	for int(fd) >= len(t.fds) {
 		n := max(64, 2*len(t.fds), int(fd)+1)
 		t.fds = append(t.fds, make([]fdEntry, n-len(t.fds))...)
@@ -41,7 +41,7 @@ func (t *fdTable) add(fd int32, c *client, s *backendConn) {
 	if t.gen == 0 {
 		t.gen = 1
 	}
-	t.fds[fd] = fdEntry{client: c, backend: s, gen: t.gen}
+	t.fds[fd] = fdEntry{client: c, backend: backend, gen: t.gen}
 }
 
 // find returns the entry for the descriptor of ev, or nil if the socket has been closed since the
@@ -50,11 +50,11 @@ func (t *fdTable) find(ev *event) *fdEntry {
 	if int(ev.Fd) >= len(t.fds) {
 		return nil
 	}
-	s := &t.fds[ev.Fd]
-	if s.gen == 0 || s.gen != uint32(ev.Pad) {
+	entry := &t.fds[ev.Fd]
+	if entry.gen == 0 || entry.gen != uint32(ev.Pad) { // epoll returns the generation in Pad
 		return nil
 	}
-	return s
+	return entry
 }
 
 // The values of the last argument of setInterest.
@@ -66,22 +66,22 @@ const (
 // setInterest sets the events that epoll reports for fd. Epoll reports errors even with an empty
 // mask. To prevent that, removeIfEmpty removes the descriptor from epoll if the mask is empty.
 func (t *fdTable) setInterest(fd int32, mask uint32, removeIfEmpty bool) error {
-	s := &t.fds[fd]
+	entry := &t.fds[fd]
 	op := syscall.EPOLL_CTL_MOD
 	switch {
-	case mask == 0 && removeIfEmpty && s.registered:
+	case mask == 0 && removeIfEmpty && entry.registered:
 		op = syscall.EPOLL_CTL_DEL
 	case mask == 0 && removeIfEmpty:
 		return nil
-	case !s.registered:
+	case !entry.registered:
 		op = syscall.EPOLL_CTL_ADD
-	case s.events == mask:
+	case entry.events == mask:
 		return nil
 	}
-	if err := epollCtl(t.ep, op, fd, s.gen, mask); err != nil {
+	if err := epollCtl(t.ep, op, fd, entry.gen, mask); err != nil {
 		return err
 	}
-	s.events, s.registered = mask, op != syscall.EPOLL_CTL_DEL
+	entry.events, entry.registered = mask, op != syscall.EPOLL_CTL_DEL
 	return nil
 }
 

@@ -19,7 +19,7 @@ import (
 // loop's tlsPipe, and the loop moves the data between that pipe and the socket.
 type tlsState struct {
 	conn    *tls.Conn
-	carrier *rawconn.Carrier
+	carrier *rawconn.Carrier // the transport underneath conn; it can be switched between a socket and the tlsPipe
 	// unsent is encrypted output that the socket has not accepted yet. While there is any, the
 	// machine is told that its last byte has not been sent (owesByte), so that it waits.
 	unsent   []byte
@@ -116,22 +116,22 @@ func duplicate(conn syscall.Conn) (int32, error) {
 	return int32(dup), err
 }
 
-// admitTLS is admit for a TLS client.
-func (l *loop) admitTLS(fd int32, from netip.Addr, on *exchange.Listener, s *tlsState, slots exchange.StreamSlots) {
+// admitTLS starts to serve a TLS client that Admit has passed to this loop.
+func (l *loop) admitTLS(fd int32, from netip.Addr, on *exchange.Listener, state *tlsState, slots exchange.StreamSlots) {
 	if l.plaintext == nil {
 		l.plaintext = make([]byte, plaintextSize)
 	}
-	s.carrier.Detach(&l.pipe)
+	state.carrier.Detach(&l.pipe)
 	if slots != nil {
-		s.h2 = l.newH2Conn(s, slots)
+		state.h2 = l.newH2Conn(state, slots)
 	}
-	c := l.admit(fd, from, on, s)
-	if x := s.h2; c != nil && x != nil {
+	c := l.admit(fd, from, on, state)
+	if x := state.h2; c != nil && x != nil {
 		x.owner = c
 		x.queueFlush()
 	}
 	if c != nil {
-		c.decrypt(nil, false) // the first request may have arrived with the handshake
+		c.decrypt(nil, false /* ended */) // the first request may have arrived with the handshake
 	}
 }
 
@@ -152,14 +152,14 @@ func (c *client) readTLS(p []byte, errno syscall.Errno) {
 // decrypt decrypts p and passes the plaintext on. ended is true if the client has closed its
 // sending side.
 func (c *client) decrypt(p []byte, ended bool) {
-	l, s := c.loop, c.tls
+	l, state := c.loop, c.tls
 	l.pipe.in, l.pipe.eof = p, ended
 	l.pipe.out = l.ciphertext[:0]
 	var n int
 	var err error
 	for err == nil && n < len(l.plaintext) {
 		var m int
-		m, err = s.conn.Read(l.plaintext[n:])
+		m, err = state.conn.Read(l.plaintext[n:])
 		n += m
 	}
 	l.pipe.in = nil
@@ -167,8 +167,8 @@ func (c *client) decrypt(p []byte, ended bool) {
 	if !c.writeTLSControl(l.pipe.out) {
 		err = net.ErrClosed
 	}
-	if s.h2 != nil {
-		s.h2.receive(l.plaintext[:n], err)
+	if state.h2 != nil {
+		state.h2.receive(l.plaintext[:n], err)
 		return
 	}
 	if n > 0 {
@@ -194,28 +194,29 @@ func (c *client) decrypt(p []byte, ended bool) {
 // writeTLSControl writes messages that TLS itself has generated, such as alerts. It returns false
 // if the write fails.
 func (c *client) writeTLSControl(p []byte) bool {
-	s := c.tls
+	state := c.tls
 	if len(p) == 0 {
 		return true
 	}
-	if len(s.unsent) > 0 {
-		s.unsent = append(s.unsent, p...)
-		return len(s.unsent) < maxUnsentTLS
+	if len(state.unsent) > 0 {
+		state.unsent = append(state.unsent, p...)
+		return len(state.unsent) < maxUnsentTLS
 	}
 	n, errno := write(c.fd, p, nil)
 	return errno == 0 && n == len(p)
 }
 
-// writeTLS is client.write for a TLS client.
+// writeTLS encrypts and writes the machine's output, a followed by b. It returns false if the write
+// fails.
 func (c *client) writeTLS(a, b []byte) bool {
-	l, s := c.loop, c.tls
-	if len(s.unsent) > 0 {
+	l, state := c.loop, c.tls
+	if len(state.unsent) > 0 {
 		return c.flushUnsent()
 	}
 	l.pipe.out = l.ciphertext[:0]
-	_, err := s.conn.Write(a)
+	_, err := state.conn.Write(a)
 	if err == nil && len(b) > 0 {
-		_, err = s.conn.Write(b)
+		_, err = state.conn.Write(b)
 	}
 	out := l.pipe.out
 	l.ciphertext = out[:0]
@@ -226,7 +227,7 @@ func (c *client) writeTLS(a, b []byte) bool {
 	}
 	sent := len(a) + len(b)
 	if n < len(out) {
-		s.unsent, s.owesByte = append(s.unsent[:0], out[n:]...), true
+		state.unsent, state.owesByte = append(state.unsent[:0], out[n:]...), true
 		sent--
 	}
 	c.machine.ClientSent(sent)
@@ -236,20 +237,20 @@ func (c *client) writeTLS(a, b []byte) bool {
 // flushUnsent writes the encrypted output that an earlier write left over. It returns false if the
 // write fails.
 func (c *client) flushUnsent() bool {
-	s := c.tls
-	n, errno := write(c.fd, s.unsent, nil)
+	state := c.tls
+	n, errno := write(c.fd, state.unsent, nil)
 	if errno != 0 {
 		c.machine.ClientFailed()
 		return false
 	}
-	s.unsent = s.unsent[n:]
-	if len(s.unsent) > 0 {
+	state.unsent = state.unsent[n:]
+	if len(state.unsent) > 0 {
 		c.machine.ClientSent(0) // the client is making progress, so restart the timeout
 		return true
 	}
-	s.unsent = nil
-	if s.owesByte {
-		s.owesByte = false
+	state.unsent = nil
+	if state.owesByte {
+		state.owesByte = false
 		c.machine.ClientSent(1)
 	}
 	return true
@@ -257,18 +258,19 @@ func (c *client) flushUnsent() bool {
 
 // closeNotify sends the TLS alert that ends the data, unless earlier data is still unsent.
 func (c *client) closeNotify() {
-	l, s := c.loop, c.tls
-	if len(s.unsent) > 0 {
+	l, state := c.loop, c.tls
+	if len(state.unsent) > 0 {
 		return
 	}
 	l.pipe.out = l.ciphertext[:0]
-	_ = s.conn.CloseWrite()
+	_ = state.conn.CloseWrite()
 	l.ciphertext = l.pipe.out[:0]
 	_ = c.writeTLSControl(l.pipe.out)
 }
 
-// adoptTLS is adopt for a TLS client.
-func (e *Engine) adoptTLS(fd int32, early []byte, on *exchange.Listener, s *tlsState) {
+// adoptTLS passes a TLS client to Config.Adopt, for an engine switch. early is decrypted input that
+// has already been read.
+func (e *Engine) adoptTLS(fd int32, early []byte, on *exchange.Listener, state *tlsState) {
 	e.adopting.Go(func() {
 		f := os.NewFile(uintptr(fd), "client")
 		conn, err := net.FileConn(f)
@@ -278,10 +280,10 @@ func (e *Engine) adoptTLS(fd int32, early []byte, on *exchange.Listener, s *tlsS
 			e.cfg.Exchange.Gate.Leave()
 			return
 		}
-		s.carrier.Attach(conn)
-		if len(s.unsent) > 0 {
-			_, _ = conn.Write(s.unsent) // if this fails, so will the next read or write
+		state.carrier.Attach(conn)
+		if len(state.unsent) > 0 {
+			_, _ = conn.Write(state.unsent) // if this fails, so will the next read or write
 		}
-		e.cfg.Adopt(s.conn, early, on)
+		e.cfg.Adopt(state.conn, early, on)
 	})
 }

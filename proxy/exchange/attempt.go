@@ -7,7 +7,9 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// requestPick asks the engine to pick a backend.
+// requestPick asks the engine to pick a backend. This begins an attempt: picking a backend,
+// connecting to it, sending the request and waiting for the response. An attempt that fails ends in
+// failAttempt.
 func (m *Machine) requestPick() {
 	m.stage, m.deadline = stagePicking, 0
 	m.actions |= Pick
@@ -39,23 +41,24 @@ func (m *Machine) switchEngineWithBody() {
 	m.stop(SwitchEngine)
 }
 
-// Picked reports that the request now holds a slot of the backend s.
-func (m *Machine) Picked(s *upstream.Server) {
+// Picked reports that the request now holds a slot of server, that is, one of the concurrent
+// requests that this backend allows.
+func (m *Machine) Picked(server *upstream.Server) {
 	r := &m.Record
-	if m.env.Now < m.attempts.pauseUntil && m.Want.Tried.Has(s) {
+	if m.env.Now < m.attempts.pauseUntil && m.Want.Tried.Has(server) {
 		// The request has just failed on this backend and there is no other. The backend is
 		// probably stopping or starting, so wait before trying it again.
 		m.actions |= DropBackend
 		m.stage, m.deadline = stageRetryPause, m.attempts.pauseUntil
 		return
 	}
-	if r.Server != nil && r.Server != s {
+	if r.Server != nil && r.Server != server {
 		r.Redispatches++
 		r.Server.Redispatches.Add(1)
 	}
-	b := s.Backend()
+	backend := server.Backend()
 	// This can happen if the backend was added after the request had been routed.
-	if b.NeedsGeneralEngine() && !m.env.AllFeatures {
+	if backend.NeedsGeneralEngine() && !m.env.AllFeatures {
 		m.actions |= DropBackend
 		keyWasGenerated := len(m.idempotencyKey) > 0 && len(m.req.IdempotencyKey(m.in)) == 0
 		if m.attempts.reachedBackend() && keyWasGenerated {
@@ -67,8 +70,8 @@ func (m *Machine) Picked(s *upstream.Server) {
 		m.switchEngineWithBody()
 		return
 	}
-	r.Server, r.Picked, r.Why = s, m.env.Now, m.Want.Why
-	m.body.replayable = m.env.Config.Retry.allowsReplay(m.req.Method, b.Keyed, b.ConnectOnly)
+	r.Server, r.Picked, r.Why = server, m.env.Now, m.Want.Why
+	m.body.replayable = m.env.Config.Retry.allowsReplay(m.req.Method, backend.Keyed, backend.ConnectOnly)
 	m.stage = stageConnecting
 	m.deadline = m.env.Now.After(m.env.Config.Timeouts.Connect)
 	m.actions |= Connect
@@ -101,41 +104,43 @@ func (m *Machine) Connected(reused bool) {
 // sendRequest queues the request for the backend: the headers, and as much of the body as has been
 // read from the client.
 func (m *Machine) sendRequest(backend *upstream.Backend) {
-	e := m.env
-	e.fwd = http1.Forward{ClientIP: m.ip, Proto: "http", Trusted: m.trusted, Secure: backend.TLS.On, Via: e.Config.Via, FastCGI: backend.FastCGI}
-	m.Plan.fillForward(&e.fwd)
+	env := m.env
+	env.fwd = http1.Forward{ClientIP: m.ip, Proto: "http", Trusted: m.trusted, Secure: backend.TLS.On, Via: env.Config.Via, FastCGI: backend.FastCGI}
+	m.Plan.fillForward(&env.fwd)
 	switch {
 	case m.HTTP3:
-		e.fwd.Version = "3.0"
+		env.fwd.Version = "3.0"
 	case m.HTTP2:
-		e.fwd.Version = "2.0"
+		env.fwd.Version = "2.0"
 	}
 	if m.req.Minor() == 0 {
-		e.fwd.DefaultHost = []byte(backend.Host())
+		env.fwd.DefaultHost = []byte(backend.Host())
 	}
+	// A "keyed" backend deduplicates requests by Idempotency-Key, so all attempts must send the
+	// same key: the client's key if it has one, and a generated key otherwise.
 	if backend.Keyed {
 		if len(m.idempotencyKey) == 0 {
 			if own := m.req.IdempotencyKey(m.in); len(own) > 0 {
 				m.idempotencyKey = append(m.idempotencyKey, own...)
 			} else {
-				m.idempotencyKey = e.Keys.Append(m.idempotencyKey)
+				m.idempotencyKey = env.Keys.Append(m.idempotencyKey)
 			}
 		}
-		e.fwd.IdempotencyKey = m.idempotencyKey
+		env.fwd.IdempotencyKey = m.idempotencyKey
 	}
 	if r := m.Rules; r != nil {
-		e.fwd.Cut, e.fwd.Path = r.Cut, r.Path
+		env.fwd.Cut, env.fwd.Path = r.Cut, r.Path
 		if r.Rewrite != nil {
-			e.fwd.Target = r.Target(m.req.Path(m.in))
+			env.fwd.Target = r.Target(m.req.Path(m.in))
 		}
 	}
-	m.toBackend.prepare(e.toBackend)
+	m.toBackend.prepare(env.toBackend)
 	before := len(m.toBackend.buf)
-	m.toBackend.buf = m.req.Append(m.toBackend.buf, m.in, &e.fwd)
+	m.toBackend.buf = m.req.Append(m.toBackend.buf, m.in, &env.fwd)
 	m.editRequest(before)
 	m.toBackend.buf = append(m.toBackend.buf, m.in[m.headerSize:m.headerSize+m.bodyInBuffer]...)
 	m.toBackend.buf = append(m.toBackend.buf, m.body.saved...)
-	e.toBackend = m.toBackend.buf // keep the buffer if it has grown
+	env.toBackend = m.toBackend.buf // keep the buffer if it has grown
 	m.actions |= SendBackend
 }
 
@@ -206,8 +211,8 @@ func (m *Machine) backendConnLost(f Failure) {
 // failAttempt ends an attempt before the client has received any part of a final response. It then
 // either starts another attempt or responds with an error.
 func (m *Machine) failAttempt(f Failure) {
-	s := m.Record.Server
-	retry := m.spendRetry(s, f) || m.waitsForRestart(f)
+	server := m.Record.Server
+	retry := m.spendRetry(server, f) || m.waitsForRestart(f)
 	switch f {
 	case FailedCut:
 		if !retry { // the client gets the part that has arrived
@@ -215,14 +220,14 @@ func (m *Machine) failAttempt(f Failure) {
 			m.truncateResponse(EndTruncated)
 			return
 		}
-		s.Truncated.Add(1)
+		server.Truncated.Add(1)
 		m.Record.Responded = 0
 	case FailedDied, FailedReset:
-		s.Deaths.Add(1)
+		server.Deaths.Add(1)
 	case FailedTimeout:
-		s.Timeouts.Add(1)
+		server.Timeouts.Add(1)
 	case FailedInvalid:
-		s.Invalid.Add(1)
+		server.Invalid.Add(1)
 	}
 	m.Record.Fail(f, m.env.Now)
 	m.toBackend.clear()
@@ -231,7 +236,7 @@ func (m *Machine) failAttempt(f Failure) {
 		m.respondError(responseForFailure(f))
 		return
 	}
-	m.Want.Tried.Add(s)
+	m.Want.Tried.Add(server)
 	// If a reused connection fails, the backend may merely have closed it as idle, and there is no
 	// reason to pause before trying the same backend again.
 	if f == FailedConnect || f == FailedCut || !m.Record.Reused {
@@ -247,21 +252,21 @@ func (m *Machine) waitsForRestart(f Failure) bool {
 	return f == FailedConnect && m.attempts.bodyAvailable && m.env.Now.Sub(m.Record.Start) < m.Set.Hold()
 }
 
-// spendRetry decides whether the request is retried after the failure f on the backend s, and
-// counts the retry if so.
-func (m *Machine) spendRetry(s *upstream.Server, f Failure) bool {
-	history, b, c := &m.attempts, s.Backend(), m.env.Config
+// spendRetry decides whether the request is retried after the failure f on server, and counts the
+// retry if so.
+func (m *Machine) spendRetry(server *upstream.Server, f Failure) bool {
+	history, backend, cfg := &m.attempts, server.Backend(), m.env.Config
 	history.failure, history.bodyAvailable = f, !m.body.dropped
-	if !c.Retry.allowsRetry(history, m.req.Method, b.Keyed, b.ConnectOnly) {
+	if !cfg.Retry.allowsRetry(history, m.req.Method, backend.Keyed, backend.ConnectOnly) {
 		return false
 	}
 	// The budget protects overloaded backends, so it does not apply to a backend that has gone
 	// silent. All requests to such a backend fail at the same moment, and none of them has added
 	// load to the other backends yet.
-	if c.Budget != nil && !s.Silent() && !c.Budget.Spend(m.env.Now.Sub(0)) {
+	if cfg.Budget != nil && !server.Silent() && !cfg.Budget.Spend(m.env.Now.Sub(0)) {
 		return false
 	}
-	s.Retries.Add(1)
+	server.Retries.Add(1)
 	m.Record.Retries++
 	switch f {
 	case FailedConnect:
@@ -274,7 +279,7 @@ func (m *Machine) spendRetry(s *upstream.Server, f Failure) bool {
 	}
 	// If this backend may have processed the request under an Idempotency-Key, the retry must not
 	// go to a backend that ignores the key.
-	m.Want.Keyed = b.Keyed
+	m.Want.Keyed = backend.Keyed
 	return true
 }
 
@@ -327,19 +332,19 @@ func (m *Machine) expireForwarding() {
 // updateDeadline sets the deadline of the forwarding and flushing stages according to what the
 // request is waiting for.
 func (m *Machine) updateDeadline() {
-	t := &m.env.Config.Timeouts
+	timeouts := &m.env.Config.Timeouts
 	switch {
 	case m.stage == stageFlushing:
-		m.deadline = m.progressAt.After(t.Body)
+		m.deadline = m.progressAt.After(timeouts.Body)
 	case m.stage != stageForwarding:
 	case m.toClient.size() > 0, m.toBackend.size() > 0:
-		m.deadline = m.progressAt.After(t.Body)
+		m.deadline = m.progressAt.After(timeouts.Body)
 	case m.response == responseHeldBack:
 		m.deadline = m.Record.Responded.After(maxHoldBackTime)
 	case m.streaming:
 		m.deadline = m.progressAt.After(Forever)
 	case !m.body.done && !m.uploadAborted:
-		m.deadline = m.progressAt.After(t.Body)
+		m.deadline = m.progressAt.After(timeouts.Body)
 	case m.response == responseForwarding:
 		_, silence := m.timeouts()
 		m.deadline = m.progressAt.After(silence)
@@ -359,14 +364,15 @@ func (m *Machine) rejectRequest(e *http1.Error) {
 			return
 		}
 	}
-	m.sendOwnResponse(e, true)
+	m.sendOwnResponse(e, true /* closing */)
 	m.Record.End = EndRefused + e.Reason
 }
 
 // respondError responds with e to a valid request that is not forwarded. The connection can be kept
 // if the request has been read completely.
 func (m *Machine) respondError(e *http1.Error) {
-	m.sendOwnResponse(e, !m.body.done || !m.req.KeepAlive() || m.env.Stopping)
+	closing := !m.body.done || !m.req.KeepAlive() || m.env.Stopping
+	m.sendOwnResponse(e, closing)
 	m.Record.End = e.Reason
 }
 

@@ -17,13 +17,14 @@ type requestBody struct {
 	saved      []byte // the parts that arrived after the read that completed the headers
 }
 
+// begin prepares b for the body of req, whose headers have just been parsed.
 func (b *requestBody) begin(req *http1.Request) {
 	b.kind, b.left = req.Body()
 	b.done = b.kind == http1.NoBody
 	b.dropped, b.replayable = false, false
 	b.saved = b.saved[:0]
 	if b.kind == http1.ChunkedBody {
-		b.chunked.Reset(false)
+		b.chunked.Reset(false /* response */)
 	}
 }
 

@@ -10,13 +10,17 @@ import (
 // plus a fixed number so that a proxy with little traffic can retry too. Create it with
 // NewRetryBudget. It is safe for concurrent use.
 type RetryBudget struct {
-	percent  int64
-	floor    int64
+	percent int64 // retries that are allowed for every 100 requests
+	floor   int64 // retries that are allowed in addition
+
+	// The counters cover the current window and the previous window, which take turns in the two
+	// elements of each array.
 	epoch    atomic.Int64 // number of the current window; its lowest bit indexes the counters
 	requests [2]atomic.Int64
 	retries  [2]atomic.Int64
 }
 
+// budgetWindow is the time that one pair of counters covers.
 const budgetWindow = 10 * time.Second
 
 // NewRetryBudget returns a budget that allows retries for percent of the requests, plus floor
@@ -48,7 +52,7 @@ func (b *RetryBudget) currentWindow(now time.Duration) int {
 	last := b.epoch.Load()
 	if epoch > last && b.epoch.CompareAndSwap(last, epoch) {
 		b.clear(epoch)
-		if epoch > last+1 {
+		if epoch > last+1 { // the previous window passed without a call
 			b.clear(epoch - 1)
 		}
 	}

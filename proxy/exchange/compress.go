@@ -11,21 +11,21 @@ const compressedChunkSize = 8 << 10
 // startCompression decides whether to compress the response whose headers are in buf, and adjusts
 // the headers for the client.
 func (m *Machine) startCompression(buf []byte) {
-	e, c := m.env, m.env.Config.Compress
-	v := c.Decide(&m.req, m.in, &m.resp, buf)
-	if v.Coding != 0 {
-		m.respBody.encoder = c.Writer(v.Coding)
+	env, compressor := m.env, m.env.Config.Compress
+	decision := compressor.Decide(&m.req, m.in, &m.resp, buf)
+	if decision.Coding != 0 { // the response should be compressed
+		m.respBody.encoder = compressor.Writer(decision.Coding)
 		if m.respBody.encoder == nil {
-			v.Weak = false
+			decision.Weak = false // the body stays uncompressed, so its ETag need not become weak
 		}
 	}
-	if v.Vary {
-		e.extra = append(append(e.extra[:0], e.reply.Extra...), "Vary: Accept-Encoding\r\n"...)
-		e.reply.Extra = e.extra
+	if decision.Vary {
+		env.extra = append(append(env.extra[:0], env.reply.Extra...), "Vary: Accept-Encoding\r\n"...)
+		env.reply.Extra = env.extra
 	}
-	e.reply.Weak = v.Weak
+	env.reply.Weak = decision.Weak
 	if m.respBody.encoder != nil {
-		e.reply.Coding, e.reply.Chunk = v.Coding.String(), m.respBody.kind != http1.ChunkedBody
+		env.reply.Coding, env.reply.Chunk = decision.Coding.String(), m.respBody.kind != http1.ChunkedBody
 		m.respBody.trailer = m.respBody.trailer[:0]
 	}
 }
@@ -34,13 +34,13 @@ func (m *Machine) startCompression(buf []byte) {
 // reports whether the body is complete. The compressor is flushed whenever the backend has nothing
 // more to read, so that event streams are not delayed.
 func (m *Machine) compressBody(p []byte) (complete bool, err *http1.Error) {
-	w := &m.respBody
-	data, complete, err := w.stripFraming(p)
+	body := &m.respBody
+	data, complete, err := body.stripFraming(p)
 	if err != nil {
 		return false, err
 	}
 	if len(data) > 0 {
-		w.encoder.Write(data)
+		body.encoder.Write(data)
 	}
 	if complete {
 		m.finishCompression()
@@ -48,10 +48,10 @@ func (m *Machine) compressBody(p []byte) (complete bool, err *http1.Error) {
 	}
 	more := m.env.BackendHasMore()
 	if !more && len(data) > 0 {
-		w.encoder.Flush()
+		body.encoder.Flush()
 	}
-	if !more || w.encoder.Size() >= compressedChunkSize {
-		if part := w.encoder.Take(); len(part) > 0 {
+	if !more || body.encoder.Size() >= compressedChunkSize {
+		if part := body.encoder.Take(); len(part) > 0 {
 			m.toClient.buf = appendChunk(m.toClient.buf, part)
 		}
 	}
@@ -61,23 +61,23 @@ func (m *Machine) compressBody(p []byte) (complete bool, err *http1.Error) {
 // flushCompressed queues the data that has been compressed of a truncated body. It adds neither the
 // end of the compressed stream nor the last chunk, so the client can detect the truncation.
 func (m *Machine) flushCompressed() {
-	if w := &m.respBody; w.encoder != nil && w.encoder.Size() > 0 {
+	if body := &m.respBody; body.encoder != nil && body.encoder.Size() > 0 {
 		m.toClient.prepare(m.env.toClient)
-		m.toClient.buf = appendChunk(m.toClient.buf, w.encoder.Take())
+		m.toClient.buf = appendChunk(m.toClient.buf, body.encoder.Take())
 		m.actions |= SendClient
 	}
 }
 
 // finishCompression queues the end of the compressed stream, the last chunk and the trailers.
 func (m *Machine) finishCompression() {
-	w := &m.respBody
-	w.encoder.Close()
-	m.toClient.buf = appendChunk(m.toClient.buf, w.encoder.Take())
+	body := &m.respBody
+	body.encoder.Close()
+	m.toClient.buf = appendChunk(m.toClient.buf, body.encoder.Take())
 	m.toClient.buf = append(m.toClient.buf, "0\r\n"...)
-	if len(w.trailer) == 0 {
-		w.trailer = append(w.trailer, '\r', '\n')
+	if len(body.trailer) == 0 {
+		body.trailer = append(body.trailer, '\r', '\n')
 	}
-	m.toClient.buf = append(m.toClient.buf, w.trailer...)
+	m.toClient.buf = append(m.toClient.buf, body.trailer...)
 }
 
 // stripFraming removes the chunk framing from p in place. It returns the body data and whether the
@@ -92,9 +92,9 @@ func (w *responseBody) stripFraming(p []byte) (data []byte, complete bool, err *
 	case http1.UntilClose:
 		return p, false, nil
 	}
-	out, rest := 0, p
+	out, rest := 0, p // p[:out] is the data so far, and rest has not been scanned
 	for len(rest) > 0 && !w.chunked.Done() {
-		before := w.chunked
+		before := w.chunked // a copy of the scanner, which AppendTrailers needs
 		n, data, err := w.chunked.Next(rest)
 		if err != nil {
 			return nil, false, err

@@ -50,6 +50,7 @@ func (m *Machine) dropClient(end string, how Actions) {
 		if m.response == responseForwarding {
 			m.Record.Status = m.resp.Status
 			if m.stage == stageForwarding { // startTunnel has counted a 101 already
+				// Responses is indexed by status class. The modulo keeps codes up to 999 within the array.
 				m.Record.Server.Responses[m.resp.Status/100%6].Add(1)
 			}
 		}
@@ -81,19 +82,19 @@ func (m *Machine) ClientSent(n int) {
 
 // finish completes the record and asks the engine to store it.
 func (m *Machine) finish() {
-	r := &m.Record
-	r.Done = m.env.Now
+	record := &m.Record
+	record.Done = m.env.Now
 	m.File.closeSource()
 	if m.respBody.encoder != nil {
 		m.respBody.encoder.Release()
 		m.respBody.encoder = nil
 	}
-	if s := r.Server; s != nil {
-		s.BytesIn.Add(r.In)
-		s.BytesOut.Add(r.Out)
+	if s := record.Server; s != nil {
+		s.BytesIn.Add(record.In)
+		s.BytesOut.Add(record.Out)
 	}
 	if m.headerSize > 0 {
-		r.Method, r.Target, r.Host = m.req.MethodBytes(m.in), m.req.Target(m.in), m.req.Host(m.in)
+		record.Method, record.Target, record.Host = m.req.MethodBytes(m.in), m.req.Target(m.in), m.req.Host(m.in)
 	}
 	m.deadline = 0
 	m.actions |= Finish
@@ -102,7 +103,7 @@ func (m *Machine) finish() {
 // Finished reports that the engine has stored the record. The machine continues with the next
 // request or ends the connection.
 func (m *Machine) Finished() {
-	rest := m.in[m.headerSize+m.bodyInBuffer:]
+	rest := m.in[m.headerSize+m.bodyInBuffer:] // the beginning of the next request, if any
 	switch {
 	case m.afterResponse == thenAbort:
 		m.stop(Abort)

@@ -25,33 +25,35 @@ type File struct {
 
 // serveFile responds with the file that the Router has put into the plan.
 func (m *Machine) serveFile() {
-	env, f := m.env, &m.File
-	env.Config.Gate.CountOwnResponse(f.Status)
+	env, file := m.env, &m.File
+	env.Config.Gate.CountOwnResponse(file.Status)
 	closing := !m.body.done || !m.req.KeepAlive() || env.Stopping || env.Config.Gate.Crowded()
 	m.afterResponse = lingerIf(closing)
-	m.Record.Status, m.Record.End = f.Status, EndOK
+	m.Record.Status, m.Record.End = file.Status, EndOK
 	m.toClient.prepare(env.toClient)
-	before := len(m.toClient.buf)
-	m.toClient.buf = f.appendHeaders(m.toClient.buf, env.dates.At(env.Now), m.id, closing, m.req.Minor())
+	before := len(m.toClient.buf) // where this response begins in the output
+	m.toClient.buf = file.appendHeaders(m.toClient.buf, env.dates.At(env.Now), m.id, closing, m.req.Minor())
 	m.editResponse(before)
 	m.trimSentPrefix(before)
 	m.stage, m.progressAt = stageFlushing, env.Now
 	m.actions |= SendClient
 	switch {
-	case m.req.Method == http1.HEAD || f.Size == 0:
-		f.closeSource()
-	case f.Source != nil:
+	case m.req.Method == http1.HEAD || file.Size == 0:
+		file.closeSource()
+	case file.Source != nil:
 		m.stage = stageSendingFile
 		m.actions |= SendFile
 	default:
-		m.Record.Out = f.Size
-		m.queueBody(f.Body)
+		m.Record.Out = file.Size
+		m.queueBody(file.Body)
 	}
 	env.keepGrownBuffer(&m.toClient)
 	m.updateDeadline()
 }
 
-// appendHeaders appends the status line and the headers of the response.
+// appendHeaders appends the status line and the headers of the response. date is the value of Date,
+// and id the request ID, if any. closing says that the connection ends after the response, and
+// minor is the minor HTTP version of the request.
 func (f *File) appendHeaders(b, date, id []byte, closing bool, minor int) []byte {
 	b = append(b, "HTTP/1.1 "...)
 	b = strconv.AppendInt(b, int64(f.Status), 10)

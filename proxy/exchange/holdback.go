@@ -15,35 +15,37 @@ const (
 )
 
 // handleFinalResponse holds back or forwards a final (not 1xx) response. buf contains all that has
-// arrived, and buf[:n] are the headers.
-func (m *Machine) handleFinalResponse(buf []byte, n int) {
-	w := &m.respBody
-	w.kind, w.left = m.resp.Body(m.req.Method)
-	if w.left > int64(len(buf)-n) && m.holdBack(buf, n) {
+// arrived, and buf[:headerSize] are the headers.
+func (m *Machine) handleFinalResponse(buf []byte, headerSize int) {
+	body := &m.respBody
+	body.kind, body.left = m.resp.Body(m.req.Method)
+	incomplete := body.left > int64(len(buf)-headerSize)
+	if incomplete && m.holdBack(buf, headerSize) {
 		m.sendInterim()
 		return
 	}
-	m.startResponse(buf, n)
+	m.startResponse(buf, headerSize)
 }
 
 // holdBack reports whether an incomplete response should wait for its remainder, and saves the
 // response if so. Waiting is useful only if the request could be retried.
-func (m *Machine) holdBack(buf []byte, n int) bool {
+func (m *Machine) holdBack(buf []byte, headerSize int) bool {
 	r := &m.Record
 	if m.response == responseHeldBack {
 		return m.env.Now < r.Responded.After(maxHoldBackTime)
 	}
 	requestSent := m.body.done && !m.uploadAborted && m.toBackend.size() == 0
-	if int64(n)+m.respBody.left > maxHeldBackSize || !requestSent || m.resp.IsStream(buf) {
+	if int64(headerSize)+m.respBody.left > maxHeldBackSize || !requestSent || m.resp.IsStream(buf) {
 		return false
 	}
-	t, b := m.attempts, r.Server.Backend()
-	t.failure, t.bodyAvailable = FailedCut, !m.body.dropped
-	if !m.env.Config.Retry.allowsRetry(&t, m.req.Method, b.Keyed, b.ConnectOnly) {
+	// Ask the policy, with a copy of the history, whether it would retry if the response were cut off.
+	history, backend := m.attempts, r.Server.Backend()
+	history.failure, history.bodyAvailable = FailedCut, !m.body.dropped
+	if !m.env.Config.Retry.allowsRetry(&history, m.req.Method, backend.Keyed, backend.ConnectOnly) {
 		return false
 	}
 	m.respBuf = append(m.respBuf[:0], buf...)
-	m.response, m.heldHeaderSize = responseHeldBack, n
+	m.response, m.heldHeaderSize = responseHeldBack, headerSize
 	r.Responded = m.env.Now
 	return true
 }

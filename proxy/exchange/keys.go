@@ -6,8 +6,10 @@ import (
 	"strconv"
 )
 
-// KeyGenerator generates values for the Idempotency-Key header: 96 random bits followed by a
-// counter. Create it with NewKeyGenerator. It is not safe for concurrent use.
+// KeyGenerator generates values for the Idempotency-Key header, by which a backend recognizes a
+// retry of a request that it has already processed. A key consists of 96 random bits in hex, a
+// dash, and a counter in base 36. Create the generator with NewKeyGenerator. It is not safe for
+// concurrent use.
 type KeyGenerator struct {
 	prefix string
 	next   uint64

@@ -324,7 +324,7 @@ func (m *Machine) parse() {
 		m.stop(SwitchEngine)
 		return
 	}
-	c := m.env.Config
+	cfg := m.env.Config
 	m.body.begin(&m.req)
 	m.bodyInBuffer, err = m.body.consume(m.in[n:])
 	if err != nil {
@@ -332,8 +332,8 @@ func (m *Machine) parse() {
 		return
 	}
 	m.Record.In = int64(m.bodyInBuffer)
-	if c.Budget != nil {
-		c.Budget.Request(m.env.Now.Sub(0))
+	if cfg.Budget != nil {
+		cfg.Budget.Request(m.env.Now.Sub(0))
 	}
 	m.idempotencyKey = m.idempotencyKey[:0]
 	m.attempts = attempts{}
@@ -352,12 +352,12 @@ func (m *Machine) parse() {
 
 // route asks the Router where the request goes, and acts on the plan.
 func (m *Machine) route() {
-	e := m.env
-	e.query = Query{
+	env := m.env
+	env.query = Query{
 		Request: &m.req, Buf: m.in, Client: m.ip, Trusted: m.trusted, Secure: m.Secure,
-		Listener: m.Listener, InEventLoop: !e.AllFeatures, Now: e.Now,
+		Listener: m.Listener, InEventLoop: !env.AllFeatures, Now: env.Now,
 	}
-	m.Plan.Make(e.Config, &e.IDs, &e.query, &m.Record)
+	m.Plan.Make(env.Config, &env.IDs, &env.query, &m.Record)
 	switch {
 	case m.SwitchEngine:
 		m.stop(SwitchEngine)

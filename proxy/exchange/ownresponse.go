@@ -109,7 +109,7 @@ func (a *OwnResponse) AppendHeaders(b []byte) []byte {
 		b = strconv.AppendInt(b, int64(a.RetryAfter), 10)
 	case a.Status == 503:
 		b = append(b, "\r\nRetry-After: 1"...)
-	case a.Status == 200 && a.Text == "", a.Status == 405:
+	case a.Status == 200 && a.Text == "", a.Status == 405: // a 200 without Text is the response to OPTIONS with Max-Forwards: 0
 		b = append(b, "\r\nAllow: GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS, TRACE"...)
 	}
 	if a.Realm != "" {
@@ -136,6 +136,7 @@ func (a *OwnResponse) AppendHeaders(b []byte) []byte {
 
 // appendContentHeaders appends Content-Type and Content-Length.
 func (a *OwnResponse) appendContentHeaders(b []byte, phrase string) []byte {
+	// The default body is "STATUS PHRASE: REASON\n"; see AppendBody.
 	contentType, size := "text/plain; charset=utf-8", len("000 : \n")+len(phrase)+len(a.Reason)
 	switch {
 	case a.Page != nil:

@@ -93,9 +93,8 @@ func (o singleSetRouter) Route(q *Query, p *Plan) {
 	p.SwitchEngine = q.InEventLoop && o.set.NeedsGeneralEngine()
 }
 
-// Make resets p, asks the Router about the request q, and fills in the routing fields of the record
-// r.
-func (p *Plan) Make(c *Config, ids *IDs, q *Query, r *Record) {
+// Make resets p, asks the Router about the request q, and fills in the routing fields of record.
+func (p *Plan) Make(cfg *Config, ids *IDs, q *Query, record *Record) {
 	p.Set, p.Service, p.Want = nil, "", upstream.Want{}
 	p.File = File{}
 	p.Own, p.RetryAfter = nil, 0
@@ -105,23 +104,23 @@ func (p *Plan) Make(c *Config, ids *IDs, q *Query, r *Record) {
 	p.Cookie, p.OldCookie = "", false
 	p.User, p.id, p.forwardedFor = nil, nil, nil
 	p.SwitchEngine = false
-	r.Secure = q.Secure
+	record.Secure = q.Secure
 	if q.Trusted {
-		p.resolveForwarded(c, q)
-		r.Client = q.Client
+		p.resolveForwarded(cfg, q)
+		record.Client = q.Client
 	}
 	p.secure, p.listenerHeaders = q.Secure, ""
 	if q.Listener != nil {
 		p.listenerHeaders = q.Listener.Extra
 	}
-	if !c.NoRequestID {
+	if !cfg.NoRequestID {
 		p.assignID(ids, q)
 	}
-	c.Router.Route(q, p)
+	cfg.Router.Route(q, p)
 	if p.Set == nil && p.Own == nil && p.File.Status == 0 && !p.SwitchEngine {
 		p.Own = ErrNoService
 	}
-	r.Service, r.ID = p.Service, p.id
+	record.Service, record.ID = p.Service, p.id
 }
 
 // resolveForwarded replaces the address and the scheme of a trusted proxy's connection with the
@@ -164,27 +163,29 @@ func (p *Plan) fillForward(f *http1.Forward) {
 	}
 }
 
-// FillReply puts the plan's additions to the response headers into o. It builds header lines in the
+// FillReply puts the plan's additions to the response headers into reply. It builds header lines in the
 // buffer extra, and returns that buffer because it may have grown.
-func (p *Plan) FillReply(o *http1.Reply, r *Record, extra []byte) []byte {
-	o.RequestID = p.id
-	setCookie := p.Cookie != "" && (r.Server != p.Want.Prefer || p.OldCookie)
+func (p *Plan) FillReply(reply *http1.Reply, record *Record, extra []byte) []byte {
+	reply.RequestID = p.id
+	// The sticky cookie names the backend that the client prefers. It is set if another backend has
+	// served the request, or if the cookie must be replaced.
+	setCookie := p.Cookie != "" && (record.Server != p.Want.Prefer || p.OldCookie)
 	if !setCookie && p.listenerHeaders == "" {
 		return extra
 	}
 	extra = append(extra[:0], p.listenerHeaders...)
 	if setCookie {
-		extra = sticky.AppendSetCookie(extra, p.Cookie, r.Server.Mark(), p.secure)
+		extra = sticky.AppendSetCookie(extra, p.Cookie, record.Server.Mark(), p.secure)
 	}
-	o.Extra = extra
+	reply.Extra = extra
 	return extra
 }
 
-// Annotate puts the plan's additions to the own response e into a.
-func (p *Plan) Annotate(a *OwnResponse, e *http1.Error) {
-	a.RequestID = p.id
+// Annotate puts the plan's additions to the own response e into own.
+func (p *Plan) Annotate(own *OwnResponse, e *http1.Error) {
+	own.RequestID = p.id
 	if e == p.Own {
-		a.Location, a.RetryAfter, a.Text, a.Realm = p.Location, p.RetryAfter, p.Text, p.Realm
+		own.Location, own.RetryAfter, own.Text, own.Realm = p.Location, p.RetryAfter, p.Text, p.Realm
 	}
 }
 
@@ -194,23 +195,26 @@ func (p *Plan) clearForNextRequest() {
 	p.id, p.Own, p.Rules, p.Pages, p.Response = nil, nil, nil, nil, nil
 }
 
+// idLen is the length of a generated request ID: 64 bits in hex.
 const idLen = 16
 
 // IDs generates request IDs that are unique and do not reveal the number of requests. Create it
 // with NewIDs. It is not safe for concurrent use.
-type IDs struct{ seed, n uint64 }
+type IDs struct{ seed, count uint64 }
 
 // NewIDs returns a generator with a random seed.
 func NewIDs() IDs {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // crypto/rand crashes the process rather than return an error
-	return IDs{binary.BigEndian.Uint64(b[:]), binary.BigEndian.Uint64(b[8:])}
+	return IDs{seed: binary.BigEndian.Uint64(b[:]), count: binary.BigEndian.Uint64(b[8:])}
 }
 
+// next returns the next ID: the counter, scrambled with the seed by the hash function balance.Mix,
+// in hex.
 func (i *IDs) next() (id [idLen]byte) {
 	const hex = "0123456789abcdef"
-	i.n++
-	v := balance.Mix(i.seed ^ balance.Mix(i.n))
+	i.count++
+	v := balance.Mix(i.seed ^ balance.Mix(i.count))
 	for k := range id {
 		id[k] = hex[v>>60]
 		v <<= 4

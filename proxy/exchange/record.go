@@ -52,7 +52,7 @@ type Attempt struct {
 // Fail records a failed attempt on r.Server.
 func (r *Record) Fail(f Failure, now rawconn.Instant) {
 	if r.FailedCount < len(r.Failed) {
-		r.Failed[r.FailedCount] = Attempt{r.Server, f, now}
+		r.Failed[r.FailedCount] = Attempt{Server: r.Server, Failure: f, At: now}
 	}
 	r.FailedCount++
 }

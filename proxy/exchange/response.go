@@ -36,7 +36,7 @@ func (m *Machine) BackendData(p []byte) {
 	if m.response == responseForwarding {
 		m.progressAt = m.env.Now
 		m.toClient.prepare(m.env.toClient)
-		m.forwardResponseBody(p, 0)
+		m.forwardResponseBody(p, 0 /* headerSize */)
 		return
 	}
 	m.toClient.prepare(m.env.toClient)
@@ -50,6 +50,7 @@ func (m *Machine) BackendData(p []byte) {
 		m.respBuf = append(m.respBuf, p...)
 		buf = m.respBuf
 	}
+	// Each iteration parses one response. Any number of interim (1xx) responses may precede the final one.
 	for {
 		n, err := m.resp.Parse(buf)
 		switch {
@@ -94,22 +95,22 @@ func (m *Machine) sendInterim() {
 // startResponse starts to forward the final response, after which no retry is possible. buf[:n] are
 // its headers, and the caller has set the kind and the size of m.respBody.
 func (m *Machine) startResponse(buf []byte, n int) {
-	env, req, resp, r := m.env, &m.req, &m.resp, &m.Record
+	env, req, resp, record := m.env, &m.req, &m.resp, &m.Record
 	if m.response != responseHeldBack {
-		r.Responded = env.Now
+		record.Responded = env.Now
 	}
-	r.Server.ResponseTime.Observe(r.Responded.Sub(r.Connected))
-	w := &m.respBody
-	w.noExcess = false
-	if w.kind == http1.ChunkedBody {
-		w.chunked.Reset(true)
+	record.Server.ResponseTime.Observe(record.Responded.Sub(record.Connected))
+	body := &m.respBody
+	body.noExcess = false
+	if body.kind == http1.ChunkedBody {
+		body.chunked.Reset(true /* response */)
 	}
 	http10 := req.Minor() == 0
-	w.unframed = http10 && (w.kind == http1.UntilClose || w.kind == http1.ChunkedBody)
+	body.unframed = http10 && (body.kind == http1.UntilClose || body.kind == http1.ChunkedBody)
 	// If the client still has a part of this request to send, the connection must be closed,
 	// because that part would be mistaken for the next request.
 	requestIncomplete := m.uploadAborted || !m.body.done
-	closing := !req.KeepAlive() || w.unframed || requestIncomplete || env.Stopping || env.Config.Gate.Crowded()
+	closing := !req.KeepAlive() || body.unframed || requestIncomplete || env.Stopping || env.Config.Gate.Crowded()
 	m.afterResponse = thenKeepAlive
 	if closing {
 		m.afterResponse = thenClose
@@ -117,9 +118,9 @@ func (m *Machine) startResponse(buf []byte, n int) {
 	before := len(m.toClient.buf)
 	env.reply = http1.Reply{
 		Method: req.Method, Minor: req.Minor(), Close: closing,
-		Chunk: w.kind == http1.UntilClose && !http10, Date: env.dates.At(env.Now),
+		Chunk: body.kind == http1.UntilClose && !http10, Date: env.dates.At(env.Now),
 	}
-	env.extra = m.Plan.FillReply(&env.reply, r, env.extra)
+	env.extra = m.Plan.FillReply(&env.reply, record, env.extra)
 	if env.Config.Compress != nil {
 		m.startCompression(buf[:n])
 	}
@@ -138,33 +139,33 @@ func (m *Machine) startResponse(buf []byte, n int) {
 // forwardResponseBody queues p, a part of the response body, for the client. headerSize is the size
 // of the response headers if they were queued in the same event, and 0 otherwise.
 func (m *Machine) forwardResponseBody(p []byte, headerSize int) {
-	w := &m.respBody
+	body := &m.respBody
 	before := m.toClient.size()
 	complete := false
 	switch {
-	case w.encoder != nil:
+	case body.encoder != nil:
 		var err *http1.Error
 		if complete, err = m.compressBody(p); err != nil {
 			m.handleBadChunk(headerSize)
 			return
 		}
-	case w.kind == http1.NoBody:
-		complete, w.noExcess = true, len(p) == 0
-	case w.kind == http1.Length:
-		n := min(int64(len(p)), w.left)
-		w.left -= n
-		complete, w.noExcess = w.left == 0, n == int64(len(p))
+	case body.kind == http1.NoBody:
+		complete, body.noExcess = true, len(p) == 0
+	case body.kind == http1.Length:
+		n := min(int64(len(p)), body.left)
+		body.left -= n
+		complete, body.noExcess = body.left == 0, n == int64(len(p))
 		m.queueBody(p[:n])
-	case w.kind == http1.ChunkedBody:
-		data, err := w.scanChunks(p)
+	case body.kind == http1.ChunkedBody:
+		data, err := body.scanChunks(p)
 		if err != nil {
 			m.handleBadChunk(headerSize)
 			return
 		}
-		complete = w.chunked.Done()
+		complete = body.chunked.Done()
 		m.queueBody(data)
 	default:
-		w.queueUntilClose(m, p)
+		body.queueUntilClose(m, p)
 	}
 	m.Record.Out += int64(m.toClient.size() - before)
 	if m.toClient.size() > 0 {
@@ -261,10 +262,10 @@ func (w *responseBody) queueEnd(m *Machine) {
 // completeResponse ends a response that has been received completely, and decides which connections
 // are kept.
 func (m *Machine) completeResponse() {
-	r := &m.Record
+	record := &m.Record
 	// Status codes go up to 999, and the modulo keeps the index of the class within the array.
-	r.Server.Responses[m.resp.Status/100%6].Add(1)
-	r.Status, r.End = m.resp.Status, EndOK
+	record.Server.Responses[m.resp.Status/100%6].Add(1)
+	record.Status, record.End = m.resp.Status, EndOK
 	// If the request was not sent completely, the backend would mistake the next request on the
 	// connection for the rest of this one.
 	sent := m.body.done && !m.uploadAborted && m.toBackend.size() == 0
@@ -277,7 +278,7 @@ func (m *Machine) completeResponse() {
 	m.toBackend.clear()
 	clientMaySendMore := m.req.KeepAlive() || len(m.in) > m.headerSize+m.bodyInBuffer
 	if !m.body.done || m.uploadAborted {
-		r.End = EndEarly
+		record.End = EndEarly
 		m.afterResponse = thenLinger
 	} else if m.afterResponse == thenClose && clientMaySendMore {
 		m.afterResponse = thenLinger
@@ -288,10 +289,10 @@ func (m *Machine) completeResponse() {
 // truncateResponse ends an incomplete response. The client gets the part that has arrived, and then
 // its connection is closed without a proper end of the body.
 func (m *Machine) truncateResponse(end string) {
-	r := &m.Record
-	r.Server.Truncated.Add(1)
-	r.Server.Responses[m.resp.Status/100%6].Add(1)
-	r.Status, r.End = m.resp.Status, end
+	record := &m.Record
+	record.Server.Truncated.Add(1)
+	record.Server.Responses[m.resp.Status/100%6].Add(1)
+	record.Status, record.End = m.resp.Status, end
 	m.actions |= DropBackend
 	m.toBackend.clear()
 	m.flushCompressed()

@@ -56,17 +56,18 @@ func (t *attempts) reachedBackend() bool { return t.resets+t.replays > 0 }
 // retried reports whether the request has been granted at least one retry.
 func (t *attempts) retried() bool { return t.connects > 0 || t.reachedBackend() }
 
-// allowsRetry reports whether a request with the method m may be retried after the attempts t.
-// After a failed connection attempt, any method may be retried. A request whose response was late
-// or invalid is never retried, because the backend has worked on it.
-func (p RetryPolicy) allowsRetry(t *attempts, m http1.Method, keyed, connectOnly bool) bool {
-	switch t.failure {
+// allowsRetry reports whether a request may be retried after the attempts in history. After a
+// failed connection attempt, any method may be retried. A request whose response was late or
+// invalid is never retried, because the backend has worked on it. keyed and connectOnly describe
+// the backend; see allowsReplay.
+func (p RetryPolicy) allowsRetry(history *attempts, method http1.Method, keyed, connectOnly bool) bool {
+	switch history.failure {
 	case FailedConnect:
-		return t.bodyAvailable && t.connects < p.Connects
+		return history.bodyAvailable && history.connects < p.Connects
 	case FailedDied, FailedCut:
-		return t.bodyAvailable && t.replays < p.Replays && p.allowsReplay(m, keyed, connectOnly)
+		return history.bodyAvailable && history.replays < p.Replays && p.allowsReplay(method, keyed, connectOnly)
 	case FailedReset:
-		return t.bodyAvailable && t.resets < p.Connects && p.allowsReplay(m, keyed, connectOnly)
+		return history.bodyAvailable && history.resets < p.Connects && p.allowsReplay(method, keyed, connectOnly)
 	}
 	return false
 }

@@ -43,16 +43,16 @@ func ParseRewrite(text string) (r Rewrite, err error) {
 		return r, fmt.Errorf("%q is not a path, such as /new/$1", to)
 	}
 	r.hasQuery = strings.Contains(to, "?")
-	end := 0
+	end := 0 // where the previous reference ends in to
 	for _, m := range groupReference.FindAllStringSubmatchIndex(to, -1) {
 		n, err := strconv.Atoi(strings.Trim(to[m[0]:m[1]], "${}"))
 		if err != nil || n > r.match.NumSubexp() {
 			return r, fmt.Errorf("%s: the expression %s has no such group", to[m[0]:m[1]], expr)
 		}
-		r.to = append(r.to, replacementPart{to[end:m[0]], -1}, replacementPart{"", n})
+		r.to = append(r.to, replacementPart{text: to[end:m[0]], group: -1}, replacementPart{group: n})
 		end = m[1]
 	}
-	r.to = append(r.to, replacementPart{to[end:], -1})
+	r.to = append(r.to, replacementPart{text: to[end:], group: -1})
 	return r, nil
 }
 
@@ -65,6 +65,7 @@ func (r *Rewrite) rewrite(target []byte) (result []byte, ok bool) {
 	}
 	for _, p := range r.to {
 		result = append(result, p.text...)
+		// Group g matched path[m[2*g]:m[2*g+1]]. The indexes are -1 if it took no part in the match.
 		if p.group >= 0 && m[2*p.group] >= 0 {
 			result = append(result, path[m[2*p.group]:m[2*p.group+1]]...)
 		}

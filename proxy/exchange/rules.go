@@ -65,7 +65,7 @@ func (r *Rules) FillOwnResponse(p *Plan, path []byte, host string, secure bool) 
 		path, cut = r.Target(path), 0
 	}
 	rest := ""
-	if len(path) >= cut && !bytes.HasPrefix(path, []byte("*")) {
+	if len(path) >= cut && !bytes.HasPrefix(path, []byte("*")) { // the target "*" of OPTIONS is not a path
 		rest = string(path[cut:])
 	}
 	if r.Location == "" { // a Location that starts with two slashes would name another host
@@ -153,5 +153,14 @@ func (m *Machine) editValues() *http1.Values {
 	if m.Record.Server != nil {
 		backend = []byte(m.Record.Server.Name())
 	}
-	return &http1.Values{m.Record.Client, m.req.Host(m.in), []byte(scheme), m.id, m.User, port, m.req.Path(m.in), backend}
+	return &http1.Values{
+		m.Record.Client,  // {client}
+		m.req.Host(m.in), // {host}
+		[]byte(scheme),   // {proto}
+		m.id,             // {id}
+		m.User,           // {user}
+		port,             // {port}
+		m.req.Path(m.in), // {uri}
+		backend,          // {server}
+	}
 }

@@ -38,10 +38,10 @@ func (m *Machine) ClientTooSlow() bool {
 		return now.Sub(lingeringSince) > CrowdedIdleTimeout
 	case stageForwarding, stageFlushing:
 		switch {
-		case m.streaming:
-		case m.toClient.size() > 0:
+		case m.streaming: // silence is normal
+		case m.toClient.size() > 0: // the proxy is waiting for the client to read the response
 			return slow(max(m.Record.Responded, m.Record.Start), m.Record.Out)
-		case m.WantClient() && m.response != responseForwarding:
+		case m.WantClient() && m.response != responseForwarding: // the proxy is waiting for the request body
 			return slow(m.Record.Start, m.Record.In)
 		}
 	}

@@ -7,12 +7,12 @@ import (
 // startTunnel forwards a 101 response, after which the connection carries another protocol. buf[:n]
 // are the headers, and the rest of buf already belongs to the new protocol.
 func (m *Machine) startTunnel(buf []byte, n int) {
-	env, r := m.env, &m.Record
-	r.Responded = env.Now
-	r.Server.Responses[1].Add(1)
+	env, record := m.env, &m.Record
+	record.Responded = env.Now
+	record.Server.Responses[1].Add(1) // the class 1xx
 	env.reply = http1.Reply{Method: m.req.Method, Minor: 1, Switch: true}
-	env.extra = m.Plan.FillReply(&env.reply, r, env.extra)
-	before := len(m.toClient.buf)
+	env.extra = m.Plan.FillReply(&env.reply, record, env.extra)
+	before := len(m.toClient.buf) // where this response begins in the output
 	m.toClient.buf = m.resp.Append(m.toClient.buf, buf[:n], &env.reply)
 	m.trimSentPrefix(before)
 	m.toClient.buf = append(m.toClient.buf, buf[n:]...)

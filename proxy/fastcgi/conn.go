@@ -157,8 +157,11 @@ func (c *Conn) requestWritten() bool {
 	return c.writeState == writingBody && c.bodyLeft == 0
 }
 
-func (c *Conn) queueRecord(k recordType, content []byte) {
-	c.out = appendRecord(c.out, k, content)
+// queueRecord queues a record for the application. Records of the type params carry the CGI
+// variables, stdin the request body, and stdout the response. An empty record ends the stream of
+// its type.
+func (c *Conn) queueRecord(kind recordType, content []byte) {
+	c.out = appendRecord(c.out, kind, content)
 	c.unsent = len(c.out)
 }
 
@@ -241,7 +244,7 @@ func (c *Conn) parseHeaders(p []byte) (int, error) {
 	}
 	c.bodyKind, c.bodyLeft = c.request.Body()
 	if c.bodyKind == http1.ChunkedBody {
-		c.chunks.Reset(false)
+		c.chunks.Reset(false /* response */)
 	} else {
 		c.queueParams(c.request.Value(c.headers, "content-length"))
 		if c.bodyKind == http1.NoBody {
@@ -249,7 +252,7 @@ func (c *Conn) parseHeaders(p []byte) (int, error) {
 		}
 	}
 	if c.request.Expect100 && c.bodyKind != http1.NoBody { // FastCGI has no interim responses
-		c.queueOwnResponse("HTTP/1.1 100 Continue\r\n\r\n", false)
+		c.queueOwnResponse("HTTP/1.1 100 Continue\r\n\r\n", false /* final */)
 	}
 	return size - before, nil
 }
@@ -258,6 +261,8 @@ func (c *Conn) parseHeaders(p []byte) (int, error) {
 // value for CONTENT_LENGTH.
 func (c *Conn) queueParams(length []byte) {
 	const responder = 1
+	// The content is the role (2 bytes), the flags (none, so the application closes the connection
+	// afterwards) and 5 reserved bytes.
 	c.out = appendRecord(c.out, beginRequest, []byte{0, responder, 0, 0, 0, 0, 0, 0})
 	at := len(c.out)
 	c.out = c.site.appendParams(openRecord(c.out), &c.request, c.headers, c.script, length, c.addrs)
@@ -278,7 +283,7 @@ func (c *Conn) queueOwnResponse(text string, final bool) {
 func (c *Conn) refuse(e *http1.Error) {
 	text := e.Reason + "\n"
 	c.queueOwnResponse("HTTP/1.1 "+strconv.Itoa(e.Status)+" "+http.StatusText(e.Status)+"\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: "+
-		strconv.Itoa(len(text))+"\r\n\r\n"+text, true)
+		strconv.Itoa(len(text))+"\r\n\r\n"+text, true /* final */)
 	c.writeState, c.unsent = discarding, 0
 	_ = c.Conn.Close()
 }
@@ -353,7 +358,7 @@ func (c *Conn) logStderr(text string) {
 
 // parseRecord handles the next part of a record.
 func (c *Conn) parseRecord() {
-	n, k, data, last, err := c.parser.Next(c.unread)
+	n, kind, data, last, err := c.parser.Next(c.unread)
 	c.unread = c.unread[n:]
 	switch {
 	case err != nil && c.response.headersDone:
@@ -362,14 +367,14 @@ func (c *Conn) parseRecord() {
 		c.log("the response is not FastCGI; if the backend speaks HTTP, remove proto=fastcgi")
 		c.ready = []byte("not HTTP\r\n\r\n") // makes the proxy report an invalid response
 		c.finish(io.EOF)
-	case k == stdout && c.response.headersDone:
+	case kind == stdout && c.response.headersDone:
 		c.ready = data
-	case k == stdout:
+	case kind == stdout:
 		c.in.text = c.response.translateHeaders(c.in.text[:0], data, c.bufferedBodySize())
 		c.ready = c.in.text
-	case k == stderr:
+	case kind == stderr:
 		c.response.logLines(data, last, c.logStderr)
-	case k == endRequest && last:
+	case kind == endRequest && last:
 		c.finish(io.EOF)
 	}
 }
@@ -385,14 +390,14 @@ func (c *Conn) bufferedBodySize() (size int) {
 	}
 	ahead := c.parser
 	for p := c.unread; len(p) > 0; {
-		n, k, data, last, err := ahead.Next(p)
+		n, kind, data, last, err := ahead.Next(p)
 		p = p[n:]
 		switch {
 		case err != nil:
 			return -1
-		case k == stdout:
+		case kind == stdout:
 			size += len(data)
-		case k == endRequest && last:
+		case kind == endRequest && last:
 			return size
 		}
 	}

@@ -101,6 +101,7 @@ func (r *recordParser) currentType() recordType {
 func appendRecord(dst []byte, k recordType, content []byte) []byte {
 	for {
 		part := content[:min(len(content), maxContent)]
+		// The header: version, type, request ID (2 bytes), content length (2 bytes), padding length, reserved.
 		dst = append(dst, version, byte(k), 0, requestID, byte(len(part)>>8), byte(len(part)), 0, 0)
 		dst = append(dst, part...)
 		content = content[len(part):]
@@ -120,7 +121,7 @@ func closeRecord(dst []byte, at int, k recordType) []byte {
 	if len(content) > maxContent {
 		return appendRecord(dst[:at], k, bytes.Clone(content))
 	}
-	appendRecord(dst[:at], k, content[:0])
+	appendRecord(dst[:at], k, content[:0]) // writes the header in place
 	binary.BigEndian.PutUint16(dst[at+contentLengthAt:], uint16(len(content)))
 	return dst
 }
@@ -131,7 +132,7 @@ func appendParam[T string | []byte](dst []byte, name string, value T) []byte {
 }
 
 // appendSizes appends the lengths that precede a name and its value. A length takes one byte, or
-// four if it is 128 or more.
+// four if it is 128 or more. The top bit marks the long form.
 func appendSizes(dst []byte, sizes ...int) []byte {
 	for _, n := range sizes {
 		if n < 1<<7 {

@@ -49,7 +49,7 @@ func (s *Site) appendParams(dst []byte, r *http1.Request, buf []byte, sc script,
 	dst = appendParam(dst, "GATEWAY_INTERFACE", "CGI/1.1")
 	dst = appendParam(dst, "SERVER_SOFTWARE", "pingd")
 	dst = appendParam(dst, "SERVER_PROTOCOL", "HTTP/1.1")
-	dst = appendParam(dst, "REDIRECT_STATUS", "200")
+	dst = appendParam(dst, "REDIRECT_STATUS", "200") // php-cgi refuses to run without it
 	dst = appendParam(dst, "REQUEST_METHOD", r.MethodBytes(buf))
 	dst = appendParam(dst, "REQUEST_SCHEME", scheme)
 	dst = appendParam(dst, "REQUEST_URI", originalTarget(r, buf, target))
@@ -126,7 +126,7 @@ func appendHeaders(dst []byte, r *http1.Request, buf []byte) []byte {
 				return true
 			}
 		}
-		all = append(all, header{name, value})
+		all = append(all, header{name: name, value: value})
 		return true
 	})
 	for _, h := range all {
@@ -153,7 +153,7 @@ func appendHeaders(dst []byte, r *http1.Request, buf []byte) []byte {
 func isForwardedHeader(name []byte) bool {
 	for _, c := range name {
 		isDigit := '0' <= c && c <= '9'
-		isLetter := 'a' <= c|0x20 && c|0x20 <= 'z'
+		isLetter := 'a' <= c|0x20 && c|0x20 <= 'z' // the bit 0x20 makes a letter lower case
 		if c != '-' && !isDigit && !isLetter {
 			return false
 		}

@@ -53,7 +53,7 @@ func cgiHeaderSize(p []byte) (size int) {
 			return 0
 		}
 		size += n
-		if n == 1 || (n == 2 && p[size-2] == '\r') {
+		if n == 1 || (n == 2 && p[size-2] == '\r') { // an empty line, with or without CR
 			return size
 		}
 	}
@@ -71,7 +71,7 @@ func appendHTTPHeaders(dst, headers []byte, length int) []byte {
 		case "location":
 			defaultStatus = "302 Found"
 		case "content-length":
-			length = -1
+			length = -1 // the application has its own, so add none
 		}
 	}
 	dst = append(dst, "HTTP/1.1 "...)
@@ -89,7 +89,7 @@ func appendHTTPHeaders(dst, headers []byte, length int) []byte {
 	dst = append(dst, "\r\n"...)
 	for line := range bytes.Lines(headers) {
 		switch name, _ := splitHeader(line); name {
-		case "", "location", "content-length":
+		case "", "location", "content-length": // "" stands for every ordinary header
 			line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
 			dst = append(append(dst, line...), "\r\n"...)
 		}

@@ -74,6 +74,7 @@ func (s *Site) findScript(target string) (found script, ok bool) {
 // path.
 func (s *Site) matchScript(path string) (script, bool) {
 	ext := urlpath.Ext(s.Index)
+	// Try each prefix of the path that ends at a slash or at the end, the shortest first.
 	for at := 0; at < len(path); {
 		end := strings.IndexByte(path[at+1:], '/') + at + 1
 		if end == at {
@@ -99,6 +100,7 @@ func (s *Site) isScript(name string) bool {
 	if s.Dir == "" {
 		return !slices.ContainsFunc(strings.Split(urlpath.Dir(name), "/"), isUpload)
 	}
+	// Examine each directory on the way, and then the file, without following symbolic links.
 	for end := 1; end <= len(name); end++ {
 		if end < len(name) && name[end] != '/' {
 			continue

@@ -62,6 +62,7 @@ func (s *spool) store() error {
 			return err
 		}
 		s.file = f
+		// The open file stays usable without a name, and disappears even if the process is killed.
 		if err := os.Remove(f.Name()); err != nil {
 			return err
 		}

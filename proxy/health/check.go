@@ -94,7 +94,7 @@ func (c *Check) Set(key, value string) (problem string, known bool) {
 		}
 		c.Dialog = strings.TrimSpace(c.Dialog + " " + key + "=" + value)
 	case "user":
-		if value == "" || len(value) > 63 || strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
+		if value == "" || len(value) > 63 || strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' || r == 0x7f }) { // 63 bytes is the limit of PostgreSQL
 			return fmt.Sprintf("check-user %q is not a valid user name", value), true
 		}
 		c.User = value
@@ -104,6 +104,7 @@ func (c *Check) Set(key, value string) (problem string, known bool) {
 	return "", true
 }
 
+// setKind applies the option check=. It returns a message for the user if the value is invalid.
 func (c *Check) setKind(value string) string {
 	switch {
 	case value == "tcp" || protocols[value] != 0:
@@ -132,7 +133,7 @@ func (c *Check) Validate() string {
 
 // Statuses is a set of HTTP status codes.
 type Statuses struct {
-	bits [(maxStatus - minStatus) / 64]uint64
+	bits [(maxStatus - minStatus) / 64]uint64 // a bit set; bit n stands for the code minStatus+n
 }
 
 // The range of a Statuses. It covers 100 to 599, rounded outward to multiples of 64.

@@ -39,15 +39,19 @@ func expectText(text string) func([]byte) verdict {
 func (c *Check) dialogSteps(addr string) []dialogStep {
 	switch c.Kind {
 	case CheckSMTP: // RFC 5321
-		return []dialogStep{{expect: smtpReply("220")}, {"EHLO pingd\r\n", smtpReply("250")}, {"QUIT\r\n", nil}}
+		return []dialogStep{{expect: smtpReply("220")}, {send: "EHLO pingd\r\n", expect: smtpReply("250")}, {send: "QUIT\r\n"}}
 	case CheckMySQL:
-		return []dialogStep{{expect: mysqlGreeting}, {mysqlLogin(cmp.Or(c.User, defaultUser)), mysqlLoginResult(c.User == "")}, {mysqlQuit, nil}}
+		return []dialogStep{
+			{expect: mysqlGreeting},
+			{send: mysqlLogin(cmp.Or(c.User, defaultUser)), expect: mysqlLoginResult(c.User == "")},
+			{send: mysqlQuit},
+		}
 	case CheckPostgres:
-		return []dialogStep{{postgresStart(cmp.Or(c.User, defaultUser)), postgresResponse}}
+		return []dialogStep{{send: postgresStart(cmp.Or(c.User, defaultUser)), expect: postgresResponse}}
 	case CheckLDAP:
-		return []dialogStep{{ldapBind, ldapResult}, {ldapUnbind, nil}}
+		return []dialogStep{{send: ldapBind, expect: ldapResult}, {send: ldapUnbind}}
 	case CheckTLS:
-		return []dialogStep{{clientHello(addr), tlsRecord}}
+		return []dialogStep{{send: clientHello(addr), expect: tlsRecord}}
 	}
 	var all []dialogStep
 	for word := range strings.FieldsSeq(c.Dialog) {
@@ -105,7 +109,7 @@ func (p *Probe) continueDialog() (Result, bool) {
 		more, _ := p.startStep()
 		p.toSend = append(p.toSend, more...)
 	}
-	return Result{true, "L7OK"}, true
+	return Result{Passed: true, Text: "L7OK"}, true
 }
 
 // Next returns the bytes that the caller must send after Receive, if any.

@@ -61,7 +61,7 @@ func (c *Check) Begin(addr string) (p *Probe, request []byte) {
 }
 
 // Connected is the result of a TCP check that passed.
-func Connected() Result { return Result{true, "L4OK"} }
+func Connected() Result { return Result{Passed: true, Text: "L4OK"} }
 
 // Pipelining reports whether the backend has asked for pipelined requests, with the header
 // "Pingd-Pipelining: yes".
@@ -92,14 +92,14 @@ func (p *Probe) Receive(b []byte) (r Result, done bool) {
 			return true
 		})
 		p.buf = p.buf[n:]
-		if s := p.resp.Status; s < 200 && s != 101 {
+		if s := p.resp.Status; s < 200 && s != 101 { // skip an interim response
 			p.resp.Reset(http1.Limits{})
 			p.buf = append([]byte(nil), p.buf...) // the parser needs the headers at the start of the buffer
 			continue
 		}
 		p.headersDone = true
 		p.kind, p.left = p.resp.Body(http1.GET)
-		p.chunk.Reset(true)
+		p.chunk.Reset(true /* response */)
 	}
 	return p.evaluate()
 }
@@ -115,12 +115,12 @@ func (p *Probe) evaluate() (Result, bool) {
 	case !expect.Has(p.resp.Status):
 		return failed("L7STS " + code), true
 	case p.check.Body == "":
-		return Result{true, "L7OK " + code}, true
+		return Result{Passed: true, Text: "L7OK " + code}, true
 	}
 	ended, err := p.readBody()
 	switch {
 	case bytes.Contains(p.body, []byte(p.check.Body)): // the rest does not matter
-		return Result{true, "L7OK " + code}, true
+		return Result{Passed: true, Text: "L7OK " + code}, true
 	case err != nil:
 		return failed("L7RSP " + err.Reason), true
 	case ended || len(p.body) >= maxBody:
@@ -162,7 +162,8 @@ func (p *Probe) evaluateRedis() (Result, bool) {
 	case !complete && len(p.buf) < maxLine:
 		return Result{}, false
 	case string(line) == "+PONG", bytes.HasPrefix(line, []byte("-NOAUTH")):
-		return Result{true, "L7OK " + string(line[1:min(len(line), 7)])}, true
+		word := line[1:min(len(line), len("-NOAUTH"))] // PONG or NOAUTH
+		return Result{Passed: true, Text: "L7OK " + string(word)}, true
 	case len(line) > 1 && line[0] == '-':
 		word, _, _ := bytes.Cut(line[1:], []byte(" "))
 		return failed("L7STS " + printable(word, 32)), true
@@ -181,7 +182,7 @@ func (p *Probe) End() Result {
 	return failed("L7RSP the response ended early")
 }
 
-func failed(text string) Result { return Result{false, text} }
+func failed(text string) Result { return Result{Passed: false, Text: text} }
 
 // printable returns up to limit bytes of text from a backend. It replaces unprintable characters,
 // with which the backend could forge a log line.

@@ -11,6 +11,9 @@ import (
 	"strings"
 )
 
+// This file has the messages of the SMTP, MySQL, PostgreSQL, LDAP and TLS checks. An "expect
+// function" gets all bytes received so far and returns a verdict: the size of a good response, the
+// text of a failure, or the zero value if it needs more bytes.
 // defaultUser is the user name for checks that configure none. The user need not exist.
 const defaultUser = "pingd"
 
@@ -52,6 +55,7 @@ const (
 	mysqlError  = 0xff
 )
 
+// mysqlQuit is a packet of length 1 and sequence number 0 with the command COM_QUIT.
 const mysqlQuit = "\x01\x00\x00\x00\x01"
 
 // mysqlPacket returns the body of the first packet in b, or nil if it is incomplete or invalid.
@@ -69,7 +73,9 @@ func mysqlPacket(b []byte) (body []byte, v verdict) {
 	return nil, verdict{}
 }
 
-// parseMySQLError returns the error number, the SQLSTATE and the message of an error packet.
+// parseMySQLError returns the error number, the SQLSTATE and the message of an error packet. The
+// packet has the type byte, 2 bytes of error number, optionally "#" and 5 bytes of SQLSTATE, and
+// the message.
 func parseMySQLError(body []byte) (code int, state, text string) {
 	if len(body) < 3 {
 		return 0, "", ""
@@ -81,6 +87,7 @@ func parseMySQLError(body []byte) (code int, state, text string) {
 	return code, state, string(body)
 }
 
+// mysqlGreeting examines the packet that MySQL sends first.
 func mysqlGreeting(b []byte) verdict {
 	body, v := mysqlPacket(b)
 	if body != nil && body[0] == mysqlError { // for example "Too many connections"
@@ -100,7 +107,7 @@ func mysqlLoginResult(anyUser bool) func([]byte) verdict {
 		switch {
 		case body == nil || body[0] == mysqlOK:
 		case body[0] == mysqlSwitch:
-			v.reply = string([]byte{0, 0, 0, b[3] + 1}) // an empty packet: no password
+			v.reply = string([]byte{0, 0, 0, b[3] + 1}) // an empty packet: no password; b[3] is the sequence number
 		case body[0] == mysqlError:
 			code, state, text := parseMySQLError(body)
 			if anyUser && (state == "28000" || slices.Contains(mysqlUserErrors, code)) {
@@ -128,10 +135,11 @@ func mysqlLogin(user string) string {
 	b = append(b, make([]byte, 23)...)   // reserved
 	b = append(append(b, user...), 0, 0) // the end of the name, and an empty password
 	b = append(b, "mysql_native_password\x00"...)
-	return string([]byte{byte(len(b)), byte(len(b) >> 8), 0, 1}) + string(b)
+	return string([]byte{byte(len(b)), byte(len(b) >> 8), 0, 1}) + string(b) // 3 bytes of length, and the sequence number 1
 }
 
-// postgresStart returns the startup message for version 3.0 of the protocol.
+// postgresStart returns the startup message: its total length and the protocol version 3.0, in 4
+// bytes each, followed by the parameters.
 func postgresStart(user string) string {
 	text := "user\x00" + user + "\x00\x00"
 	b := binary.BigEndian.AppendUint32(nil, uint32(8+len(text))) //nolint:gosec // names are short
@@ -139,7 +147,8 @@ func postgresStart(user string) string {
 }
 
 // postgresResponse examines the response to the startup message. Any authentication message ('R')
-// means that the backend is healthy. An error ('E') fails the check.
+// means that the backend is healthy. An error ('E') fails the check. The type byte is followed by 4
+// bytes of length, which include themselves, and by fields that each end in a zero byte.
 func postgresResponse(b []byte) verdict {
 	const maxSize = 1 << 14
 	switch {

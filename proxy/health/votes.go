@@ -20,8 +20,9 @@ func (v Votes) Decide(own State) State {
 	if own == Down {
 		down++
 	}
+	proxies := v.Others + 1
 	switch {
-	case 2*down > v.Others+1:
+	case 2*down > proxies: // a majority
 		if own == New {
 			return New // New gets no traffic either, and waits for its first check
 		}

@@ -47,33 +47,33 @@ const OriginalTargetHeader = "X-Pingd-Asked"
 
 // Append appends the header section for the backend to dst. It writes an HTTP/1.1 request line with
 // the target in origin form, then the received end-to-end headers in their original order and
-// spelling, and then the headers that o adds.
-func (r *Request) Append(dst, buf []byte, o *Forward) []byte {
-	dst = r.appendRequestLine(dst, buf, o)
+// spelling, and then the headers that fwd adds.
+func (r *Request) Append(dst, buf []byte, fwd *Forward) []byte {
+	dst = r.appendRequestLine(dst, buf, fwd)
 	upgrade := r.Upgrade(buf) != nil
 	// Consecutive lines that are forwarded unchanged are copied in one piece, starting at copyFrom.
 	copyFrom := int(r.startLine.to) + len("\r\n")
-	hasAdminSession := false
+	hasAdminSession := false // a cookie for pingd's admin listener, which backends must not see
 	for i := range r.fields[:r.count] {
 		f := &r.fields[i]
 		var destination []byte
 		if f.id == nameCookie && f.hasSession(buf) {
 			hasAdminSession = true
 		} else {
-			destination = r.destinationToRewrite(buf, f, o)
-			if destination == nil && r.forwardsHeader(buf, f, o, upgrade) {
+			destination = r.destinationToRewrite(buf, f, fwd)
+			if destination == nil && r.forwardsHeader(buf, f, fwd, upgrade) {
 				continue
 			}
 		}
 		dst = append(dst, buf[copyFrom:f.start]...)
 		copyFrom = int(f.end)
 		if destination != nil {
-			dst = r.appendDestination(dst, buf, destination, o)
+			dst = r.appendDestination(dst, buf, destination, fwd)
 		}
 	}
-	dst = append(dst, buf[copyFrom:r.bodyAt-2]...)
+	dst = append(dst, buf[copyFrom:r.bodyAt-len("\r\n")]...)
 	if r.hostAt < 0 && !r.absolute {
-		dst = appendField(dst, "Host: ", o.DefaultHost)
+		dst = appendField(dst, "Host: ", fwd.DefaultHost)
 	}
 	if hasAdminSession {
 		dst = r.appendOtherCookies(dst, buf)
@@ -86,49 +86,49 @@ func (r *Request) Append(dst, buf []byte, o *Forward) []byte {
 		dst = strconv.AppendInt(dst, int64(r.maxForwards)-1, 10)
 		dst = append(dst, '\r', '\n')
 	}
-	dst = r.appendForwarded(dst, buf, o)
-	if path := r.path.of(buf); o.Cut > 0 && o.replacesPrefix(path) {
-		dst = appendField(dst, "X-Forwarded-Prefix: ", path[:o.Cut])
+	dst = r.appendForwarded(dst, buf, fwd)
+	if path := r.path.of(buf); fwd.Cut > 0 && fwd.replacesPrefix(path) {
+		dst = appendField(dst, "X-Forwarded-Prefix: ", path[:fwd.Cut])
 	}
-	if len(o.IdempotencyKey) > 0 {
-		dst = appendField(dst, "Idempotency-Key: ", o.IdempotencyKey)
+	if len(fwd.IdempotencyKey) > 0 {
+		dst = appendField(dst, "Idempotency-Key: ", fwd.IdempotencyKey)
 	}
-	if len(o.RequestID) > 0 {
-		dst = appendField(dst, "X-Request-Id: ", o.RequestID)
+	if len(fwd.RequestID) > 0 {
+		dst = appendField(dst, "X-Request-Id: ", fwd.RequestID)
 	}
-	if o.FastCGI {
+	if fwd.FastCGI {
 		var original []byte
-		if len(o.Target) > 0 {
+		if len(fwd.Target) > 0 {
 			original = r.path.of(buf)
 		}
 		dst = appendField(dst, OriginalTargetHeader+": ", original)
 	}
-	if o.Via != "" {
-		dst = r.appendVia(dst, o)
+	if fwd.Via != "" {
+		dst = r.appendVia(dst, fwd)
 	}
 	return append(dst, '\r', '\n')
 }
 
-func (r *Request) appendVia(dst []byte, o *Forward) []byte {
+func (r *Request) appendVia(dst []byte, fwd *Forward) []byte {
 	dst = append(dst, "Via: "...)
-	if o.Version != "" {
-		dst = append(dst, o.Version...)
+	if fwd.Version != "" {
+		dst = append(dst, fwd.Version...)
 	} else {
 		dst = append(dst, '1', '.', '0'+r.minor)
 	}
 	dst = append(dst, ' ')
-	dst = append(dst, o.Via...)
+	dst = append(dst, fwd.Via...)
 	return append(dst, '\r', '\n')
 }
 
-func (r *Request) appendRequestLine(dst, buf []byte, o *Forward) []byte {
+func (r *Request) appendRequestLine(dst, buf []byte, fwd *Forward) []byte {
 	dst = append(dst, r.method.of(buf)...)
 	dst = append(dst, ' ')
 	switch path := r.path.of(buf); {
-	case len(o.Target) > 0:
-		dst = append(dst, o.Target...)
-	case o.replacesPrefix(path):
-		dst = o.appendPath(dst, path)
+	case len(fwd.Target) > 0:
+		dst = append(dst, fwd.Target...)
+	case fwd.replacesPrefix(path):
+		dst = fwd.appendPath(dst, path)
 	case len(path) == 0 && r.Method == OPTIONS: // RFC 9112 section 3.2.4
 		dst = append(dst, '*')
 	case len(path) == 0 || path[0] == '?':
@@ -164,7 +164,7 @@ func (o *Forward) appendPath(dst, path []byte) []byte {
 // and nil otherwise. WebDAV uses this header for MOVE and COPY (RFC 4918 section 10.3). If the
 // backend sees a different scheme or path prefix than the client does, it would not recognize the
 // destination as its own.
-func (r *Request) destinationToRewrite(buf []byte, f *field, o *Forward) []byte {
+func (r *Request) destinationToRewrite(buf []byte, f *field, fwd *Forward) []byte {
 	if f.id != nameDestination {
 		return nil
 	}
@@ -180,27 +180,27 @@ func (r *Request) destinationToRewrite(buf []byte, f *field, o *Forward) []byte 
 	if len(path) == 0 || path[0] != '/' {
 		return nil
 	}
-	if len(path) < o.Cut || len(requestPath) < o.Cut || !bytes.Equal(path[:o.Cut], requestPath[:o.Cut]) {
+	if len(path) < fwd.Cut || len(requestPath) < fwd.Cut || !bytes.Equal(path[:fwd.Cut], requestPath[:fwd.Cut]) {
 		return nil // the destination is outside the route's prefix
 	}
-	schemeDiffers := absolute && foldEqual(scheme, "https") != o.Secure
-	if schemeDiffers || o.replacesPrefix(path) {
+	schemeDiffers := absolute && foldEqual(scheme, "https") != fwd.Secure
+	if schemeDiffers || fwd.replacesPrefix(path) {
 		return path
 	}
 	return nil
 }
 
-func (r *Request) appendDestination(dst, buf, path []byte, o *Forward) []byte {
+func (r *Request) appendDestination(dst, buf, path []byte, fwd *Forward) []byte {
 	dst = append(dst, "Destination: http"...)
-	if o.Secure {
+	if fwd.Secure {
 		dst = append(dst, 's')
 	}
 	dst = append(append(dst, "://"...), r.Host(buf)...)
-	return append(o.appendPath(dst, path), '\r', '\n')
+	return append(fwd.appendPath(dst, path), '\r', '\n')
 }
 
 // forwardsHeader reports whether the header f is forwarded to the backend.
-func (r *Request) forwardsHeader(buf []byte, f *field, o *Forward, upgrade bool) bool {
+func (r *Request) forwardsHeader(buf []byte, f *field, fwd *Forward, upgrade bool) bool {
 	switch f.id {
 	case nameOther, nameCookie:
 	case nameHost:
@@ -214,13 +214,13 @@ func (r *Request) forwardsHeader(buf []byte, f *field, o *Forward, upgrade bool)
 	case nameMaxForwards:
 		return r.maxForwards < 0
 	case nameForwardedFor:
-		return o.Trusted && len(o.ClientIP) == 0
+		return fwd.Trusted && len(fwd.ClientIP) == 0
 	case nameForwarded, nameForwardedHost, nameForwardedProto:
-		return o.Trusted
+		return fwd.Trusted
 	case nameIdempotencyKey:
-		return len(o.IdempotencyKey) == 0
+		return len(fwd.IdempotencyKey) == 0
 	case nameRequestID:
-		return len(o.RequestID) == 0
+		return len(fwd.RequestID) == 0
 	default:
 		if f.id.isHopByHop() {
 			return false
@@ -231,10 +231,10 @@ func (r *Request) forwardsHeader(buf []byte, f *field, o *Forward, upgrade bool)
 
 // appendForwarded appends X-Forwarded-For, X-Forwarded-Proto and X-Forwarded-Host. Several
 // X-Forwarded-For lines from a trusted proxy are joined, because some backends read only the first.
-func (r *Request) appendForwarded(dst, buf []byte, o *Forward) []byte {
-	if len(o.ClientIP) > 0 {
+func (r *Request) appendForwarded(dst, buf []byte, fwd *Forward) []byte {
+	if len(fwd.ClientIP) > 0 {
 		dst = append(dst, "X-Forwarded-For: "...)
-		if o.Trusted {
+		if fwd.Trusted {
 			before := len(dst)
 			for i := range r.fields[:r.count] {
 				if f := &r.fields[i]; f.id == nameForwardedFor && f.value.from < f.value.to {
@@ -242,19 +242,19 @@ func (r *Request) appendForwarded(dst, buf []byte, o *Forward) []byte {
 					dst = append(dst, ',', ' ')
 				}
 			}
-			if len(dst) == before && len(o.OriginalClient) > 0 {
-				dst = append(dst, o.OriginalClient...)
+			if len(dst) == before && len(fwd.OriginalClient) > 0 {
+				dst = append(dst, fwd.OriginalClient...)
 				dst = append(dst, ',', ' ')
 			}
 		}
-		dst = append(dst, o.ClientIP...)
+		dst = append(dst, fwd.ClientIP...)
 		dst = append(dst, '\r', '\n')
 	}
-	if o.Proto != "" && !r.trustedHas(buf, o, nameForwardedProto) {
+	if fwd.Proto != "" && !r.trustedHas(buf, fwd, nameForwardedProto) {
 		dst = append(dst, "X-Forwarded-Proto: "...)
-		dst = append(dst, o.Proto...)
+		dst = append(dst, fwd.Proto...)
 		dst = append(dst, '\r', '\n')
-		if host := r.Host(buf); len(host) > 0 && !r.trustedHas(buf, o, nameForwardedHost) {
+		if host := r.Host(buf); len(host) > 0 && !r.trustedHas(buf, fwd, nameForwardedHost) {
 			dst = appendField(dst, "X-Forwarded-Host: ", host)
 		}
 	}
@@ -262,8 +262,8 @@ func (r *Request) appendForwarded(dst, buf []byte, o *Forward) []byte {
 }
 
 // trustedHas reports whether the client is a trusted proxy and has sent the header id.
-func (r *Request) trustedHas(buf []byte, o *Forward, id headerID) bool {
-	if !o.Trusted {
+func (r *Request) trustedHas(buf []byte, fwd *Forward, id headerID) bool {
+	if !fwd.Trusted {
 		return false
 	}
 	_, ok := r.value(buf, id)
@@ -296,9 +296,9 @@ type Reply struct {
 }
 
 // Append appends the header section for the client to dst. It writes an HTTP/1.1 status line, then
-// the received end-to-end headers in their original order and spelling, and then the headers that o
+// the received end-to-end headers in their original order and spelling, and then the headers that reply
 // adds.
-func (r *Response) Append(dst, buf []byte, o *Reply) []byte {
+func (r *Response) Append(dst, buf []byte, reply *Reply) []byte {
 	line := r.startLine.of(buf)
 	dst = append(dst, "HTTP/1.1"...)
 	dst = append(dst, line[len("HTTP/1.1"):]...)
@@ -312,8 +312,8 @@ func (r *Response) Append(dst, buf []byte, o *Reply) []byte {
 	}
 	for i := range r.fields[:r.count] {
 		f := &r.fields[i]
-		keep := r.forwardsHeader(buf, f, o)
-		weaken := o.Weak && f.id == nameOther && f.isStrongETag(buf)
+		keep := r.forwardsHeader(buf, f, reply)
+		weaken := reply.Weak && f.id == nameOther && f.isStrongETag(buf)
 		if keep && !f.normalized && !weaken {
 			continue
 		}
@@ -329,53 +329,53 @@ func (r *Response) Append(dst, buf []byte, o *Reply) []byte {
 		}
 	}
 	dst = append(dst, buf[copyFrom:r.emptyLineAt]...)
-	if o.Chunk {
+	if reply.Chunk {
 		dst = append(dst, "Transfer-Encoding: chunked\r\n"...)
 	}
-	if o.Coding != "" {
+	if reply.Coding != "" {
 		dst = append(dst, "Content-Encoding: "...)
-		dst = append(dst, o.Coding...)
+		dst = append(dst, reply.Coding...)
 		dst = append(dst, '\r', '\n')
 	}
-	if len(o.RequestID) > 0 && (r.Status >= 200 || o.Switch) {
-		dst = appendField(dst, "X-Request-Id: ", o.RequestID)
+	if len(reply.RequestID) > 0 && (r.Status >= 200 || reply.Switch) {
+		dst = appendField(dst, "X-Request-Id: ", reply.RequestID)
 	}
-	if r.Status >= 200 || o.Switch {
-		dst = append(dst, o.Extra...)
+	if r.Status >= 200 || reply.Switch {
+		dst = append(dst, reply.Extra...)
 	}
-	if len(o.Date) > 0 && !r.hasDate && r.Status >= 200 {
-		dst = appendField(dst, "Date: ", o.Date)
+	if len(reply.Date) > 0 && !r.hasDate && r.Status >= 200 {
+		dst = appendField(dst, "Date: ", reply.Date)
 	}
 	switch {
-	case o.Switch:
+	case reply.Switch:
 		dst = append(dst, "Connection: Upgrade\r\n"...)
 	case r.Status < 200:
-	case o.Close:
+	case reply.Close:
 		dst = append(dst, "Connection: close\r\n"...)
-	case o.Minor == 0:
+	case reply.Minor == 0:
 		dst = append(dst, "Connection: keep-alive\r\n"...)
 	}
 	return append(dst, '\r', '\n')
 }
 
 // forwardsHeader reports whether the header f is forwarded to the client.
-func (r *Response) forwardsHeader(buf []byte, f *field, o *Reply) bool {
+func (r *Response) forwardsHeader(buf []byte, f *field, reply *Reply) bool {
 	switch f.id {
 	case nameOther:
-		if o.Coding != "" && bytes.EqualFold(buf[f.start:f.nameEnd], []byte("accept-ranges")) {
+		if reply.Coding != "" && bytes.EqualFold(buf[f.start:f.nameEnd], []byte("accept-ranges")) {
 			return false // ranges would refer to the uncompressed body
 		}
 	case nameContentLength:
 		// RFC 9110 section 8.6: never in 1xx and 204.
-		return r.Status >= 200 && r.Status != 204 && o.Coding == ""
+		return r.Status >= 200 && r.Status != 204 && reply.Coding == ""
 	case nameTransferEncoding:
-		return o.Minor > 0 && r.Status >= 200 && r.Status != 204
+		return reply.Minor > 0 && r.Status >= 200 && r.Status != 204
 	case nameUpgrade:
-		return o.Switch
+		return reply.Switch
 	case nameRequestID:
-		return len(o.RequestID) == 0
+		return len(reply.RequestID) == 0
 	case nameTrailer:
-		return o.Minor > 0 // an HTTP/1.0 client gets the body without framing
+		return reply.Minor > 0 // an HTTP/1.0 client gets the body without framing
 	default:
 		if f.id.isHopByHop() {
 			return false

@@ -3,6 +3,9 @@ package http1
 // Chunked scans a chunked body (RFC 9112 section 7.1) that arrives in pieces. It validates sizes,
 // extensions, line endings and trailers, without copying or changing anything. The zero value scans
 // a request body.
+//
+// Errors come from the "fault" variables, each of which holds one error for a request (400) and one
+// for a response (502).
 type Chunked struct {
 	state      chunkState
 	isResponse bool
@@ -310,6 +313,7 @@ func (c *Chunked) trailerForbidden() bool {
 	return id.isHopByHop()
 }
 
+// hexValue returns the value of the hex digit b. Setting the bit 0x20 makes a letter lower case.
 func hexValue(b byte) byte {
 	if b <= '9' {
 		return b - '0'

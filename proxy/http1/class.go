@@ -12,27 +12,28 @@ const (
 	isDigit
 )
 
+// charClass holds, for each byte, the bits of the classes to which it belongs.
 var charClass = buildCharClasses()
 
-func buildCharClasses() (t [256]uint8) {
+func buildCharClasses() (table [256]uint8) {
 	for c := range 256 {
 		b := byte(c)
 		switch {
 		case b >= '0' && b <= '9':
-			t[c] |= isToken | isHost | isHex | isDigit
+			table[c] |= isToken | isHost | isHex | isDigit
 		case b >= 'a' && b <= 'f', b >= 'A' && b <= 'F':
-			t[c] |= isToken | isHost | isHex
+			table[c] |= isToken | isHost | isHex
 		case b >= 'g' && b <= 'z', b >= 'G' && b <= 'Z':
-			t[c] |= isToken | isHost
+			table[c] |= isToken | isHost
 		}
 		if b == '\t' || (b >= ' ' && b != 0x7f) {
-			t[c] |= isValue
+			table[c] |= isValue
 		}
 		if b > ' ' && b != 0x7f && b != '#' && b != '\\' {
-			t[c] |= isTarget
+			table[c] |= isTarget
 		}
 		if b > ' ' && b < 0x7f {
-			t[c] |= isURI
+			table[c] |= isURI
 		}
 	}
 	// isTarget is wider than RFC 3986, because browsers, curl and others send quotes, braces, UTF-8
@@ -40,15 +41,15 @@ func buildCharClasses() (t [256]uint8) {
 	// characters are excluded. A valid request has no fragment (#), and attacks exploit the fact
 	// that only some backends strip it. Some backends treat a backslash in a path as a slash.
 	for _, b := range []byte("#\"<>\\") {
-		t[b] &^= isURI
+		table[b] &^= isURI
 	}
 	for _, b := range []byte("!#$%&'*+-.^_`|~") {
-		t[b] |= isToken
+		table[b] |= isToken
 	}
 	for _, b := range []byte("-._~%!$&'()*+;=") {
-		t[b] |= isHost
+		table[b] |= isHost
 	}
-	return t
+	return table
 }
 
 // allInClass reports whether every byte of b is in the class c.

@@ -57,7 +57,7 @@ func ParseEdit(text string) (e Edit, err error) {
 	switch {
 	case !IsToken(name):
 		return e, fmt.Errorf("%q is not the name of a header; X-Env:prod sets one, +X-Env:prod adds one, -X-Env removes it", name)
-	case e.remove == hasValue:
+	case e.remove == hasValue: // a removal must have no value, and the other forms need one
 		return e, fmt.Errorf("%q: X-Env:prod sets a header, +X-Env:prod adds one, -X-Env removes it", text)
 	}
 	switch identify([]byte(name)) {
@@ -90,7 +90,7 @@ func SetField(name, value string) (Edit, error) {
 
 // AddField returns an edit that adds a header with a literal value.
 func AddField(name, value string) (Edit, error) {
-	e, err := ParseEdit("-" + name)
+	e, err := ParseEdit("-" + name) // only to validate the name
 	if err == nil && !IsValue(value) {
 		err = fmt.Errorf("%q cannot be the value of a header", value)
 	}
@@ -104,7 +104,7 @@ func parseValue(value string) (all []valuePart) {
 	for value != "" {
 		before, rest, braced := strings.Cut(value, "{")
 		if before != "" {
-			all = append(all, valuePart{before, -1})
+			all = append(all, valuePart{text: before, variable: -1})
 		}
 		if !braced {
 			break
@@ -112,11 +112,11 @@ func parseValue(value string) (all []valuePart) {
 		name, after, closed := strings.Cut(rest, "}")
 		i := slices.Index(variables[:], name)
 		if !closed || i < 0 {
-			all = append(all, valuePart{"{", -1}) // not a variable; the brace may be part of JSON, for example
+			all = append(all, valuePart{text: "{", variable: -1}) // not a variable; the brace may be part of JSON, for example
 			value = rest
 			continue
 		}
-		all = append(all, valuePart{"", i})
+		all = append(all, valuePart{variable: i})
 		value = after
 	}
 	return all
@@ -137,6 +137,7 @@ func Merge(common, edits []Edit) (all []Edit) {
 // edits contain no variables.
 func Apply(b []byte, at int, edits []Edit, v *Values) []byte {
 	nextLine := func(from int) int { return from + bytes.IndexByte(b[from:], '\n') + 1 }
+	// Skip the start line, and move the lines that stay to the front. to is where the next one goes.
 	line := nextLine(at)
 	to, end := line, len(b)-2 // end is the start of the final empty line
 	for line < end {

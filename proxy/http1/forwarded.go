@@ -16,7 +16,8 @@ func (r *Request) EachForwardedFor(buf []byte, fn func(netip.Addr) bool) {
 	_, useXFF := r.value(buf, nameForwardedFor)
 	for i := r.count - 1; i >= 0; i-- {
 		f := &r.fields[i]
-		if (useXFF && f.id != nameForwardedFor) || (!useXFF && !f.hasName(buf, "forwarded")) {
+		wanted := (useXFF && f.id == nameForwardedFor) || (!useXFF && f.hasName(buf, "forwarded"))
+		if !wanted {
 			continue
 		}
 		// Split from the end and ignore quotes. The beginning of the list comes from the client,
@@ -52,7 +53,7 @@ func nodeAddr(b []byte) (netip.Addr, bool) {
 			return netip.Addr{}, false
 		}
 		b = b[1:end]
-	} else if i := bytes.IndexByte(b, ':'); i >= 0 && bytes.IndexByte(b[i+1:], ':') < 0 {
+	} else if i := bytes.IndexByte(b, ':'); i >= 0 && bytes.IndexByte(b[i+1:], ':') < 0 { // exactly one colon: IPv4 with a port
 		b = b[:i]
 	}
 	addr, err := netip.ParseAddr(string(b))

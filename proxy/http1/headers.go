@@ -139,7 +139,7 @@ func (h *headerSection) nextLine(buf []byte) (s span, ok bool, err *Error) {
 	if bare != h.bareLF {
 		return s, false, faultBareLF.forMessage(h.response)
 	}
-	s = span{uint16(h.pos), uint16(end)}
+	s = span{from: uint16(h.pos), to: uint16(end)}
 	h.pos, h.scan = next, next
 	return s, true, nil
 }
@@ -165,6 +165,7 @@ func (h *headerSection) parseFields(buf []byte) (done bool, err *Error) {
 	}
 }
 
+// parseField parses the header line s and adds it to h.fields.
 func (h *headerSection) parseField(buf []byte, s span) *Error {
 	line := s.of(buf)
 	i := 0
@@ -261,7 +262,7 @@ func (h *headerSection) noteLength(value []byte) *Error {
 			return faultLength.response
 		case h.length >= 0 && n != h.length:
 			return faultTwoLengths.response
-		case h.length < 0 && more:
+		case h.length < 0 && more: // a list such as "5, 5": forward only its first element
 			f.value.to, f.normalized = f.value.from+uint16(len(element)), true
 		}
 		h.length = n

@@ -15,7 +15,7 @@ func IsURI[T string | []byte](s T) bool { return len(s) > 0 && every(s, isURI) }
 // IsTarget reports whether s is not empty and all of its bytes are allowed in a request target. A
 // backslash is allowed only in the query.
 func IsTarget[T string | []byte](s T) bool {
-	query := false
+	query := false // a question mark precedes the current byte
 	for i := range len(s) {
 		if charClass[s[i]]&isTarget != 0 {
 			continue

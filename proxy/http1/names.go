@@ -31,7 +31,9 @@ const (
 	nameRedundant // a framing header in a response that another header overrides or repeats
 )
 
-// identify returns the ID for a header name, which must consist of token characters.
+// identify returns the ID for a header name, which must consist of token characters. It runs for
+// every header, so it narrows the name down to one candidate by its length and, if necessary, by
+// its first letter. The expression c|0x20 converts a letter to lower case.
 func identify(b []byte) headerID {
 	switch len(b) {
 	case 2:
@@ -67,7 +69,6 @@ func identify(b []byte) headerID {
 	return identifyLong(b)
 }
 
-// identifyLong is identify for the names that are not recognized by their length alone.
 // identifyLong continues identify for the remaining lengths.
 func identifyLong(b []byte) headerID {
 	if len(b) > 11 && b[0]|0x20 == 'x' && looseEqual(b[:12], "x-forwarded-") {

@@ -51,7 +51,7 @@ type Request struct {
 
 // Reset prepares r to parse the next request with the limits lim.
 func (r *Request) Reset(lim Limits) {
-	r.headerSection.reset(lim, false)
+	r.headerSection.reset(lim, false /* response */)
 	r.Method = MethodOther
 	r.Expect100, r.absolute = false, false
 	r.path, r.authority = span{}, span{}
@@ -63,7 +63,7 @@ func (r *Request) Reset(lim Limits) {
 // is complete, or 0 if more bytes are needed. The next call must pass the same bytes, followed by
 // the new bytes. Lines that have been parsed are not parsed again.
 func (r *Request) Parse(buf []byte) (int, *Error) {
-	if r.lim.HeaderBytes == 0 {
+	if r.lim.HeaderBytes == 0 { // the zero value
 		r.Reset(Limits{})
 	}
 	if !r.started {
@@ -95,16 +95,18 @@ func (r *Request) parseStartLine(buf []byte) (bool, *Error) {
 			return false, r.lineTooLongError(buf)
 		}
 		if !ok || err != nil {
-			// 64 bytes leave room for the method and the version.
-			if err == nil && len(buf)-r.pos > r.lim.Target+64 && r.lineTooLongError(buf) == errTargetLong {
+			// Do not wait for the end of a line whose target is already too long.
+			const roomForMethodAndVersion = 64
+			if err == nil && len(buf)-r.pos > r.lim.Target+roomForMethodAndVersion && r.lineTooLongError(buf) == errTargetLong {
 				return false, errTargetLong
 			}
 			return false, err
 		}
 		if s.from == s.to {
 			// RFC 9112 section 2.2: some clients end a body with a stray CRLF.
+			const maxLeadingEmptyLines = 8
 			r.leadingEmptyLines++
-			if r.leadingEmptyLines > 8 {
+			if r.leadingEmptyLines > maxLeadingEmptyLines {
 				return false, errRequestLine
 			}
 			continue

@@ -11,19 +11,19 @@ type Response struct {
 
 // Reset prepares r to parse the next response with the limits lim.
 func (r *Response) Reset(lim Limits) {
-	r.headerSection.reset(lim, true)
+	r.headerSection.reset(lim, true /* response */)
 	r.Status = 0
 }
 
 // Parse is like Request.Parse, but for a response. Every error has the status 502.
 func (r *Response) Parse(buf []byte) (int, *Error) {
-	if r.lim.HeaderBytes == 0 {
+	if r.lim.HeaderBytes == 0 { // the zero value
 		r.Reset(Limits{})
 	}
 	if !r.started {
 		// Check the prefix without waiting for the end of the line, because garbage may contain no
 		// LF.
-		if n := min(len(buf), 7); string(buf[:n]) != "HTTP/1."[:n] {
+		if n := min(len(buf), len("HTTP/1.")); string(buf[:n]) != "HTTP/1."[:n] {
 			return 0, errStatusLine
 		}
 		s, ok, err := r.nextLine(buf)

@@ -12,11 +12,12 @@ const sessionCookie = "pingd"
 // with the same name.
 func isSession(pair []byte) bool {
 	value, ok := bytes.CutPrefix(pair, []byte(sessionCookie+"="))
+	const minTimestampDigits = 10 // Unix time in seconds
 	digits := 0
 	for digits < len(value) && '0' <= value[digits] && value[digits] <= '9' {
 		digits++
 	}
-	return ok && digits >= 10 && digits < len(value) && value[digits] == '.'
+	return ok && digits >= minTimestampDigits && digits < len(value) && value[digits] == '.'
 }
 
 // hasSession reports whether the Cookie header f contains an operator's session.
@@ -49,7 +50,7 @@ func (r *Request) appendOtherCookies(dst, buf []byte) []byte {
 				separator = "; "
 			}
 		}
-		if separator == "; " {
+		if separator == "; " { // at least one cookie was written
 			dst = append(dst, '\r', '\n')
 		}
 	}

@@ -16,12 +16,13 @@ func (r *Request) parseTarget(target []byte) *Error {
 		r.path = r.target
 		return nil
 	}
-	skip := 0
+	const httpPrefix, httpsPrefix = "http://", "https://"
+	skip := 0 // length of the prefix
 	switch {
-	case len(target) > 7 && bytes.EqualFold(target[:7], []byte("http://")):
-		skip = 7
-	case len(target) > 8 && bytes.EqualFold(target[:8], []byte("https://")):
-		skip = 8
+	case len(target) > len(httpPrefix) && bytes.EqualFold(target[:len(httpPrefix)], []byte(httpPrefix)):
+		skip = len(httpPrefix)
+	case len(target) > len(httpsPrefix) && bytes.EqualFold(target[:len(httpsPrefix)], []byte(httpsPrefix)):
+		skip = len(httpsPrefix)
 	default:
 		return errTarget
 	}
@@ -34,7 +35,7 @@ func (r *Request) parseTarget(target []byte) *Error {
 	if end == 0 || !validHost(rest[:end]) {
 		return errTarget
 	}
-	base := r.target.from + uint16(skip)
+	base := r.target.from + uint16(skip) // spans are offsets into the buffer, not into target
 	r.absolute = true
 	r.authority = span{base, base + uint16(end)}
 	r.path = span{base + uint16(end), r.target.to}
@@ -51,7 +52,7 @@ func validHost(b []byte) bool {
 	var rest []byte
 	if b[0] == '[' {
 		end := bytes.IndexByte(b, ']')
-		if end < 3 {
+		if end < len("[::") {
 			return false
 		}
 		for _, c := range b[1:end] {
@@ -73,7 +74,7 @@ func validHost(b []byte) bool {
 	if len(rest) == 0 {
 		return true
 	}
-	if rest[0] != ':' || len(rest) > 6 || !allInClass(rest[1:], isDigit) {
+	if rest[0] != ':' || len(rest) > len(":65535") || !allInClass(rest[1:], isDigit) {
 		return false
 	}
 	port, ok := parseLength(rest[1:])

@@ -46,4 +46,4 @@ func (e *connectionError) Error() string {
 	return "http/2 connection error " + e.Code.String() + ": " + e.Reason
 }
 
-func connError(c errorCode, reason string) error { return &connectionError{c, reason} }
+func connError(c errorCode, reason string) error { return &connectionError{Code: c, Reason: reason} }

@@ -34,7 +34,8 @@ const (
 	maxStreamID    = 1<<31 - 1
 )
 
-// frameHeader is a frame header (section 4.1).
+// frameHeader is a frame header (section 4.1). On the wire it has 3 bytes of payload size, 1 byte
+// of type, 1 byte of flags and 4 bytes of stream ID, all big-endian.
 type frameHeader struct {
 	size   int
 	kind   frameType
@@ -72,6 +73,7 @@ func (h frameHeader) unpad(p []byte) ([]byte, error) {
 	return p[:len(p)-pad], nil
 }
 
+// appendUint32Frame appends a frame whose payload is one 32-bit value: RST_STREAM or WINDOW_UPDATE.
 func appendUint32Frame(b []byte, k frameType, stream, value uint32) []byte {
 	b = frameHeader{size: 4, kind: k, stream: stream}.append(b)
 	return binary.BigEndian.AppendUint32(b, value)
@@ -85,6 +87,8 @@ func appendPing(b []byte, ack bool, data [8]byte) []byte {
 	return append(h.append(b), data[:]...)
 }
 
+// appendGoAway appends a GOAWAY frame. Its payload has 4 bytes for the last stream that will be
+// processed, 4 bytes for the error code, and the text why.
 func appendGoAway(b []byte, last uint32, code errorCode, why string) []byte {
 	b = frameHeader{size: 8 + len(why), kind: frameGoAway}.append(b)
 	b = binary.BigEndian.AppendUint32(b, last)

@@ -21,6 +21,8 @@ type encoder struct {
 
 type tableEntry struct{ name, value string }
 
+// size returns the size of the entry, including the overhead of 32 bytes that section 4.1
+// prescribes.
 func (e *tableEntry) size() int { return len(e.name) + len(e.value) + 32 }
 
 // The first byte of each representation (section 6). The comment gives the number of bits in that
@@ -66,6 +68,7 @@ func (e *encoder) Add(name, value string, secret bool) {
 	if !secret {
 		for i := len(e.table) - 1; i >= 0; i-- {
 			if t := &e.table[i]; t.value == value && t.name == name {
+				// The indexes of the dynamic table follow the static table, and begin with the newest entry.
 				e.appendInt(fieldIndexed, 7, staticSize+len(e.table)-i)
 				return
 			}
@@ -76,7 +79,7 @@ func (e *encoder) Add(name, value string, secret bool) {
 		e.appendInt(fieldIndexed, 7, index)
 		return
 	}
-	entry := tableEntry{name, value}
+	entry := tableEntry{name: name, value: value}
 	add := !secret && entry.size() <= e.limit
 	if add {
 		e.appendInt(fieldAdded, 6, static.index)
@@ -89,7 +92,7 @@ func (e *encoder) Add(name, value string, secret bool) {
 	e.appendString(value)
 	if add {
 		e.evict(entry.size())
-		e.table = append(e.table, tableEntry{strings.Clone(name), strings.Clone(value)})
+		e.table = append(e.table, tableEntry{name: strings.Clone(name), value: strings.Clone(value)})
 		e.size += entry.size()
 	}
 }
@@ -116,6 +119,7 @@ func (e *encoder) appendInt(first byte, bits, n int) {
 		return
 	}
 	e.block = append(e.block, first|byte(prefixMax))
+	// The rest follows in groups of 7 bits, lowest first. The high bit says that another group follows.
 	for n -= prefixMax; n >= 0x80; n >>= 7 {
 		e.block = append(e.block, byte(n)|0x80)
 	}
@@ -160,6 +164,8 @@ func (f *staticField) find(value string) int {
 	return 0
 }
 
+// staticFields is the static table, by name. The pseudo-headers have the indexes 1 to 14, and the
+// other names follow in order from 15.
 var staticFields = func() map[string]staticField {
 	m := map[string]staticField{
 		":authority": {index: 1},

@@ -130,7 +130,7 @@ const outputLimit = 128 << 10
 // concurrent streams. Its output already holds the server's settings.
 func newServerMachine(h handler, streams int) *machine {
 	m := newMachine(h, settings{Streams: uint32(streams), Connect: true})
-	m.nextStreamID = 2
+	m.nextStreamID = 2 // a server's streams have even IDs, and a client's have odd IDs
 	m.sendSettings()
 	return m
 }
@@ -356,6 +356,6 @@ func (m *machine) removeIfEnded(s *streamState) {
 	}
 	if s.sentEnd && s.receivedEnd {
 		m.completed++
-		m.removeStream(s, false)
+		m.removeStream(s, false /* quiet */)
 	}
 }

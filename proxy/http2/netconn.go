@@ -7,6 +7,8 @@ import (
 	"pingd/proxy/rawconn"
 )
 
+// This file has the methods of net.Conn, other than Read, Write and Close, for a stream. st.shared
+// is the HTTP/2 connection that carries the stream.
 // LocalAddr returns the local address of the connection.
 func (st *stream) LocalAddr() net.Addr { return st.shared.conn.LocalAddr() }
 
@@ -20,13 +22,15 @@ func (st *stream) Base() net.Conn { return st.shared.conn.Conn }
 // slow link, a client with many requests gets some responses late, and that is no reason to fail
 // them. If the client reads nothing at all, the write to the connection times out instead.
 func (st *stream) DelayedByOthers() bool {
-	s := st.shared
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if st.hs == nil || st.hs.sendWindow <= 0 || st.writeError() != nil {
+	conn := st.shared
+	conn.mu.Lock()
+	defer conn.mu.Unlock()
+	// A stream that has not been opened, has used up its own window, or has failed is not waiting for others.
+	if st.state == nil || st.state.sendWindow <= 0 || st.writeError() != nil {
 		return false
 	}
-	return len(s.machine.Output()) >= outputLimit || rawconn.Now().Sub(s.lastDataAt) < s.writeTimeout
+	// Other streams are in the way if the connection's output is full, or has moved recently.
+	return len(conn.machine.Output()) >= outputLimit || rawconn.Now().Sub(conn.lastDataAt) < conn.writeTimeout
 }
 
 // SetDeadline implements net.Conn.

@@ -118,7 +118,7 @@ func (p *Pool) connect(ctx context.Context) (*backendConn, error) {
 	defer readBuffers.Put(buf)
 	for err == nil && !c.machine.HasSettings() {
 		var n int
-		n, err = c.conn.Read(buf[:], 0)
+		n, err = c.conn.Read(buf[:], 0 /* no deadline */)
 		if err == nil {
 			err = c.receive(buf[:n])
 		}
@@ -220,7 +220,7 @@ func (c *backendConn) uncountIdle() {
 func (c *backendConn) newRequestStream() *stream {
 	st := newStream(&c.connState, nil)
 	st.isClient = true
-	st.out.Begin(true, http1.GET)
+	st.out.Begin(true /* request */, http1.GET)
 	st.finished = func() {
 		c.mu.Lock()
 		nothingReceived := st.sentAt != 0 && rawconn.Instant(c.lastRead.Load()) < st.sentAt
@@ -299,7 +299,7 @@ func (r *responseEvents) Headers(hs *streamState, fields []headerField, end, too
 		st.resetWith(codeProtocol)
 		return
 	}
-	if len(in)-st.off > maxUnreadHeaders { // flow control does not limit interim responses
+	if len(in)-st.inOffset > maxUnreadHeaders { // flow control does not limit interim responses
 		st.resetWith(codeEnhanceYourCalm)
 		return
 	}

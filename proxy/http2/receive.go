@@ -6,6 +6,10 @@ import (
 	"pingd/proxy/httpconv"
 )
 
+// This file has the machine's handlers for received frames. Each gets the frame header h and the
+// payload p. A returned error ends the connection; an error that affects only one stream resets
+// that stream instead. A stream is "idle" until it is opened. Masking with maxStreamID or maxWindow
+// clears the reserved top bit of a 32-bit value.
 // Payload sizes that section 6 prescribes.
 const (
 	priorityLen = 5 // a stream dependency and a weight
@@ -20,15 +24,15 @@ func (m *machine) handleHeaders(h frameHeader, p []byte) error {
 	if err != nil {
 		return err
 	}
-	b := &m.block
-	b.stream, b.open = h.stream, true
-	b.end, b.selfDependent = h.has(flagEndStream), false
-	b.bytes, b.pending = b.bytes[:0], false
+	block := &m.block
+	block.stream, block.open = h.stream, true
+	block.end, block.selfDependent = h.has(flagEndStream), false
+	block.bytes, block.pending = block.bytes[:0], false
 	if h.has(flagPriority) {
 		if len(p) < priorityLen {
 			return connError(codeFrameSize, "HEADERS without the priority that its flag announces")
 		}
-		b.selfDependent = binary.BigEndian.Uint32(p)&maxStreamID == h.stream
+		block.selfDependent = binary.BigEndian.Uint32(p)&maxStreamID == h.stream
 		p = p[priorityLen:]
 	}
 	return m.addBlockFragment(h, p)
@@ -43,18 +47,18 @@ func (m *machine) handleContinuation(h frameHeader, p []byte) error {
 
 // addBlockFragment collects a part of a header block, and decodes the block once it is complete.
 func (m *machine) addBlockFragment(h frameHeader, p []byte) error {
-	b := &m.block
-	if !h.has(flagEndHeaders) || b.pending {
-		if len(b.bytes)+len(p) > maxHeaderBlock {
+	block := &m.block
+	if !h.has(flagEndHeaders) || block.pending {
+		if len(block.bytes)+len(p) > maxHeaderBlock {
 			return connError(codeEnhanceYourCalm, "a header block is too long")
 		}
-		b.bytes, b.pending = append(b.bytes, p...), true
+		block.bytes, block.pending = append(block.bytes, p...), true
 		if !h.has(flagEndHeaders) {
 			return nil
 		}
-		p = b.bytes
+		p = block.bytes
 	}
-	b.open = false
+	block.open = false
 	m.fields = m.fields[:0]
 	m.fieldsSize, m.tooLong = 0, false
 	if _, err := m.dec.Write(p); err != nil {
@@ -68,20 +72,20 @@ func (m *machine) addBlockFragment(h frameHeader, p []byte) error {
 
 // handleHeaderBlock handles a decoded header block.
 func (m *machine) handleHeaderBlock() error {
-	b := &m.block
-	s := m.streams[b.stream]
+	block := &m.block
+	s := m.streams[block.stream]
 	switch {
 	case s != nil:
 		return m.handleHeadersOnOpenStream(s)
-	case m.isIdle(b.stream):
-		if m.isClient || b.stream&1 == 0 {
+	case m.isIdle(block.stream):
+		if m.isClient || block.stream&1 == 0 { // only a client opens streams, and with odd IDs
 			return connError(codeProtocol, "HEADERS on a stream that the peer may not open")
 		}
-		m.lastPeerStream = b.stream
-		return m.openByPeer(b.stream)
+		m.lastPeerStream = block.stream
+		return m.openByPeer(block.stream)
 	}
-	switch found, quiet := m.recentlyClosed(b.stream); {
-	case quiet:
+	switch found, quiet := m.recentlyClosed(block.stream); {
+	case quiet: // this side has reset the stream, which the peer may not have seen yet
 		return nil
 	case found:
 		return connError(codeStreamClosed, "HEADERS on a stream that has ended")
@@ -91,13 +95,13 @@ func (m *machine) handleHeaderBlock() error {
 
 // openByPeer opens a stream for a request of the peer.
 func (m *machine) openByPeer(id uint32) error {
-	b := &m.block
-	s := &streamState{ID: id, sendWindow: int64(m.peer.Window), recvWindow: httpconv.StreamWindow, contentLength: -1, gotFinal: true, receivedEnd: b.end}
+	block := &m.block
+	s := &streamState{ID: id, sendWindow: int64(m.peer.Window), recvWindow: httpconv.StreamWindow, contentLength: -1, gotFinal: true, receivedEnd: block.end}
 	switch {
 	case m.sentFinalGoAway:
-		m.removeStream(s, true) // GOAWAY has told the peer that this stream will not be processed
+		m.removeStream(s, true /* quiet */) // GOAWAY has told the peer that this stream will not be processed
 		return nil
-	case b.selfDependent:
+	case block.selfDependent:
 		m.CountReset()
 		m.sendReset(s, codeProtocol)
 		return nil
@@ -110,18 +114,18 @@ func (m *machine) openByPeer(id uint32) error {
 		return nil
 	}
 	m.streams[id] = s
-	m.handler.Headers(s, m.fields, b.end, m.tooLong)
+	m.handler.Headers(s, m.fields, block.end, m.tooLong)
 	return nil
 }
 
 // handleHeadersOnOpenStream handles a response or trailers.
 func (m *machine) handleHeadersOnOpenStream(s *streamState) error {
-	b := &m.block
+	block := &m.block
 	switch {
 	case s.receivedEnd:
 		m.streamError(s, codeStreamClosed)
 		return nil
-	case b.selfDependent, s.gotFinal && !b.end, s.gotFinal && httpconv.HasPseudoHeader(m.fields):
+	case block.selfDependent, s.gotFinal && !block.end, s.gotFinal && httpconv.HasPseudoHeader(m.fields): // trailers must end the stream, and have no pseudo-headers
 		m.streamError(s, codeProtocol)
 		return nil
 	case s.gotFinal: // trailers
@@ -130,11 +134,11 @@ func (m *machine) handleHeadersOnOpenStream(s *streamState) error {
 			return nil
 		}
 	case isInterim(m.fields):
-		if b.end {
+		if block.end {
 			m.streamError(s, codeProtocol)
 			return nil
 		}
-		m.handler.Headers(s, m.fields, false, m.tooLong)
+		m.handler.Headers(s, m.fields, false /* end */, m.tooLong)
 		return nil
 	default:
 		s.gotFinal = true
@@ -143,8 +147,8 @@ func (m *machine) handleHeadersOnOpenStream(s *streamState) error {
 			s.contentLength = -1
 		}
 	}
-	s.receivedEnd = b.end
-	m.handler.Headers(s, m.fields, b.end, m.tooLong)
+	s.receivedEnd = block.end
+	m.handler.Headers(s, m.fields, block.end, m.tooLong)
 	m.removeIfEnded(s)
 	return nil
 }
@@ -243,7 +247,7 @@ func (m *machine) handleReset(h frameHeader, p []byte) error {
 	if s == nil {
 		return nil
 	}
-	m.removeStream(s, false)
+	m.removeStream(s, false /* quiet */)
 	m.resets++
 	m.handler.Reset(s, errorCode(binary.BigEndian.Uint32(p)))
 	return nil
@@ -286,7 +290,7 @@ func (m *machine) handlePing(h frameHeader, p []byte) error {
 	case len(p) != 8:
 		return connError(codeFrameSize, "PING is not 8 bytes long")
 	case !h.has(flagAck):
-		m.out = appendPing(m.out, true, [8]byte(p))
+		m.out = appendPing(m.out, true /* ack */, [8]byte(p))
 	}
 	return nil
 }
@@ -340,7 +344,7 @@ func (m *machine) handleWindowUpdate(h frameHeader, p []byte) error {
 
 // sendReset resets a stream without telling the handler.
 func (m *machine) sendReset(s *streamState, code errorCode) {
-	m.removeStream(s, true)
+	m.removeStream(s, true /* quiet */)
 	m.out = appendUint32Frame(m.out, frameReset, s.ID, uint32(code))
 }
 

@@ -51,19 +51,20 @@ func (m *machine) Data(s *streamState, p []byte, end bool) int {
 		s.sendWindow -= int64(n)
 		m.sendWindow -= int64(n)
 		sent += n
-		if n >= 1<<10 || sent == len(p) {
+		const minCreditedFrame = 1 << 10
+		if n >= minCreditedFrame || sent == len(p) {
 			// A client that opens its window byte by byte gets no credit for the small
 			// frames that it causes (CVE-2019-9511).
-			m.creditFrame()
+			m.creditFrame() // allows the peer some more frames without content
 		}
 		if last {
-			m.noteSent(s, true)
+			m.noteSent(s, true /* end */)
 			return sent
 		}
 	}
 	if end { // an empty frame needs no window
 		m.out = frameHeader{kind: frameData, flags: flagEndStream, stream: s.ID}.append(m.out)
-		m.noteSent(s, true)
+		m.noteSent(s, true /* end */)
 	}
 	return sent
 }
@@ -158,7 +159,7 @@ func (m *machine) GoAway(final bool) {
 }
 
 // Ping sends a PING.
-func (m *machine) Ping(data [8]byte) { m.out = appendPing(m.out, false, data) }
+func (m *machine) Ping(data [8]byte) { m.out = appendPing(m.out, false /* ack */, data) }
 
 // CanOpenNow reports whether Open would return a stream.
 func (m *machine) CanOpenNow() bool {

@@ -177,28 +177,28 @@ func (s *clientConn) drained() bool {
 type requestEvents clientConn
 
 // Headers handles a request, or trailers.
-func (e *requestEvents) Headers(hs *streamState, fields []headerField, end, tooLong bool) {
+func (e *requestEvents) Headers(state *streamState, fields []headerField, end, tooLong bool) {
 	s := (*clientConn)(e)
-	if st, ok := hs.Owner.(*stream); ok {
+	if st, ok := state.Owner.(*stream); ok {
 		st.addTrailers(fields, end)
 		return
 	}
 	switch {
 	case tooLong:
-		s.machine.AddField(":status", "431", false)
-		s.machine.Headers(hs, true)
-		s.machine.Reset(hs, codeNone)
+		s.machine.AddField(":status", "431", false /* sensitive */)
+		s.machine.Headers(state, true /* end */)
+		s.machine.Reset(state, codeNone)
 		return
 	case s.activeRequests >= 2*s.cfg.Streams: // too many handlers of canceled requests are still running
-		s.machine.Reset(hs, codeRefusedStream)
+		s.machine.Reset(state, codeRefusedStream)
 		return
 	}
-	st := s.newRequestStream(hs)
+	st := s.newRequestStream(state)
 	var err error
 	st.in, st.body, err = httpconv.AppendRequest(st.in, fields, end, httpconv.WebSocketKey(fields))
 	if err != nil {
 		s.machine.CountReset()
-		s.machine.Reset(hs, codeProtocol)
+		s.machine.Reset(state, codeProtocol)
 		return
 	}
 	st.inputEnded = end
@@ -208,8 +208,8 @@ func (e *requestEvents) Headers(hs *streamState, fields []headerField, end, tooL
 			method = http1.HEAD
 		}
 	}
-	st.out.Begin(false, method)
-	hs.Owner = st
+	st.out.Begin(false /* request */, method)
+	state.Owner = st
 	s.activeRequests++
 	s.idleSince.Store(0)
 	s.gotRequest.Store(true)
@@ -226,12 +226,12 @@ func (e *requestEvents) Headers(hs *streamState, fields []headerField, end, tooL
 }
 
 // newRequestStream returns the stream for a new request.
-func (s *clientConn) newRequestStream(hs *streamState) *stream {
+func (s *clientConn) newRequestStream(state *streamState) *stream {
 	if s.wakeLoop == nil {
-		return newStream(&s.connState, hs)
+		return newStream(&s.connState, state)
 	}
 	st := loopStreams.Get().(*stream)
-	st.shared, st.hs = &s.connState, hs
+	st.shared, st.state = &s.connState, state
 	st.inLoop = true
 	return st
 }

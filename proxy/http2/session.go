@@ -145,33 +145,33 @@ func (s *Session) End() {
 func (s *Session) Detach(st *Stream, early []byte) net.Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := (*stream)(st)
-	s.forgetStream(p)
-	p.inLoop, p.owner = false, nil
-	p.finished = s.requestDone
-	p.readable, p.writable = make(chan struct{}, 1), make(chan struct{}, 1)
-	p.in, p.off = append(early, p.in[p.off:]...), 0
-	return p
+	inner := (*stream)(st)
+	s.forgetStream(inner)
+	inner.inLoop, inner.owner = false, nil
+	inner.finished = s.requestDone
+	inner.readable, inner.writable = make(chan struct{}, 1), make(chan struct{}, 1)
+	inner.in, inner.inOffset = append(early, inner.in[inner.inOffset:]...), 0
+	return inner
 }
 
 // Close closes a stream, which must not be used any more; see stream.Close.
 func (s *Session) Close(st *Stream) {
 	s.mu.Lock()
-	p := (*stream)(st)
-	in := p.in[:0]
-	p.close()
-	s.forgetStream(p)
+	inner := (*stream)(st)
+	in := inner.in[:0]
+	inner.close()
+	s.forgetStream(inner)
 	s.noteRequestEnded()
 	s.mu.Unlock()
 	if cap(in) > maxKeptInput {
 		in = nil
 	}
-	p.in, p.off = in, 0
-	p.shared, p.hs = nil, nil
-	p.owner, p.out.Buf = nil, nil
-	p.inputEnded, p.outputComplete = false, false
-	p.lost, p.closed = false, false
-	loopStreams.Put(p)
+	inner.in, inner.inOffset = in, 0
+	inner.shared, inner.state = nil, nil
+	inner.owner, inner.out.Buf = nil, nil
+	inner.inputEnded, inner.outputComplete = false, false
+	inner.lost, inner.closed = false, false
+	loopStreams.Put(inner)
 }
 
 // forgetStream removes st from readyStreams and blockedWriters. s.mu must be held.
@@ -216,7 +216,7 @@ func (st *Stream) SetOwner(o any) { st.owner = o }
 
 // Input returns the unread part of the request as HTTP/1.1 text. It is valid until Consume is
 // called.
-func (st *Stream) Input() []byte { return st.in[st.off:] }
+func (st *Stream) Input() []byte { return st.in[st.inOffset:] }
 
 // Consume removes the first n bytes of Input. It reports whether the Session has output, which may
 // be a WINDOW_UPDATE that the client is waiting for.
@@ -244,7 +244,7 @@ func (st *Stream) Send(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n, err := (*stream)(st).writeAvailable(p)
-	if err == nil && n < len(p) && st.hs.sendWindow > 0 { // with a closed stream window, the WINDOW_UPDATE wakes the stream
+	if err == nil && n < len(p) && st.state.sendWindow > 0 { // with a closed stream window, the WINDOW_UPDATE wakes the stream
 		(*stream)(st).addToBlockedWriters()
 	}
 	return n, err

@@ -25,6 +25,8 @@ func defaultSettings() settings {
 	return settings{TableSize: 4096, Streams: 1<<32 - 1, Window: 1<<16 - 1, Frame: maxFrame, HeaderList: 1<<32 - 1}
 }
 
+// The identifiers of the settings. In a SETTINGS payload, each setting is a 2-byte identifier
+// followed by a 4-byte value.
 const (
 	setTableSize  = 0x1
 	setPush       = 0x2
@@ -94,6 +96,7 @@ func (s *settings) append(b []byte) []byte {
 	put(setWindow, s.Window, defaults.Window)
 	put(setHeaderList, s.HeaderList, defaults.HeaderList)
 	put(setConnect, bit(s.Connect), 0)
+	// Now that the payload size is known, store it in the first 3 bytes of the frame header.
 	n := len(b) - start - frameHeaderLen
 	b[start], b[start+1], b[start+2] = byte(n>>16), byte(n>>8), byte(n)
 	return b

@@ -17,12 +17,12 @@ import (
 // read while another writes. The connection's mu guards all fields.
 type stream struct {
 	shared   *connState
-	hs       *streamState // on the client side, nil until the request headers have been written
+	state    *streamState // on the client side, nil until the request headers have been written
 	isClient bool
 
 	// Input: the peer's message, converted to HTTP/1.1 text.
 	in         []byte
-	off        int // bytes of in that have been read
+	inOffset   int // bytes of in that have been read
 	uncredited int // body bytes that have not been returned to the receive window
 	body       httpconv.BodyFraming
 	inputEnded bool // in contains the end of the message
@@ -60,8 +60,8 @@ const (
 	writing
 )
 
-func newStream(s *connState, hs *streamState) *stream {
-	return &stream{shared: s, hs: hs, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
+func newStream(s *connState, state *streamState) *stream {
+	return &stream{shared: s, state: state, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
 }
 
 // Read reads the peer's message as HTTP/1.1 text.
@@ -80,7 +80,7 @@ func (st *stream) Read(p []byte) (int, error) {
 func (st *stream) Ready() bool {
 	st.shared.mu.Lock()
 	defer st.shared.mu.Unlock()
-	return st.off < len(st.in)
+	return st.inOffset < len(st.in)
 }
 
 func (st *stream) read(p []byte) (int, error) {
@@ -88,13 +88,13 @@ func (st *stream) read(p []byte) (int, error) {
 		switch {
 		case st.closed:
 			return 0, net.ErrClosed
-		case st.off < len(st.in):
-			n := copy(p, st.in[st.off:])
+		case st.inOffset < len(st.in):
+			n := copy(p, st.in[st.inOffset:])
 			st.consumeInput(n)
 			return n, nil
 		case st.lost:
 			return 0, errGone
-		case st.inputEnded, st.outputComplete && !st.isClient && !st.out.Tunnel:
+		case st.inputEnded, st.outputComplete && !st.isClient && !st.out.Tunnel: // a server that has responded needs no more of the request
 			return 0, io.EOF
 		}
 		if err := st.wait(st.readable, reading); err != nil {
@@ -105,14 +105,14 @@ func (st *stream) read(p []byte) (int, error) {
 
 // consumeInput removes the next n bytes of the input.
 func (st *stream) consumeInput(n int) {
-	st.off += n
-	if st.off == len(st.in) {
+	st.inOffset += n
+	if st.inOffset == len(st.in) {
 		if st.uncredited == 0 && cap(st.in) > maxKeptInput {
 			// A few bytes of HPACK can expand to large headers, and the stream may stay open for a
 			// long time, so free the buffer (CVE-2026-49975).
 			st.in = nil
 		}
-		st.in, st.off = st.in[:0], 0
+		st.in, st.inOffset = st.in[:0], 0
 	}
 	st.credit(min(n, st.uncredited))
 }
@@ -141,7 +141,7 @@ func (st *stream) wakeWriter() {
 func (st *stream) credit(n int) {
 	if n > 0 {
 		st.uncredited -= n
-		st.shared.machine.Consume(st.hs, n)
+		st.shared.machine.Consume(st.state, n)
 	}
 }
 
@@ -179,7 +179,7 @@ func (st *stream) Write(p []byte) (int, error) {
 
 func (st *stream) write(p []byte) (done int, err error) {
 	for {
-		if st.isClient && st.hs == nil {
+		if st.isClient && st.state == nil {
 			if err := st.waitToOpen(); err != nil {
 				return done, err
 			}
@@ -241,14 +241,14 @@ func (st *stream) sendHeaders() {
 	m := st.shared.machine
 	field := func(name, value string) { m.AddField(name, value, unindexed(name)) }
 	if st.isClient {
-		st.hs = m.Open()
-		st.hs.Owner = st
+		st.state = m.Open()
+		st.state.Owner = st
 		st.isHEAD, st.sentAt = st.out.Request.Method == http1.HEAD, rawconn.Now()
 		httpconv.EachRequestField(&st.out.Request, st.out.Buf, field)
 	} else {
 		httpconv.EachResponseField(&st.out.Response, st.out.Buf, st.out.Tunnel, field)
 	}
-	m.Headers(st.hs, st.out.Ended)
+	m.Headers(st.state, st.out.Ended)
 }
 
 // unindexed reports whether a header is kept out of the HPACK table. That applies to secrets, and
@@ -279,7 +279,7 @@ func (st *stream) waitToOpen() error {
 // sendData sends as much of p as flow control allows, and returns the number of bytes.
 func (st *stream) sendData(p []byte) int {
 	st.shared.reserveOutput(len(p))
-	n := st.shared.machine.Data(st.hs, p, st.out.Ended)
+	n := st.shared.machine.Data(st.state, p, st.out.Ended)
 	if n > 0 {
 		st.shared.lastDataAt = rawconn.Now()
 	}
@@ -315,19 +315,19 @@ func (st *stream) sendEnd() {
 	m := st.shared.machine
 	trailers := false
 	st.out.EachTrailer(func(name, value string) {
-		m.AddField(name, value, false)
+		m.AddField(name, value, false /* sensitive */)
 		trailers = true
 	})
 	if trailers {
-		m.Headers(st.hs, true)
+		m.Headers(st.state, true /* end */)
 		return
 	}
-	m.Data(st.hs, nil, true)
+	m.Data(st.state, nil, true /* end */)
 }
 
 // addBody adds a part of the peer's body. s.mu must be held.
-func (s *connState) addBody(hs *streamState, p []byte, end bool) {
-	st, ok := hs.Owner.(*stream)
+func (s *connState) addBody(state *streamState, p []byte, end bool) {
+	st, ok := state.Owner.(*stream)
 	if !ok || st.lost || st.closed || st.body == httpconv.BodyNone {
 		s.machine.Discard(len(p))
 		if ok && end {
@@ -339,8 +339,8 @@ func (s *connState) addBody(hs *streamState, p []byte, end bool) {
 	st.uncredited += len(p)
 	// Reclaim the space of the bytes that have been read. Otherwise the buffer would grow without
 	// limit if the reader never quite catches up.
-	if len(st.in)+len(p) > cap(st.in) && st.off >= len(st.in)/2 {
-		st.in, st.off = st.in[:copy(st.in, st.in[st.off:])], 0
+	if len(st.in)+len(p) > cap(st.in) && st.inOffset >= len(st.in)/2 {
+		st.in, st.inOffset = st.in[:copy(st.in, st.in[st.inOffset:])], 0
 	}
 	if st.body == httpconv.BodyChunked {
 		st.in = httpconv.AppendChunk(st.in, p)
@@ -391,8 +391,8 @@ func (st *stream) markLost() {
 
 // resetWith resets the stream. s.mu must be held.
 func (st *stream) resetWith(code errorCode) {
-	if st.hs != nil && !st.lost {
-		st.shared.machine.Reset(st.hs, code)
+	if st.state != nil && !st.lost {
+		st.shared.machine.Reset(st.state, code)
 		st.markLost()
 	}
 }
@@ -403,7 +403,7 @@ func (st *stream) CloseWrite() error {
 	st.shared.mu.Lock()
 	if st.out.Tunnel && !st.outputComplete && st.writeError() == nil {
 		st.outputComplete = true
-		st.shared.machine.Data(st.hs, nil, true)
+		st.shared.machine.Data(st.state, nil, true /* end */)
 	}
 	st.shared.mu.Unlock()
 	st.shared.flush()
@@ -437,7 +437,7 @@ func (st *stream) close() {
 		st.resetWith(codeCancel)
 	case !st.outputComplete:
 		st.resetWith(codeInternal)
-	case st.hs != nil && !st.hs.Ended():
+	case st.state != nil && !st.state.Ended():
 		st.resetWith(codeNone) // RFC 9113 section 8.1: a response before the end of the request
 	}
 	st.closed = true

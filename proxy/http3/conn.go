@@ -179,7 +179,7 @@ func (s *clientConn) countOutcome(canceled bool) {
 
 // serveRequest serves the request of a stream.
 func (s *clientConn) serveRequest(qs *quic.Stream) {
-	st := &stream{c: s, qs: qs}
+	st := &stream{conn: s, quic: qs}
 	_ = qs.SetReadDeadline(time.Now().Add(s.cfg.FirstRequestTimeout))
 	switch err := st.readRequestHeaders(); {
 	case errors.Is(err, errResponded):
@@ -192,7 +192,7 @@ func (s *clientConn) serveRequest(qs *quic.Stream) {
 	_ = qs.SetReadDeadline(time.Time{})
 	defer context.AfterFunc(qs.Context(), func() {
 		if st.unfinished() {
-			s.countOutcome(true)
+			s.countOutcome(true /* canceled */)
 		}
 	})()
 	defer func() { _ = st.Close() }()
@@ -210,7 +210,7 @@ func (s *clientConn) failStream(qs quicStream, err error) {
 		s.close(protoErr.code)
 		return
 	}
-	s.countOutcome(true)
+	s.countOutcome(true /* canceled */)
 	resetStream(qs, protoErr.code)
 }
 
@@ -243,7 +243,7 @@ func (s *clientConn) readUniStream(qs *quic.ReceiveStream) *protocolError {
 	if err != nil {
 		return nil
 	}
-	if kind > streamTypeDecoder {
+	if kind > streamTypeDecoder { // an unknown type of stream
 		qs.CancelRead(streamErrorCode(codeStreamCreation))
 		return nil
 	}
@@ -278,7 +278,7 @@ func readControlStream(r *bufio.Reader) *protocolError {
 		case !first && kind == frameSettings, forbiddenOnControl(kind):
 			return &protocolError{code: codeFrameUnexpected}
 		}
-		if n, err := io.CopyN(io.Discard, r, int64(min(size, 1<<62))); err != nil || uint64(n) != size {
+		if n, err := io.CopyN(io.Discard, r, int64(min(size, 1<<62))); err != nil || uint64(n) != size { // min keeps the size within an int64
 			return &protocolError{code: codeClosedCriticalStream}
 		}
 	}

@@ -65,18 +65,19 @@ func (protocolError) Error() string { return "http/3 protocol error" }
 // httpconv.MaxHeaderList fits, because encoding adds only a few bytes to each header.
 const maxHeadersFrame = 64 << 10
 
-// parseFrameHeader returns the type and the payload size of the frame at the start of p. n is the
-// size of the frame header, or 0 if the header is incomplete.
+// parseFrameHeader returns the type and the payload size of the frame at the start of p. Both are
+// variable-length integers of QUIC. n is the size of the frame header, or 0 if the header is
+// incomplete.
 func parseFrameHeader(p []byte) (kind, size uint64, n int) {
-	kind, a, err := quicvarint.Parse(p)
+	kind, kindLen, err := quicvarint.Parse(p)
 	if err != nil {
 		return 0, 0, 0
 	}
-	size, b, err := quicvarint.Parse(p[a:])
+	size, sizeLen, err := quicvarint.Parse(p[kindLen:])
 	if err != nil {
 		return 0, 0, 0
 	}
-	return kind, size, a + b
+	return kind, size, kindLen + sizeLen
 }
 
 // isReservedHTTP2Frame reports whether kind is an HTTP/2 frame type that HTTP/3 forbids: PRIORITY,

@@ -265,7 +265,7 @@ func (p *fakeQUICStream) SetWriteDeadline(time.Time) error { return nil }
 
 // readRequest converts a request that arrives in pieces of the given size to HTTP/1.1 text.
 func readRequest(text string, size int) (string, error) {
-	st := &stream{c: &clientConn{}, qs: &fakeQUICStream{text: []byte(text), size: size}}
+	st := &stream{conn: &clientConn{}, quic: &fakeQUICStream{text: []byte(text), size: size}}
 	if err := st.readRequestHeaders(); err != nil {
 		return "", err
 	}

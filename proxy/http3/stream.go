@@ -32,8 +32,8 @@ type quicStream interface {
 // written to it, as HTTP/1.1 text. One goroutine may read while another writes, and any goroutine
 // may close it.
 type stream struct {
-	c  *clientConn
-	qs quicStream
+	conn *clientConn
+	quic quicStream
 
 	// The frames of the request. These fields belong to the reader.
 	raw        []byte // received bytes that have not been parsed
@@ -88,7 +88,7 @@ func (st *stream) fill() error {
 	if cap(st.raw)-len(st.raw) < readSize/4 {
 		st.raw = append(make([]byte, 0, 2*len(st.raw)+readSize), st.raw...)
 	}
-	n, err := st.qs.Read(st.raw[len(st.raw):cap(st.raw)])
+	n, err := st.quic.Read(st.raw[len(st.raw):cap(st.raw)])
 	st.raw = st.raw[:len(st.raw)+n]
 	if errors.Is(err, io.EOF) {
 		st.eof, err = true, nil
@@ -189,19 +189,19 @@ func (st *stream) convertHeaders() error {
 		}
 	}
 	if probablyBodiless {
-		_ = st.qs.SetReadDeadline(time.Now().Add(finWait))
+		_ = st.quic.SetReadDeadline(time.Now().Add(finWait))
 		if err := st.lookAhead(); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err
 		}
 	}
 	st.inputEnded = st.inputEnded || (st.eof && len(st.raw) == 0)
-	st.out.Begin(false, method)
+	st.out.Begin(false /* request */, method)
 	if tooLong {
 		var h headersBuilder
 		h.add(":status", "431")
-		_ = st.qs.SetWriteDeadline(time.Now().Add(st.c.cfg.WriteTimeout))
-		_, _ = st.qs.Write(h.appendTo(nil))
-		_ = st.qs.Close()
+		_ = st.quic.SetWriteDeadline(time.Now().Add(st.conn.cfg.WriteTimeout))
+		_, _ = st.quic.Write(h.appendTo(nil))
+		_ = st.quic.Close()
 		return errResponded
 	}
 	var ok bool
@@ -264,7 +264,7 @@ func (st *stream) handleReadError(err error) error {
 	if _, ok := errors.AsType[protocolError](err); !ok {
 		return err
 	}
-	st.c.failStream(st.qs, err)
+	st.conn.failStream(st.quic, err)
 	return errGone
 }
 
@@ -282,7 +282,7 @@ func (st *stream) readBody(p []byte) (int, error) {
 			return 0, st.readTrailers()
 		case kind == frameData:
 			st.bodyReceived += int64(min(st.frameLeft, 1<<62))
-			tooLong := st.bodyReceived < 0 || (st.contentLength >= 0 && st.bodyReceived > st.contentLength)
+			tooLong := st.bodyReceived < 0 || (st.contentLength >= 0 && st.bodyReceived > st.contentLength) // negative after an overflow
 			unexpected := st.body == httpconv.BodyNone && st.frameLeft > 0
 			if tooLong || unexpected {
 				return 0, protocolError{code: codeMessageError}
@@ -327,7 +327,7 @@ func (st *stream) readData(p []byte) (n int, err error) {
 	case st.eof:
 		return 0, protocolError{code: codeFrameError, fatal: true}
 	default:
-		n, err = st.qs.Read(p)
+		n, err = st.quic.Read(p)
 		if errors.Is(err, io.EOF) {
 			st.eof, err = true, nil
 		}
@@ -385,7 +385,7 @@ func (st *stream) Write(p []byte) (done int, err error) {
 		n, ev, data, err := st.out.Next(p[done:])
 		switch {
 		case err != nil:
-			resetStream(st.qs, codeInternalError)
+			resetStream(st.quic, codeInternalError)
 			return done, err
 		case ev == httpconv.GotHeaders:
 			var h headersBuilder
@@ -413,8 +413,8 @@ func (st *stream) Write(p []byte) (done int, err error) {
 			return done, err
 		}
 		if st.out.Ended && !st.complete.Swap(true) {
-			_ = st.qs.Close() // fails if the client has canceled the request
-			st.c.countOutcome(false)
+			_ = st.quic.Close() // fails if the client has canceled the request
+			st.conn.countOutcome(false /* canceled */)
 		}
 	}
 	return done, nil
@@ -431,7 +431,7 @@ func (st *stream) sendData(p []byte) (sent int, err error) {
 		if err := st.flush(); err != nil {
 			return sent, err
 		}
-		n, err := st.qs.Write(p[sent:min(len(p), sent+st.dataLeft)])
+		n, err := st.quic.Write(p[sent:min(len(p), sent+st.dataLeft)])
 		sent, st.dataLeft = sent+n, st.dataLeft-n
 		st.noteProgress(n)
 		if err != nil {
@@ -446,7 +446,7 @@ func (st *stream) flush() error {
 	if len(st.pending) == 0 {
 		return nil
 	}
-	n, err := st.qs.Write(st.pending)
+	n, err := st.quic.Write(st.pending)
 	st.pending = append(st.pending[:0], st.pending[n:]...)
 	st.noteProgress(n)
 	return err
@@ -454,7 +454,7 @@ func (st *stream) flush() error {
 
 func (st *stream) noteProgress(n int) {
 	if n > 0 {
-		st.c.lastDataAt.Store(int64(rawconn.Now()))
+		st.conn.lastDataAt.Store(int64(rawconn.Now()))
 	}
 }
 
@@ -462,7 +462,7 @@ func (st *stream) noteProgress(n int) {
 // framing marks its end.
 func (st *stream) CloseWrite() error {
 	if st.out.Tunnel && !st.complete.Swap(true) {
-		return st.qs.Close()
+		return st.quic.Close()
 	}
 	return nil
 }
@@ -473,9 +473,9 @@ func (st *stream) Close() error {
 	if st.closed.Swap(true) {
 		return nil
 	}
-	st.qs.CancelRead(streamErrorCode(codeNoError)) // nothing happens if the request has ended
+	st.quic.CancelRead(streamErrorCode(codeNoError)) // nothing happens if the request has ended
 	if !st.complete.Load() {
-		st.qs.CancelWrite(streamErrorCode(codeInternalError))
+		st.quic.CancelWrite(streamErrorCode(codeInternalError))
 	}
 	return nil
 }
@@ -486,7 +486,7 @@ func (st *stream) OnGone(fn func()) {
 	if st.stopOnGone != nil {
 		st.stopOnGone()
 	}
-	st.stopOnGone = context.AfterFunc(st.qs.Context(), func() {
+	st.stopOnGone = context.AfterFunc(st.quic.Context(), func() {
 		if st.unfinished() {
 			fn()
 		}
@@ -505,20 +505,20 @@ func (st *stream) Ready() bool { return len(st.in) > 0 || len(st.raw) > 0 }
 // DelayedByOthers reports whether a write that has timed out was probably waiting for other
 // streams, because the connection as a whole is still making progress.
 func (st *stream) DelayedByOthers() bool {
-	return st.qs.Context().Err() == nil && rawconn.Now().Sub(rawconn.Instant(st.c.lastDataAt.Load())) < st.c.cfg.WriteTimeout
+	return st.quic.Context().Err() == nil && rawconn.Now().Sub(rawconn.Instant(st.conn.lastDataAt.Load())) < st.conn.cfg.WriteTimeout
 }
 
 // LocalAddr returns the local address of the connection.
-func (st *stream) LocalAddr() net.Addr { return st.c.conn.LocalAddr() }
+func (st *stream) LocalAddr() net.Addr { return st.conn.conn.LocalAddr() }
 
 // RemoteAddr returns the remote address of the connection.
-func (st *stream) RemoteAddr() net.Addr { return st.c.conn.RemoteAddr() }
+func (st *stream) RemoteAddr() net.Addr { return st.conn.conn.RemoteAddr() }
 
 // SetDeadline implements net.Conn.
-func (st *stream) SetDeadline(t time.Time) error { return st.qs.SetDeadline(t) }
+func (st *stream) SetDeadline(t time.Time) error { return st.quic.SetDeadline(t) }
 
 // SetReadDeadline implements net.Conn.
-func (st *stream) SetReadDeadline(t time.Time) error { return st.qs.SetReadDeadline(t) }
+func (st *stream) SetReadDeadline(t time.Time) error { return st.quic.SetReadDeadline(t) }
 
 // SetWriteDeadline implements net.Conn.
-func (st *stream) SetWriteDeadline(t time.Time) error { return st.qs.SetWriteDeadline(t) }
+func (st *stream) SetWriteDeadline(t time.Time) error { return st.quic.SetWriteDeadline(t) }

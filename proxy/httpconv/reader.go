@@ -103,7 +103,7 @@ func (r *Reader) Unread(n int) {
 
 // nextHeaders parses a header section. It does not copy the section if p contains all of it.
 func (r *Reader) nextHeaders(p []byte) (n int, ev Event, data []byte, err error) {
-	before := len(r.partialHeaders)
+	before := len(r.partialHeaders) // bytes from earlier calls
 	r.Buf = p
 	if before > 0 {
 		r.partialHeaders = append(r.partialHeaders, p...)
@@ -123,6 +123,8 @@ func (r *Reader) nextHeaders(p []byte) (n int, ev Event, data []byte, err error)
 	return size - before, GotHeaders, nil, nil
 }
 
+// parse parses the header section in Buf. It returns the size of the section, or 0 if it is
+// incomplete.
 func (r *Reader) parse() (int, *http1.Error) {
 	if r.isRequest {
 		n, err := r.Request.Parse(r.Buf)
@@ -153,12 +155,12 @@ func (r *Reader) parse() (int, *http1.Error) {
 func (r *Reader) startBody() {
 	r.Final = true
 	r.Ended = r.bodyKind == http1.NoBody
-	r.chunk.Reset(!r.isRequest)
+	r.chunk.Reset(!r.isRequest /* response */)
 }
 
 // nextChunk parses a chunked body up to the next data or to its end.
 func (r *Reader) nextChunk(p []byte) (n int, ev Event, data []byte, err error) {
-	before := r.chunk
+	before := r.chunk // a copy of the scanner, which AppendTrailers needs
 	n, data, herr := r.chunk.Next(p)
 	switch {
 	case herr != nil:

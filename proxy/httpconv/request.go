@@ -38,31 +38,31 @@ type pseudoHeaders struct{ method, scheme, authority, path, protocol string }
 // (RFC 9113 section 8.2.3). An extended CONNECT (RFC 8441) becomes an upgrade request with key as
 // its Sec-WebSocket-Key.
 func AppendRequest(dst []byte, fields []hpack.HeaderField, end bool, key string) ([]byte, BodyFraming, error) {
-	p, rest, ok := splitRequest(fields)
+	pseudo, rest, ok := splitRequest(fields)
 	if !ok {
 		return dst, BodyNone, errMalformed
 	}
-	connect := p.protocol != ""
+	connect := pseudo.protocol != "" // an extended CONNECT, as for a WebSocket
 	if connect {
 		dst = append(dst, "GET"...)
 	} else {
-		dst = append(dst, p.method...)
+		dst = append(dst, pseudo.method...)
 	}
 	dst = append(dst, ' ')
-	dst = append(append(dst, p.path...), " HTTP/1.1\r\n"...)
-	if p.authority != "" {
-		dst = appendField(dst, "host", p.authority)
+	dst = append(append(dst, pseudo.path...), " HTTP/1.1\r\n"...)
+	if pseudo.authority != "" {
+		dst = appendField(dst, "host", pseudo.authority)
 	}
-	dst, hasLength, ok := appendRequestFields(dst, rest, &p, end)
+	dst, hasLength, ok := appendRequestFields(dst, rest, &pseudo, end)
 	switch {
 	case !ok:
 		return dst, BodyNone, errMalformed
 	case connect:
 		dst = appendField(dst, "connection", "Upgrade")
-		dst = appendField(dst, "upgrade", p.protocol)
+		dst = appendField(dst, "upgrade", pseudo.protocol)
 		dst = appendField(dst, "sec-websocket-key", key)
 		return append(dst, '\r', '\n'), BodyTunnel, nil
-	case end && !hasLength && ExpectsBody(p.method):
+	case end && !hasLength && ExpectsBody(pseudo.method):
 		dst = appendField(dst, "content-length", "0") // RFC 9110 section 8.6
 	case end:
 	case hasLength:
@@ -79,49 +79,49 @@ func ExpectsBody(method string) bool { return method == "POST" || method == "PUT
 
 // splitRequest validates the pseudo-headers (RFC 9113 section 8.3.1) and separates them from the
 // other headers.
-func splitRequest(fields []hpack.HeaderField) (p pseudoHeaders, rest []hpack.HeaderField, ok bool) {
+func splitRequest(fields []hpack.HeaderField) (pseudo pseudoHeaders, rest []hpack.HeaderField, ok bool) {
 	n := 0
 	for n < len(fields) && fields[n].IsPseudo() {
 		f := &fields[n]
 		var target *string
 		switch f.Name {
 		case ":method":
-			target = &p.method
+			target = &pseudo.method
 		case ":scheme":
-			target = &p.scheme
+			target = &pseudo.scheme
 		case ":authority":
-			target = &p.authority
+			target = &pseudo.authority
 		case ":path":
-			target = &p.path
+			target = &pseudo.path
 		case ":protocol":
-			target = &p.protocol
+			target = &pseudo.protocol
 		default:
-			return p, nil, false
+			return pseudo, nil, false
 		}
-		if *target != "" || (f.Value == "" && f.Name != ":authority") {
-			return p, nil, false
+		if *target != "" || (f.Value == "" && f.Name != ":authority") { // a duplicate, or an empty value
+			return pseudo, nil, false
 		}
 		*target = f.Value
 		n++
 	}
 	switch {
-	case !http1.IsToken(p.method), p.scheme != "http" && p.scheme != "https", !http1.IsTarget(p.path):
-		return p, nil, false
-	case p.path[0] != '/' && (p.path != "*" || p.method != "OPTIONS"): // only OPTIONS may have the path "*"
-		return p, nil, false
-	case p.authority != "" && !http1.IsURI(p.authority):
-		return p, nil, false
-	case (p.protocol != "") != (p.method == "CONNECT"), p.protocol != "" && !http1.IsToken(p.protocol): // only extended CONNECT is supported
-		return p, nil, false
+	case !http1.IsToken(pseudo.method), pseudo.scheme != "http" && pseudo.scheme != "https", !http1.IsTarget(pseudo.path):
+		return pseudo, nil, false
+	case pseudo.path[0] != '/' && (pseudo.path != "*" || pseudo.method != "OPTIONS"): // only OPTIONS may have the path "*"
+		return pseudo, nil, false
+	case pseudo.authority != "" && !http1.IsURI(pseudo.authority):
+		return pseudo, nil, false
+	case (pseudo.protocol != "") != (pseudo.method == "CONNECT"), pseudo.protocol != "" && !http1.IsToken(pseudo.protocol): // only extended CONNECT is supported
+		return pseudo, nil, false
 	}
-	return p, fields[n:], true
+	return pseudo, fields[n:], true
 }
 
 // appendRequestFields appends the end-to-end headers. hasLength says whether they include a
 // Content-Length, and ok whether they are valid.
-func appendRequestFields(dst []byte, fields []hpack.HeaderField, p *pseudoHeaders, end bool) (_ []byte, hasLength, ok bool) {
+func appendRequestFields(dst []byte, fields []hpack.HeaderField, pseudo *pseudoHeaders, end bool) (_ []byte, hasLength, ok bool) {
 	cookies := 0
-	dropLength := p.protocol != "" || (!end && announcesTrailers(fields))
+	dropLength := pseudo.protocol != "" || (!end && announcesTrailers(fields))
 	for i := range fields {
 		f := &fields[i]
 		if !validField(f) {
@@ -136,8 +136,8 @@ func appendRequestFields(dst []byte, fields []hpack.HeaderField, p *pseudoHeader
 			}
 			continue // hop-by-hop
 		case "host":
-			if p.authority != "" {
-				if !strings.EqualFold(f.Value, p.authority) {
+			if pseudo.authority != "" {
+				if !strings.EqualFold(f.Value, pseudo.authority) {
 					return dst, false, false
 				}
 				continue
@@ -146,7 +146,7 @@ func appendRequestFields(dst []byte, fields []hpack.HeaderField, p *pseudoHeader
 			cookies++
 			continue
 		case "sec-websocket-key":
-			if p.protocol != "" {
+			if pseudo.protocol != "" {
 				continue
 			}
 		case "content-length":
@@ -197,7 +197,7 @@ func appendField(dst []byte, name, value string) []byte {
 	return append(dst, '\r', '\n')
 }
 
-// chunkOverhead is the largest number of bytes that AppendChunk adds.
+// chunkOverhead is the largest number of bytes that AppendChunk adds: 16 hex digits and two CRLF.
 const chunkOverhead = 16 + 4
 
 // AppendChunk appends p as a chunk, or nothing if p is empty.
@@ -256,7 +256,7 @@ func ContentLength(fields []hpack.HeaderField) (length int64, ok bool) {
 		if fields[i].Name != "content-length" {
 			continue
 		}
-		n, err := strconv.ParseUint(fields[i].Value, 10, 62)
+		n, err := strconv.ParseUint(fields[i].Value, 10, 62) // 62 bits fit into an int64
 		if err != nil || (length >= 0 && length != int64(n)) {
 			return length, false
 		}

@@ -16,7 +16,7 @@ func AppendResponse(dst []byte, fields []hpack.HeaderField, end, isHEAD bool) ([
 		return dst, BodyNone, errMalformed
 	}
 	status := fields[0].Value
-	if len(status) != 3 || status[0] < '1' || status[0] > '9' || status == "101" {
+	if len(status) != 3 || status[0] < '1' || status[0] > '9' || status == "101" { // HTTP/2 and HTTP/3 have no 101
 		return dst, BodyNone, errMalformed
 	}
 	dst = append(dst, "HTTP/1.1 "...)
@@ -106,6 +106,7 @@ func lowerName(name []byte) string {
 	return string(low)
 }
 
+// copyLower copies name to dst in lower case, and returns dst.
 func copyLower(dst, name []byte) []byte {
 	for i, c := range name {
 		if c >= 'A' && c <= 'Z' {

@@ -51,7 +51,7 @@ type observation struct {
 // examine performs one round for the backend. It reports whether the backend needs the next round
 // too.
 func (b *Backend) examine() bool {
-	e := &b.episode
+	evidence := &b.episode
 	busy, responses := b.cfg.Activity()
 	progressed := responses != b.responses
 	b.responses = responses
@@ -60,11 +60,11 @@ func (b *Backend) examine() bool {
 		return true
 	}
 	if b.alerted.Swap(false) {
-		e.alerted, e.suspected = true, true
+		evidence.alerted, evidence.suspected = true, true
 	}
 	reached := b.reached.Swap(false)
 	frozen := b.Verdict() == Frozen && !b.removed.Load()
-	if !busy && !e.alerted && !frozen {
+	if !busy && !evidence.alerted && !frozen {
 		if reached {
 			b.setVerdict(Alive)
 		}
@@ -72,9 +72,9 @@ func (b *Backend) examine() bool {
 	}
 
 	seen := b.observe()
-	e.withoutData++
+	evidence.withoutData++
 	if seen.data {
-		e.withoutData = 0
+		evidence.withoutData = 0
 	}
 	if seen.packet || reached || b.isProbeAnswered() {
 		b.endSilence()
@@ -128,75 +128,77 @@ func (b *Backend) networkDelay() ticks {
 
 // prolongSilence records a round without a packet, and sends keepalives and probes if they are due.
 func (b *Backend) prolongSilence(seen observation) {
-	e, w := &b.episode, b.watcher
-	e.withoutPacket++
-	if seen.unanswered || e.unanswered > 0 {
-		e.unanswered++
+	evidence, w := &b.episode, b.watcher
+	evidence.withoutPacket++
+	if seen.unanswered || evidence.unanswered > 0 {
+		evidence.unanswered++
 	}
-	if seen.unansweredAccepted || e.unansweredAccepted > 0 {
-		e.unansweredAccepted++
+	if seen.unansweredAccepted || evidence.unansweredAccepted > 0 {
+		evidence.unansweredAccepted++
 	}
 
-	if e.withoutPacket >= keepAliveTicks {
-		e.keepAlives = slices.DeleteFunc(e.keepAlives, socket.isClosed)
+	if evidence.withoutPacket >= keepAliveTicks {
+		evidence.keepAlives = slices.DeleteFunc(evidence.keepAlives, socket.isClosed)
 		for _, s := range seen.quiet {
-			if len(e.keepAlives) < maxKeepAlives && !slices.Contains(e.keepAlives, s) {
-				e.keepAlives = append(e.keepAlives, s)
+			if len(evidence.keepAlives) < maxKeepAlives && !slices.Contains(evidence.keepAlives, s) {
+				evidence.keepAlives = append(evidence.keepAlives, s)
 			}
 		}
-		for _, s := range e.keepAlives {
+		for _, s := range evidence.keepAlives {
 			s.setKeepAlive(true)
 		}
 	}
 
-	overdue := e.unanswered > 1+b.networkDelay() && e.withoutPacket >= quietTicks
+	overdue := evidence.unanswered > 1+b.networkDelay() && evidence.withoutPacket >= quietTicks
 	addr := b.cfg.Addr()
-	if !addr.IsValid() || (!overdue && !e.suspected) {
+	if !addr.IsValid() || (!overdue && !evidence.suspected) {
 		return
 	}
 	count := 1
-	if n := len(e.probes); n > 0 && n < enoughProbes {
+	if n := len(evidence.probes); n > 0 && n < enoughProbes {
 		count = probesPerRound
 	}
 	for range count {
-		e.probes.add(w.startProbe(addr), w.now)
+		evidence.probes.add(w.startProbe(addr), w.now)
 	}
 }
 
 // conclude sets the verdict that the evidence supports, and resets connections accordingly.
 func (b *Backend) conclude(busy bool) {
-	e, now, delay := &b.episode, b.watcher.now, b.networkDelay()
-	missed := e.probes.count(func(p sentProbe) bool { return now-p.sent > delay })
+	evidence, now, delay := &b.episode, b.watcher.now, b.networkDelay()
+	missed := evidence.probes.count(func(p sentProbe) bool { return now-p.sent > delay })
+	// missed counts the probes whose reply is overdue. The backend is silent if it has also sent
+	// no other packet for the timeout.
 	unreachable := missed >= enoughProbes
-	silent := unreachable && e.withoutPacket >= timeoutTicks
-	o := b.watchOwner()
+	silent := unreachable && evidence.withoutPacket >= timeoutTicks
+	proc := b.watchOwner()
 
-	appIsSilent := e.withoutData >= timeoutTicks || (e.alerted && !busy)
+	appIsSilent := evidence.withoutData >= timeoutTicks || (evidence.alerted && !busy)
 	verdict := b.Verdict()
 	switch {
-	case silent && e.unansweredAccepted > 1+delay:
+	case silent && evidence.unansweredAccepted > 1+delay:
 		verdict = Lost
 	case unreachable:
 		verdict = Unreachable
-	case o != nil && o.isFrozen(now, delay) && appIsSilent:
+	case proc != nil && proc.isFrozen(now, delay) && appIsSilent:
 		verdict = Frozen
-	case e.withoutPacket == 0 || verdict == Frozen:
+	case evidence.withoutPacket == 0 || verdict == Frozen:
 		verdict = Alive
 	}
 	// An alerted backend may have no traffic that keeps it awake, so the alert lasts until the
 	// probes of the backend and of its owner have produced a result.
-	noProbesPending := len(e.probes) == 0 && (o == nil || len(o.probes) == 0)
-	if verdict != Alive || e.withoutData > timeoutTicks+delay || noProbesPending {
-		e.alerted = false
+	noProbesPending := len(evidence.probes) == 0 && (proc == nil || len(proc.probes) == 0)
+	if verdict != Alive || evidence.withoutData > timeoutTicks+delay || noProbesPending {
+		evidence.alerted = false
 	}
 	if verdict == Frozen {
-		e.withoutData = max(e.withoutData, timeoutTicks)
+		evidence.withoutData = max(evidence.withoutData, timeoutTicks)
 	}
 	newlyFrozen := verdict == Frozen && b.Verdict() != Frozen
 	b.setVerdict(verdict)
-	firstMiss := missed > 0 && !e.alerted && !e.alertedOthers
+	firstMiss := missed > 0 && !evidence.alerted && !evidence.alertedOthers
 	if newlyFrozen || firstMiss {
-		e.alertedOthers = true
+		evidence.alertedOthers = true
 		b.watcher.alertMachine(b)
 	}
 
@@ -205,8 +207,8 @@ func (b *Backend) conclude(busy bool) {
 	}
 	alternative := b.cfg.HasAlternative()
 	resetAll := verdict == Lost || (verdict == Frozen && alternative)
-	ownerUnreachable := o != nil && o.isUnreachable(now, delay)
-	resetUnaccepted := silent && (e.withoutPacket >= unacceptedTicks || ownerUnreachable)
+	ownerUnreachable := proc != nil && proc.isUnreachable(now, delay)
+	resetUnaccepted := silent && (evidence.withoutPacket >= unacceptedTicks || ownerUnreachable)
 	if alternative || resetAll || resetUnaccepted {
 		b.resetSockets(func(s socketState) bool {
 			if s.phase == connecting {
@@ -239,12 +241,12 @@ func (b *Backend) setVerdict(v Verdict) {
 
 // endSilence discards the evidence that a packet from the backend has refuted.
 func (b *Backend) endSilence() {
-	e := &b.episode
-	e.probes.close()
-	for _, s := range e.keepAlives {
+	evidence := &b.episode
+	evidence.probes.close()
+	for _, s := range evidence.keepAlives {
 		s.setKeepAlive(false)
 	}
-	e.silence = silence{}
+	evidence.silence = silence{}
 }
 
 // endEpisode discards all evidence.

@@ -42,7 +42,9 @@ func (o *owner) readProbes(now ticks) {
 	}
 }
 
-// dueProbes returns how many probes to send in this round.
+// dueProbes returns how many probes to send in this round. A responsive owner gets one every
+// ownerInterval. If the oldest probe is overdue, the owner gets several in each round until the
+// timeout, and two for each timeout after that.
 func (o *owner) dueProbes(now ticks) int {
 	if len(o.probes) == 0 {
 		if now-o.responded < ownerInterval {

@@ -12,7 +12,8 @@ const (
 	maxProbes = 24
 )
 
-// sentProbe is a probe with its history.
+// sentProbe is a probe, that is, a test connection to a backend or its owner, with its history.
+// Times are counted in rounds of the Watcher.
 type sentProbe struct {
 	probe
 	sent ticks

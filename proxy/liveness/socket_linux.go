@@ -40,7 +40,7 @@ func (s *kernelSocket) state() (state socketState) {
 // interpret turns a reading of TCP_INFO into a socketState.
 func (s *kernelSocket) interpret(info *unix.TCPInfo) socketState {
 	before := s.counted
-	s.counted = segmentCounters{info.Segs_in, info.Data_segs_in, info.Bytes_received + info.Bytes_acked}
+	s.counted = segmentCounters{segments: info.Segs_in, dataSegments: info.Data_segs_in, bytes: info.Bytes_received + info.Bytes_acked}
 	if arrived := s.counted.segments - before.segments; arrived > 0 {
 		s.onlyDuplicates = s.counted.dataSegments-before.dataSegments == arrived && s.counted.bytes == before.bytes
 	}
@@ -63,7 +63,7 @@ func (s *kernelSocket) interpret(info *unix.TCPInfo) socketState {
 	}
 
 	// The SYN counts as one acknowledged byte. Last_data_recv starts at the handshake, so a much
-	// later acknowledgement is the reply to a keepalive probe.
+	// later acknowledgement is the reply to a keepalive probe. The Last_ fields are milliseconds ago.
 	answeredKeepAlive := info.Last_data_recv > info.Last_ack_recv+500
 	state.accepted = info.Bytes_acked > 1 || info.Bytes_received > 0 || answeredKeepAlive
 	if info.Bytes_received == 0 {
@@ -94,7 +94,7 @@ func (s *kernelSocket) setKeepAlive(urgent bool) {
 	if urgent {
 		// Setting the idle time restarts the timer, so each call sends a probe. The kernel must not
 		// give up after a few of them.
-		idleSeconds, count = 1, 127
+		idleSeconds, count = 1, 127 // the largest count that Linux allows
 	}
 	_ = s.raw.Control(func(fd uintptr) {
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPCNT, count)
@@ -121,6 +121,8 @@ type kernelProbe struct {
 	failed bool // the connection failed with an error that did not come from the peer
 }
 
+// startProbe starts a non-blocking connection to addr. It returns nil if that fails for a local
+// reason.
 var startProbe probeFunc = func(addr netip.AddrPort) probe {
 	family, to := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Port: int(addr.Port()), Addr: addr.Addr().As16()})
 	if addr.Addr().Is4() {

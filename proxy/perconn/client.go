@@ -165,13 +165,13 @@ func (c *client) waitContext() (ctx context.Context, done func()) {
 }
 
 // setBackend records the backend connection, so that abort can close it. If abort has already run,
-// it closes s itself.
-func (c *client) setBackend(s *upstream.Conn) {
+// setBackend closes the connection itself.
+func (c *client) setBackend(backend *upstream.Conn) {
 	c.mu.Lock()
-	c.backend = s
+	c.backend = backend
 	c.mu.Unlock()
-	if s != nil && (c.cutoff.Err() != nil || c.cancelled.Load()) {
-		_ = s.Close()
+	if backend != nil && (c.cutoff.Err() != nil || c.cancelled.Load()) {
+		_ = backend.Close()
 	}
 }
 

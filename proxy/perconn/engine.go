@@ -27,10 +27,10 @@ type Engine struct {
 	startStopping  context.CancelFunc
 	tunnels        context.Context // ends with CloseTunnels
 	endTunnels     context.CancelFunc
-	draining       atomic.Bool
+	draining       atomic.Bool // the shutdown has begun
 	tlsStats       tlsCounters
 	waitingStreams atomic.Int64 // HTTP/2 and HTTP/3 requests that are waiting for a slot of the Gate
-	offload        Admit
+	offload        Admit        // see Offload
 
 	// mu guards the fields below.
 	mu          sync.Mutex
@@ -76,7 +76,7 @@ func (e *Engine) Serve(ctx context.Context, ln net.Listener) error {
 	defer func() { stopEvicting(); evictions.Wait() }()
 	var err error
 	if ln != nil {
-		err = e.Listen(ctx, ln, nil, nil)
+		err = e.Listen(ctx, ln, nil /* on */, nil /* secure */)
 	} else {
 		<-ctx.Done()
 	}
@@ -165,6 +165,7 @@ func (e *Engine) Adopt(conn net.Conn, early []byte, on *exchange.Listener) bool 
 	return e.adopt(conn, early, on, nil)
 }
 
+// adopt is Adopt, with a TLS handshake first if secure is not nil.
 func (e *Engine) adopt(conn net.Conn, early []byte, on *exchange.Listener, secure *tls.Config) bool {
 	e.mu.Lock()
 	if e.closed {

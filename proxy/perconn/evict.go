@@ -41,16 +41,16 @@ func (e *Engine) runEvictionRound() {
 }
 
 // evictIfIdle shuts down an HTTP/2 or HTTP/3 connection that has had no request for several rounds.
-func (l *streamSlots) evictIfIdle() {
-	if l.active.Load() > 0 {
-		l.idleRounds = 0
+func (slots *streamSlots) evictIfIdle() {
+	if slots.active.Load() > 0 {
+		slots.idleRounds = 0
 		return
 	}
-	l.idleRounds++
-	if l.idleRounds > exchange.IdleEvictionRounds {
-		l.mu.Lock()
-		shutdown := l.shutdown
-		l.mu.Unlock()
+	slots.idleRounds++
+	if slots.idleRounds > exchange.IdleEvictionRounds {
+		slots.mu.Lock()
+		shutdown := slots.shutdown
+		slots.mu.Unlock()
 		shutdown()
 	}
 }
@@ -86,7 +86,7 @@ func (c *client) evictIfSlow() {
 		return
 	}
 	if c.betweenRequests || c.waitingFor == waitHeaders {
-		c.conn.Interrupt()
+		c.conn.Interrupt() // the client's goroutine closes the connection, after a 408 if a request has begun
 	} else {
 		c.conn.Abort()
 	}

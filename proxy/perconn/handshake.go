@@ -24,7 +24,7 @@ type tlsCounters struct{ handshakes, resumed, failed atomic.Int64 }
 
 // TLSStats returns the current counters.
 func (e *Engine) TLSStats() TLSStats {
-	return TLSStats{e.tlsStats.handshakes.Load(), e.tlsStats.resumed.Load(), e.tlsStats.failed.Load()}
+	return TLSStats{Handshakes: e.tlsStats.handshakes.Load(), Resumed: e.tlsStats.resumed.Load(), Failed: e.tlsStats.failed.Load()}
 }
 
 // handshake reads the PROXY protocol header and performs the TLS handshake, if the client is
@@ -49,6 +49,7 @@ func (c *client) handshake(secure *tls.Config) bool {
 	if secure == nil {
 		return true
 	}
+	// A Carrier lets an event loop take over the socket underneath TLS later. Not every connection can have one.
 	carrier := rawconn.NewCarrier(c.conn)
 	if carrier != nil {
 		conn = carrier
@@ -72,7 +73,7 @@ func (c *client) handshake(secure *tls.Config) bool {
 	if tlsConn.ConnectionState().DidResume {
 		c.engine.tlsStats.resumed.Add(1)
 	}
-	if tlsConn.ConnectionState().NegotiatedProtocol == tlscert.ProtocolACME {
+	if tlsConn.ConnectionState().NegotiatedProtocol == tlscert.ProtocolACME { // a CA has validated a domain, and sends no request
 		_ = tlsConn.Close()
 		return false
 	}

@@ -30,8 +30,9 @@ type QUICListener interface {
 }
 
 // ListenHTTP3 accepts clients from ln until ctx ends. As with HTTP/2, each connection and each
-// additional concurrent request takes a slot of Config.Gate and a slot of Config.HTTP2. The error
-// is nil unless accepting failed.
+// additional concurrent request takes a slot of two limits: Config.Gate, which applies to all
+// clients, and Config.HTTP2, which applies to HTTP/2 and HTTP/3. The error is nil unless accepting
+// failed.
 func (e *Engine) ListenHTTP3(ctx context.Context, ln QUICListener, on *exchange.Listener) error {
 	for {
 		if !e.cfg.Gate.Enter(ctx.Done()) {
@@ -39,7 +40,7 @@ func (e *Engine) ListenHTTP3(ctx context.Context, ln QUICListener, on *exchange.
 		}
 		conn, err := ln.Accept(ctx)
 		if err != nil {
-			e.cfg.Gate.Cancel()
+			e.cfg.Gate.Cancel() // give the unused slot back
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -71,13 +72,13 @@ func (e *Engine) serveHTTP3(conn *quic.Conn, on *exchange.Listener) {
 		closeConn()
 		return
 	}
-	defer e.cfg.HTTP2.Cancel()
+	defer e.cfg.HTTP2.Cancel() // frees the slot that TryTake took
 	defer context.AfterFunc(e.cutoff, closeConn)()
-	t := &e.cfg.Timeouts
-	l, ctx := e.openSlots()
-	defer e.closeSlots(l)
+	timeouts := &e.cfg.Timeouts
+	slots, ctx := e.openSlots()
+	defer e.closeSlots(slots)
 	http3.Serve(ctx, conn, http3.ServerConfig{
-		Handle: func(conn net.Conn) { e.serveStream(conn, l, on, nil) }, FirstRequestTimeout: t.Headers, IdleTimeout: t.KeepAlive, WriteTimeout: t.Body,
+		Handle: func(conn net.Conn) { e.serveStream(conn, slots, on, nil) }, FirstRequestTimeout: timeouts.Headers, IdleTimeout: timeouts.KeepAlive, WriteTimeout: timeouts.Body,
 	})
 }
 

@@ -9,10 +9,14 @@ import (
 )
 
 // loopSlots implements exchange.StreamSlots for an HTTP/2 connection that an event loop serves.
+//
+// The connection holds one slot of Config.Gate and one of Config.HTTP2, and lends them to one
+// request at a time. The channel connSlot holds a token while no request uses them. Once the
+// connection is closed, whoever takes that token frees both slots.
 type loopSlots struct {
 	*streamSlots
-	on     *exchange.Listener
-	closed atomic.Bool
+	listener *exchange.Listener
+	closed   atomic.Bool
 }
 
 // newLoopSlots returns the slots for an HTTP/2 connection that is about to be offered to the event
@@ -21,7 +25,7 @@ func (e *Engine) newLoopSlots(on *exchange.Listener) *loopSlots {
 	if !e.cfg.HTTP2.TryTake() {
 		return nil
 	}
-	l := &loopSlots{streamSlots: newStreamSlots(e), on: on}
+	l := &loopSlots{streamSlots: newStreamSlots(e), listener: on}
 	l.shutdown = func() {}
 	l.freeConnSlot = func() {
 		l.active.Add(-1)
@@ -36,8 +40,8 @@ func (e *Engine) newLoopSlots(on *exchange.Listener) *loopSlots {
 
 // discard undoes newLoopSlots after the event loops have declined the connection.
 func (l *loopSlots) discard() {
-	l.e.unregisterSlots(l.streamSlots)
-	l.e.cfg.HTTP2.Cancel()
+	l.engine.unregisterSlots(l.streamSlots)
+	l.engine.cfg.HTTP2.Cancel()
 }
 
 // OnEvict implements exchange.StreamSlots.
@@ -49,7 +53,7 @@ func (l *loopSlots) OnEvict(do func()) {
 
 // Serve implements exchange.StreamSlots.
 func (l *loopSlots) Serve(stream net.Conn, free func()) {
-	e := l.e
+	e := l.engine
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.closed {
@@ -63,13 +67,13 @@ func (l *loopSlots) Serve(stream net.Conn, free func()) {
 	}
 	e.wg.Go(func() {
 		rawconn.GrowStack()
-		e.serveStream(stream, l.streamSlots, l.on, free)
+		e.serveStream(stream, l.streamSlots, l.listener, free)
 	})
 }
 
 // Close implements exchange.StreamSlots.
 func (l *loopSlots) Close() {
-	l.e.unregisterSlots(l.streamSlots)
+	l.engine.unregisterSlots(l.streamSlots)
 	l.closed.Store(true)
 	l.freeConnSlotIfUnused()
 }
@@ -79,8 +83,8 @@ func (l *loopSlots) Close() {
 func (l *loopSlots) freeConnSlotIfUnused() {
 	select {
 	case <-l.connSlot:
-		l.e.cfg.HTTP2.Cancel()
-		l.e.cfg.Gate.Leave()
+		l.engine.cfg.HTTP2.Cancel()
+		l.engine.cfg.Gate.Leave()
 	default:
 	}
 }

@@ -123,7 +123,7 @@ func (c *client) runActions() exchange.Actions {
 			c.sendFile()
 		case actions&exchange.HalfClose != 0:
 			_ = c.conn.CloseWrite()
-		case actions >= exchange.SwitchEngine:
+		case actions >= exchange.SwitchEngine: // the remaining higher bits are Idle, Close and Abort
 			return actions
 		}
 	}
@@ -192,7 +192,7 @@ func (c *client) reportFailure(failed func()) {
 
 // readBackend waits for the next part of the response.
 func (c *client) readBackend() {
-	s := c.backend
+	backend := c.backend
 	c.readDeadline = c.machine.Deadline()
 	deadline, watch := c.readDeadline, false
 	// If the backend takes long, wake up early and start to watch whether the client leaves. A
@@ -204,12 +204,12 @@ func (c *client) readBackend() {
 		}
 	}
 	c.machineMu.Unlock()
-	n, err := c.buf.read(s.Conn, deadline)
+	n, err := c.buf.read(backend.Conn, deadline)
 	c.machineMu.Lock()
 	c.updateTime()
 	switch {
 	case errors.Is(err, rawconn.ErrInterrupted): // by the helper goroutine
-		s.Resume()
+		backend.Resume()
 		return
 	case errors.Is(err, os.ErrDeadlineExceeded) && c.env.Now < c.machine.Deadline():
 		if watch {
@@ -300,17 +300,17 @@ func (c *client) concat(a, b []byte) []byte {
 func (c *client) pick() {
 	set := c.machine.Set
 	var err error
-	s := set.TryAcquire(&c.machine.Want)
-	if s == nil {
+	server := set.TryAcquire(&c.machine.Want)
+	if server == nil {
 		ctx, done := c.waitContext()
-		s, err = set.Acquire(ctx, &c.machine.Want)
+		server, err = set.Acquire(ctx, &c.machine.Want)
 		done()
 	}
 	c.updateTime()
 	switch {
 	case err == nil:
-		c.set, c.slot = set, s
-		c.machine.Picked(s)
+		c.set, c.slot = set, server
+		c.machine.Picked(server)
 	case c.cutoff.Err() != nil:
 		c.machine.Cut()
 	case c.cancelled.Load():
@@ -326,15 +326,15 @@ func (c *client) pick() {
 // connect takes an idle connection to the backend or opens a new one.
 func (c *client) connect() {
 	c.buf.Return()
-	var s *upstream.Conn
+	var conn *upstream.Conn
 	if !c.machine.NeedsNewConn() {
-		s = c.slot.TakeIdle(!c.machine.Replayable())
+		conn = c.slot.TakeIdle(!c.machine.Replayable())
 	}
-	if s == nil {
+	if conn == nil {
 		ctx, done := c.waitContext()
 		defer done()
 		var err error
-		s, err = c.slot.Dial(ctx, c.engine.cfg.Timeouts.Connect, c.clientAddrForBackend(), addrPort(c.conn.LocalAddr()))
+		conn, err = c.slot.Dial(ctx, c.engine.cfg.Timeouts.Connect, c.clientAddrForBackend(), addrPort(c.conn.LocalAddr()))
 		if err != nil {
 			c.updateTime()
 			if isOutOfResources(err) {
@@ -345,9 +345,9 @@ func (c *client) connect() {
 			return
 		}
 	}
-	c.setBackend(s)
+	c.setBackend(conn)
 	c.updateTime()
-	c.machine.Connected(s.Reused)
+	c.machine.Connected(conn.Reused)
 }
 
 // clientAddrForBackend returns the client address to report when connecting to the backend.
@@ -380,7 +380,7 @@ func isOutOfResources(err error) bool {
 func (c *client) cleanUpAfterPanic() {
 	if c.requestState != nil {
 		c.machineMu.TryLock() // already locked, unless the panic came from a read or a write
-		c.releaseBackend(false)
+		c.releaseBackend(false /* keep */)
 		c.machineMu.Unlock()
 		c.requestState = nil
 	}
@@ -389,15 +389,15 @@ func (c *client) cleanUpAfterPanic() {
 
 // releaseBackend keeps or closes the backend connection, and releases the backend's slot.
 func (c *client) releaseBackend(keep bool) {
-	s := c.backend
-	if s != nil && !keep {
-		_ = s.Close()
+	conn := c.backend
+	if conn != nil && !keep {
+		_ = conn.Close()
 	}
 	c.stopUpload()
-	if s != nil {
+	if conn != nil {
 		c.setBackend(nil)
 		if keep {
-			c.slot.Keep(s)
+			c.slot.Keep(conn)
 		}
 	}
 	if c.slot != nil {
@@ -409,16 +409,16 @@ func (c *client) releaseBackend(keep bool) {
 // tunnel copies bytes in both directions until both have ended or one fails. It returns the number
 // of bytes from the client and from the backend.
 func (c *client) tunnel() (in, out int64) {
-	t := &c.engine.cfg.Timeouts
+	timeouts := &c.engine.cfg.Timeouts
 	c.stopUpload() // the backend may switch protocols before it has the complete request body
 	a, b := c.machine.BackendOutput()
 	for _, early := range [][]byte{a, b, c.machine.AfterRequest()} {
-		if len(early) > 0 && c.backend.Write(early, t.Body) != nil {
+		if len(early) > 0 && c.backend.Write(early, timeouts.Body) != nil {
 			return 0, 0
 		}
 	}
 	defer context.AfterFunc(c.engine.tunnels, c.abort)()
-	in, out = rawconn.Tunnel(c.conn, c.backend.Conn, exchange.Forever, t.Body)
+	in, out = rawconn.Tunnel(c.conn, c.backend.Conn, exchange.Forever, timeouts.Body)
 	c.updateTime()
 	return in, out
 }

@@ -30,11 +30,11 @@ func (c *client) serveHTTP2(early []byte) {
 		}
 	}
 	defer c.engine.cfg.HTTP2.Cancel()
-	t := &c.engine.cfg.Timeouts
+	timeouts := &c.engine.cfg.Timeouts
 	slots, ctx := c.engine.openSlots()
 	defer c.engine.closeSlots(slots)
 	http2.Serve(ctx, c.conn.Conn, early, http2.ServerConfig{
-		Handle: func(conn net.Conn) { c.engine.serveStream(conn, slots, c.listener, nil) }, FirstRequestTimeout: t.Headers, IdleTimeout: t.KeepAlive, WriteTimeout: t.Body,
+		Handle: func(conn net.Conn) { c.engine.serveStream(conn, slots, c.listener, nil) }, FirstRequestTimeout: timeouts.Headers, IdleTimeout: timeouts.KeepAlive, WriteTimeout: timeouts.Body,
 	})
 }
 
@@ -81,7 +81,7 @@ func onGone(conn net.Conn, do func()) {
 // request of the connection waits at the Gate at a time, so a client with many requests gets no
 // advantage over other clients.
 type streamSlots struct {
-	e             *Engine
+	engine        *Engine
 	connSlot      chan struct{} // capacity 1; holds a token while no request uses the connection's slot
 	gateTurn      chan struct{} // capacity 1; filled by the request that is waiting at the Gate
 	freeConnSlot  func()        // puts the token back into connSlot
@@ -145,7 +145,7 @@ func (e *Engine) unregisterSlots(l *streamSlots) {
 }
 
 func newStreamSlots(e *Engine) *streamSlots {
-	l := &streamSlots{e: e, connSlot: make(chan struct{}, 1), gateTurn: make(chan struct{}, 1), streams: map[*client]struct{}{}}
+	l := &streamSlots{engine: e, connSlot: make(chan struct{}, 1), gateTurn: make(chan struct{}, 1), streams: map[*client]struct{}{}}
 	l.connSlot <- struct{}{}
 	l.freeConnSlot = func() { l.active.Add(-1); l.connSlot <- struct{}{} }
 	l.freeExtraSlot = func() { l.active.Add(-1); e.cfg.Gate.Leave(); e.cfg.HTTP2.Cancel() }
@@ -161,7 +161,7 @@ func (l *streamSlots) Take() (free func()) {
 		return l.freeConnSlot
 	default:
 	}
-	if cfg := &l.e.cfg; cfg.HTTP2.TryTake() {
+	if cfg := &l.engine.cfg; cfg.HTTP2.TryTake() {
 		if cfg.Gate.TryTake() {
 			cfg.Gate.CountRequest()
 			l.active.Add(1)
@@ -181,14 +181,14 @@ func (l *streamSlots) waitForSlot(conn net.Conn) (free func(), refused *http1.Er
 			l.active.Add(1)
 		}
 	}()
-	gate, waiting := l.e.cfg.Gate, &l.e.waitingStreams
+	gate, waiting := l.engine.cfg.Gate, &l.engine.waitingStreams
 	defer waiting.Add(-1)
 	if waiting.Add(1) > gate.Stats().Limit {
 		return nil, exchange.ErrCrowded
 	}
 	gone := make(chan struct{})
 	onGone(conn, func() { close(gone) })
-	timeout := time.NewTimer(l.e.cfg.Queue)
+	timeout := time.NewTimer(l.engine.cfg.Queue)
 	defer timeout.Stop()
 	select {
 	case <-l.connSlot:
@@ -200,7 +200,8 @@ func (l *streamSlots) waitForSlot(conn net.Conn) (free func(), refused *http1.Er
 		return nil, exchange.ErrCrowded
 	}
 	defer func() { <-l.gateTurn }()
-	for _, g := range []*exchange.Gate{l.e.cfg.HTTP2, gate} {
+	// Take a slot of both limits in turn. The connection's own slot may become free in the meantime.
+	for _, g := range []*exchange.Gate{l.engine.cfg.HTTP2, gate} {
 		turn := g.Queue()
 		if turn == nil {
 			continue
@@ -215,8 +216,8 @@ func (l *streamSlots) waitForSlot(conn net.Conn) (free func(), refused *http1.Er
 			refused = exchange.ErrCrowded
 		}
 		g.LeaveQueue(turn)
-		if g == gate {
-			l.e.cfg.HTTP2.Cancel()
+		if g == gate { // the slot of the first limit has already been taken
+			l.engine.cfg.HTTP2.Cancel()
 		}
 		return free, refused
 	}
@@ -229,13 +230,13 @@ func (l *streamSlots) waitForSlot(conn net.Conn) (free func(), refused *http1.Er
 func (e *Engine) refuseStream(conn net.Conn, began rawconn.Instant, refused *http1.Error) {
 	defer func() { _ = conn.Close() }()
 	now := rawconn.Now()
-	r := exchange.Record{Start: began, Done: now, HTTP2: true, HTTP3: overHTTP3(conn), Secure: isSecure(conn), End: exchange.EndClientGone}
+	record := exchange.Record{Start: began, Done: now, HTTP2: true, HTTP3: overHTTP3(conn), Secure: isSecure(conn), End: exchange.EndClientGone}
 	if from := addrPort(conn.RemoteAddr()); from.IsValid() {
-		r.Client = from.Addr().AppendTo(nil)
+		record.Client = from.Addr().AppendTo(nil)
 	}
 	if refused != nil {
-		r.Status, r.End = refused.Status, refused.Reason
-		e.cfg.Gate.CountOwnResponse(r.Status)
+		record.Status, record.End = refused.Status, refused.Reason
+		e.cfg.Gate.CountOwnResponse(record.Status)
 		_ = conn.SetDeadline(time.Now())
 		var buf lazyBuffer
 		defer buf.Return()
@@ -244,15 +245,15 @@ func (e *Engine) refuseStream(conn net.Conn, began rawconn.Instant, refused *htt
 		var req http1.Request
 		req.Reset(e.cfg.Limits)
 		if size, err := req.Parse(p); size > 0 && err == nil {
-			r.Method, r.Target, r.Host = req.MethodBytes(p), req.Target(p), req.Host(p)
+			record.Method, record.Target, record.Host = req.MethodBytes(p), req.Target(p), req.Host(p)
 		}
 		response := exchange.OwnResponse{
-			Status: r.Status, Reason: r.End, Date: new(exchange.DateCache).At(now), Minor: 1,
+			Status: record.Status, Reason: record.End, Date: new(exchange.DateCache).At(now), Minor: 1,
 			OmitBody: req.Method == http1.HEAD, Page: e.cfg.Pages.For(refused, nil),
 		}
 		_, _ = conn.Write(response.Append(nil))
 	}
 	if e.cfg.Record != nil {
-		e.cfg.Record(&r)
+		e.cfg.Record(&record)
 	}
 }

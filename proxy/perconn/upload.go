@@ -17,10 +17,10 @@ type upload struct{ done chan struct{} }
 
 // startUpload starts the helper goroutine. The caller must hold machineMu.
 func (c *client) startUpload() {
-	u := &upload{done: make(chan struct{})}
-	c.upload = u
+	helper := &upload{done: make(chan struct{})}
+	c.upload = helper
 	go func() {
-		defer close(u.done)
+		defer close(helper.done)
 		c.machineMu.Lock()
 		defer c.machineMu.Unlock()
 		c.forwardBody()
@@ -40,17 +40,17 @@ const watchClientAfter = 200 * time.Millisecond
 // the place of an upload, and stopUpload stops it. The caller must hold machineMu, and nothing may
 // be reading from the client.
 func (c *client) startClientWatch() {
-	u := &upload{done: make(chan struct{})}
-	c.upload = u
+	helper := &upload{done: make(chan struct{})}
+	c.upload = helper
 	presence := c.conn.Presence() // detects a disconnect without reading; nil if that is not supported
 	if presence == nil {
-		close(u.done)
+		close(helper.done)
 		return
 	}
 	report := func(event func()) {
 		c.machineMu.Lock()
 		defer c.machineMu.Unlock()
-		if c.upload != u { // stopUpload is waiting for this goroutine
+		if c.upload != helper { // stopUpload is waiting for this goroutine
 			return
 		}
 		c.updateTime()
@@ -61,7 +61,7 @@ func (c *client) startClientWatch() {
 		}
 	}
 	go func() {
-		defer close(u.done)
+		defer close(helper.done)
 		if presence.WaitClosing() {
 			report(c.machine.ClientClosing)
 			if presence.WaitGone() {
@@ -74,18 +74,18 @@ func (c *client) startClientWatch() {
 // stopUpload stops the helper goroutine, if there is one. Afterwards the machine knows about
 // everything that has been read and written. The caller must hold machineMu.
 func (c *client) stopUpload() {
-	u := c.upload
-	if u == nil {
+	helper := c.upload
+	if helper == nil {
 		return
 	}
 	c.upload = nil
 	select {
-	case <-u.done:
+	case <-helper.done:
 	default:
 		c.conn.Interrupt()
 		c.backend.InterruptWrite()
 		c.machineMu.Unlock()
-		<-u.done
+		<-helper.done
 		c.machineMu.Lock()
 		c.conn.Resume()
 		c.backend.ResumeWrite()

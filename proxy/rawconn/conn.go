@@ -89,21 +89,21 @@ type direction struct {
 // New wraps c. It uses raw system calls if c is a TCP connection, a Unix socket, or TLS on a
 // Carrier, and the system supports them.
 func New(c net.Conn) *Conn {
-	w := &Conn{Conn: c}
+	wrapped := &Conn{Conn: c}
 	if s, ok := c.(syscall.Conn); ok && rawCalls && isSocket(c) {
 		if raw, err := s.SyscallConn(); err == nil {
-			w.raw = raw
-			w.in.call, w.out.call, w.peek = w.rawRead, w.rawWrite, w.rawPeek
+			wrapped.raw = raw
+			wrapped.in.call, wrapped.out.call, wrapped.peek = wrapped.rawRead, wrapped.rawWrite, wrapped.rawPeek
 		}
 	}
 	if tlsConn, ok := c.(interface{ NetConn() net.Conn }); ok {
-		w.carrier, _ = tlsConn.NetConn().(*Carrier)
+		wrapped.carrier, _ = tlsConn.NetConn().(*Carrier)
 	}
-	w.resumable = isSocket(c)
+	wrapped.resumable = isSocket(c)
 	if r, ok := c.(sharedStream); ok {
-		w.resumable, w.shared = true, r
+		wrapped.resumable, wrapped.shared = true, r
 	}
-	return w
+	return wrapped
 }
 
 // isSocket reports whether c is a plain socket, without a wrapper such as TLS.
@@ -119,6 +119,8 @@ func isSocket(c net.Conn) bool {
 // matches os.ErrDeadlineExceeded. At the end of the input it is io.EOF.
 func (c *Conn) Read(p []byte, deadline Instant) (int, error) {
 	for {
+		// Keep a deadline that is already set if it is not later than the requested one. If it expires
+		// too early, the loop sets the requested deadline and reads again.
 		if deadline == 0 || c.in.deadline == 0 || c.in.deadline > deadline {
 			c.setDeadline(&c.in, deadline, c.SetReadDeadline)
 		}
@@ -186,6 +188,7 @@ func (c *Conn) Write(p []byte, stall time.Duration) error {
 			return err
 		}
 		now := Now()
+		// The deadline has expired. Progress, or a delay that was not the peer's fault, restarts the timeout.
 		if n > 0 || (c.shared != nil && c.shared.DelayedByOthers()) {
 			deadline = now.After(stall)
 		}

@@ -10,15 +10,15 @@ import (
 // may be in use at a time, and no other goroutine may read from the connection meanwhile.
 // Conn.Interrupt ends a wait.
 type Presence struct {
-	c   *Conn
-	raw syscall.RawConn
+	conn *Conn
+	raw  syscall.RawConn
 }
 
 // Presence returns a Presence for the peer, or nil if the system or the connection does not support
 // it.
 func (c *Conn) Presence() *Presence {
 	conn := c.Conn
-	for {
+	for { // unwrap TLS and other layers
 		inner, ok := conn.(interface{ NetConn() net.Conn })
 		if !ok {
 			break
@@ -33,7 +33,7 @@ func (c *Conn) Presence() *Presence {
 	if err != nil {
 		return nil
 	}
-	return &Presence{c, raw}
+	return &Presence{conn: c, raw: raw}
 }
 
 // WaitClosing waits until the peer has closed its sending side. It returns false if the wait was
@@ -43,10 +43,12 @@ func (p *Presence) WaitClosing() bool { return p.wait(peerClosing | peerGone) }
 // WaitGone waits until the connection has failed. It returns false if the wait was interrupted.
 func (p *Presence) WaitGone() bool { return p.wait(peerGone) }
 
+// wait waits until poll reports one of the events for the socket. raw.Read reads nothing here: it
+// only calls the function again each time Go's poller wakes up for the socket.
 func (p *Presence) wait(events int16) (seen bool) {
-	p.c.in.deadline = 0
-	_ = p.c.SetReadDeadline(time.Time{})
-	if p.c.readInterrupted.Load() { // see Read
+	p.conn.in.deadline = 0
+	_ = p.conn.SetReadDeadline(time.Time{})
+	if p.conn.readInterrupted.Load() { // see Read
 		return false
 	}
 	_ = p.raw.Read(func(fd uintptr) bool {

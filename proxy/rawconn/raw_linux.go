@@ -9,10 +9,12 @@ import (
 	"unsafe"
 )
 
+// rawCalls is true because this platform supports raw system calls.
 const rawCalls = true
 
-// rawRead is called by the runtime's poller until it returns true. The system call cannot block, so
-// the scheduler need not be notified of it.
+// rawRead reads into c.in.buf, or into a buffer from c.in.lease, and stores the result in c.in. The
+// runtime's poller calls it until it returns true. The system call cannot block, so the scheduler
+// need not be notified of it.
 func (c *Conn) rawRead(fd uintptr) bool {
 	if c.in.lease != nil {
 		c.in.buf = c.in.lease.Take()
@@ -76,6 +78,8 @@ func (c *Conn) Quiet() bool {
 	return err == nil && c.quiet
 }
 
+// rawPeek sets c.quiet by peeking at one byte. EAGAIN means that there is neither data nor an end
+// of the input.
 func (c *Conn) rawPeek(fd uintptr) {
 	_, _, errno := syscall.RawSyscall6(syscall.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(&c.peeked[0])), 1,
 		syscall.MSG_PEEK|syscall.MSG_DONTWAIT, 0, 0)
@@ -94,7 +98,7 @@ func pollState(fd uintptr) int16 {
 		fd              int32
 		events, revents int16
 	}{fd: int32(fd), events: peerClosing}
-	var now syscall.Timespec
+	var now syscall.Timespec // a timeout of zero
 	_, _, _ = syscall.RawSyscall6(syscall.SYS_PPOLL, uintptr(unsafe.Pointer(&p)), 1, uintptr(unsafe.Pointer(&now)), 0, 0, 0)
 	return p.revents
 }

@@ -19,13 +19,13 @@ func (c *Conn) SendFile(f *os.File, size int64, stall time.Duration, lease Lease
 	if !ok {
 		return c.copyFile(f, size, stall, lease.Take())
 	}
-	defer func() { c.out.deadline = 0 }()
+	defer func() { c.out.deadline = 0 }() // the deadlines below replace the one that Conn.Write remembers
 	for sent < size {
 		_ = c.SetWriteDeadline(Now().After(stall).Time())
 		n, err := tcp.ReadFrom(&io.LimitedReader{R: f, N: min(size-sent, sendFileChunk)})
 		sent += n
 		switch {
-		case err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)):
+		case err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)): // a timeout after some progress is no failure
 			return sent, err
 		case err == nil && n == 0:
 			return sent, io.ErrUnexpectedEOF
@@ -34,6 +34,7 @@ func (c *Conn) SendFile(f *os.File, size int64, stall time.Duration, lease Lease
 	return sent, nil
 }
 
+// copyFile is SendFile for a connection that the kernel cannot copy to, such as TLS.
 func (c *Conn) copyFile(f *os.File, size int64, stall time.Duration, buf []byte) (sent int64, err error) {
 	for sent < size {
 		n, err := f.Read(buf[:min(int64(len(buf)), size-sent)])

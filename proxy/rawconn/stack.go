@@ -7,5 +7,5 @@ package rawconn
 //go:noinline
 func GrowStack() byte {
 	var room [9 << 10]byte
-	return room[Now()&1]
+	return room[Now()&1] // an index that the compiler cannot predict
 }

@@ -35,7 +35,7 @@ func Tunnel(client, backend *Conn, silence, stall time.Duration) (fromClient, fr
 	}()
 	fromBackend = copyOneWay(client, backend, &lastActivity, silence, stall, &backendEnded)
 	if clientEnded.Load() {
-		client.Interrupt()
+		client.Interrupt() // ends WaitGone above
 	}
 	<-done
 	client.Resume()
@@ -44,12 +44,12 @@ func Tunnel(client, backend *Conn, silence, stall time.Duration) (fromClient, fr
 
 // copyOneWay copies from src to dst and returns the number of bytes. It sets ended before dst can
 // see the end.
-func copyOneWay(dst, src *Conn, lastActivity *atomic.Int64, silence, stall time.Duration, ended *atomic.Bool) (n int64) {
+func copyOneWay(dst, src *Conn, lastActivity *atomic.Int64, silence, stall time.Duration, ended *atomic.Bool) (total int64) {
 	defer ended.Store(true)
 	buf := tunnelBuffers.Get().(*[32 << 10]byte)
 	defer tunnelBuffers.Put(buf)
 	for {
-		m, err := src.Read(buf[:], Instant(lastActivity.Load()).After(silence))
+		n, err := src.Read(buf[:], Instant(lastActivity.Load()).After(silence))
 		if err != nil {
 			if errors.Is(err, os.ErrDeadlineExceeded) && Instant(lastActivity.Load()).After(silence) > Now() {
 				continue // there was data in the other direction
@@ -57,17 +57,17 @@ func copyOneWay(dst, src *Conn, lastActivity *atomic.Int64, silence, stall time.
 			if errors.Is(err, io.EOF) {
 				ended.Store(true)
 				_ = dst.CloseWrite()
-				return n
+				return total
 			}
 			break
 		}
 		lastActivity.Store(int64(Now()))
-		n += int64(m)
-		if dst.Write(buf[:m], stall) != nil {
+		total += int64(n)
+		if dst.Write(buf[:n], stall) != nil {
 			break
 		}
 	}
 	dst.Abort() // a truncated stream must not look complete
 	src.Abort()
-	return n
+	return total
 }

@@ -306,6 +306,8 @@ func (b *Backend) applyOtherOption(word, key, v string) (problem string) {
 	return problem
 }
 
+// parseNumberOption parses the value of a key=value option. The second result is a message for the
+// user if the value is invalid.
 func parseNumberOption(word string, lowest, highest int) (int, string) {
 	key, v, _ := strings.Cut(word, "=")
 	n, err := strconv.Atoi(v)
@@ -315,6 +317,7 @@ func parseNumberOption(word string, lowest, highest int) (int, string) {
 	return n, ""
 }
 
+// parseDurationOption is like parseNumberOption, but for a duration.
 func parseDurationOption(word string) (time.Duration, string) {
 	key, v, _ := strings.Cut(word, "=")
 	const longest = time.Hour

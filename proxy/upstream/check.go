@@ -16,26 +16,30 @@ import (
 	"pingd/proxy/liveness"
 )
 
-// checkLoop checks m until ctx ends. The first check is immediate.
-func (m *Server) checkLoop(ctx context.Context) {
+// checkLoop runs the backend's health checks until ctx ends. The first check is immediate.
+//
+// Results are written in the notation of HAProxy: L4 is the TCP connection, L6 the TLS handshake
+// and L7 the application, followed by OK, TOUT (timeout), CON (cannot connect) or RSP (invalid
+// response).
+func (s *Server) checkLoop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.checkNow:
+		case <-s.checkNow:
 		case <-timer.C:
 		}
-		m.awaitSuspicion(ctx)
-		m.check(ctx)
+		s.awaitSuspicion(ctx)
+		s.check(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		m.mu.Lock()
-		next := m.machine.Next()
-		m.mu.Unlock()
-		if m.set.holdRemaining() > 0 {
+		s.mu.Lock()
+		next := s.machine.Next()
+		s.mu.Unlock()
+		if s.set.holdRemaining() > 0 { // requests are waiting for a backend to come back
 			next = min(next, outageCheckInterval)
 		}
 		timer.Reset(jitter(next))
@@ -49,16 +53,16 @@ func jitter(d time.Duration) time.Duration {
 }
 
 // requestCheck starts the next check immediately.
-func (m *Server) requestCheck() {
+func (s *Server) requestCheck() {
 	select {
-	case m.checkNow <- struct{}{}:
+	case s.checkNow <- struct{}{}:
 	default:
 	}
 }
 
 // check runs one health check and applies its result.
-func (m *Server) check(ctx context.Context) {
-	if checks := m.set.cfg.Checks; checks != nil {
+func (s *Server) check(ctx context.Context) {
+	if checks := s.set.cfg.Checks; checks != nil {
 		select {
 		case checks <- struct{}{}:
 			defer func() { <-checks }()
@@ -66,78 +70,79 @@ func (m *Server) check(ctx context.Context) {
 			return
 		}
 	}
-	m.mu.Lock()
-	timeout := m.machine.Config().Timeout
-	m.mu.Unlock()
+	s.mu.Lock()
+	timeout := s.machine.Config().Timeout
+	s.mu.Unlock()
 	checkCtx, cancel := context.WithTimeout(ctx, timeout)
-	result := m.probe(checkCtx)
+	result := s.probe(checkCtx)
 	cancel()
 	if ctx.Err() != nil {
 		return // a canceled check says nothing about the backend
 	}
 	if !result.Passed {
-		m.ChecksFailed.Add(1)
+		s.ChecksFailed.Add(1)
 	}
-	m.mu.Lock()
-	m.lastResult = result.Text
-	changed := m.machine.Check(result.Passed)
-	m.mu.Unlock()
+	s.mu.Lock()
+	s.lastResult = result.Text
+	changed := s.machine.Check(result.Passed)
+	s.mu.Unlock()
 	if changed {
-		m.updateState("check " + result.Text)
+		s.updateState("check " + result.Text)
 	}
 	// This must come after the state has been updated, because a request gives up if it finds the
 	// backend checked but not up.
-	first := !m.checked.Swap(true)
+	first := !s.checked.Swap(true)
 	if first && !changed {
-		m.set.wakeWaiting() // requests may be waiting for this result
+		s.set.wakeWaiting() // requests may be waiting for this result
 	}
 }
 
 // probe performs the I/O of one check, which ends with ctx at the latest.
-func (m *Server) probe(ctx context.Context) health.Result {
-	if m.liveness.Verdict() == liveness.Frozen { // its kernel would still accept a connection
+func (s *Server) probe(ctx context.Context) health.Result {
+	if s.liveness.Verdict() == liveness.Frozen { // its kernel would still accept a connection
 		return health.Result{Text: "L7TOUT " + liveness.Frozen.String()}
 	}
-	b := m.Backend()
-	m.checkConnecting.Store(true)
-	m.liveness.Wake()
-	c, err := m.dialForCheck(ctx, b)
-	m.checkConnecting.Store(false)
+	backend := s.Backend()
+	s.checkConnecting.Store(true)
+	s.liveness.Wake()
+	conn, err := s.dialForCheck(ctx, backend)
+	s.checkConnecting.Store(false)
 	if err != nil {
-		if errors.Is(err, syscall.ECONNRESET) && m.Silent() { // the liveness watcher has reset the socket
+		if errors.Is(err, syscall.ECONNRESET) && s.Silent() { // the liveness watcher has reset the socket
 			err = os.ErrDeadlineExceeded
 		}
 		return health.Result{Text: connectResult(err)}
 	}
-	defer func() { _ = c.Close() }()
-	if a, ok := c.RemoteAddr().(*net.TCPAddr); ok {
+	defer func() { _ = conn.Close() }()
+	// Remember the IP address that the name resolved to, for event loops, which cannot resolve names.
+	if a, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
 		port := a.AddrPort().Port()
-		if b.CheckPort > 0 {
-			port = portOf(m.addr)
+		if backend.CheckPort > 0 {
+			port = portOf(s.addr)
 		}
 		p := netip.AddrPortFrom(a.AddrPort().Addr().Unmap(), port)
-		m.resolved.Store(&p)
+		s.resolved.Store(&p)
 	}
-	probe, request := b.Check.Begin(b.Host())
+	probe, request := backend.Check.Begin(backend.Host())
 	if deadline, ok := ctx.Deadline(); ok {
-		_ = c.SetDeadline(deadline)
+		_ = conn.SetDeadline(deadline)
 	}
 	if len(request) > 0 {
-		_, err = c.Write(request)
+		_, err = conn.Write(request)
 	}
 	if probe == nil && err == nil {
 		return health.Connected()
 	}
 	for buf := make([]byte, 4096); err == nil; {
 		var n int
-		n, err = c.Read(buf)
-		r, done := probe.Receive(buf[:n])
+		n, err = conn.Read(buf)
+		result, done := probe.Receive(buf[:n])
 		if more := probe.Next(); len(more) > 0 && err == nil {
-			_, err = c.Write(more)
+			_, err = conn.Write(more)
 		}
 		if done {
-			m.pipelines.Store(r.Passed && probe.Pipelining() && b.CheckPort == 0)
-			return r
+			s.pipelines.Store(result.Passed && probe.Pipelining() && backend.CheckPort == 0)
+			return result
 		}
 	}
 	if isTimeout(err) {
@@ -150,20 +155,20 @@ func (m *Server) probe(ctx context.Context) health.Result {
 }
 
 // dialForCheck connects to the backend for a check. Only HTTP checks use HTTP/2 or FastCGI.
-func (m *Server) dialForCheck(ctx context.Context, b *Backend) (net.Conn, error) {
+func (s *Server) dialForCheck(ctx context.Context, b *Backend) (net.Conn, error) {
 	if b.CheckPort > 0 {
-		host, _, _ := net.SplitHostPort(m.addr)
-		return m.dial(ctx, net.JoinHostPort(host, strconv.Itoa(b.CheckPort)))
+		host, _, _ := net.SplitHostPort(s.addr)
+		return s.dial(ctx, net.JoinHostPort(host, strconv.Itoa(b.CheckPort)))
 	}
 	if b.HTTP2 && b.Check.Kind == health.CheckHTTP {
-		return m.h2Pool.Dial(ctx)
+		return s.h2Pool.Dial(ctx)
 	}
 	// The connection is the proxy's own, so it has no client address.
-	c, err := m.connect(ctx, m.addr, b, netip.AddrPort{}, netip.AddrPort{})
+	c, err := s.connect(ctx, s.addr, b, netip.AddrPort{}, netip.AddrPort{})
 	if err == nil && b.FastCGI && b.Check.Kind == health.CheckHTTP {
 		exact := *b
 		exact.Site.Exact = true
-		return m.wrapFastCGI(c, &exact, netip.AddrPort{}, netip.AddrPort{}), nil
+		return s.wrapFastCGI(c, &exact, netip.AddrPort{}, netip.AddrPort{}), nil
 	}
 	return c, err
 }
@@ -205,7 +210,7 @@ func groupHint(err error) string {
 		return "" // the directory is not accessible either
 	}
 	owner, _ := info.Sys().(*syscall.Stat_t)
-	if owner == nil || info.Mode()&0o020 == 0 {
+	if owner == nil || info.Mode()&0o020 == 0 { // the group may not write to the socket either
 		return ""
 	}
 	group := strconv.Itoa(int(owner.Gid))

@@ -34,9 +34,10 @@ func (s *Server) dialRepeatedly(ctx context.Context, addr string) (net.Conn, err
 	for redials := 0; ; redials++ {
 		attempt, cancel := context.WithCancelCause(ctx)
 		var timer atomic.Pointer[time.Timer]
-		c, err := dial(attempt, addr, func(socket syscall.RawConn, to string) {
+		c, err := dial(attempt, addr, func(socket syscall.RawConn, to string) { // to is the IP address and port
 			s.Track(socket)
 			wait := s.RedialAfter()
+			// Replace an attempt only if the backend is watched and up, and attempts are left.
 			if wait == 0 || redials == MaxRedials || s.State() != health.Up || to != s.Resolved().String() {
 				return
 			}

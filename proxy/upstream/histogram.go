@@ -24,8 +24,8 @@ var boundsInSeconds = func() (s [len(bucketBounds)]float64) {
 // Histogram counts latencies. The zero value is ready to use. It is safe for concurrent use
 // and has no lock.
 type Histogram struct {
-	count [len(bucketBounds) + 1]atomic.Uint64
-	total atomic.Int64 // nanoseconds
+	count [len(bucketBounds) + 1]atomic.Uint64 // by bucket; the last bucket has no upper bound
+	total atomic.Int64                         // nanoseconds
 }
 
 // Observe counts d. It does not allocate.

@@ -17,14 +17,14 @@ func (s *Server) Resolved() netip.AddrPort {
 // ReportConnect reports the outcome of a connection attempt as a passive health check. The
 // goroutine of Set.Run applies it.
 func (s *Server) ReportConnect(connected bool) {
-	if connected && !s.connectFailed.Load() {
+	if connected && !s.connectFailed.Load() { // a success matters only after a failure
 		return
 	}
 	if !connected {
 		s.ConnectErrors.Add(1)
 	}
 	select {
-	case s.set.connectReports <- connectReport{s, connected}:
+	case s.set.connectReports <- connectReport{server: s, connected: connected}:
 	default: // the channel is full, and one more report would change nothing
 	}
 }
@@ -47,11 +47,11 @@ type connectReport struct {
 	connected bool
 }
 
-func (g connectReport) apply() {
-	if g.connected {
-		g.server.noteConnected()
+func (report connectReport) apply() {
+	if report.connected {
+		report.server.noteConnected()
 	} else {
-		g.server.noteRefused()
+		report.server.noteRefused()
 	}
 }
 

@@ -22,8 +22,8 @@ const outageCheckInterval = 100 * time.Millisecond
 // updateOutage must be called after each change of the members or their states. The caller must
 // hold s.mu.
 func (s *Set) updateOutage() {
-	for _, m := range s.members {
-		if m.State() == health.Up {
+	for _, member := range s.members {
+		if member.State() == health.Up {
 			s.outage.wasUp = true
 			s.outage.began.Store(0)
 			return
@@ -34,7 +34,7 @@ func (s *Set) updateOutage() {
 	}
 }
 
-// Hold returns Config.Hold.
+// Hold returns Config.Hold: how long requests wait during an outage.
 func (s *Set) Hold() time.Duration { return s.cfg.Hold }
 
 // InOutage reports whether the Set has an outage: no backend is up, although one was up before.

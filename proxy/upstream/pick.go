@@ -12,18 +12,18 @@ import (
 // The zero value is an empty list.
 type Tried struct {
 	servers [4]*Server
-	n       int
+	added   int
 }
 
-// Add adds m. The list keeps only the four most recent backends.
-func (t *Tried) Add(m *Server) {
-	t.servers[t.n%len(t.servers)] = m
-	t.n++
+// Add adds server. The list keeps only the four most recent backends.
+func (t *Tried) Add(server *Server) {
+	t.servers[t.added%len(t.servers)] = server
+	t.added++
 }
 
-// Has reports whether m is in the list.
-func (t *Tried) Has(m *Server) bool {
-	return t.n > 0 && slices.Contains(t.servers[:], m)
+// Has reports whether server is in the list.
+func (t *Tried) Has(server *Server) bool {
+	return t.added > 0 && slices.Contains(t.servers[:], server)
 }
 
 // ServerByMark returns the backend named by the value of a sticky cookie, or nil.
@@ -31,10 +31,10 @@ func (s *Set) ServerByMark(value []byte) *Server {
 	if len(value) != sticky.Len {
 		return nil
 	}
-	for _, m := range s.list.Load().members {
-		for i := range m.stickyMarks {
-			if string(m.stickyMarks[i][:]) == string(value) {
-				return m
+	for _, server := range s.list.Load().members {
+		for i := range server.stickyMarks {
+			if string(server.stickyMarks[i][:]) == string(value) {
+				return server
 			}
 		}
 	}
@@ -55,23 +55,23 @@ func (s *Set) TryAcquire(want *Want) *Server {
 	if len(s.waiters) > 0 {
 		return nil
 	}
-	m, _ := s.picker.Pick(want)
-	return m
+	server, _ := s.picker.Pick(want)
+	return server
 }
 
 // Acquire picks a backend for want and takes one of its slots. The caller must pass the backend to
 // Release. Acquire waits if all slots are taken, if the first health checks are still running, or
 // during Config.Hold. Otherwise it returns at once.
 func (s *Set) Acquire(ctx context.Context, want *Want) (*Server, error) {
-	if m := s.TryAcquire(want); m != nil {
-		return m, nil
+	if server := s.TryAcquire(want); server != nil {
+		return server, nil
 	}
 	got := make(chan *Server, 1)
-	w := &Waiter{Want: *want, Got: func(m *Server) { got <- m }}
-	m, wait := s.Wait(w)
-	if m != nil {
+	w := &Waiter{Want: *want, Got: func(server *Server) { got <- server }}
+	server, wait := s.Wait(w)
+	if server != nil {
 		want.Why = w.Want.Why
-		return m, nil
+		return server, nil
 	}
 	if wait <= 0 { // w has not been queued
 		return nil, ErrNoServer
@@ -79,19 +79,19 @@ func (s *Set) Acquire(ctx context.Context, want *Want) (*Server, error) {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	select {
-	case m := <-got:
+	case server := <-got:
 		want.Why = w.Want.Why
-		if m == nil {
+		if server == nil {
 			return nil, ErrNoServer
 		}
-		return m, nil
+		return server, nil
 	case <-timer.C:
 	case <-ctx.Done():
 	}
 	if !s.Leave(w) {
-		if m := <-got; m != nil { // granted at the last moment
+		if server := <-got; server != nil { // granted at the last moment
 			want.Why = w.Want.Why
-			return m, nil
+			return server, nil
 		}
 	}
 	return nil, ErrQueue
@@ -112,7 +112,7 @@ type Waiter struct {
 // Wait is like Acquire, but does not block. If it returns no backend and a positive wait, w has
 // been queued, and the caller must call Leave if Got has not been called within that time. Wait
 // holds the Set's lock for only microseconds.
-func (s *Set) Wait(w *Waiter) (m *Server, wait time.Duration) {
+func (s *Set) Wait(w *Waiter) (server *Server, wait time.Duration) {
 	w.Set = s
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,10 +120,10 @@ func (s *Set) Wait(w *Waiter) (m *Server, wait time.Duration) {
 	// queue.
 	s.queueLen.Add(1)
 	s.serveWaiting() // earlier requests come first
-	m, wait = s.pick(&w.Want)
-	if m != nil || wait <= 0 {
+	server, wait = s.pick(&w.Want)
+	if server != nil || wait <= 0 {
 		s.queueLen.Add(-1)
-		return m, wait
+		return server, wait
 	}
 	s.waiters = append(s.waiters, w)
 	return nil, wait
@@ -143,15 +143,16 @@ func (s *Set) Leave(w *Waiter) bool {
 	return true
 }
 
-// Release frees a slot of m, which goes to the request that has waited longest.
-func (s *Set) Release(m *Server) {
-	left := m.active.Add(-1)
-	if s.queueLen.Load() == 0 && (left > 0 || !m.removed.Load()) {
+// Release frees a slot of server, which goes to the request that has waited longest.
+func (s *Set) Release(server *Server) {
+	left := server.active.Add(-1)
+	// Avoid the lock unless requests are queued, or this was the last request of a removed backend.
+	if s.queueLen.Load() == 0 && (left > 0 || !server.removed.Load()) {
 		return
 	}
 	s.mu.Lock()
-	if m.removed.Load() && m.active.Load() == 0 {
-		s.leaving = slices.DeleteFunc(s.leaving, func(x *Server) bool { return x == m })
+	if server.removed.Load() && server.active.Load() == 0 {
+		s.leaving = slices.DeleteFunc(s.leaving, func(x *Server) bool { return x == server })
 	}
 	s.serveWaiting()
 	s.mu.Unlock()
@@ -162,8 +163,8 @@ func (s *Set) Release(m *Server) {
 func (s *Set) serveWaiting() {
 	for i := 0; i < len(s.waiters); {
 		w := s.waiters[i]
-		m, wait := s.pick(&w.Want)
-		if m == nil && wait > 0 {
+		server, wait := s.pick(&w.Want)
+		if server == nil && wait > 0 {
 			if !w.Want.Keyed && w.Want.Prefer == nil {
 				return // no backend has a free slot
 			}
@@ -172,23 +173,23 @@ func (s *Set) serveWaiting() {
 		}
 		s.waiters = slices.Delete(s.waiters, i, i+1)
 		s.queueLen.Add(-1)
-		w.Got(m)
+		w.Got(server)
 	}
 }
 
 // pick takes a slot, or returns how long the request should wait for one. The caller must hold
 // s.mu.
-func (s *Set) pick(want *Want) (m *Server, wait time.Duration) {
+func (s *Set) pick(want *Want) (server *Server, wait time.Duration) {
 	// Read this before the states, which change without s.mu. If a check finishes in between, the
 	// request is queued, and the check serves the queue as soon as s.mu is free.
 	unchecked := s.hasUnchecked()
-	m, full := s.picker.Pick(want)
+	server, full := s.picker.Pick(want)
 	switch {
-	case m != nil:
-		return m, 0
+	case server != nil:
+		return server, 0
 	case full:
 		return nil, s.cfg.Queue
-	case !s.known:
+	case !s.known: // the list of backends has not arrived yet
 		return nil, time.Until(s.began.Add(s.cfg.Queue))
 	case len(s.members) == 0:
 		return nil, max(time.Until(s.began.Add(firstBackendWait)), s.holdRemaining())
@@ -205,8 +206,8 @@ const firstBackendWait = time.Second
 // hasUnchecked reports whether the first check of any member with a positive weight is still
 // running. The caller must hold s.mu.
 func (s *Set) hasUnchecked() bool {
-	return slices.ContainsFunc(s.members, func(m *Server) bool {
-		return !m.checked.Load() && m.weight() > 0
+	return slices.ContainsFunc(s.members, func(server *Server) bool {
+		return !server.checked.Load() && server.weight() > 0
 	})
 }
 

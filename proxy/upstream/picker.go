@@ -84,10 +84,10 @@ func (r Reason) String() string {
 //
 // If Pick returns no backend, full says whether there are suitable backends whose slots are all
 // taken.
-func (p *Picker) Pick(w *Want) (m *Server, full bool) {
+func (p *Picker) Pick(want *Want) (m *Server, full bool) {
 	p.refresh()
 	for {
-		m, ok := p.find(w)
+		m, ok := p.find(want)
 		if !ok {
 			full = p.full
 			p.Want = nil
@@ -101,10 +101,13 @@ func (p *Picker) Pick(w *Want) (m *Server, full bool) {
 	}
 }
 
-func (p *Picker) find(w *Want) (*Server, bool) {
-	p.filter = filter{state: health.Up, Want: w}
-	if m := w.Prefer; m != nil && !m.removed.Load() && !m.Draining() {
-		w.Why = ByCookie
+// find returns the backend that Pick prefers, without taking a slot. Each pass sets p.full if it
+// skips a backend only because its slots are taken. The request then waits for that backend instead
+// of moving on to a worse choice.
+func (p *Picker) find(want *Want) (*Server, bool) {
+	p.filter = filter{state: health.Up, Want: want}
+	if m := want.Prefer; m != nil && !m.removed.Load() && !m.Draining() {
+		want.Why = ByCookie
 		if p.admits(m) {
 			return m, true
 		}
@@ -112,8 +115,8 @@ func (p *Picker) find(w *Want) (*Server, bool) {
 			return nil, false
 		}
 	}
-	w.Why = ByTurn
-	if m, ok := p.primaries.Pick(w.Key, p.admit); ok {
+	want.Why = ByTurn
+	if m, ok := p.primaries.Pick(want.Key, p.admit); ok {
 		return m, true
 	}
 	if !p.full {
@@ -123,9 +126,9 @@ func (p *Picker) find(w *Want) (*Server, bool) {
 	}
 	// Retry on a tried backend rather than wait for a slot of an untried backend.
 	p.includeTried = true
-	if w.Tried.n > 0 {
-		if m, ok := p.primaries.Pick(w.Key, p.admit); ok {
-			w.Why = AllTried
+	if want.Tried.added > 0 {
+		if m, ok := p.primaries.Pick(want.Key, p.admit); ok {
+			want.Why = AllTried
 			return m, true
 		}
 	}
@@ -141,8 +144,8 @@ func (p *Picker) find(w *Want) (*Server, bool) {
 	if p.set.holdRemaining() > 0 { // the backend is probably being restarted; wait for a check to pass
 		return nil, false
 	}
-	p.state, w.Why = health.Refusing, LastResort
-	return p.primaries.Pick(w.Key, p.admit)
+	p.state, want.Why = health.Refusing, LastResort
+	return p.primaries.Pick(want.Key, p.admit)
 }
 
 // pickBackup picks a backup backend.
@@ -205,6 +208,8 @@ type filter struct {
 	full         bool // an output: a member was skipped only because its slots are taken
 }
 
+// admits reports whether m is a candidate: it has the required state, has not been tried (unless
+// includeTried is set), deduplicates requests if that is required, and has a free slot.
 func (c *filter) admits(m *Server) bool {
 	if m.State() != c.state || (!c.includeTried && c.Tried.Has(m)) || (c.Keyed && !m.Backend().Keyed) {
 		return false

@@ -54,10 +54,10 @@ type Server struct {
 
 	mu         sync.Mutex // guards the fields below; taken after the Set's mu
 	machine    *health.Machine
-	votes      health.Votes
-	ownDown    bool      // this proxy's own checks have found the backend down
-	lastResult string    // of the last check, in the notation of HAProxy: L4OK, L7STS 500
-	changedAt  time.Time // when state last changed
+	votes      health.Votes // the check results of the other proxies
+	ownDown    bool         // this proxy's own checks have found the backend down
+	lastResult string       // of the last check, in the notation of HAProxy: L4OK, L7STS 500
+	changedAt  time.Time    // when state last changed
 	downtime   time.Duration
 	idle       []*Conn // the most recently used connection is last
 }
@@ -165,7 +165,7 @@ func (s *Server) Dial(ctx context.Context, wait time.Duration, src, dst netip.Ad
 		c, err = s.connect(ctx, s.addr, b, src, dst)
 	}
 	if err != nil {
-		if ctx.Err() == nil || context.Cause(ctx) == context.DeadlineExceeded {
+		if ctx.Err() == nil || context.Cause(ctx) == context.DeadlineExceeded { // a request that was canceled says nothing about the backend
 			s.ConnectErrors.Add(1)
 			s.noteRefused()
 		}

@@ -211,15 +211,15 @@ func (s *Set) Update(list []Backend) {
 			continue
 		}
 		seen[b.Name] = true
-		m := old[b.Name]
-		if m == nil || m.addr != b.Addr || m.Backend().TLS != b.TLS {
-			m = s.newServer(&b)
-			added = append(added, m)
+		server := old[b.Name]
+		if server == nil || server.addr != b.Addr || server.Backend().TLS != b.TLS {
+			server = s.newServer(&b)
+			added = append(added, server)
 		} else {
 			delete(old, b.Name)
-			m.setBackend(&b)
+			server.setBackend(&b)
 		}
-		members = append(members, m)
+		members = append(members, server)
 	}
 	s.members, s.known = members, true
 	for _, m := range old {
@@ -247,32 +247,32 @@ func (s *Set) Update(list []Backend) {
 }
 
 func (s *Set) newServer(b *Backend) *Server {
-	m := &Server{addr: b.Addr, name: b.Name, set: s, machine: health.NewMachine(s.cfg.Health), checkNow: make(chan struct{}, 1), changedAt: time.Now()}
+	server := &Server{addr: b.Addr, name: b.Name, set: s, machine: health.NewMachine(s.cfg.Health), checkNow: make(chan struct{}, 1), changedAt: time.Now()}
 	keys := s.cfg.StickyKeys
 	if len(keys) == 0 {
 		keys = []string{""}
 	}
 	for _, key := range keys {
-		m.stickyMarks = append(m.stickyMarks, sticky.MarkOf([]byte(key), s.cfg.Name, b.Name))
+		server.stickyMarks = append(server.stickyMarks, sticky.MarkOf([]byte(key), s.cfg.Name, b.Name))
 	}
-	m.id = xxhash.Sum64String(b.Name)
-	m.h2Pool = http2.NewPool(http2.PoolConfig{
+	server.id = xxhash.Sum64String(b.Name)
+	server.h2Pool = http2.NewPool(http2.PoolConfig{
 		Dial: func(ctx context.Context) (net.Conn, error) {
-			return m.connect(ctx, m.addr, m.Backend(), netip.AddrPort{}, netip.AddrPort{})
+			return server.connect(ctx, server.addr, server.Backend(), netip.AddrPort{}, netip.AddrPort{})
 		},
 		IdleTimeout: s.cfg.IdleTime, Spares: s.cfg.Spares,
 	})
-	m.override = s.overrides[m.name]
-	m.drained.Store(m.override.Drain)
-	m.resolved.Store(parseLiteralAddr(b.Addr))
-	m.setBackend(b)
-	m.startWatching()
-	m.votes = s.votesAbout(m, s.votes)
-	if s.downBeforeRestart[m.name] {
-		m.machine.Restore()
-		m.state.Store(uint32(m.votes.Decide(m.machine.State())))
+	server.override = s.overrides[server.name]
+	server.drained.Store(server.override.Drain)
+	server.resolved.Store(parseLiteralAddr(b.Addr))
+	server.setBackend(b)
+	server.startWatching()
+	server.votes = s.votesAbout(server, s.votes)
+	if s.downBeforeRestart[server.name] {
+		server.machine.Restore()
+		server.state.Store(uint32(server.votes.Decide(server.machine.State())))
 	}
-	return m
+	return server
 }
 
 // remove stops the checks of m and takes it out of service. The caller must hold s.mu.
@@ -303,6 +303,8 @@ func (s *Set) startChecks(m *Server) {
 	})
 }
 
+// stateChanged logs a change of the state of m, starts its slow start if it has come up, and serves
+// the queue. A backend that was only Refusing gets no slow start.
 func (s *Set) stateChanged(m *Server, from, to health.State, why string) {
 	log := s.log.Warn
 	if to == health.Up {

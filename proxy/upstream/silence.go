@@ -11,6 +11,9 @@ import (
 	"pingd/proxy/rawconn"
 )
 
+// This file connects a Server to package liveness. Its watcher detects within about a second that a
+// backend has gone "silent": the machine no longer answers packets, or is frozen. Such a backend
+// leaves the rotation, which means that it gets requests only if no other backend is up.
 // startWatching registers the backend with the liveness watcher. A backend on a Unix socket cannot
 // go silent.
 func (s *Server) startWatching() {
@@ -84,6 +87,8 @@ func (s *Server) leaveRotation(why string) {
 // Silent reports whether the backend has stopped responding to packets, or is frozen.
 func (s *Server) Silent() bool { return s.liveness.Verdict() != liveness.Alive }
 
+// ownerPort implements liveness.Config.OwnerPort: it returns a port of the pingd process that has
+// registered the backend, or 0.
 func (s *Server) ownerPort() uint16 {
 	if find := s.set.cfg.OwnerPort; find != nil {
 		return find(s.Backend())

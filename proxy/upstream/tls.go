@@ -151,7 +151,7 @@ func (e tlsError) Error() string {
 // sanitize replaces control characters, with which a backend could forge a log line.
 func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r < ' ' || (r >= 0x7f && r < 0xa0) {
+		if r < ' ' || (r >= 0x7f && r < 0xa0) { // the control characters C0, DEL and C1
 			return '?'
 		}
 		return r

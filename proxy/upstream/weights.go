@@ -43,15 +43,15 @@ func (s *Set) OverrideOf(server string) Override {
 	return s.overrides[server]
 }
 
-// weight returns the weight of m without the slow start. The caller must hold the Set's mu.
-func (m *Server) weight() int {
+// weight returns the backend's weight without the slow start. The caller must hold the Set's mu.
+func (s *Server) weight() int {
 	switch {
-	case m.override.Drain:
+	case s.override.Drain:
 		return 0
-	case m.override.Weighted:
-		return m.override.Weight
+	case s.override.Weighted:
+		return s.override.Weight
 	}
-	return m.Backend().Weight
+	return s.Backend().Weight
 }
 
 // publish makes the current members and weights visible to Pickers. During a slow start it
@@ -70,7 +70,7 @@ func (s *Set) publish() {
 		for i, m := range s.members {
 			upFor, slowStart := now.Sub(m.upSince), orDefault(m.Backend().SlowStart, s.cfg.SlowStart)
 			if m.State() != health.Up || m.upSince.IsZero() {
-				upFor = slowStart
+				upFor = slowStart // no slow start, so the full weight
 			}
 			list.weights[i] = health.Ramp(list.weights[i], upFor, slowStart)
 		}
@@ -89,10 +89,11 @@ func (s *Set) publish() {
 	}
 }
 
-// inSlowStart reports whether m is in its slow start.
-func (m *Server) inSlowStart(now time.Time) bool {
-	slow := orDefault(m.Backend().SlowStart, m.set.cfg.SlowStart)
-	return slow > 0 && !m.upSince.IsZero() && m.State() == health.Up && now.Sub(m.upSince) < slow
+// inSlowStart reports whether the backend is in its slow start: the time after it has come up
+// during which its weight grows to the full value.
+func (s *Server) inSlowStart(now time.Time) bool {
+	slow := orDefault(s.Backend().SlowStart, s.set.cfg.SlowStart)
+	return slow > 0 && !s.upSince.IsZero() && s.State() == health.Up && now.Sub(s.upSince) < slow
 }
 
 // markUp starts the slow start of m, which has come up. If no other backend is up, m gets its full
@@ -124,6 +125,7 @@ func (s *Set) ApplyVotes(about func(server string) health.Votes) {
 	}
 }
 
+// votesAbout returns the other proxies' check results for m. about may be nil.
 func (s *Set) votesAbout(m *Server, about func(string) health.Votes) health.Votes {
 	if about == nil || m.Backend().Local {
 		return health.Votes{}
@@ -143,15 +145,15 @@ func (s *Set) Restore(down map[string]bool) {
 	}
 }
 
-func (m *Server) restore(down map[string]bool) {
-	if !down[m.name] {
+func (s *Server) restore(down map[string]bool) {
+	if !down[s.name] {
 		return
 	}
-	m.mu.Lock()
-	changed := m.machine.Restore()
-	m.mu.Unlock()
+	s.mu.Lock()
+	changed := s.machine.Restore()
+	s.mu.Unlock()
 	if changed {
-		m.updateState("it was down before")
+		s.updateState("it was down before")
 	}
 }
 
