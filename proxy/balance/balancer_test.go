@@ -56,7 +56,7 @@ func TestCommonRules(t *testing.T) {
 			case 2:
 				l[i] = rapid.Int64Range(-1, 1000).Draw(t, "load")
 			}
-			unusableMask := rapid.IntRange(0, 255).Draw(t, "unusable")
+			unusableMask := rapid.IntRange(0, 255).Draw(t, "unusable") // bit i makes member i unusable
 			usable := func(i int) bool { return unusableMask>>i&1 == 0 }
 			anyUsable := false
 			for i, w := range weights {
@@ -86,7 +86,7 @@ func TestSharesOnAnIdleSystem(t *testing.T) {
 			got[i]++
 		}
 		for i, w := range weights {
-			want := float64(n * w / 16)
+			want := float64(n * w / 16)                    // 16 is the sum of the weights
 			if math.Abs(got[i]-want) > 5*math.Sqrt(want) { // five standard deviations
 				t.Errorf("%s: %v by weights %v", name, got, weights)
 				break
@@ -95,6 +95,8 @@ func TestSharesOnAnIdleSystem(t *testing.T) {
 	}
 }
 
+// TestLeastLoad: the pick depends on the load relative to the weight, and members of equal load
+// take turns.
 func TestLeastLoad(t *testing.T) {
 	l := loads{0: 3, 1: 3, 2: 10}
 	b := NewLeastLoad(l.of)
@@ -121,7 +123,7 @@ func TestLeastLoad(t *testing.T) {
 // TestLoadIsShared keeps each request in flight until a thousand more have arrived. LeastLoad must
 // spread them evenly, and TwoChoices nearly so.
 func TestLoadIsShared(t *testing.T) {
-	for name, most := range map[string]int64{"least load": 101, "two choices": 125} {
+	for name, most := range map[string]int64{"least load": 101, "two choices": 125} { // the highest load allowed; the average is 100
 		l := loads{}
 		b := allBalancers(l, 3)[name]
 		for i := range 10 {
@@ -180,9 +182,9 @@ func TestHashMovesNoMoreThanItMust(t *testing.T) {
 	for _, change := range []struct {
 		name      string
 		do        func(b *Hash[int]) (usable func(int) bool)
-		member    int // the member that changes
-		gainsKeys bool
-		share     float64
+		member    int     // the member that changes
+		gainsKeys bool    // keys move to the member, not away from it
+		share     float64 // the expected fraction of keys that move
 	}{
 		{"removed", func(b *Hash[int]) func(int) bool { b.Remove(3); return allUsable }, 3, false, 1.0 / 10},
 		{"down", func(*Hash[int]) func(int) bool { return func(i int) bool { return i != 3 } }, 3, false, 1.0 / 10},

@@ -9,6 +9,7 @@ import (
 
 func acceptAny(string) bool { return true }
 
+// pickSequence returns the names of the next n picks, concatenated.
 func pickSequence(r *RoundRobin[string], n int) string {
 	var b strings.Builder
 	for range n {
@@ -32,6 +33,8 @@ func TestSmooth(t *testing.T) {
 	}
 }
 
+// TestWeightZeroAndUnusable: members that have the weight 0, are unusable or have been removed are
+// never picked.
 func TestWeightZeroAndUnusable(t *testing.T) {
 	var r RoundRobin[string]
 	r.Set("a", 0)
@@ -108,6 +111,7 @@ func TestNoBursts(t *testing.T) {
 			i, _ := r.Pick(0, func(int) bool { return true })
 			got[i]++
 		}
+		// One round gives each member its weight: 6 for member 0, and 3 for the others.
 		for i, turns := range got {
 			if want := 3 + 3*max(0, 1-i); turns < want-1 || turns > want+1 {
 				t.Fatalf("%d got %d turns of a round, want %d: %v", i, turns, want, got)

@@ -45,19 +45,19 @@ func (i *inbox) all() (text string, ended error) {
 type backendEnd struct {
 	inbox
 	socket
-	x        *conversation
-	testDone chan struct{}
-	once     sync.Once
+	conversation *conversation
+	testDone     chan struct{}
+	once         sync.Once
 }
 
 // conversation is a client and a backend with an engine between them. The test controls both ends,
 // so the order of events is the same for every engine.
 type conversation struct {
 	t           *testing.T
-	e           *env
+	proxy       *env
 	client      socket
 	clientInbox inbox
-	backendAddr string // its address
+	backendAddr string // the backend's address
 
 	mu            sync.Mutex
 	conns         []*backendEnd
@@ -68,15 +68,15 @@ func newConversation(t *testing.T, eng engine, options string) *conversation {
 	t.Helper()
 	x := &conversation{t: t}
 	x.backendAddr = startBackend(t, func(c net.Conn, r *bufio.Reader, _ int) {
-		end := &backendEnd{socket: c.(socket), x: x, testDone: make(chan struct{})}
+		end := &backendEnd{socket: c.(socket), conversation: x, testDone: make(chan struct{})}
 		x.mu.Lock()
 		x.conns = append(x.conns, end)
 		x.mu.Unlock()
 		end.fill(r)
 		<-end.testDone
 	})
-	x.e = eng.start(t, nil, x.backendAddr+options)
-	x.e.awaitBackendsUp(1)
+	x.proxy = eng.start(t, nil, x.backendAddr+options)
+	x.proxy.awaitBackendsUp(1)
 	t.Cleanup(func() {
 		x.mu.Lock()
 		defer x.mu.Unlock()
@@ -84,7 +84,7 @@ func newConversation(t *testing.T, eng engine, options string) *conversation {
 			end.once.Do(func() { close(end.testDone) })
 		}
 	})
-	p := x.e.dial()
+	p := x.proxy.dial()
 	x.client = p.socket
 	go x.clientInbox.fill(p.r)
 	return x
@@ -111,7 +111,7 @@ func (x *conversation) awaitClientReceives(text string) {
 // next step cannot race with the end of the response.
 func (x *conversation) awaitEnd() {
 	x.t.Helper()
-	testkit.Eventually(x.t, "the end of the exchange", func() bool { return x.e.set.Servers()[0].View().Active == 0 })
+	testkit.Eventually(x.t, "the end of the exchange", func() bool { return x.proxy.set.Servers()[0].View().Active == 0 })
 }
 
 // conn waits for the backend's connection number i.
@@ -130,8 +130,8 @@ func (x *conversation) conn(i int) (end *backendEnd) {
 
 // awaitReceives waits until the backend has received text on this connection.
 func (s *backendEnd) awaitReceives(text string) *backendEnd {
-	s.x.t.Helper()
-	testkit.Eventually(s.x.t, fmt.Sprintf("%q at the backend", text), func() bool {
+	s.conversation.t.Helper()
+	testkit.Eventually(s.conversation.t, fmt.Sprintf("%q at the backend", text), func() bool {
 		got, _ := s.all()
 		return strings.Contains(got, text)
 	})
@@ -140,16 +140,16 @@ func (s *backendEnd) awaitReceives(text string) *backendEnd {
 
 // sends sends text from the backend.
 func (s *backendEnd) sends(text string) *backendEnd {
-	s.x.t.Helper()
+	s.conversation.t.Helper()
 	if _, err := io.WriteString(s.socket, text); err != nil {
-		s.x.t.Fatalf("backend sends %q: %v", text, err)
+		s.conversation.t.Fatalf("backend sends %q: %v", text, err)
 	}
 	return s
 }
 
 // disconnect closes the backend's connection, with a reset if reset is true.
 func (s *backendEnd) disconnect(reset bool) {
-	s.x.backendClosed = true
+	s.conversation.backendClosed = true
 	if reset {
 		_ = s.SetLinger(0)
 		_ = s.Close()
@@ -170,7 +170,7 @@ func (x *conversation) transcript() string {
 	x.awaitEnd()
 	_ = x.client.CloseWrite()
 	testkit.Eventually(x.t, "the end of the client's connection", func() bool { _, ended := x.clientInbox.all(); return ended != nil })
-	testkit.Eventually(x.t, "the record", func() bool { return x.e.gate.Stats().Connections == 0 })
+	testkit.Eventually(x.t, "the record", func() bool { return x.proxy.gate.Stats().Connections == 0 })
 	got, ended := x.clientInbox.all()
 	var b strings.Builder
 	fmt.Fprintf(&b, "client: %q\nproper end: %v\n", got, ended == io.EOF)
@@ -181,12 +181,12 @@ func (x *conversation) transcript() string {
 		got, _ := c.all()
 		fmt.Fprintf(&b, "backend, connection %d: %q\n", i, got)
 	}
-	for len(x.e.records) > 0 {
-		r := <-x.e.records
+	for len(x.proxy.records) > 0 {
+		r := <-x.proxy.records
 		fmt.Fprintf(&b, "record: %d %q, in %d, out %d, retries %d\n", r.Status, r.End, r.In, r.Out, r.Retries)
 	}
 	if !x.backendClosed {
-		fmt.Fprintf(&b, "kept: %d\n", x.e.set.Servers()[0].View().Idle)
+		fmt.Fprintf(&b, "kept: %d\n", x.proxy.set.Servers()[0].View().Idle)
 	}
 	text := strings.ReplaceAll(b.String(), x.backendAddr, "SERVER")
 	text = strings.ReplaceAll(text, "X-Forwarded-Proto: https", "X-Forwarded-Proto: http")
@@ -194,7 +194,8 @@ func (x *conversation) transcript() string {
 }
 
 // checkEnginesAgree plays a conversation with every engine, and checks that all transcripts are
-// equal.
+// equal. options are appended to the description of the backend. In play, x.conn(i) is the
+// backend's end of its connection number i.
 func checkEnginesAgree(t *testing.T, name, options string, play func(x *conversation)) {
 	t.Run(name, func(t *testing.T) {
 		t.Parallel()
@@ -278,7 +279,7 @@ func TestEnginesAgreeOnBodies(t *testing.T) {
 			x.clientSends(fmt.Sprintf("PUT /p HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n", size+1))
 			x.conn(0).awaitReceives(headEnd)
 			x.clientSends(body + "y")
-			x.conn(0).awaitReceives("xy").disconnect(false)
+			x.conn(0).awaitReceives("xy").disconnect(false /* reset */)
 			if name == "is held" {
 				x.conn(1).awaitReceives("xy").sends(hello)
 			}
@@ -318,7 +319,7 @@ func TestEnginesAgreeOnClosing(t *testing.T) {
 				x.clientSends(request)
 				x.conn(0).awaitReceives(headEnd).sends(response)
 				if responseName == "until close" {
-					x.conn(0).disconnect(false)
+					x.conn(0).disconnect(false /* reset */)
 				}
 				x.awaitClientReceives(headEnd)
 			})
@@ -357,8 +358,8 @@ func TestEnginesAgreeOnEarlyResponses(t *testing.T) {
 func TestEnginesAgreeOnBackendFailures(t *testing.T) {
 	t.Parallel()
 	points := []struct {
-		name, upload, response string
-		begins                 bool // the client gets a part of the response
+		name, upload, response string // what the client has sent of its body, and the backend of its response
+		begins                 bool   // the client gets a part of the response
 	}{
 		{"after the request", "abcdef", "", false},
 		{"within the request body", "abc", "", false},
@@ -438,7 +439,7 @@ func TestEnginesAgreeOnTables(t *testing.T) {
 				header = "Connection: keep-alive\r\n"
 			}
 			x.clientSends(c.method + " / HTTP/" + version + "\r\nHost: h\r\n" + header + "\r\n")
-			x.conn(0).awaitReceives(headEnd).sends(c.sent).disconnect(false)
+			x.conn(0).awaitReceives(headEnd).sends(c.sent).disconnect(false /* reset */)
 			x.awaitClientReceives(headEnd)
 		})
 	}
@@ -455,7 +456,7 @@ func TestEnginesAgreeOnTables(t *testing.T) {
 	for _, c := range rawResponses {
 		checkEnginesAgree(t, "raw response: "+c.name, once, func(x *conversation) {
 			x.clientSends(c.method + " / HTTP/" + c.version + "\r\nHost: a\r\n\r\n")
-			x.conn(0).awaitReceives(headEnd).sends(c.raw).disconnect(false)
+			x.conn(0).awaitReceives(headEnd).sends(c.raw).disconnect(false /* reset */)
 			x.awaitClientReceives(headEnd)
 		})
 	}

@@ -16,6 +16,10 @@ import (
 	"pingd/proxy/upstream"
 )
 
+// eng.start(t, change, backends...) starts the proxy, and startBackend starts a backend that runs a
+// script for each connection. hello is a 200 response with the body "hello". A weight of 256 makes
+// a backend get the first attempt. SetLinger(0) makes the next Close send a reset.
+
 // awaitBackendsUp waits until exactly n backends are up.
 func (e *env) awaitBackendsUp(n int) {
 	e.t.Helper()
@@ -145,6 +149,8 @@ func testReplayKeepsTheKey(t *testing.T, eng engine) {
 	}
 }
 
+// TestNoBackend: without backends, or with one that refuses connections, a request gets 503 at once
+// and the connection is kept.
 func TestNoBackend(t *testing.T) { onBothEngines(t, testNoBackend) }
 
 func testNoBackend(t *testing.T, eng engine) {
@@ -214,6 +220,8 @@ func testQueue(t *testing.T, eng engine) {
 	}
 }
 
+// TestTunnel: after an upgrade, bytes pass in both directions, including those that arrive with the
+// headers and those after a half-close.
 func TestTunnel(t *testing.T) { onEveryEngine(t, testTunnel) }
 
 func testTunnel(t *testing.T, eng engine) {
@@ -256,7 +264,7 @@ func testTunnelAfterABody(t *testing.T, eng engine) {
 	const head = "POST /exec HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n"
 	const length, chunked = "Content-Length: 4\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\n"
 	for _, c := range []struct {
-		name, first, later, want string
+		name, first, later, want string // sent with the headers, sent after the 101, and the expected echo
 	}{
 		{"with the headers", length + "body", "", "body"},
 		{"chunked", chunked + "4\r\nbody\r\n0\r\n\r\n", "", "4\r\nbody\r\n0\r\n\r\n"},

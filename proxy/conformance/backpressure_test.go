@@ -16,6 +16,10 @@ import (
 	"pingd/proxy/exchange"
 )
 
+// eng.start(t, change, backends...) starts the proxy, and startBackend starts a backend that runs a
+// script for each connection. hello is a 200 response with the body "hello". e.records receives the
+// record of each request that has ended. SetLinger(0) makes the next Close send a reset.
+
 // flood is a script that sends bodies as fast as the proxy reads them. The request path gives the
 // length, and sent counts the bytes.
 func flood(sent *atomic.Int64) script {
@@ -243,7 +247,7 @@ func testFairQueue(t *testing.T, eng engine) {
 	var peers []*rawClient
 	for i := range 8 {
 		peers = append(peers, e.dial().send(fmt.Sprintf("GET /%d HTTP/1.1\r\nHost: h\r\n\r\n", i)))
-		testkit.Eventually(t, "the request to wait", func() bool { return e.set.Waiting() == max(i, 0) && (i > 0 || len(served) == 1) })
+		testkit.Eventually(t, "the request to wait", func() bool { return e.set.Waiting() == max(i, 0) && (i > 0 || len(served) == 1) }) // request 0 holds the slot, and the others wait
 	}
 	for i, p := range peers {
 		if got := <-served; got != fmt.Sprintf("/%d", i) {

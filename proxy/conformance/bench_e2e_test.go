@@ -21,6 +21,7 @@ func BenchmarkGet(b *testing.B) {
 }
 
 func benchmarkGet(b *testing.B, eng engine) {
+	// The backend responds to each read with hello, a short 200 response, without parsing or allocating.
 	e := eng.start(b, nil, startBackend(b, func(c net.Conn, _ *bufio.Reader, _ int) {
 		response, buf := []byte(hello), make([]byte, 4096)
 		_, _ = c.Write(response)
@@ -45,6 +46,7 @@ func benchmarkGet(b *testing.B, eng engine) {
 	b.ReportMetric(float64(cpuTime()-before)/float64(b.N), "cpu-ns/op")
 }
 
+// cpuTime returns the CPU time that the process has used.
 func cpuTime() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)

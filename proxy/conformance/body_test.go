@@ -17,6 +17,12 @@ import (
 	"pingd/proxy/exchange"
 )
 
+// eng.start(t, change, backends...) starts the proxy, and startBackend starts a backend that runs a
+// script for each connection. hello is a 200 response with the body "hello". e.records receives the
+// record of each request that has ended.
+
+// TestContinue: the backend's 100 Continue reaches the client. If the backend rejects the request
+// instead, the connection is closed, because the body has not been read.
 func TestContinue(t *testing.T) { onEveryEngine(t, testContinue) }
 
 func testContinue(t *testing.T, eng engine) {
@@ -51,6 +57,8 @@ func testContinue(t *testing.T, eng engine) {
 	_, _ = p.readToEnd()
 }
 
+// TestEarlyResponse: a response reaches a client that is still uploading, and announces the end of
+// the connection.
 func TestEarlyResponse(t *testing.T) { onEveryEngine(t, testEarlyResponse) }
 
 func testEarlyResponse(t *testing.T, eng engine) {
@@ -159,10 +167,13 @@ func TestHalfSentRequestEndsTheConnection(t *testing.T) {
 	})
 }
 
+// zeros is an endless source of zero bytes.
 type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
+// TestUploadStreamsInConstantMemory: a request body is forwarded as it arrives, and is not
+// buffered.
 func TestUploadStreamsInConstantMemory(t *testing.T) {
 	onBothEnginesSerially(t, testUploadStreamsInConstantMemory)
 }
@@ -200,6 +211,8 @@ func testUploadStreamsInConstantMemory(t *testing.T, eng engine) {
 	}
 }
 
+// TestClientGoneDuringUpload: if the client leaves in the middle of its body, the backend
+// connection is closed and the record says so.
 func TestClientGoneDuringUpload(t *testing.T) { onEveryEngine(t, testClientGoneDuringUpload) }
 
 func testClientGoneDuringUpload(t *testing.T, eng engine) {

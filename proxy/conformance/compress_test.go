@@ -22,7 +22,9 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// startCompressing starts an engine that compresses responses, with one backend.
+// startCompressing starts package perconn, the only engine that compresses responses, with one
+// backend that runs the script do for each connection. The script replies(raw) sends raw in
+// response to every request, and respondOnce(raw) closes the connection after the first.
 func startCompressing(t *testing.T, o compress.Options, do script) *env {
 	t.Helper()
 	return goroutines.start(t, func(c *exchange.Config) {
@@ -285,7 +287,7 @@ func TestNotCompressed(t *testing.T) {
 	} {
 		runCase(t, name, func(t *testing.T) {
 			p := startCompressing(t, compress.Options{}, replies(c.response+"\r\n"+text)).dial()
-			for range 1 + strings.Count(c.request, "HTTP/1.1") {
+			for range 1 + strings.Count(c.request, "HTTP/1.1") { // twice if the connection is kept
 				head := p.send(c.request).readHeaders()
 				if strings.Contains(head, "gzip") || strings.Contains(head, "W/") || !strings.Contains(head, "Content-Length: 5000\r\n") || p.readBody(5000) != text {
 					t.Fatal(head)

@@ -56,7 +56,7 @@ func startBackend(t testing.TB, do script) string {
 	return addr
 }
 
-// killableBackend is backend on a given listener. kill closes the listener, resets all connections, and
+// killableBackend is startBackend on a given listener. kill closes the listener, resets all connections, and
 // waits for do to return.
 func killableBackend(t testing.TB, ln net.Listener, do script) (addr string, kill func()) {
 	var accepting, serving sync.WaitGroup
@@ -138,6 +138,7 @@ func respondOnce(raw string) script {
 	}
 }
 
+// hello is the response of most backends in these tests.
 const hello = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"
 
 // holdBackTime is how long the proxy holds back a short response that is incomplete.
@@ -227,18 +228,18 @@ func checkElapsed(t *testing.T, began time.Time, want time.Duration) {
 type env struct {
 	t       testing.TB
 	addr    string
-	set     *upstream.Set
-	gate    *exchange.Gate
+	set     *upstream.Set  // the backends
+	gate    *exchange.Gate // limits and counts the clients
 	stop    func()
-	records chan exchange.Record
-	adopted atomic.Int64 // clients that have switched engines
-	secure  bool         // clients use TLS
+	records chan exchange.Record // the record of each request that has ended
+	adopted atomic.Int64         // clients that have switched engines
+	secure  bool                 // clients use TLS
 
 	http2Clients []*http.Transport // HTTP/2 clients
 }
 
-// start runs an engine with these backends, in the notation of upstream.Parse, and waits for their first
-// checks.
+// start runs an engine and waits for the first checks of its backends. change, which may be nil,
+// adjusts the configuration. values describes the backends, in the notation of upstream.Parse.
 func (eng engine) start(t testing.TB, change func(*exchange.Config), values ...string) *env {
 	t.Helper()
 	return eng.startWith(t, func(*upstream.Config) {}, change, values...)
@@ -462,7 +463,7 @@ func (e *env) connect() (socket, error) {
 		return nil, err
 	}
 	if tcp := c.(socket); e.secure {
-		return tlsSocket{tls.Client(tcp, clientTLS), tcp}, nil
+		return tlsSocket{Conn: tls.Client(tcp, clientTLS), tcp: tcp}, nil
 	}
 	return c.(socket), nil
 }
@@ -476,6 +477,7 @@ func (e *env) forwarded(text string) string {
 	return text
 }
 
+// dial connects a client, which is closed at the end of the test.
 func (e *env) dial() *rawClient {
 	e.t.Helper()
 	s, err := e.connect()
@@ -533,6 +535,7 @@ func (p *rawClient) expectClosed() {
 	}
 }
 
+// status returns the status code in a response's header section, or all of head if there is none.
 func status(head string) string {
 	if f := strings.Fields(head); len(f) > 1 {
 		return f[1]

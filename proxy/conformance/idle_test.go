@@ -12,7 +12,9 @@ import (
 )
 
 // TestLimitOfIdleConnections: a request that cannot be retried does not get a connection that has
-// been idle for so long that the backend may be about to close it.
+// been idle for so long that the backend may be about to close it. Of three POSTs, the second must
+// reuse the connection of the first, and the third, which comes after a pause, must not. The
+// backend numbers its connections with n.
 func TestLimitOfIdleConnections(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, eng engine) {
 		connNumbers := make(chan int, 3) // the connections of the requests

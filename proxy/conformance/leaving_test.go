@@ -29,6 +29,8 @@ func TestHalfClosedClient(t *testing.T) { onEveryEngineWithCases(t, testHalfClos
 
 func testHalfClosedClient(t *testing.T, eng engine) {
 	const chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+	// The backend sends sent, then the client half-closes, and then the backend sends later. want lists
+	// the statuses that the client receives, followed by the body.
 	for _, c := range []struct{ name, sent, later, want string }{
 		{"before the response", "", hello, "200 hello"},
 		{"after an interim response", "HTTP/1.1 103 E\r\n\r\n", hello, "103 200 hello"},
@@ -79,9 +81,9 @@ func TestCancelledStream(t *testing.T) { onEveryEngineWithCases(t, testCancelled
 
 func testCancelledStream(t *testing.T, eng engine) {
 	for _, c := range []struct {
-		name, method, options string
-		busy                  bool // the only slot is taken
-		sent                  string
+		name, method, options string // options are those of the backend
+		busy                  bool   // the only slot is taken
+		sent                  string // what the backend sends before the client cancels
 	}{
 		{"waiting", "DELETE", "", false, ""},
 		{"in the queue", "DELETE", " maxconn=1", true, ""},

@@ -30,6 +30,7 @@ type traffic struct {
 	wg        sync.WaitGroup
 }
 
+// startTraffic starts the given number of clients of the proxy e.
 func startTraffic(e *env, clients int) *traffic {
 	ctx, end := context.WithCancel(e.t.Context())
 	l := &traffic{e: e, transport: simhttp.Transport(e.t), sent: make([]atomic.Int64, clients), end: end}
@@ -51,6 +52,7 @@ func startTraffic(e *env, clients int) *traffic {
 	return l
 }
 
+// getHello sends a GET, and returns an error unless the response is 200 with the body "hello".
 func getHello(c *http.Client, url string) error {
 	resp, err := c.Get(url)
 	if err != nil {
@@ -101,6 +103,8 @@ func killable(t *testing.T) (addr string, kill func()) {
 	})
 }
 
+// TestKilledBackendFailsNoRequest: no client notices that one of three backends is killed under
+// load.
 func TestKilledBackendFailsNoRequest(t *testing.T) {
 	onBothEnginesSerially(t, testKilledBackendFailsNoRequest)
 }
@@ -121,6 +125,8 @@ func testKilledBackendFailsNoRequest(t *testing.T, eng engine) {
 	load.stop()
 }
 
+// TestMembershipUnderLoad adds and removes a backend repeatedly under load. The backend must get
+// requests promptly, and none after its removal, and no request may fail.
 func TestMembershipUnderLoad(t *testing.T) { onBothEnginesSerially(t, testMembershipUnderLoad) }
 
 func testMembershipUnderLoad(t *testing.T, eng engine) {
@@ -158,11 +164,12 @@ func testMembershipUnderLoad(t *testing.T, eng engine) {
 	load.stop()
 }
 
-// TestMaxConn: a client waits to be accepted while the Gate is full.
+// TestMaxConn: a client waits to be accepted while the Gate, which limits the number of clients, is
+// full.
 func TestMaxConn(t *testing.T) { onBothEnginesSerially(t, testMaxConn) }
 
 func testMaxConn(t *testing.T, eng engine) {
-	gate, open := closedGate(1)
+	gate, open := closedGate(1) // one slot, which is taken until both clients have sent their requests
 	e := eng.start(t, func(c *exchange.Config) { c.Gate = gate }, startBackend(t, replies(hello)))
 	first := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	second := e.dial().send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")

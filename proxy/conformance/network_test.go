@@ -10,6 +10,9 @@ import (
 	"pingd/integration/testkit/simnet"
 )
 
+// The tests use the interface socket, a net.Conn with CloseWrite and SetLinger, whether the network is
+// real or simulated. This file provides listeners and dialers whose connections implement it.
+
 // simulatedSocket adds SetLinger to a simulated connection, so that the proxy and the tests reset it in
 // the same way as a TCP connection.
 type simulatedSocket struct {

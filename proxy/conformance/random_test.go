@@ -128,7 +128,7 @@ func (m *erraticBackend) serveOne(c socket, in *bufio.Reader, r *rand.Rand) bool
 	return err == nil
 }
 
-// chunks returns body in chunks of random sizes.
+// chunks returns body in chunks of random sizes, or nothing for a response to HEAD.
 func chunks(body string, head bool, r *rand.Rand) string {
 	if head {
 		return ""
@@ -249,7 +249,7 @@ func (e *env) runRandomClient(r *rand.Rand, id string) error {
 		}
 		return nil
 	case n < 3 && len(raw) < 4000:
-		piece = 1
+		piece = 1 // byte by byte
 	}
 	halfCloses := r.IntN(6) == 0
 	writing.Go(func() { // the responses to the first requests may fill the connection before the last is written
@@ -335,7 +335,7 @@ func randomRequests(r *rand.Rand, id string) (methods []string, raw string) {
 		case size == 0:
 			raw += "\r\n"
 		case r.IntN(2) == 0 && size < 1000:
-			raw += "Transfer-Encoding: chunked\r\n\r\n" + chunks(body, false, r)
+			raw += "Transfer-Encoding: chunked\r\n\r\n" + chunks(body, false /* head */, r)
 		default:
 			raw += fmt.Sprintf("Content-Length: %d\r\n\r\n%s", size, body)
 		}
@@ -359,6 +359,8 @@ func readResponse(in *bufio.Reader, method, path string) (keptAlive bool, err er
 	return checkResponse(resp, method, path)
 }
 
+// checkResponse checks a response of an erraticBackend, and reports whether another may follow. A
+// 502, a 503 and a visibly truncated body are acceptable. X-Size is the size of the complete body.
 func checkResponse(resp *http.Response, method, path string) (keptAlive bool, err error) {
 	body, err := io.ReadAll(resp.Body)
 	_ = resp.Body.Close()

@@ -11,6 +11,10 @@ import (
 	"pingd/proxy/exchange"
 )
 
+// eng.start(t, change, backends...) starts the proxy, and startBackend starts a backend that runs a
+// script for each connection. hello is a 200 response with the body "hello". In the names of cases,
+// CL stands for Content-Length and TE for Transfer-Encoding.
+
 // rawRequests are requests, the status that the client gets, and whether its connection is kept.
 var rawRequests = []struct {
 	name, raw, status string
@@ -67,7 +71,7 @@ func testRawRequests(t *testing.T, eng engine) {
 					return
 				}
 			} else if _, after, ok := strings.Cut(head, "Content-Length: "); ok {
-				_, _ = r.Discard(int(after[0] - '0'))
+				_, _ = r.Discard(int(after[0] - '0')) // the lengths in the table have one digit
 			}
 			_, _ = io.WriteString(c, hello)
 		}
@@ -103,10 +107,10 @@ const plainOK = "HTTP/1.1 200 OK\r\n"
 
 // rawResponses are responses of a backend and what the client gets.
 var rawResponses = []struct {
-	name, method, version, raw string
+	name, method, version, raw string // method and version are those of the request
 	status                     string
 	body                       string // what follows the headers, with its framing; "*" for any body
-	keeps                      bool
+	keeps                      bool   // the client's connection is kept
 }{
 	{"length", "GET", "1.1", hello, "200", "hello", true},
 	{"length with surplus", "GET", "1.1", hello + "XX", "200", "hello", true},
@@ -179,6 +183,7 @@ func testRawResponses(t *testing.T, eng engine) {
 	}
 }
 
+// contentLength returns the Content-Length in a header section, or 0.
 func contentLength(head string) (n int64) {
 	_, after, _ := strings.Cut(head, "Content-Length: ")
 	for _, c := range after {
@@ -240,6 +245,8 @@ func testShutdownTruncatesBody(t *testing.T, eng engine) {
 	}
 }
 
+// TestPipeline: requests that a client sends without waiting get their responses in order. Each
+// response is the path and the body of its request, padded with dots to four bytes.
 func TestPipeline(t *testing.T) { onEveryEngine(t, testPipeline) }
 
 func testPipeline(t *testing.T, eng engine) {
@@ -274,6 +281,7 @@ func testPipeline(t *testing.T, eng engine) {
 	p.expectClosed()
 }
 
+// TestHalfClose: a client that closes its sending side after its request still gets the response.
 func TestHalfClose(t *testing.T) { onEveryEngine(t, testHalfClose) }
 
 func testHalfClose(t *testing.T, eng engine) {
@@ -288,6 +296,8 @@ func testHalfClose(t *testing.T, eng engine) {
 	p.expectClosed()
 }
 
+// TestForwardedRequest checks the headers that a backend with idempotency=key receives. Each
+// request gets a new key, unless the client has sent its own.
 func TestForwardedRequest(t *testing.T) { onEveryEngine(t, testForwardedRequest) }
 
 func testForwardedRequest(t *testing.T, eng engine) {

@@ -212,6 +212,8 @@ var requestCases = []struct {
 	{"refused, followed by a request", "GET / HTTP/9.9\r\nHost: h\r\n\r\nGET /smuggled HTTP/1.1\r\nHost: h\r\n\r\n", "", "505", false},
 }
 
+// TestBothSidesOfARequest sends each of requestCases, and checks both the exact bytes that the
+// backend receives and the response that the client gets.
 func TestBothSidesOfARequest(t *testing.T) { onBothEngines(t, testBothSidesOfARequest) }
 
 func testBothSidesOfARequest(t *testing.T, eng engine) {
@@ -261,7 +263,7 @@ func testSplitRequests(t *testing.T, eng engine) {
 		if len(c.request) > 2000 {
 			continue
 		}
-		cut := 1 + (i*37)%(len(c.request)-1)
+		cut := 1 + (i*37)%(len(c.request)-1) // an arbitrary position that differs between cases
 		p := e.dial()
 		if _, err := io.WriteString(p, c.request[:cut]); err != nil {
 			t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"pingd/integration/testkit"
 )
 
+// ok begins a response. It has a Date, so that the proxy adds none.
 const ok = "HTTP/1.1 200 OK\r\nDate: d\r\n"
 
 // responseCases lists responses of a backend and what the client receives, byte for byte. "502"
@@ -107,6 +108,8 @@ var neverSplit = map[string]bool{
 	"surplus": true, "followed by another response": true, "HEAD with a body": true, "204": true, "until close": true,
 }
 
+// TestBothSidesOfAResponse plays each of responseCases, at once and byte by byte. A second request
+// checks that the client's connection is kept if it should be.
 func TestBothSidesOfAResponse(t *testing.T) { onBothEngines(t, testBothSidesOfAResponse) }
 
 func testBothSidesOfAResponse(t *testing.T, eng engine) {
@@ -146,7 +149,7 @@ func testBothSidesOfAResponse(t *testing.T, eng engine) {
 					}
 					return
 				}
-				r.set(hello, false, false)
+				r.set(hello, false /* pieces */, false /* reset */)
 				client.send("GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 				if head := client.readHeaders(); status(head) != "200" || client.readBody(5) != "hello" {
 					t.Errorf("the next response is %q", head)

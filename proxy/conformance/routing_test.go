@@ -11,7 +11,9 @@ import (
 )
 
 // TestRouting: routes, sticky cookies and rate limits work in both engines, and cause no engine
-// switch.
+// switch. One route leads to two backends that respond with their names. The first response sets
+// the cookie, the rest of the allowed burst must reach the same backend, and the next request gets
+// 429.
 func TestRouting(t *testing.T) { onBothEngines(t, testRouting) }
 
 func testRouting(t *testing.T, eng engine) {
@@ -29,7 +31,7 @@ func testRouting(t *testing.T, eng engine) {
 		apps.Set = plan.Set
 		router, err := router.New(router.Config{
 			Routes: []router.Route[*router.Service]{{Pattern: pattern, To: apps}},
-			Limit:  ratelimit.NewLimiter(ratelimit.Rate{Every: time.Hour, Burst: burst}, 1, time.Second, 1),
+			Limit:  ratelimit.NewLimiter(ratelimit.Rate{Every: time.Hour, Burst: burst}, 1 /* seed */, time.Second /* drainInterval */, 1 /* proxies */),
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -22,8 +22,8 @@ func testSilenceWithinAResponse(t *testing.T, eng engine) {
 	const limit = 100 * time.Millisecond
 	for _, c := range []struct {
 		name, fields string
-		silence      time.Duration
-		complete     bool
+		silence      time.Duration // Timeouts.Silence; 0 for the default of an hour
+		complete     bool          // the client gets the chunk that the backend sends after its pause
 	}{
 		{"report", "Content-Type: text/csv\r\n", 0, true},
 		{"report with a limit", "Content-Type: text/csv\r\n", limit, false},
@@ -34,6 +34,7 @@ func testSilenceWithinAResponse(t *testing.T, eng engine) {
 				startBackend(t, func(conn net.Conn, r *bufio.Reader, _ int) {
 					_, _ = readHeaders(r)
 					_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\n"+c.fields+"Transfer-Encoding: chunked\r\n\r\n3\r\none\r\n")
+					// The backend pauses in a read, which ends early if the proxy closes the connection.
 					pause := testkit.Patience // the proxy ends it
 					if c.complete {
 						pause = limit * 5 / 2

@@ -96,7 +96,7 @@ func testStaleConnection(t *testing.T, eng engine) {
 			if eng != goroutines {
 				return e.set.Servers()[0].View().Idle == 0
 			}
-			c := e.set.Servers()[0].TakeIdle(false)
+			c := e.set.Servers()[0].TakeIdle(false /* verify */)
 			if c != nil {
 				e.set.Servers()[0].Keep(c)
 			}
@@ -148,7 +148,7 @@ func TestSlowHandshakeWhileStopping(t *testing.T) {
 	tcp := testkit.Dial(t, e.addr)
 	_ = tcp.SetDeadline(time.Now().Add(testkit.Patience))
 	c := tls.Client(&bufferingConn{Conn: tcp}, slow) // the request arrives with the end of the handshake
-	p := &rawClient{t: t, socket: tlsSocket{c, tcp.(socket)}, r: bufio.NewReader(c)}
+	p := &rawClient{t: t, socket: tlsSocket{Conn: c, tcp: tcp.(socket)}, r: bufio.NewReader(c)}
 	if head := p.send("GET / HTTP/1.1\r\nHost: h\r\n\r\n").readHeaders(); status(head) != "200" {
 		t.Error(head)
 	}
@@ -235,7 +235,7 @@ func TestOnlyUpgradesSwitchEngines(t *testing.T) {
 	e.awaitBackendsUp(1)
 	for i, c := range []struct {
 		fields, body string
-		want         int64
+		want         int64 // engine switches so far
 	}{
 		{"", "", 0},
 		{"Expect: 100-continue\r\nContent-Length: 3\r\n", "abc", 0},

@@ -12,6 +12,8 @@ import (
 )
 
 // TestStrayBodies: a backend sends a body where HTTP forbids one. No other request gets any of it.
+// In each case the backend responds to method with head, and sends "stray" afterwards. The next
+// request is a POST, which cannot be retried, and must still get its own response, "hello".
 func TestStrayBodies(t *testing.T) { onEveryEngineWithCases(t, testStrayBodies) }
 
 func testStrayBodies(t *testing.T, eng engine) {
@@ -74,6 +76,7 @@ func TestStrayBodyAfterTheNextRequest(t *testing.T) {
 }
 
 func testStrayBodyAfterTheNextRequest(t *testing.T, eng engine) {
+	// n is the number of the backend connection. On the first connection, stray bytes precede the second response.
 	e := eng.start(t, nil, startBackend(t, func(conn net.Conn, r *bufio.Reader, n int) {
 		for i := 0; ; i++ {
 			if _, err := readHeaders(r); err != nil {

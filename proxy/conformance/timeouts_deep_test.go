@@ -4,7 +4,9 @@ package conformance
 
 import "testing"
 
-// These tests fail if the client pauses for a second, so they run on real sockets only in this tier.
+// These tests repeat TestSlowRequestBody and TestBackendStopsReading on real sockets and with the
+// event loops. They fail if a busy machine pauses the client for a second, so they run only with
+// the build tag deep.
 
 func TestSlowRequestBodyInRealTime(t *testing.T) { onBothEngines(t, testSlowRequestBody) }
 

@@ -16,11 +16,12 @@ import (
 const shortTimeout = 200 * time.Millisecond
 
 // requestWithTimeouts starts an engine with the timeouts as changed by shorten, and sends request
-// to it. It returns the client, and a time before the engine accepted the client.
+// to it. It returns the client, and a time before the engine accepted the client. The backend never
+// responds to /hang, and stops in the middle of its response to /stall.
 func requestWithTimeouts(t *testing.T, eng engine, shorten func(*exchange.Timeouts), request string) (p *rawClient, began time.Time) {
 	t.Helper()
 	hang := make(chan struct{})
-	gate, open := closedGate(100)
+	gate, open := closedGate(100) // the client is not accepted before open is called
 	e := eng.start(t, func(c *exchange.Config) {
 		c.Gate = gate
 		shorten(&c.Timeouts)
@@ -50,6 +51,7 @@ func requestWithTimeouts(t *testing.T, eng engine, shorten func(*exchange.Timeou
 	return p, began
 }
 
+// TestTimeouts shortens one timeout in each case, and checks what the client gets and when.
 func TestTimeouts(t *testing.T) { onBothEnginesWithCases(t, testTimeouts) }
 
 func testTimeouts(t *testing.T, eng engine) {

@@ -19,6 +19,9 @@ import (
 	"pingd/proxy/upstream"
 )
 
+// newTestEngine(t, loops, change, backends...) starts an Engine with that number of loops on a
+// loopback port. serveEcho is a backend that responds to each request with its path.
+
 // observedBackend starts a backend that passes its connections to the test. It skips the
 // connections of health checks, on which nothing is sent.
 func observedBackend(t *testing.T, serve func(net.Conn)) (addr string, conns chan net.Conn) {
@@ -43,7 +46,7 @@ func observedBackend(t *testing.T, serve func(net.Conn)) (addr string, conns cha
 					return
 				}
 				conns <- c
-				serve(bufferedConn{c, in})
+				serve(bufferedConn{Conn: c, in: in})
 			}()
 		}
 		for ; open > 1; open-- {
@@ -219,6 +222,8 @@ func TestResponseSeenAfterDeadline(t *testing.T) {
 	c := l.dial()
 	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 	<-gotRequest
+	// On the loop's own thread: wait until the response is in the socket, and then let the deadline
+	// pass, so that the loop finds both at once.
 	l.engine.loops[0].post(func(l *loop) {
 		close(respond)
 		for fd := range l.fds {

@@ -34,6 +34,8 @@ func TestNoWriteToClosedMailbox(t *testing.T) {
 	if err := e.Serve(ctx); err != nil {
 		t.Fatal(err)
 	}
+	// Make a pipe take the number of the closed eventfd, and then cause both kinds of notification.
+	// The pipe must stay empty.
 	reused := int(e.loops[0].mail.fd)
 	if _, _, errno := syscall.Syscall(syscall.SYS_FCNTL, uintptr(reused), syscall.F_GETFD, 0); errno != syscall.EBADF {
 		t.Fatal("the descriptor of the mailbox is still open")

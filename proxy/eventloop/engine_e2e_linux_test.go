@@ -29,8 +29,8 @@ type testEngine struct {
 	engine  *Engine
 	addr    string
 	set     *upstream.Set
-	gate    *exchange.Gate
-	adopted chan string
+	gate    *exchange.Gate // limits and counts the clients
+	adopted chan string    // for each engine switch, the bytes that the loop had read
 	stop    func()
 }
 
@@ -69,6 +69,7 @@ func echoBackend(t *testing.T) string {
 	return ln.Addr().String()
 }
 
+// serveEcho responds to each request on c with its path. It does not read request bodies.
 func serveEcho(c net.Conn) {
 	r := bufio.NewReader(c)
 	for {
@@ -88,6 +89,9 @@ func serveEcho(c net.Conn) {
 	}
 }
 
+// newTestEngine starts an Engine with the given number of loops, and waits until its backends are
+// up. change, which may be nil, adjusts the configuration. backends are descriptions for
+// upstream.Parse.
 func newTestEngine(t *testing.T, loops int, change func(*exchange.Config), backends ...string) *testEngine {
 	t.Helper()
 	ln := testkit.Listen(t)
@@ -186,6 +190,7 @@ func TestChurn(t *testing.T) {
 	churn(t, echoBackend(t), echoBackend(t)+" maxconn=3", echoBackend(t)+" maxconn=1")
 }
 
+// churn runs TestChurn with the given backends, which must respond with the path of each request.
 func churn(t *testing.T, backends ...string) {
 	t.Helper()
 	l := newTestEngine(t, 3, nil, backends...)
@@ -280,6 +285,8 @@ func TestClientsAreSpreadEvenly(t *testing.T) {
 	}
 }
 
+// TestEngineSwitch: an upgrade request is passed to Config.Adopt, together with all bytes that have
+// been read.
 func TestEngineSwitch(t *testing.T) {
 	l := newTestEngine(t, 1, nil, echoBackend(t))
 	c := l.dial()
@@ -294,6 +301,8 @@ func TestEngineSwitch(t *testing.T) {
 	l.awaitIdle()
 }
 
+// TestManyIdleClients: a request is served while 1,500 other clients are idle, and all slots are
+// freed afterwards.
 func TestManyIdleClients(t *testing.T) {
 	l := newTestEngine(t, 2, nil, echoBackend(t))
 	var conns []net.Conn

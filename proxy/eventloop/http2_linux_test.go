@@ -24,7 +24,7 @@ func uploadFrames(n int) []byte {
 	_ = f.WriteSettings()
 	_ = f.WriteHeaders(xhttp2.HeadersFrameParam{StreamID: 1, BlockFragment: block.Bytes(), EndHeaders: true})
 	for ; n > 0; n -= 16 << 10 {
-		_ = f.WriteData(1, false, make([]byte, min(n, 16<<10)))
+		_ = f.WriteData(1 /* stream */, false /* endStream */, make([]byte, min(n, 16<<10)))
 	}
 	return b.Bytes()
 }
@@ -32,21 +32,23 @@ func uploadFrames(n int) []byte {
 // TestWindowIsReturned: once a slow backend has accepted a part of an upload, the client gets a
 // WINDOW_UPDATE, even though it sends nothing that would make the loop write.
 func TestWindowIsReturned(t *testing.T) {
-	x := &h2Conn{Session: http2.NewSession(nil, http2.ServerConfig{}, func() {}), owner: &client{loop: new(loop)}}
-	if err := x.Receive(uploadFrames(100 << 10)); err != nil {
+	h2 := &h2Conn{Session: http2.NewSession(nil, http2.ServerConfig{}, func() {}), owner: &client{loop: new(loop)}}
+	if err := h2.Receive(uploadFrames(100 << 10)); err != nil {
 		t.Fatal(err)
 	}
-	p := &h2Request{conn: x, stream: x.NextReady()}
-	x.Output()
-	x.Sent()
+	request := &h2Request{conn: h2, stream: h2.NextReady()}
+	// Discard the server's first frames. An update is due once half of the stream's window of 128 KiB
+	// has been consumed.
+	h2.Output()
+	h2.Sent()
 	for _, c := range []struct {
 		consumed   int
 		wantUpdate bool
 	}{{1000, false}, {99 << 10, true}} {
-		p.inputInUse = c.consumed
-		p.consumeUsedInput()
-		if x.flushQueued != c.wantUpdate || (len(x.Output()) > 0) != c.wantUpdate {
-			t.Errorf("after %d bytes: flushQueued is %v", c.consumed, x.flushQueued)
+		request.inputInUse = c.consumed
+		request.consumeUsedInput()
+		if h2.flushQueued != c.wantUpdate || (len(h2.Output()) > 0) != c.wantUpdate {
+			t.Errorf("after %d bytes: flushQueued is %v", c.consumed, h2.flushQueued)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"pingd/integration/testkit"
 )
 
+// cpuTime returns the CPU time that the process has used.
 func cpuTime(t *testing.T) time.Duration {
 	t.Helper()
 	var r syscall.Rusage
@@ -21,7 +22,7 @@ func cpuTime(t *testing.T) time.Duration {
 
 // TestIdleLoopsSleep: while all clients are silent, the loops use no CPU time.
 func TestIdleLoopsSleep(t *testing.T) {
-	l := newTestEngine(t, 2, nil)
+	l := newTestEngine(t, 2 /* loops */, nil /* change */)
 	for range 100 {
 		l.dial()
 	}

@@ -15,4 +15,5 @@ func TestOnlyTCP(t *testing.T) {
 	}
 }
 
+// pipeListener is a listener of some type other than *net.TCPListener.
 type pipeListener struct{ net.Listener }

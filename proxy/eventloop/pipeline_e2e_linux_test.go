@@ -26,13 +26,13 @@ type pipeliningBackend struct {
 	dropConn        atomic.Bool  // it then closes the connection instead of responding
 	closeAfterFirst atomic.Bool  // it then responds to the first request only, with Connection: close
 	maxPending      atomic.Int64 // the most requests that have been pending on one connection
-	arrived         atomic.Int64 // requests other than health checks; counted after most is updated
+	arrived         atomic.Int64 // requests other than health checks; counted after maxPending is updated
 }
 
 func newPipeliningBackend(t *testing.T) *pipeliningBackend {
 	t.Helper()
 	ln := testkit.Listen(t)
-	g := &pipeliningBackend{addr: ln.Addr().String()}
+	backend := &pipeliningBackend{addr: ln.Addr().String()}
 	var wg sync.WaitGroup
 	var open sync.Map
 	wg.Go(func() {
@@ -42,7 +42,7 @@ func newPipeliningBackend(t *testing.T) *pipeliningBackend {
 				return
 			}
 			open.Store(c, nil)
-			wg.Go(func() { defer c.Close(); g.serve(c) })
+			wg.Go(func() { defer c.Close(); backend.serve(c) })
 		}
 	})
 	t.Cleanup(func() {
@@ -50,15 +50,15 @@ func newPipeliningBackend(t *testing.T) *pipeliningBackend {
 		open.Range(func(c, _ any) bool { _ = c.(net.Conn).Close(); return true })
 		wg.Wait()
 	})
-	return g
+	return backend
 }
 
-func (g *pipeliningBackend) serve(c net.Conn) {
+func (backend *pipeliningBackend) serve(c net.Conn) {
 	buf := make([]byte, 64<<10)
 	var text string
 	var paths []string
-	for {
-		_ = c.SetReadDeadline(time.Now().Add(5 * time.Millisecond)) // hold may change
+	for { // paths holds the requests that have no response yet
+		_ = c.SetReadDeadline(time.Now().Add(5 * time.Millisecond)) // waitFor may change
 		n, err := c.Read(buf)
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return
@@ -72,24 +72,24 @@ func (g *pipeliningBackend) serve(c net.Conn) {
 			}
 			paths, text = append(paths, strings.Fields(head)[1]), rest
 		}
-		for most := g.maxPending.Load(); most < int64(len(paths)); most = g.maxPending.Load() {
-			g.maxPending.CompareAndSwap(most, int64(len(paths)))
+		for most := backend.maxPending.Load(); most < int64(len(paths)); most = backend.maxPending.Load() {
+			backend.maxPending.CompareAndSwap(most, int64(len(paths)))
 		}
-		held := len(paths) > 0 && paths[0] != "/check"
+		held := len(paths) > 0 && paths[0] != "/check" // health checks are answered at once
 		if held {
-			g.arrived.Add(int64(len(paths) - earlier))
+			backend.arrived.Add(int64(len(paths) - earlier))
 		}
-		if held && int64(len(paths)) < g.waitFor.Load() {
+		if held && int64(len(paths)) < backend.waitFor.Load() {
 			continue
 		}
-		if held && g.dropConn.Swap(false) {
-			g.waitFor.Store(0)
+		if held && backend.dropConn.Swap(false) {
+			backend.waitFor.Store(0)
 			return
 		}
 		var out strings.Builder
 		for _, p := range paths {
-			if held && g.closeAfterFirst.Swap(false) {
-				g.waitFor.Store(0)
+			if held && backend.closeAfterFirst.Swap(false) {
+				backend.waitFor.Store(0)
 				fmt.Fprintf(c, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(p), p)
 				return
 			}
@@ -108,15 +108,15 @@ func (g *pipeliningBackend) serve(c net.Conn) {
 // newPipelined returns a testEngine that has served one request, so that it has an idle connection.
 func newPipelined(t *testing.T, loops int) (*testEngine, *pipeliningBackend) {
 	t.Helper()
-	g := newPipeliningBackend(t)
-	l := newTestEngine(t, loops, nil, g.addr+" check=/check")
+	backend := newPipeliningBackend(t)
+	l := newTestEngine(t, loops, nil, backend.addr+" check=/check")
 	testkit.Eventually(t, "the backend to ask for pipelining", func() bool { return l.set.Servers()[0].Pipelines() })
 	if got := l.get("/first"); !strings.HasSuffix(got, "/first") {
 		t.Fatalf("%q", got)
 	}
 	testkit.Eventually(t, "its connection to be kept", func() bool { return l.set.Servers()[0].View().Idle == 1 })
-	g.arrived.Store(0)
-	return l, g
+	backend.arrived.Store(0)
+	return l, backend
 }
 
 // startRequest sends a request, and returns a function that checks the path in the response.
@@ -146,15 +146,15 @@ func (l *testEngine) startRequest(path string) (c net.Conn, checkResponse func()
 // even if the backend closes the connection.
 func TestPipelined(t *testing.T) {
 	const clients = 20
-	for name, prepare := range map[string]func(g *pipeliningBackend){
+	for name, prepare := range map[string]func(backend *pipeliningBackend){
 		"answered": func(*pipeliningBackend) {},
 		"cut":      func(g *pipeliningBackend) { g.dropConn.Store(true) },
 		"closing":  func(g *pipeliningBackend) { g.closeAfterFirst.Store(true) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			l, g := newPipelined(t, 1)
-			prepare(g)
-			g.waitFor.Store(clients)
+			l, backend := newPipelined(t, 1)
+			prepare(backend)
+			backend.waitFor.Store(clients)
 			var all []func()
 			for i := range clients {
 				c, checkResponse := l.startRequest(fmt.Sprintf("/%d", i))
@@ -163,7 +163,7 @@ func TestPipelined(t *testing.T) {
 			for _, checkResponse := range all {
 				checkResponse()
 			}
-			if n := g.maxPending.Load(); n != clients {
+			if n := backend.maxPending.Load(); n != clients {
 				t.Errorf("%d requests on one connection", n)
 			}
 			l.awaitIdle()
@@ -174,20 +174,20 @@ func TestPipelined(t *testing.T) {
 // The response for a client that has left must not go to another client. Later requests use another
 // connection, and the shared connection is closed after its last response.
 func TestPipelinedClientLeaves(t *testing.T) {
-	l, g := newPipelined(t, 1)
+	l, backend := newPipelined(t, 1)
 	server := l.set.Servers()[0]
-	g.waitFor.Store(3)
+	backend.waitFor.Store(3)
 	gone, _ := l.startRequest("/gone")
 	_, second := l.startRequest("/second")
-	testkit.Eventually(t, "both to arrive", func() bool { return g.maxPending.Load() == 2 })
+	testkit.Eventually(t, "both to arrive", func() bool { return backend.maxPending.Load() == 2 })
 	_ = gone.Close()
 	testkit.Eventually(t, "the proxy to notice that the client has left", func() bool { return server.View().Active == 1 })
 	_, third := l.startRequest("/third")
-	testkit.Eventually(t, "the third to arrive", func() bool { return g.arrived.Load() == 3 })
-	if g.maxPending.Load() != 2 {
+	testkit.Eventually(t, "the third to arrive", func() bool { return backend.arrived.Load() == 3 })
+	if backend.maxPending.Load() != 2 {
 		t.Error("the third request joined the retired connection")
 	}
-	g.waitFor.Store(0)
+	backend.waitFor.Store(0)
 	second()
 	third()
 }
@@ -199,10 +199,10 @@ func TestPipelinedChurn(t *testing.T) {
 
 // Requests that may not be retried, or that have a body, get their own connection.
 func TestNotPipelined(t *testing.T) {
-	l, g := newPipelined(t, 1)
-	g.waitFor.Store(2)
+	l, backend := newPipelined(t, 1)
+	backend.waitFor.Store(2)
 	_, _ = l.startRequest("/waits")
-	testkit.Eventually(t, "it to arrive", func() bool { return g.arrived.Load() == 1 })
+	testkit.Eventually(t, "it to arrive", func() bool { return backend.arrived.Load() == 1 })
 	for _, request := range []string{
 		"POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n\r\n",
 		"HEAD / HTTP/1.1\r\nHost: h\r\n\r\n",
@@ -213,8 +213,8 @@ func TestNotPipelined(t *testing.T) {
 		c := l.dial()
 		_, _ = io.WriteString(c, request)
 	}
-	testkit.Eventually(t, "all to arrive", func() bool { return g.arrived.Load() == 6 })
-	if n := g.maxPending.Load(); n != 1 {
+	testkit.Eventually(t, "all to arrive", func() bool { return backend.arrived.Load() == 6 })
+	if n := backend.maxPending.Load(); n != 1 {
 		t.Errorf("%d requests on one connection", n)
 	}
 }

@@ -43,7 +43,7 @@ func TestOutOfDescriptors(t *testing.T) {
 	for range 100 { // the clients stay in the backlog while all slots are taken
 		gate.TryTake()
 	}
-	e := newTestEngine(t, 2, func(c *exchange.Config) {
+	e := newTestEngine(t, 2 /* loops */, func(c *exchange.Config) {
 		c.Gate, c.Logger = gate, slog.New(slog.NewTextHandler(&log, nil))
 	}, echoBackend(t))
 	waiting := []io.ReadWriter{e.dial(), e.dial()}
@@ -87,7 +87,7 @@ func TestOutOfDescriptors(t *testing.T) {
 
 // TestNoDescriptorForABackend: the client gets a 503, and it does not count as an error of the backend.
 func TestNoDescriptorForABackend(t *testing.T) {
-	e := newTestEngine(t, 1, nil, echoBackend(t))
+	e := newTestEngine(t, 1 /* loops */, nil, echoBackend(t))
 	e.onLoops(func(l *loop) { l.engine.firstReservedFD = 3 }) // backend connections may not use descriptors from 3 on
 	c := e.dial()
 	_, _ = io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")

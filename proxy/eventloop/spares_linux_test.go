@@ -9,13 +9,15 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// TestSparesAreShared: a loop may use the idle connections that other loops do not need, and gives
-// its reservations back.
+// TestSparesAreShared: Config.Spares limits the idle backend connections of all loops together, and
+// a loop reserves them in batches of reserveBatch. A loop may use the connections that other loops
+// do not need, and gives its reservations back.
 func TestSparesAreShared(t *testing.T) {
 	spares := rawconn.NewSpares(3*reserveBatch + 2)
 	e := &Engine{cfg: Config{Spares: spares}}
 	srv := new(upstream.Server)
 	a, b := &loop{engine: e}, &loop{engine: e}
+	// keep adds idle connections to l until the limit is reached, and returns their number.
 	keep := func(l *loop) (n int) {
 		for p := (&pool{loop: l, backend: srv}); l.reserveIdleConn(); n++ {
 			p.countIdle(1)

@@ -8,6 +8,7 @@ import (
 	"testing"
 )
 
+// newTable returns an empty fdTable with a real epoll instance.
 func newTable(t *testing.T) *fdTable {
 	t.Helper()
 	ep, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
@@ -31,7 +32,7 @@ func newPipe(t *testing.T) (r, w int32) {
 func TestReusedDescriptor(t *testing.T) {
 	tab := newTable(t)
 	a, aw := newPipe(t)
-	defer closeFD(aw, false)
+	defer closeFD(aw, withoutReset)
 	first, second := new(client), new(client)
 	tab.add(a, first, nil)
 	if err := tab.setInterest(a, readable, keepWhenEmpty); err != nil {
@@ -39,7 +40,7 @@ func TestReusedDescriptor(t *testing.T) {
 	}
 	_, _ = syscall.Write(int(aw), []byte("x"))
 	events := make([]event, 8)
-	if n, errno := epollWait(tab.ep, events, 1000, true); n != 1 {
+	if n, errno := epollWait(tab.ep, events, 1000 /* ms */, true /* notifyScheduler */); n != 1 {
 		t.Fatalf("%d events, %v", n, errno)
 	}
 	if s := tab.find(&events[0]); s == nil || s.client != first {
@@ -47,7 +48,7 @@ func TestReusedDescriptor(t *testing.T) {
 	}
 	// The socket is closed before its event is handled, and another one gets its descriptor.
 	tab.forget(a)
-	closeFD(a, false)
+	closeFD(a, withoutReset)
 	if tab.find(&events[0]) != nil {
 		t.Error("an event finds a closed socket")
 	}
@@ -66,10 +67,10 @@ func TestReusedDescriptor(t *testing.T) {
 func TestInterest(t *testing.T) {
 	tab := newTable(t)
 	r, w := newPipe(t)
-	defer closeFD(r, false)
+	defer closeFD(r, withoutReset)
 	tab.add(r, nil, nil)
 	events := make([]event, 8)
-	countEvents := func() int { n, _ := epollWait(tab.ep, events, 0, false); return n }
+	countEvents := func() int { n, _ := epollWait(tab.ep, events, 0 /* ms */, false /* notifyScheduler */); return n }
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -88,7 +89,7 @@ func TestInterest(t *testing.T) {
 	if countEvents() != 0 {
 		t.Error("an event without interest")
 	}
-	closeFD(w, false)
+	closeFD(w, withoutReset)
 	if countEvents() != 1 || events[0].Events&broken == 0 {
 		t.Error("the end of the peer goes unnoticed")
 	}
@@ -103,13 +104,15 @@ func TestInterest(t *testing.T) {
 	}
 }
 
+// TestQuiet checks the raw read and write calls, and that isQuiet is true only for an open socket
+// with nothing to read.
 func TestQuiet(t *testing.T) {
 	p, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK, 0)
 	if err != nil {
 		t.Fatal(os.NewSyscallError("socketpair", err))
 	}
 	a, b := int32(p[0]), int32(p[1])
-	defer closeFD(a, false)
+	defer closeFD(a, withoutReset)
 	if !isQuiet(a) {
 		t.Error("open and silent is not quiet")
 	}
@@ -126,7 +129,7 @@ func TestQuiet(t *testing.T) {
 	if n, errno := read(a, buf); n != 0 || errno != syscall.EAGAIN {
 		t.Errorf("read %d, %v", n, errno)
 	}
-	closeFD(b, false)
+	closeFD(b, withoutReset)
 	if isQuiet(a) {
 		t.Error("quiet at the end")
 	}

@@ -27,6 +27,9 @@ func TestIdleClientIsSmall(t *testing.T) {
 	}
 }
 
+// TestDeadlines: sweep expires exactly the descriptors whose deadline has passed, and keeps
+// nextDeadline at the earliest that remains. setDeadline takes a descriptor and a time, where 0
+// means none.
 func TestDeadlines(t *testing.T) {
 	tab := &fdTable{nextDeadline: never}
 	for fd := range int32(5) {

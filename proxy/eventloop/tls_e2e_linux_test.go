@@ -24,7 +24,8 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// tlsPair returns both ends of a TLS connection after the handshake.
+// tlsPair returns both ends of a TLS connection after the handshake, each with the connection
+// underneath it.
 func tlsPair(t *testing.T) (server *tls.Conn, carrier *rawconn.Carrier, client *tls.Conn, tcp *net.TCPConn) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -111,7 +112,7 @@ func pattern(size int) []byte {
 // socket takes only parts of the encrypted data.
 func TestTLSSlowReader(t *testing.T) {
 	const size = 6 << 20
-	l := newTestEngine(t, 1, nil, patternBackend(t, size))
+	l := newTestEngine(t, 1 /* loops */, nil, patternBackend(t, size))
 	c, tcp := l.dialTLS()
 	_ = tcp.SetReadBuffer(64 << 10)
 	if _, err := io.WriteString(c, "GET /x HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"); err != nil {
@@ -130,13 +131,14 @@ func TestTLSSlowReader(t *testing.T) {
 // TestTLSInvalidRecords: invalid TLS records end only their own connection, both between requests and
 // in the middle of the headers.
 func TestTLSInvalidRecords(t *testing.T) {
-	l := newTestEngine(t, 1, nil, echoBackend(t))
+	l := newTestEngine(t, 1 /* loops */, nil, echoBackend(t))
 	other, _ := l.dialTLS()
 	for _, before := range []string{"", "GET /x HT", "POST /x HTTP/1.1\r\nHost: h\r\nConte"} {
 		c, tcp := l.dialTLS()
 		if _, err := io.WriteString(c, before); before != "" && err != nil {
 			t.Fatal(err)
 		}
+		// The header of a record with 31 bytes of application data, which cannot be decrypted.
 		_, _ = tcp.Write([]byte("\x17\x03\x03\x00\x1fthis is not what they agreed on"))
 		if _, err := io.ReadAll(c); err == nil {
 			t.Errorf("after %q: the connection ended without an error", before)
@@ -154,7 +156,7 @@ func TestTLSInvalidRecords(t *testing.T) {
 // TestTLSCloseNotify: several requests in one record are all served, and both sides end with
 // close_notify. After the shutdown, Admit accepts no client.
 func TestTLSCloseNotify(t *testing.T) {
-	l := newTestEngine(t, 2, nil, echoBackend(t))
+	l := newTestEngine(t, 2 /* loops */, nil, echoBackend(t))
 	c, _ := l.dialTLS()
 	var three string
 	for _, path := range []string{"/a", "/b", "/c"} {
@@ -185,7 +187,7 @@ func TestTLSCloseNotify(t *testing.T) {
 // with the part of the request that was read. The test's stand-in for perconn writes "adopted" to
 // the client, and sends the bytes that it was given to the channel adopted.
 func TestTLSEngineSwitch(t *testing.T) {
-	l := newTestEngine(t, 1, nil, echoBackend(t))
+	l := newTestEngine(t, 1 /* loops */, nil, echoBackend(t))
 	c, _ := l.dialTLS()
 	request := "GET /ws HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nand more"
 	_, _ = io.WriteString(c, request)

@@ -57,6 +57,7 @@ func TestConsumeBody(t *testing.T) {
 	}
 }
 
+// TestConsumeRejectsBadChunks: a request body with invalid chunk framing gets 400.
 func TestConsumeRejectsBadChunks(t *testing.T) {
 	for _, text := range []string{"x\r\n", "-1\r\n", "5\nhello", "5\r\nhelloX\r\n", "FFFFFFFFFFFFFFFFF\r\n", "0\r\nbad trailer\r\n\r\n"} {
 		b := newRequestBody(t, "Transfer-Encoding: chunked\r\n")
@@ -85,6 +86,7 @@ func TestSaveBody(t *testing.T) {
 	if !b.dropped || len(b.saved) != 0 {
 		t.Errorf("two bytes over the limit: dropped %v, %d bytes saved", b.dropped, len(b.saved))
 	}
+	// begin must clear the state that a previous request has left.
 	used := newRequestBody(t, "Content-Length: 1\r\n")
 	used.saved, used.dropped, used.replayable = []byte(strings.Repeat("old", 9)), true, true
 	var req http1.Request
@@ -109,7 +111,7 @@ func TestScanChunks(t *testing.T) {
 		}
 		for n := 1; n <= len(text); n++ {
 			r := &responseBody{unframed: unframed, kind: http1.ChunkedBody}
-			r.chunked.Reset(true)
+			r.chunked.Reset(true /* response */)
 			var got []byte
 			for rest := []byte(text); len(rest) > 0; {
 				piece := bytes.Clone(rest[:min(n, len(rest))])
@@ -126,7 +128,7 @@ func TestScanChunks(t *testing.T) {
 		}
 		// After surplus data the backend's connection must not be kept.
 		r := &responseBody{unframed: unframed, kind: http1.ChunkedBody}
-		r.chunked.Reset(true)
+		r.chunked.Reset(true /* response */)
 		if got, err := r.scanChunks([]byte("0\r\n\r\nHTTP/1.1 200")); err != nil || r.noExcess || len(got) > len("0\r\n\r\n") {
 			t.Errorf("unframed %v, surplus: %q, %v, noExcess %v", unframed, got, err, r.noExcess)
 		}

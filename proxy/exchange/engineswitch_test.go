@@ -7,6 +7,10 @@ import (
 	"pingd/proxy/upstream"
 )
 
+// These tests drive a Machine through a fakeEngine that behaves like an event loop, so it cannot use
+// a backend with proto=h2 or send-proxy. get is a plain GET request. w.do(w.machine.BackendEnded) makes
+// the current backend close its connection without a response.
+
 // neverSwitchingRouter is a Router that never asks for an engine switch, whatever the backends
 // need.
 type neverSwitchingRouter struct{ set *upstream.Set }
@@ -19,8 +23,8 @@ func TestEngineSwitchKeepsTheRequest(t *testing.T) {
 	const put = "PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n"
 	for _, c := range []struct {
 		name     string
-		backends []string
-		pieces   []string
+		backends []string // picked in this order
+		pieces   []string // the client's input, one read at a time
 	}{
 		{"first", []string{"10.0.0.1:1 proto=h2"}, []string{get}},
 		{"first, pipelined", []string{"10.0.0.1:1 proto=h2"}, []string{get + get}},
@@ -35,10 +39,10 @@ func TestEngineSwitchKeepsTheRequest(t *testing.T) {
 				w.clientSends(p)
 			}
 			if len(c.backends) > 1 {
-				w.do(w.m.BackendEnded)
+				w.do(w.machine.BackendEnded)
 			}
-			if w.ended != SwitchEngine || string(w.m.Unread()) != strings.Join(c.pieces, "") {
-				t.Errorf("ended %d with %q", w.ended, w.m.Unread())
+			if w.ended != SwitchEngine || string(w.machine.Unread()) != strings.Join(c.pieces, "") {
+				t.Errorf("ended %d with %q", w.ended, w.machine.Unread())
 			}
 			if w.holdsSlot {
 				t.Error("the slot was not released")
@@ -61,10 +65,10 @@ func TestGeneratedKeyPreventsEngineSwitch(t *testing.T) {
 			w := newFakeEngine(t, nil, "10.0.0.1:1 idempotency=key", "10.0.0.2:1 idempotency=key proto=h2")
 			w.env.Config.Router = neverSwitchingRouter{w.set}
 			w.clientSends("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 0\r\n" + c.fields + "\r\n")
-			if !strings.Contains(w.sentToBackend(0), "Idempotency-Key: ") {
+			if !strings.Contains(w.sentToBackend(0 /* connection */), "Idempotency-Key: ") {
 				t.Fatalf("the backend received %q", w.sentToBackend(0))
 			}
-			w.do(w.m.BackendEnded)
+			w.do(w.machine.BackendEnded)
 			if got := w.ended == SwitchEngine; got != c.switches {
 				t.Errorf("switched engines: %v, the client got %q", got, w.received())
 			}

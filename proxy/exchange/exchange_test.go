@@ -23,8 +23,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestOwnResponses(t *testing.T) {
 	for _, c := range []struct {
 		a      OwnResponse
-		body   string
-		fields map[string]string
+		body   string            // the expected body
+		fields map[string]string // expected headers
 	}{
 		{
 			OwnResponse{Status: 503, Reason: "no backend is available", Date: []byte("d"), Minor: 1},
@@ -62,6 +62,7 @@ func TestOwnResponses(t *testing.T) {
 	}
 }
 
+// TestStatusForFailure checks the status that the client gets for each kind of failed attempt.
 func TestStatusForFailure(t *testing.T) {
 	for f, status := range map[Failure]int{FailedConnect: 503, FailedDied: 502, FailedTimeout: 504, FailedInvalid: 502} {
 		if e := responseForFailure(f); e.Status != status || e.Reason == "" {
@@ -73,6 +74,7 @@ func TestStatusForFailure(t *testing.T) {
 	}
 }
 
+// TestDateCache: the cached Date value is right within the same second and in a later second.
 func TestDateCache(t *testing.T) {
 	var k DateCache
 	now := rawconn.Now()
@@ -83,13 +85,14 @@ func TestDateCache(t *testing.T) {
 	}
 }
 
+// TestGeneratedKeysAreUnique: idempotency keys do not repeat, within a generator or between two.
 func TestGeneratedKeysAreUnique(t *testing.T) {
 	a, b := NewKeyGenerator(), NewKeyGenerator()
 	seen := map[string]bool{}
 	for range 100 {
 		for _, k := range []*KeyGenerator{a, b} {
 			key := string(k.Append(nil))
-			if seen[key] || len(key) < 26 {
+			if seen[key] || len(key) < 26 { // 24 hex digits, a dash and the counter
 				t.Fatalf("key %q", key)
 			}
 			seen[key] = true
@@ -141,13 +144,14 @@ func TestGate(t *testing.T) {
 			t.Error("no room after Cancel")
 		}
 		g.CountOwnResponse(404)
-		g.CountOwnResponse(799)
+		g.CountOwnResponse(799) // counted as 5xx
 		if s := g.Stats(); s.Own[4] != 1 || s.Own[5] != 1 {
 			t.Errorf("%+v", s.Own)
 		}
 	})
 }
 
+// TestConfigDefaults: WithDefaults fills in the zero fields, and keeps the trusted networks.
 func TestConfigDefaults(t *testing.T) {
 	c := Config{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}.WithDefaults()
 	if c.Gate == nil || c.Logger == nil || c.Timeouts.Connect != 5*time.Second || c.Timeouts.KeepAlive != time.Minute {

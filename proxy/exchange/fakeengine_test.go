@@ -14,7 +14,7 @@ import (
 // checks that they are possible.
 type fakeEngine struct {
 	t        testing.TB
-	m        *Machine
+	machine  *Machine
 	env      *Env
 	set      *upstream.Set
 	backends []*upstream.Server
@@ -22,12 +22,12 @@ type fakeEngine struct {
 	client     bytes.Buffer       // what the client got
 	conns      []*fakeBackendConn // all connections to backends
 	current    *fakeBackendConn   // the connection of the current request
-	holdsSlot  bool
-	picked     int // backends handed out
+	holdsSlot  bool               // the request holds a slot of a backend
+	picked     int                // backends handed out
 	records    []Record
-	ended      Actions // Idle, SwitchEngine, Close or Abort
-	halfClosed bool
-	tunnel     bool
+	ended      Actions // Idle, SwitchEngine, Close or Abort; 0 while a request is in progress
+	halfClosed bool    // the machine has asked for HalfClose
+	tunnel     bool    // the machine has asked for Tunnel
 
 	// These fields decide the outcome of actions.
 	clientRoom        int  // bytes that the client accepts; -1 for no limit
@@ -43,12 +43,15 @@ type fakeEngine struct {
 // fakeBackendConn is a connection to a backend.
 type fakeBackendConn struct {
 	server *upstream.Server
-	got    bytes.Buffer
-	uses   int
-	kept   bool
+	got    bytes.Buffer // what the backend has received
+	uses   int          // requests that the connection has carried
+	kept   bool         // the connection is idle and can be reused
 	closed bool
 }
 
+// newFakeEngine returns an engine with one new client connection. change, which may be nil, adjusts
+// the configuration. backends are descriptions for upstream.Parse; the default is three plain
+// backends.
 func newFakeEngine(t testing.TB, change func(*Config), backends ...string) *fakeEngine {
 	w := &fakeEngine{t: t, clientRoom: -1, backendRoom: -1}
 	w.set = upstream.NewSet(upstream.Config{})
@@ -71,20 +74,21 @@ func newFakeEngine(t testing.TB, change func(*Config), backends ...string) *fake
 	}
 	cfg = cfg.WithDefaults()
 	w.env = &Env{Config: &cfg, Now: rawconn.Instant(time.Hour), Keys: NewKeyGenerator(), Jitter: func(int64) int64 { return 0 }}
-	w.m = new(Machine)
-	w.m.Begin(w.env, []byte("192.0.2.1"), false)
+	w.machine = new(Machine)
+	w.machine.Begin(w.env, []byte("192.0.2.1"), false /* trusted */)
 	return w
 }
 
 // do runs event and carries out the actions that follow.
 func (w *fakeEngine) do(event func()) {
 	event()
-	for o := w.m.TakeActions(); o != 0; o = w.m.TakeActions() {
+	for o := w.machine.TakeActions(); o != 0; o = w.machine.TakeActions() {
 		w.perform(o)
 	}
 	w.checkInvariants()
 }
 
+// perform carries out one set of actions, in the order that a real engine uses.
 func (w *fakeEngine) perform(actions Actions) {
 	if w.ended&^Idle != 0 {
 		w.t.Fatalf("actions %b after the end", actions)
@@ -126,15 +130,15 @@ func (w *fakeEngine) perform(actions Actions) {
 }
 
 func (w *fakeEngine) storeRecord() {
-	r := w.m.Record
+	r := w.machine.Record
 	r.Method, r.Target, r.Host = bytes.Clone(r.Method), bytes.Clone(r.Target), bytes.Clone(r.Host)
 	w.records = append(w.records, r)
-	w.m.Finished()
+	w.machine.Finished()
 }
 
 // checkInvariants checks the invariants that must hold whenever the machine waits.
 func (w *fakeEngine) checkInvariants() {
-	m := w.m
+	m := w.machine
 	if w.ended != 0 || w.tunnel {
 		return
 	}
@@ -162,10 +166,10 @@ func (w *fakeEngine) writeBackend() {
 		w.t.Fatal("SendBackend without a backend connection")
 	}
 	if w.backendWritesFail {
-		w.m.BackendSendFailed()
+		w.machine.BackendSendFailed()
 		return
 	}
-	a, b := w.m.BackendOutput()
+	a, b := w.machine.BackendOutput()
 	all := append(bytes.Clone(a), b...)
 	n := len(all)
 	if w.backendRoom >= 0 {
@@ -173,15 +177,15 @@ func (w *fakeEngine) writeBackend() {
 		w.backendRoom -= n
 	}
 	w.current.got.Write(all[:n])
-	w.m.BackendSent(n)
+	w.machine.BackendSent(n)
 }
 
 func (w *fakeEngine) writeClient() bool {
 	if w.clientGone {
-		w.m.ClientFailed()
+		w.machine.ClientFailed()
 		return false
 	}
-	a, b := w.m.ClientOutput()
+	a, b := w.machine.ClientOutput()
 	all := append(bytes.Clone(a), b...)
 	if len(all) == 0 {
 		w.t.Fatal("SendClient without output")
@@ -192,7 +196,7 @@ func (w *fakeEngine) writeClient() bool {
 		w.clientRoom -= n
 	}
 	w.client.Write(all[:n])
-	w.m.ClientSent(n)
+	w.machine.ClientSent(n)
 	return true
 }
 
@@ -211,9 +215,9 @@ func (w *fakeEngine) pick() {
 	case w.holdsSlot:
 		w.t.Fatal("Pick while holding a slot")
 	case w.noBackend:
-		w.m.NoBackend()
+		w.machine.NoBackend()
 	case w.mustQueue:
-		w.m.Queued(5 * time.Second)
+		w.machine.Queued(5 * time.Second)
 	default:
 		w.pickUntried()
 	}
@@ -225,40 +229,42 @@ func (w *fakeEngine) pickUntried() {
 	for range w.backends {
 		s := w.backends[w.picked%len(w.backends)]
 		w.picked++
-		if !w.m.Want.Tried.Has(s) && (!w.m.Want.Keyed || s.Backend().Keyed) {
-			w.m.Picked(s)
+		if !w.machine.Want.Tried.Has(s) && (!w.machine.Want.Keyed || s.Backend().Keyed) {
+			w.machine.Picked(s)
 			return
 		}
 	}
-	w.m.Picked(w.backends[0])
+	w.machine.Picked(w.backends[0])
 }
 
 func (w *fakeEngine) connect() {
-	s := w.m.Record.Server
+	s := w.machine.Record.Server
 	switch {
 	case w.connectPending:
 	case w.refusals > 0:
 		w.refusals--
-		w.m.ConnectFailed()
+		w.machine.ConnectFailed()
 	default:
 		w.connected(s)
 	}
 }
 
+// connected gives the request an idle connection to s if it may use one, and a new connection
+// otherwise.
 func (w *fakeEngine) connected(s *upstream.Server) {
-	if !w.m.NeedsNewConn() {
+	if !w.machine.NeedsNewConn() {
 		for _, c := range w.conns {
 			if c.kept && !c.closed && c.server == s {
 				c.kept, c.uses = false, c.uses+1
 				w.current = c
-				w.m.Connected(true)
+				w.machine.Connected(true /* reused */)
 				return
 			}
 		}
 	}
 	w.current = &fakeBackendConn{server: s, uses: 1}
 	w.conns = append(w.conns, w.current)
-	w.m.Connected(false)
+	w.machine.Connected(false /* reused */)
 }
 
 // The following methods are the steps of tests.
@@ -266,21 +272,22 @@ func (w *fakeEngine) connected(s *upstream.Server) {
 func (w *fakeEngine) clientSends(s string) *fakeEngine {
 	if w.ended == Idle {
 		w.ended = 0
-		w.m.Begin(w.env, []byte("192.0.2.1"), false)
+		w.machine.Begin(w.env, []byte("192.0.2.1"), false /* trusted */)
 	}
-	w.do(func() { w.m.ClientData([]byte(s)) })
+	w.do(func() { w.machine.ClientData([]byte(s)) })
 	return w
 }
 
 func (w *fakeEngine) backendSends(s string) *fakeEngine {
-	w.do(func() { w.m.BackendData([]byte(s)) })
+	w.do(func() { w.machine.BackendData([]byte(s)) })
 	return w
 }
 
+// advance moves the clock forward by d, and tells the machine if its deadline has passed.
 func (w *fakeEngine) advance(d time.Duration) *fakeEngine {
 	w.env.Now = w.env.Now.After(d)
-	if at := w.m.Deadline(); at != 0 && w.ended == 0 && at <= w.env.Now {
-		w.do(w.m.Expired)
+	if at := w.machine.Deadline(); at != 0 && w.ended == 0 && at <= w.env.Now {
+		w.do(w.machine.Expired)
 	}
 	return w
 }
@@ -306,10 +313,11 @@ func (w *fakeEngine) lastRecord() Record {
 // statusOf returns the status of the last response in raw, "-" if there is none.
 func statusOf(raw string) string {
 	i := strings.LastIndex(raw, "HTTP/1.1 ")
-	if i < 0 || len(raw) < i+12 {
+	const codeAt, codeEnd = len("HTTP/1.1 "), len("HTTP/1.1 200")
+	if i < 0 || len(raw) < i+codeEnd {
 		return "-"
 	}
-	return raw[i+9 : i+12]
+	return raw[i+codeAt : i+codeEnd]
 }
 
 // Two requests and a response that many tests use.

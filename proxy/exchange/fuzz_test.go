@@ -27,6 +27,8 @@ func FuzzMachine(f *testing.F) {
 		"GET /o HTTP/1.1\r\nHost: h\r\n\r\n" + "POST /t HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc" + get,
 		get + "GET /h HTTP/1.1\r\nHost: h\r\n\r\n",
 	}
+	// Each seed has the client's bytes, the backend's bytes and a program; see player.step. For example,
+	// 0x0f makes the client send up to 226 bytes, and 0x1f does the same for the backend.
 	for _, in := range requests {
 		for _, out := range []string{hello, chunked, hello + chunked, "HTTP/1.1 103 E\r\n\r\n" + hello, "HTTP/1.1 200 OK\r\n\r\nx", "HTTP/1.0 204\r\n\r\n", "nonsense"} {
 			f.Add([]byte(in), []byte(out), []byte{0x0f, 0x1f, 0x0f, 0x1f, 0x0f, 0x1f, 0x62, 0x71, 0x1f})
@@ -52,11 +54,11 @@ func FuzzMachine(f *testing.F) {
 			return
 		}
 		w := newFakeEngine(t, enableRouting, "10.0.0.1:1", "10.0.0.2:1 idempotency=key", "10.0.0.3:1 retry=connect")
-		p := player{fakeEngine: w, in: client, out: backend}
-		w.env.AllFeatures = len(program)%2 == 1
+		p := player{fakeEngine: w, clientRest: client, backendRest: backend}
+		w.env.AllFeatures = len(program)%2 == 1 // half of the inputs run as the general engine, with compression
 		if w.env.AllFeatures {
 			w.env.Config.Compress = gzip
-			w.env.BackendHasMore = func() bool { return len(p.out) > 0 }
+			w.env.BackendHasMore = func() bool { return len(p.backendRest) > 0 }
 		}
 		for _, step := range program {
 			if w.ended != 0 && w.ended != Idle {
@@ -65,15 +67,15 @@ func FuzzMachine(f *testing.F) {
 			p.step(step)
 			if w.tunnel {
 				w.tunnel = false
-				w.do(func() { w.m.TunnelEnded(1, 2) })
+				w.do(func() { w.machine.TunnelEnded(1, 2) })
 			}
 		}
 		w.mustQueue, w.connectPending, w.noBackend, w.backendWritesFail = false, false, false, false
 		if w.ended == 0 {
 			w.clientRoom, w.backendRoom = -1, -1
-			w.do(w.m.Cut)
+			w.do(w.machine.Cut)
 			if w.ended == 0 {
-				t.Fatalf("Cut did not end the connection in stage %d", w.m.stage)
+				t.Fatalf("Cut did not end the connection in stage %d", w.machine.stage)
 			}
 		}
 		p.checkRequests(t)
@@ -108,7 +110,7 @@ func (b firstLetterRouter) Route(q *Query, p *Plan) {
 		p.Own, p.Text, p.Location = errRateLimited, "text", "/elsewhere"
 	case 'h':
 		p.SwitchEngine = true
-	case 'n':
+	case 'n': // no route
 	default:
 		b.to.Route(q, p)
 		p.Cookie = "S"
@@ -118,27 +120,27 @@ func (b firstLetterRouter) Route(q *Query, p *Plan) {
 // player turns the steps of a program into events.
 type player struct {
 	*fakeEngine
-	in, out []byte // not sent yet
+	clientRest, backendRest []byte // not sent yet
 }
 
 // step plays one byte of the program. Its upper four bits select the event, and its lower four bits
 // are a size or a set of flags.
 func (p *player) step(b byte) {
-	w, m, n := p.fakeEngine, p.m, int(b&15)
+	w, m, n := p.fakeEngine, p.machine, int(b&15)
 	idle := w.ended == Idle
 	switch b >> 4 {
 	case 0, 8: // the client sends
-		n = min(n*n+1, len(p.in))
+		n = min(n*n+1, len(p.clientRest))
 		if n > 0 && (idle || m.WantClient()) {
-			part := string(p.in[:n])
-			p.in = p.in[n:]
+			part := string(p.clientRest[:n])
+			p.clientRest = p.clientRest[n:]
 			w.clientSends(part)
 		}
 	case 1, 9: // the backend sends
-		n = min(n*n+1, len(p.out))
+		n = min(n*n+1, len(p.backendRest))
 		if n > 0 && w.current != nil && m.WantBackend() {
-			part := string(p.out[:n])
-			p.out = p.out[n:]
+			part := string(p.backendRest[:n])
+			p.backendRest = p.backendRest[n:]
 			w.backendSends(part)
 		}
 	case 2: // the client accepts only a limited number of bytes
@@ -155,25 +157,25 @@ func (p *player) step(b byte) {
 			w.backendRoom = 3 * n
 			w.do(func() { w.writeBackend() })
 		}
-	case 6:
+	case 6: // the backend closes its connection
 		if w.current != nil && m.WantBackend() {
 			w.do(m.BackendEnded)
 		}
-	case 7:
+	case 7: // the backend resets its connection
 		if w.current != nil {
 			w.do(m.BackendFailed)
 		}
-	case 10:
+	case 10: // time passes
 		w.advance(time.Duration(n) * 4 * time.Second)
-	case 11:
+	case 11: // bits 0 and 1: connections to refuse; bit 2: writes to the backend fail
 		w.refusals, w.backendWritesFail = n&3, n&4 != 0
-	case 12:
+	case 12: // the client closes its sending side while the machine is reading
 		if !idle && m.WantClient() {
 			w.do(m.ClientEnded)
 		}
 	case 13:
 		p.setWaiting(n)
-	case 14:
+	case 14: // the client's connection fails, or it closes its sending side while the machine is not reading
 		switch {
 		case idle:
 		case n == 0:
@@ -181,21 +183,23 @@ func (p *player) step(b byte) {
 		case !m.WantClient():
 			w.do(m.ClientClosing)
 		}
-	case 15:
+	case 15: // the shutdown begins, or is undone
 		w.env.Stopping = n == 1
 	}
 }
 
-// setWaiting makes requests wait for a slot or a connection, or ends such a wait.
+// setWaiting makes requests wait for a slot or a connection, or ends such a wait. The bits of n are
+// 1 (no slot is free), 2 (connecting takes time), 4 (there is no backend) and 8 (end the current
+// wait).
 func (p *player) setWaiting(n int) {
 	w := p.fakeEngine
 	w.mustQueue, w.connectPending, w.noBackend = n&1 != 0, n&2 != 0, n&4 != 0
 	switch {
-	case w.m.stage == stageQueued && n&8 != 0:
+	case w.machine.stage == stageQueued && n&8 != 0:
 		w.mustQueue = false
 		w.do(w.pickUntried)
-	case w.m.stage == stageConnecting && n&8 != 0:
-		w.do(func() { w.connected(w.m.Record.Server) })
+	case w.machine.stage == stageConnecting && n&8 != 0:
+		w.do(func() { w.connected(w.machine.Record.Server) })
 	}
 }
 

@@ -41,7 +41,7 @@ func TestGateIsFair(t *testing.T) {
 				byLoops++
 			}
 		}
-		if byLoops != 100 || byListeners != [2]int{100, 100} {
+		if byLoops != 100 || byListeners != [2]int{100, 100} { // the 300 slots are shared by three
 			t.Errorf("%d for listeners that wait, %d for loops", byListeners, byLoops)
 		}
 		close(stop)

@@ -7,6 +7,11 @@ import (
 	"time"
 )
 
+// The proxy holds a short response back until it is complete, so that it can still retry the request
+// if the backend dies. These tests drive a Machine through a fakeEngine. get and post are requests,
+// and hello is a complete response with the body "hello". received returns what the client has got
+// since the previous call.
+
 // unfinished is hello without its last byte.
 const unfinished = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\nDate: d\r\n\r\nhell"
 
@@ -29,7 +34,7 @@ func TestShortResponseIsHeldBack(t *testing.T) {
 		if got := w.received(); got != hints {
 			t.Errorf("%s: the client has got %q", name, got)
 		}
-		w.do(w.m.BackendEnded)
+		w.do(w.machine.BackendEnded)
 		w.backendSends(hello)
 		r := w.lastRecord()
 		if got := w.received(); got != hello || r.End != EndOK || r.Retries != 1 || r.FailedCount != 1 || r.Failed[0].Failure != FailedCut {
@@ -61,10 +66,10 @@ func TestHeldBackResponseIsPassedOn(t *testing.T) {
 	}
 	for name, budget := range map[string]*RetryBudget{"no budget": NewRetryBudget(0, 0), "died again": nil} {
 		w := newFakeEngine(t, func(c *Config) { c.Budget = budget }).clientSends(get).backendSends(unfinished)
-		w.do(w.m.BackendFailed)
+		w.do(w.machine.BackendFailed)
 		if budget == nil {
 			w.backendSends(unfinished)
-			w.do(w.m.BackendFailed)
+			w.do(w.machine.BackendFailed)
 		}
 		if got := w.received(); got != unfinished || w.ended != Close || w.lastRecord().End != EndTruncated {
 			t.Errorf("%s: %q, %+v", name, got, w.lastRecord())

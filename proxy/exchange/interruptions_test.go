@@ -9,6 +9,10 @@ import (
 	"pingd/proxy/upstream"
 )
 
+// These tests drive a Machine through a fakeEngine. get and post are requests, hello is a complete
+// response, and unfinished is hello without its last byte. clientRoom and backendRoom are the bytes
+// that each side still accepts, so a small value makes that side slow.
+
 // moments are the states in which a request is interrupted.
 var moments = []struct {
 	name  string
@@ -48,31 +52,31 @@ var interruptions = []struct {
 	name   string
 	happen func(w *fakeEngine)
 }{
-	{"client ends", func(w *fakeEngine) { w.do(w.m.ClientEnded) }},
-	{"client gone", func(w *fakeEngine) { w.do(w.m.ClientFailed) }},
+	{"client ends", func(w *fakeEngine) { w.do(w.machine.ClientEnded) }},
+	{"client gone", func(w *fakeEngine) { w.do(w.machine.ClientFailed) }},
 	{"backend ends", func(w *fakeEngine) {
 		if w.current != nil {
-			w.do(w.m.BackendEnded)
+			w.do(w.machine.BackendEnded)
 		}
 	}},
 	{"backend gone", func(w *fakeEngine) {
 		if w.current != nil {
-			w.do(w.m.BackendFailed)
+			w.do(w.machine.BackendFailed)
 		}
 	}},
 	{"backend gone, then client", func(w *fakeEngine) {
 		w.connectPending = true // a second attempt gets no connection
 		if w.current != nil {
-			w.do(w.m.BackendFailed)
+			w.do(w.machine.BackendFailed)
 		}
-		w.do(w.m.ClientFailed)
+		w.do(w.machine.ClientFailed)
 	}},
 	{"client gone, then backend", func(w *fakeEngine) {
-		w.do(w.m.ClientFailed)
-		w.do(w.m.BackendFailed) // must have no effect
+		w.do(w.machine.ClientFailed)
+		w.do(w.machine.BackendFailed) // must have no effect
 	}},
-	{"timeout", func(w *fakeEngine) { w.advance(w.m.Deadline().Sub(w.env.Now)) }},
-	{"cut", func(w *fakeEngine) { w.do(w.m.Cut) }},
+	{"timeout", func(w *fakeEngine) { w.advance(w.machine.Deadline().Sub(w.env.Now)) }},
+	{"cut", func(w *fakeEngine) { w.do(w.machine.Cut) }},
 }
 
 // TestInterruptions combines every moment with every interruption. Each line of the result has the
@@ -94,6 +98,7 @@ func TestInterruptions(t *testing.T) {
 	}
 }
 
+// outcome returns the last three columns of a line of TestInterruptions.
 func (w *fakeEngine) outcome() string {
 	end := map[Actions]string{0: "goes on", Idle: "kept", Close: "closed", Abort: "reset"}[w.ended]
 	if w.halfClosed && w.ended == 0 {
@@ -110,13 +115,14 @@ func (w *fakeEngine) outcome() string {
 func (w *fakeEngine) forceClose() {
 	w.clientRoom, w.mustQueue = -1, false
 	if w.ended == 0 {
-		w.do(w.m.Cut)
+		w.do(w.machine.Cut)
 	}
 	if w.ended == 0 || w.holdsSlot || w.current != nil {
-		w.t.Errorf("the connection or the slot is still held in stage %d: %+v", w.m.stage, w)
+		w.t.Errorf("the connection or the slot is still held in stage %d: %+v", w.machine.stage, w)
 	}
 }
 
+// diffLines returns the lines in which want and got differ, or "" if there are none.
 func diffLines(want, got string) string {
 	a, b := strings.Split(strings.TrimSpace(want), "\n"), strings.Split(strings.TrimSpace(got), "\n")
 	var d strings.Builder
@@ -160,14 +166,14 @@ func TestResponseAfterFailedWrite(t *testing.T) {
 		w := newFakeEngine(t, nil)
 		w.backendWritesFail = true
 		w.clientSends(post[:len(post)-1])
-		if w.m.WantClient() {
+		if w.machine.WantClient() {
 			t.Error("still reads from the client after a failed write to the backend")
 		}
 		if c.response != "" {
 			w.backendSends(c.response)
 		}
 		if w.current != nil {
-			w.do(w.m.BackendFailed)
+			w.do(w.machine.BackendFailed)
 		}
 		got := w.received()
 		if statusOf(got) != c.status || !strings.Contains(got, "Connection: close\r\n") || !w.halfClosed {
@@ -179,22 +185,24 @@ func TestResponseAfterFailedWrite(t *testing.T) {
 	}
 }
 
+// TestLingering: after rejecting a request, the proxy discards the client's input for a while, so
+// that a reset cannot destroy the response. Each case ends that wait in another way.
 func TestLingering(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		until func(w *fakeEngine)
 	}{
-		{"client ends", func(w *fakeEngine) { w.clientSends("more"); w.do(w.m.ClientEnded) }},
-		{"client gone", func(w *fakeEngine) { w.do(w.m.ClientFailed) }},
+		{"client ends", func(w *fakeEngine) { w.clientSends("more"); w.do(w.machine.ClientEnded) }},
+		{"client gone", func(w *fakeEngine) { w.do(w.machine.ClientFailed) }},
 		{"too much", func(w *fakeEngine) {
-			for range 1<<20/4096 + 1 {
+			for range lingerBytes/4096 + 1 {
 				w.clientSends(strings.Repeat("x", 4096))
 			}
 		}},
 		{"too long", func(w *fakeEngine) { w.advance(lingerTime) }},
 	} {
 		w := newFakeEngine(t, nil).clientSends("bad\r\n\r\n")
-		if !w.halfClosed || w.ended != 0 || !w.m.WantClient() {
+		if !w.halfClosed || w.ended != 0 || !w.machine.WantClient() {
 			t.Fatalf("%s: does not linger", c.name)
 		}
 		c.until(w)
@@ -211,6 +219,7 @@ func TestLingering(t *testing.T) {
 
 // TestClientTooSlow checks which clients are evicted while the Gate is crowded, and when.
 func TestClientTooSlow(t *testing.T) {
+	// The time after which a client is too slow, by moment. In the other moments it never is.
 	want := map[string]time.Duration{
 		"reading": CrowdedIdleTimeout, "lingering": CrowdedIdleTimeout, "uploading": crowdedBodyGrace, "response body to a slow client": crowdedBodyGrace,
 		"full response to a slow client": crowdedBodyGrace,
@@ -220,9 +229,9 @@ func TestClientTooSlow(t *testing.T) {
 		moment.reach(w)
 		for _, d := range []time.Duration{0, CrowdedIdleTimeout, 100 * time.Millisecond, crowdedBodyGrace, time.Second} {
 			w.env.Now = w.env.Now.After(d)
-			after := w.env.Now.Sub(w.m.Record.Start)
+			after := w.env.Now.Sub(w.machine.Record.Start)
 			limit, evictable := want[moment.name]
-			if got := w.m.ClientTooSlow(); w.ended == 0 && got != (evictable && after > limit) {
+			if got := w.machine.ClientTooSlow(); w.ended == 0 && got != (evictable && after > limit) {
 				t.Errorf("%s: %v after %v", moment.name, got, after)
 			}
 		}
@@ -232,7 +241,7 @@ func TestClientTooSlow(t *testing.T) {
 	w := newFakeEngine(t, nil).clientSends("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 100000\r\n\r\n")
 	for range 20 {
 		w.advance(time.Second).clientSends(strings.Repeat("x", 1000))
-		if w.m.ClientTooSlow() {
+		if w.machine.ClientTooSlow() {
 			t.Fatal("a slow but steady upload is evicted")
 		}
 	}
@@ -252,7 +261,7 @@ func TestTimeouts(t *testing.T) {
 			}
 			w := newFakeEngine(t, nil)
 			moment.reach(w)
-			if got := w.m.Deadline().Sub(w.env.Now); got != want {
+			if got := w.machine.Deadline().Sub(w.env.Now); got != want {
 				t.Errorf("%s: %v, want %v", name, got, want)
 			}
 			w.forceClose()
@@ -260,18 +269,18 @@ func TestTimeouts(t *testing.T) {
 	}
 	// Progress of a body restarts the timeout, but progress of the headers does not.
 	w := newFakeEngine(t, nil).clientSends(post[:len(post)-2]).advance(20 * time.Second).clientSends("b")
-	if got := w.m.Deadline().Sub(w.env.Now); got != 30*time.Second {
+	if got := w.machine.Deadline().Sub(w.env.Now); got != 30*time.Second {
 		t.Errorf("after a piece of the body: %v", got)
 	}
 	w = newFakeEngine(t, nil).clientSends(get[:5]).advance(9 * time.Second).clientSends(get[5:6])
-	if got := w.m.Deadline().Sub(w.env.Now); got != time.Second {
+	if got := w.machine.Deadline().Sub(w.env.Now); got != time.Second {
 		t.Errorf("after a piece of the headers: %v", got)
 	}
 	// The response timeout starts when the backend has the complete request, and a 103 does not end
 	// it.
 	w = newFakeEngine(t, nil).clientSends(post[:len(post)-1]).advance(20 * time.Second).clientSends("c").advance(10 * time.Second)
 	w.backendSends("HTTP/1.1 103 E\r\n\r\n")
-	if got := w.m.Deadline().Sub(w.env.Now); got != 20*time.Second {
+	if got := w.machine.Deadline().Sub(w.env.Now); got != 20*time.Second {
 		t.Errorf("after a 103: %v", got)
 	}
 }
@@ -285,11 +294,11 @@ func TestTimeoutsOfARoute(t *testing.T) {
 	})
 	set = w.set
 	w.clientSends(get)
-	if got := w.m.Deadline().Sub(w.env.Now); got != time.Minute {
+	if got := w.machine.Deadline().Sub(w.env.Now); got != time.Minute {
 		t.Errorf("waiting: %v", got)
 	}
 	w.backendSends(unfinished).advance(maxHoldBackTime)
-	if got := w.m.Deadline().Sub(w.env.Now); got != 2*time.Minute {
+	if got := w.machine.Deadline().Sub(w.env.Now); got != 2*time.Minute {
 		t.Errorf("response body: %v", got)
 	}
 	w.forceClose()

@@ -6,6 +6,11 @@ import (
 	"time"
 )
 
+// These tests drive a Machine through a fakeEngine, which has three backends unless a test names its
+// own. get and post are requests, and hello is a complete response. w.do delivers an event and
+// performs the resulting actions. w.conns lists the backend connections in the order of their opening.
+
+// TestGet: requests on one client connection are forwarded with the proxy's headers, and recorded.
 func TestGet(t *testing.T) {
 	w := newFakeEngine(t, nil)
 	for i := range 3 {
@@ -60,7 +65,7 @@ func TestSlowClient(t *testing.T) {
 		w.clientSends(get)
 		w.clientRoom = 0
 		for rest := response; rest != ""; {
-			if w.m.WantBackend() {
+			if w.machine.WantBackend() {
 				n := min(len(rest), 50_000)
 				part := rest[:n]
 				rest = rest[n:]
@@ -87,7 +92,7 @@ func TestSlowBackend(t *testing.T) {
 	w.backendRoom = 10
 	w.clientSends("PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 65536\r\n\r\n" + body[:30_000])
 	for rest := body[30_000:]; ; {
-		if w.m.WantClient() && rest != "" {
+		if w.machine.WantClient() && rest != "" {
 			n := min(len(rest), 10_000)
 			part := rest[:n]
 			rest = rest[n:]
@@ -96,7 +101,7 @@ func TestSlowBackend(t *testing.T) {
 		}
 		w.backendRoom = 3_000
 		w.do(func() { w.writeBackend() })
-		if rest == "" && w.m.toBackend.size() == 0 {
+		if rest == "" && w.machine.toBackend.size() == 0 {
 			break
 		}
 	}
@@ -109,6 +114,8 @@ func TestSlowBackend(t *testing.T) {
 	}
 }
 
+// TestPipelined: requests that a client sends without waiting are served in order, even if the last
+// is incomplete.
 func TestPipelined(t *testing.T) {
 	w := newFakeEngine(t, nil)
 	w.clientSends(get + post + get[:10])
@@ -125,11 +132,13 @@ func TestPipelined(t *testing.T) {
 	}
 }
 
+// TestUpgradeSwitchesEngine: an event loop passes an upgrade request to the general engine, with
+// all bytes after it. During a shutdown the request gets 503.
 func TestUpgradeSwitchesEngine(t *testing.T) {
 	const upgrade = "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\nearly"
 	w := newFakeEngine(t, nil).clientSends(get + upgrade).backendSends(hello)
-	if w.ended != SwitchEngine || string(w.m.Unread()) != upgrade {
-		t.Errorf("ended %b with %q", w.ended, w.m.Unread())
+	if w.ended != SwitchEngine || string(w.machine.Unread()) != upgrade {
+		t.Errorf("ended %b with %q", w.ended, w.machine.Unread())
 	}
 	w = newFakeEngine(t, nil)
 	w.env.Stopping = true
@@ -139,13 +148,15 @@ func TestUpgradeSwitchesEngine(t *testing.T) {
 	}
 }
 
+// TestRetries checks which requests are retried after refused connections and after a backend has
+// died.
 func TestRetries(t *testing.T) {
 	for _, c := range []struct {
-		name, request, options string
-		refuse                 int
-		die                    bool // the first backend dies without a response
+		name, request, options string // options apply to all three backends
+		refuse                 int    // connection attempts that are refused
+		die                    bool   // the first backend dies without a response
 		status                 string
-		tries, retries         int
+		tries, retries         int // expected: established connections, and recorded retries
 	}{
 		{"refused once", post, "", 1, false, "200", 1, 1},
 		{"refused twice", post, "", 2, false, "200", 1, 2},
@@ -162,7 +173,7 @@ func TestRetries(t *testing.T) {
 			w.refusals = c.refuse
 			w.clientSends(c.request)
 			if c.die {
-				w.do(w.m.BackendEnded)
+				w.do(w.machine.BackendEnded)
 			}
 			if w.current != nil {
 				w.backendSends(hello)
@@ -186,8 +197,8 @@ func TestReplayOfABody(t *testing.T) {
 	}{{60_000, "200"}, {70_000, "502"}} {
 		w := newFakeEngine(t, nil)
 		w.clientSends("PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n")
-		w.clientSends("f0000\r\n").clientSends(strings.Repeat("x", c.size))
-		w.do(w.m.BackendFailed)
+		w.clientSends("f0000\r\n").clientSends(strings.Repeat("x", c.size)) // the beginning of a chunk of 0xf0000 bytes
+		w.do(w.machine.BackendFailed)
 		if c.status == "200" {
 			if got := w.sentToBackend(1); strings.Count(got, "x") < c.size || got[:3] != "PUT" {
 				t.Errorf("sent again as %.80q", got)
@@ -205,7 +216,7 @@ func TestReplayOfABody(t *testing.T) {
 func TestKeyedReplay(t *testing.T) {
 	w := newFakeEngine(t, nil, "10.0.0.1:1 idempotency=key", "10.0.0.2:1", "10.0.0.3:1 idempotency=key")
 	w.clientSends(get)
-	w.do(w.m.BackendEnded)
+	w.do(w.machine.BackendEnded)
 	w.backendSends(hello)
 	key := func(i int) string {
 		_, after, _ := strings.Cut(w.sentToBackend(i), "Idempotency-Key: ")
@@ -224,34 +235,34 @@ func TestKeyedReplay(t *testing.T) {
 // TestSameBackendAfterAPause: there is a pause before a retry on the backend that has just failed.
 // The socket of a killed process accepts connections until all processes that share it are gone.
 func TestSameBackendAfterAPause(t *testing.T) {
-	const pause = 125 * time.Millisecond
+	const pause = 125 * time.Millisecond // Timeouts.RetryPause without jitter
 	for _, c := range []struct {
 		name   string
 		fail   func(*fakeEngine)
-		pauses int
+		pauses int // pauses that follow fail, before the retry that succeeds
 	}{
 		{"refused", func(w *fakeEngine) { w.refusals = 2; w.clientSends(get) }, 2},
-		{"ended", func(w *fakeEngine) { w.clientSends(get).do(w.m.BackendEnded) }, 1},
+		{"ended", func(w *fakeEngine) { w.clientSends(get).do(w.machine.BackendEnded) }, 1},
 		{"ended, then reset", func(w *fakeEngine) {
-			w.clientSends(get).do(w.m.BackendEnded)
-			w.advance(pause).do(w.m.BackendFailed)
+			w.clientSends(get).do(w.machine.BackendEnded)
+			w.advance(pause).do(w.machine.BackendFailed)
 		}, 1},
 		{"ended, then reset twice", func(w *fakeEngine) {
-			w.clientSends(get).do(w.m.BackendEnded)
-			w.advance(pause).do(w.m.BackendFailed)
-			w.advance(pause).do(w.m.BackendFailed)
+			w.clientSends(get).do(w.machine.BackendEnded)
+			w.advance(pause).do(w.machine.BackendFailed)
+			w.advance(pause).do(w.machine.BackendFailed)
 		}, 1},
 		{"a kept connection ended", func(w *fakeEngine) {
 			w.clientSends(get).backendSends(hello).received()
-			w.clientSends(get).do(w.m.BackendEnded)
+			w.clientSends(get).do(w.machine.BackendEnded)
 		}, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newFakeEngine(t, nil, "10.0.0.1:1")
 			c.fail(w)
 			for range c.pauses {
-				if w.m.stage != stageRetryPause || w.holdsSlot {
-					t.Fatalf("stage %d, a slot held: %v", w.m.stage, w.holdsSlot)
+				if w.machine.stage != stageRetryPause || w.holdsSlot {
+					t.Fatalf("stage %d, a slot held: %v", w.machine.stage, w.holdsSlot)
 				}
 				tried := len(w.conns)
 				w.advance(pause - time.Millisecond)
@@ -285,7 +296,7 @@ func TestBackendsDieOneAfterTheOther(t *testing.T) {
 	} {
 		w := newFakeEngine(t, nil).clientSends(get)
 		for _, end := range c.ends {
-			w.do(func() { end(w.m) })
+			w.do(func() { end(w.machine) })
 		}
 		if w.current != nil {
 			w.backendSends(hello)
@@ -296,11 +307,13 @@ func TestBackendsDieOneAfterTheOther(t *testing.T) {
 	}
 }
 
+// TestExhaustedBudgetPreventsRetry: with a budget of one retry, the first failed request is retried
+// and the second is not.
 func TestExhaustedBudgetPreventsRetry(t *testing.T) {
-	w := newFakeEngine(t, func(c *Config) { c.Budget = NewRetryBudget(0, 1) })
+	w := newFakeEngine(t, func(c *Config) { c.Budget = NewRetryBudget(0 /* percent */, 1 /* floor */) })
 	for _, want := range []string{"200", "502"} {
 		w.clientSends(get)
-		w.do(w.m.BackendEnded)
+		w.do(w.machine.BackendEnded)
 		if w.current != nil {
 			w.backendSends(hello)
 		}
@@ -310,6 +323,7 @@ func TestExhaustedBudgetPreventsRetry(t *testing.T) {
 	}
 }
 
+// TestShutdownClosesConnection: a response during a shutdown announces the end of the connection.
 func TestShutdownClosesConnection(t *testing.T) {
 	w := newFakeEngine(t, nil).clientSends(get)
 	w.env.Stopping = true
@@ -317,7 +331,7 @@ func TestShutdownClosesConnection(t *testing.T) {
 	if got := w.received(); !strings.Contains(got, "Connection: close\r\n") {
 		t.Errorf("%q", got)
 	}
-	w.do(w.m.ClientEnded)
+	w.do(w.machine.ClientEnded)
 	if w.ended != Close {
 		t.Errorf("ended %b", w.ended)
 	}
@@ -330,16 +344,16 @@ func TestUpgrade(t *testing.T) {
 	const switched = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: chat\r\nConnection: Upgrade\r\n\r\n"
 	w := newFakeEngine(t, nil)
 	w.clientSends(request + "early")
-	if w.ended != SwitchEngine || string(w.m.Unread()) != request+"early" {
-		t.Errorf("ended with %b, unread %q", w.ended, w.m.Unread())
+	if w.ended != SwitchEngine || string(w.machine.Unread()) != request+"early" {
+		t.Errorf("ended with %b, unread %q", w.ended, w.machine.Unread())
 	}
 	w = newFakeEngine(t, nil)
 	w.env.AllFeatures = true
 	w.clientSends(request + "early").backendSends(switched + "first")
-	if got := w.received(); got != switched+"first" || !w.tunnel || string(w.m.AfterRequest()) != "early" {
-		t.Fatalf("got %q, tunnel %v, after the request %q", got, w.tunnel, w.m.AfterRequest())
+	if got := w.received(); got != switched+"first" || !w.tunnel || string(w.machine.AfterRequest()) != "early" {
+		t.Fatalf("got %q, tunnel %v, after the request %q", got, w.tunnel, w.machine.AfterRequest())
 	}
-	w.do(func() { w.m.TunnelEnded(7, 8) })
+	w.do(func() { w.machine.TunnelEnded(7 /* in */, 8 /* out */) })
 	if r := w.lastRecord(); r.Status != 101 || r.End != EndTunnel || r.In != 7 || r.Out != 8 || w.ended != Close || w.conns[0].kept {
 		t.Errorf("%+v, ended with %b", r, w.ended)
 	}
@@ -359,14 +373,14 @@ func TestUpgrade(t *testing.T) {
 func TestOutCountsWhatWasSent(t *testing.T) {
 	const head = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\nDate: d\r\n\r\n"
 	for _, c := range []struct {
-		room int
-		out  int64
+		room int   // bytes that the client accepts before it fails
+		out  int64 // the expected Record.Out
 	}{{0, 0}, {len(head) - 1, 0}, {len(head), 0}, {len(head) + 2, 2}, {len(head) + 5, 5}} {
 		w := newFakeEngine(t, nil)
 		w.clientSends(get)
 		w.clientRoom = c.room
 		w.backendSends(head + "12345").advance(maxHoldBackTime)
-		w.do(w.m.ClientFailed)
+		w.do(w.machine.ClientFailed)
 		if r := w.lastRecord(); r.Out != c.out || r.End != EndClientGone {
 			t.Errorf("%d bytes taken: recorded %d, %s", c.room, r.Out, r.End)
 		}
@@ -379,7 +393,7 @@ func TestUnfinishedResponseCounts(t *testing.T) {
 	for name, leave := range map[string]func(*Machine){"client gone": (*Machine).ClientFailed, "cut": (*Machine).Cut} {
 		w := newFakeEngine(t, nil, "10.0.0.1:80")
 		w.clientSends(get).backendSends("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n12345").advance(maxHoldBackTime)
-		w.do(func() { leave(w.m) })
+		w.do(func() { leave(w.machine) })
 		if n := w.backends[0].Responses[2].Load(); n != 1 {
 			t.Errorf("%s: counted %d times", name, n)
 		}
@@ -394,8 +408,8 @@ func TestAbortSurvivesTheEndOfATunnel(t *testing.T) {
 	w.clientSends("GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: chat\r\n\r\n")
 	w.backendSends("HTTP/1.1 101 Switching Protocols\r\nUpgrade: chat\r\nConnection: Upgrade\r\n\r\n")
 	w.do(func() {
-		w.m.Cut()
-		w.m.TunnelEnded(0, 0)
+		w.machine.Cut()
+		w.machine.TunnelEnded(0, 0)
 	})
 	if w.ended != Abort {
 		t.Errorf("ended with %b, want Abort", w.ended)

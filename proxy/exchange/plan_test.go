@@ -38,7 +38,7 @@ func TestRequestID(t *testing.T) {
 	for _, c := range []struct {
 		name, fields      string
 		trusted, disabled bool
-		want              string // "": a new one
+		want              string // "": a new ID; "-": none
 	}{
 		{name: "none given"},
 		{name: "from an untrusted client", fields: "X-Request-Id: abc\r\n"},
@@ -83,8 +83,8 @@ func TestRequestID(t *testing.T) {
 func TestOriginalClient(t *testing.T) {
 	for _, c := range []struct {
 		name, fields     string
-		trusted          bool
-		client, original string
+		trusted          bool   // the peer, 10.0.0.1, is a trusted proxy
+		client, original string // expected: the client for the router and the log, and Forward.OriginalClient
 		secure           bool
 	}{
 		{name: "no forwarding headers", trusted: true, client: "10.0.0.1"},
@@ -194,7 +194,7 @@ func TestStickyCookieInResponse(t *testing.T) {
 	for _, c := range []struct {
 		name, cookie string
 		prefers      *upstream.Server
-		secure, want bool
+		secure, want bool // want: the response sets the cookie
 	}{
 		{name: "no cookie wanted"},
 		{name: "first visit", cookie: "S", want: true},
@@ -240,13 +240,15 @@ func TestAnnotatedResponses(t *testing.T) {
 func TestRecordOfFailedAttempts(t *testing.T) {
 	var r Record
 	for i := range 6 {
-		r.Fail(1, rawconn.Instant(i+1))
+		r.Fail(FailedDied, rawconn.Instant(i+1))
 	}
 	if r.FailedCount != 6 || r.Failed[0].At != 1 || r.Failed[3].At != 4 {
 		t.Errorf("%d failed, the first at %v, the last kept at %v", r.FailedCount, r.Failed[0].At, r.Failed[3].At)
 	}
 }
 
+// TestTrustedAndProxyProtocolNetworks: the two lists of networks are independent. Each pair in the
+// table says whether the address must send a PROXY protocol header, and whether it is trusted.
 func TestTrustedAndProxyProtocolNetworks(t *testing.T) {
 	c := Config{
 		ProxyProtocolFrom: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},

@@ -7,13 +7,15 @@ import (
 	"pingd/proxy/http1"
 )
 
+// TestAllowsRetry checks the decision of the retry policy for each kind of failure, method and
+// backend. Each row ends in keyed, connectOnly and the expected decision.
 func TestAllowsRetry(t *testing.T) {
 	p := RetryPolicy{Connects: 2, Replays: 1}
 	for _, c := range []struct {
 		name               string
 		method             http1.Method
-		t                  attempts
-		keyed, connectOnly bool
+		t                  attempts // the retries so far, and the last failure
+		keyed, connectOnly bool     // the backend has idempotency=key, or retry=connect
 		want               bool
 	}{
 		{"connect, any method", http1.POST, attempts{failure: FailedConnect, bodyAvailable: true}, false, false, true},
@@ -48,11 +50,13 @@ func TestAllowsRetry(t *testing.T) {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
-	if (RetryPolicy{}).allowsRetry(&attempts{bodyAvailable: true}, http1.GET, false, false) {
+	if (RetryPolicy{}).allowsRetry(&attempts{bodyAvailable: true}, http1.GET, false /* keyed */, false /* connectOnly */) {
 		t.Error("the zero policy retries")
 	}
 }
 
+// TestRetryBudget: the budget allows 20 % of the requests plus 3, and counts the current and the
+// previous window of ten seconds. spend returns how many retries are left at a given time.
 func TestRetryBudget(t *testing.T) {
 	b := NewRetryBudget(20, 3)
 	spend := func(now time.Duration) (n int) {

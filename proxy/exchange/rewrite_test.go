@@ -6,7 +6,8 @@ import (
 	"pingd/proxy/http1"
 )
 
-// FuzzRewrite: rewriting a valid target yields a valid target.
+// FuzzRewrite: rewriting a valid target yields a valid target. text is a rule of the form
+// REGEXP:/NEW.
 func FuzzRewrite(f *testing.F) {
 	f.Add("^/old/(.*)$:/new/$1", "/old/a?b")
 	f.Add("^/(a)?(.*):/x?y=${2}0&z=$1?", "/b%20c?d")

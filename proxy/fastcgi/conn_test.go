@@ -135,7 +135,7 @@ func parseParams(t *testing.T, sent []byte) map[string]string {
 			text += e.text
 		}
 	}
-	size := func() (n int) {
+	size := func() (n int) { // a length has one byte, or four if the top bit is set
 		n = int(text[0])
 		if n < 128 {
 			text = text[1:]
@@ -211,6 +211,8 @@ func cannedConn(t *testing.T, method string, text []byte, thenClose bool) (c *Co
 	return c, logged
 }
 
+// TestResponses checks the HTTP/1.1 text, and the read error, for each output of an application.
+// out makes a record of standard output, and end is the record that ends the request.
 func TestResponses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		end := appendRecord(nil, endRequest, make([]byte, 8))
@@ -236,7 +238,7 @@ func TestResponses(t *testing.T) {
 			{"unterminated headers", append(out("A: b\r\n"), end...), "", nil},
 			{"HTTP", []byte("HTTP/1.1 400 Bad Request\r\n\r\n"), "not HTTP\r\n\r\n", nil},
 		} {
-			conn, _ := cannedConn(t, "GET", c.sent, true)
+			conn, _ := cannedConn(t, "GET", c.sent, true /* thenClose */)
 			if got, err := io.ReadAll(conn); string(got) != c.want || !errors.Is(err, c.err) {
 				t.Errorf("%s: %q, %v", c.name, got, err)
 			}
@@ -248,16 +250,16 @@ func TestResponses(t *testing.T) {
 func TestLengthOfResponse(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		end := appendRecord(nil, endRequest, make([]byte, 8))
-		conn, _ := cannedConn(t, "HEAD", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\n")), end...), false)
+		conn, _ := cannedConn(t, "HEAD", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\n")), end...), false /* thenClose */)
 		if got, err := io.ReadAll(conn); err != nil || string(got) != "HTTP/1.1 200 OK\r\nA: b\r\n\r\n" {
 			t.Errorf("HEAD: %q, %v", got, err)
 		}
 		long := strings.Repeat("x", 2*len(responseBuffer{}.raw)) // more than is read at a time
-		conn, _ = cannedConn(t, "GET", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\n"+long)), end...), false)
+		conn, _ = cannedConn(t, "GET", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\n"+long)), end...), false /* thenClose */)
 		if got, err := io.ReadAll(conn); err != nil || string(got) != "HTTP/1.1 200 OK\r\nA: b\r\n\r\n"+long {
 			t.Errorf("long: %.50q, %d bytes, %v", got, len(got), err)
 		}
-		conn, _ = cannedConn(t, "GET", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\nhi")), end...), false)
+		conn, _ = cannedConn(t, "GET", append(appendRecord(nil, stdout, []byte("A: b\r\n\r\nhi")), end...), false /* thenClose */)
 		if n, err := conn.Read(nil); n != 0 || err != nil || !conn.Ready() {
 			t.Errorf("a wait without a buffer: %d, %v, ready %v", n, err, conn.Ready())
 		}
@@ -268,18 +270,20 @@ func TestLengthOfResponse(t *testing.T) {
 	})
 }
 
+// TestStandardError: the application's standard error is logged line by line. The end of a record
+// ends a line too, long lines are truncated, and the message for a missing script gets a hint.
 func TestStandardError(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		text := slices.Concat(appendRecord(nil, stderr, []byte("one\ntw")), appendRecord(nil, stderr, []byte("o\n\n")), appendRecord(nil, stderr, bytes.Repeat([]byte("x"), 5000)),
 			appendRecord(nil, endRequest, make([]byte, 8)))
-		conn, logged := cannedConn(t, "GET", text, false)
+		conn, logged := cannedConn(t, "GET", text, false /* thenClose */)
 		if _, err := io.ReadAll(conn); err != nil {
 			t.Fatal(err)
 		}
 		if got := *logged; len(got) != 4 || got[0] != "one" || got[1] != "tw" || got[2] != "o" || len(got[3]) != maxLogLine {
 			t.Errorf("%.100q", got)
 		}
-		conn, logged = cannedConn(t, "GET", append(appendRecord(nil, stderr, []byte("Primary script unknown")), appendRecord(nil, endRequest, make([]byte, 8))...), false)
+		conn, logged = cannedConn(t, "GET", append(appendRecord(nil, stderr, []byte("Primary script unknown")), appendRecord(nil, endRequest, make([]byte, 8))...), false /* thenClose */)
 		if _, err := io.ReadAll(conn); err != nil || len(*logged) != 1 || !strings.Contains((*logged)[0], "fastcgi-root=") {
 			t.Errorf("%v, %q", err, *logged)
 		}

@@ -28,13 +28,16 @@ func parseRecords(input []byte, piece int) (all []event, err error) {
 			p, input = p[n:], input[n:]
 			part = append(part, data...)
 			if last {
-				all, part = append(all, event{k, string(part)}), nil
+				all, part = append(all, event{kind: k, text: string(part)}), nil
 			}
 		}
 	}
 	return all, nil
 }
 
+// TestRecords parses records in pieces of several sizes. A header that is written out here has the
+// version, the type, 2 bytes of request ID, 2 bytes of content length, the padding length and a
+// reserved byte. A record of another request is reported with the type 0.
 func TestRecords(t *testing.T) {
 	t.Parallel()
 	long := bytes.Repeat([]byte("long "), 20000) // more than one record holds

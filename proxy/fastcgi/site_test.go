@@ -23,9 +23,12 @@ func createFiles(t *testing.T, names ...string) (dir string) {
 	return dir
 }
 
+// TestFindScript checks which script serves a path, both if the proxy can see the files (Site.Dir)
+// and if it cannot. A result of the form "SCRIPT + REST" has REST as its PATH_INFO.
 func TestFindScript(t *testing.T) {
 	t.Parallel()
 	dir := createFiles(t, "index.php", "admin/index.php", "up/photo.jpg", "v1.2/api.php", "dir.php/real.php", ".git/hook.php", ".well-known/x.php")
+	// Each pair is the target and the name of a symbolic link.
 	for _, link := range [][2]string{{"/etc/passwd", "out.php"}, {"up/photo.jpg", "photo.php"}, {"admin", "also"}, {createFiles(t, "index.php"), "other"}} {
 		if err := os.Symlink(link[0], filepath.Join(dir, link[1])); err != nil {
 			t.Fatal(err)
@@ -77,6 +80,8 @@ func TestFindScript(t *testing.T) {
 	}
 }
 
+// TestFrontController: a path that names no script goes to Site.Front, with the path in its query
+// or in PATH_INFO.
 func TestFrontController(t *testing.T) {
 	t.Parallel()
 	s := Site{Dir: createFiles(t, "index.php", "a/index.php"), Index: DefaultIndex, Front: "/index.php?q={path}", Base: "/blog"}

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// All spools share one limit, and release their part of it when they are closed.
+// A spool keeps a request body in a temporary file once it reaches maxSpoolMemory. All spools share
+// one limit for their files, and release their part of it when they are closed.
 func TestSpoolLimit(t *testing.T) { // not parallel, because the limit applies to the entire process
 	before := spooledTotal.Load()
 	var s, other spool
@@ -19,6 +20,7 @@ func TestSpoolLimit(t *testing.T) { // not parallel, because the limit applies t
 	if got := spooledTotal.Load() - before; got != 3*maxSpoolMemory {
 		t.Errorf("%d bytes are stored", got)
 	}
+	// Pretend that other requests have used up all room except for one part.
 	others := maxSpooledTotal - maxSpoolMemory - spooledTotal.Load()
 	spooledTotal.Add(others)
 	if err := other.add(part); err != nil {

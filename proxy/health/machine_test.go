@@ -54,6 +54,8 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
+// TestNext: checks use the fast interval while the state may be about to change, and otherwise the
+// interval of the state. The argument of Check says whether the check passed.
 func TestNext(t *testing.T) {
 	m := NewMachine(Config{Interval: 2 * time.Second, DownInterval: 3 * time.Second, Fall: 2})
 	want := func(d time.Duration) {
@@ -78,6 +80,7 @@ func TestNext(t *testing.T) {
 	want(2 * time.Second)
 }
 
+// TestDefaults: the other intervals and the timeout follow a short Interval.
 func TestDefaults(t *testing.T) {
 	got := Config{Interval: 100 * time.Millisecond}.WithDefaults()
 	want := Config{
@@ -89,6 +92,8 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
+// TestRestore: a backend that was down before a restart needs two passed checks, and Restore has no
+// effect after a check.
 func TestRestore(t *testing.T) {
 	m := NewMachine(Config{})
 	if !m.Restore() || m.State() != Down || m.Restore() {

@@ -42,6 +42,9 @@ func runProbe(c *Check, response string, size int) Result {
 	return p.End()
 }
 
+// responseCases lists the options of a check, all that the backend sends, and the expected result
+// in HAProxy's notation: L7OK for a pass, L7STS for an error status, and L7RSP for an invalid
+// response.
 var responseCases = []struct{ check, response, want string }{
 	{"check=/", "HTTP/1.1 200 OK\r\n\r\n", "L7OK 200"},
 	{"check=/", "HTTP/1.1 399 X\r\n\r\n", "L7OK 399"},
@@ -118,6 +121,7 @@ var recorded = []struct{ check, response, want string }{
 
 func init() { responseCases = append(responseCases, recorded...) }
 
+// TestResponses runs each of responseCases, with the response split into pieces of several sizes.
 func TestResponses(t *testing.T) {
 	for _, a := range responseCases {
 		c := parse(t, a.check)
@@ -137,7 +141,7 @@ func TestResponses(t *testing.T) {
 func TestMySQLSession(t *testing.T) {
 	c := parse(t, "check=mysql check-user=ha")
 	p, _ := c.Begin("h:3306")
-	greeting, other, _ := strings.Cut(mysql9Switch, ",\x00\x00\x02")
+	greeting, other, _ := strings.Cut(mysql9Switch, ",\x00\x00\x02") // split at the header of the second packet
 	for _, step := range []struct{ response, sent string }{
 		{greeting, mysqlLogin("ha")},
 		{",\x00\x00\x02" + other, "\x00\x00\x00\x03"},
@@ -152,6 +156,7 @@ func TestMySQLSession(t *testing.T) {
 	}
 }
 
+// TestRequests checks the first bytes that each kind of check sends.
 func TestRequests(t *testing.T) {
 	for check, want := range map[string]string{
 		"check=/up?x=1":                       "GET /up?x=1 HTTP/1.1\r\nHost: 10.0.0.1:80\r\nUser-Agent: pingd-check\r\nConnection: close\r\n\r\n",
@@ -174,6 +179,8 @@ func TestRequests(t *testing.T) {
 	}
 }
 
+// TestInvalidOptions: invalid values and combinations are rejected. Each word is an option without
+// its prefix "check" or "check-".
 func TestInvalidOptions(t *testing.T) {
 	for _, word := range []string{
 		"=ping", "=", "=/a b", "=/a#b", "=/\x7f", "host=", "host=a b", "host=a/b", "host=ä",
@@ -196,6 +203,7 @@ func TestInvalidOptions(t *testing.T) {
 	}
 }
 
+// TestString: String returns the value of check= from which the Check was parsed.
 func TestString(t *testing.T) {
 	for _, s := range []string{"tcp", "redis", "mysql", "/healthz"} {
 		if c := parse(t, "check="+s); c.String() != s {
@@ -204,6 +212,7 @@ func TestString(t *testing.T) {
 	}
 }
 
+// TestStatuses: a set of status codes contains exactly the range that was added.
 func TestStatuses(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		from := rapid.IntRange(100, 599).Draw(t, "from")

@@ -14,6 +14,7 @@ import (
 // This file has the messages of the SMTP, MySQL, PostgreSQL, LDAP and TLS checks. An "expect
 // function" gets all bytes received so far and returns a verdict: the size of a good response, the
 // text of a failure, or the zero value if it needs more bytes.
+
 // defaultUser is the user name for checks that configure none. The user need not exist.
 const defaultUser = "pingd"
 

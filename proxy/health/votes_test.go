@@ -7,6 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
+// TestVotes checks the effective state of a backend. Each row has this proxy's own result, the
+// number of other proxies, how many of them have found the backend down, and the expected state.
 func TestVotes(t *testing.T) {
 	for _, c := range []struct {
 		name         string
@@ -31,7 +33,7 @@ func TestVotes(t *testing.T) {
 		{"new while the rest says down", New, 2, 2, New},
 		{"new while the rest says up", New, 2, 0, New},
 	} {
-		if got := (Votes{c.others, c.down}).Decide(c.own); got != c.want {
+		if got := (Votes{Others: c.others, Down: c.down}).Decide(c.own); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
@@ -66,6 +68,9 @@ func TestOneVoteIsNoMajority(t *testing.T) {
 	})
 }
 
+// TestRamp checks the weight during a slow start of ten seconds. Each row has the configured
+// weight, the time since the backend came up, and the expected result, in which 100 stands for the
+// weight 1.
 func TestRamp(t *testing.T) {
 	for _, c := range []struct {
 		weight int

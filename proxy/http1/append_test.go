@@ -5,7 +5,9 @@ import (
 	"testing"
 )
 
-// TestForward checks the request headers that a backend receives. In the table, | stands for CRLF.
+// TestForward checks the request headers that a backend receives. Each row has the options, the
+// client's request and the expected result. In the table, | stands for CRLF. A header is
+// "nominated" if Connection names it, which makes it hop-by-hop.
 func TestForward(t *testing.T) {
 	plain := Forward{}
 	full := Forward{ClientIP: []byte("10.0.0.1"), Proto: "http", Via: "pingd"}

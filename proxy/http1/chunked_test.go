@@ -68,13 +68,15 @@ func TestTrailersOfRequests(t *testing.T) {
 		if _, done, err := c.Scan(raw); done || err == nil || err.Status != 400 {
 			t.Errorf("%s in a request: %v", name, err)
 		}
-		c.Reset(true)
+		c.Reset(true /* response */)
 		if n, done, err := c.Scan(raw); !done || err != nil || n != len(raw) {
 			t.Errorf("%s in a response: %d %v", name, n, err)
 		}
 	}
 }
 
+// TestChunked scans each of chunkedCases twice: in one piece as a request body, and byte by byte as
+// a response body.
 func TestChunked(t *testing.T) {
 	for _, c := range chunkedCases {
 		t.Run(c.name, func(t *testing.T) {
@@ -87,7 +89,7 @@ func TestChunked(t *testing.T) {
 			} else if err != nil || !done || n != c.n {
 				t.Fatalf("%d %v %v, want %d", n, done, err, c.n)
 			}
-			s.Reset(true)
+			s.Reset(true /* response */)
 			sum := 0
 			for i := range len(c.raw) {
 				m, _, err := s.Scan([]byte(c.raw)[i : i+1])
@@ -106,6 +108,8 @@ func TestChunked(t *testing.T) {
 	}
 }
 
+// TestChunkedNextYieldsTheData: Next returns the data without its framing, and stops at the end of
+// the body.
 func TestChunkedNextYieldsTheData(t *testing.T) {
 	p := []byte("3\r\nabc\r\n2;x\r\nde\r\n0\r\nA: b\r\n\r\nrest")
 	var s Chunked

@@ -18,6 +18,8 @@ func parseEdits(t testing.TB, texts ...string) (all []Edit) {
 	return all
 }
 
+// TestApply applies edits to one header section; see ParseEdit for their syntax. In the table, |
+// stands for CRLF.
 func TestApply(t *testing.T) {
 	const head = "HTTP/1.1 200 OK|Server: x|A: 1|a: 2|Ab: 3||"
 	for _, c := range []struct {
@@ -32,8 +34,8 @@ func TestApply(t *testing.T) {
 		{[]string{"X:{client},%20{host}", "Y:{proto}://{id}", "Z:{\"a\":{\"b\":1}}"}, "HTTP/1.1 200 OK|Server: x|A: 1|a: 2|Ab: 3|X: 192.0.2.1, h:80|Y: https://i1|Z: {\"a\":{\"b\":1}}||"},
 		{[]string{"X:"}, "HTTP/1.1 200 OK|Server: x|A: 1|a: 2|Ab: 3|X: ||"},
 	} {
-		v := Values{[]byte("192.0.2.1"), []byte("h:80"), []byte("https"), []byte("i1"), nil, []byte("80")}
-		before := "earlier output|"
+		v := Values{[]byte("192.0.2.1"), []byte("h:80"), []byte("https"), []byte("i1"), nil, []byte("80")} // client, host, proto, id, user, port
+		before := "earlier output|"                                                                        // must stay unchanged; its | becomes two bytes, hence the +1 below
 		b := []byte(strings.ReplaceAll(before+head, "|", "\r\n"))
 		got := strings.ReplaceAll(string(Apply(b, len(before)+1, parseEdits(t, c.edits...), &v)), "\r\n", "|")
 		if got != before+c.want {
@@ -52,7 +54,7 @@ func FuzzEdit(f *testing.F) {
 		if err != nil {
 			return
 		}
-		v := Values{[]byte("192.0.2.1"), []byte("h"), []byte("http"), []byte("i"), nil, nil}
+		v := Values{[]byte("192.0.2.1"), []byte("h"), []byte("http"), []byte("i"), nil, nil} // client, host, proto, id, user, port
 		b := Apply([]byte("POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\n"), 0, []Edit{e}, &v)
 		var r Request
 		n, parseErr := r.Parse(b)

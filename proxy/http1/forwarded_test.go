@@ -7,7 +7,8 @@ import (
 )
 
 // TestForwardedFor covers the spellings that gateways use. Azure's adds a port, and others add
-// brackets or quotes.
+// brackets or quotes. Each row has header lines, separated by |, and the expected addresses,
+// beginning with the address that the nearest proxy added.
 func TestForwardedFor(t *testing.T) {
 	for _, c := range []struct{ fields, want string }{
 		{"X-Forwarded-For: 192.0.2.1", "192.0.2.1"},
@@ -37,6 +38,7 @@ func TestForwardedFor(t *testing.T) {
 	}
 }
 
+// TestForwardedSecure checks which forwarding headers say that the original client used TLS.
 func TestForwardedSecure(t *testing.T) {
 	for fields, want := range map[string]bool{
 		"X-Forwarded-Proto: https":                                true,

@@ -61,6 +61,8 @@ func checkForwardedRequest(t *testing.T, r *Request, raw []byte) {
 	}
 }
 
+// compareWithNetHTTP checks that net/http finds the same method, host, headers and body in raw, if
+// it accepts the request. n is the size of the header section.
 func compareWithNetHTTP(t *testing.T, r *Request, raw []byte, n int) {
 	std, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(raw)))
 	if err != nil {
@@ -81,7 +83,7 @@ func compareWithNetHTTP(t *testing.T, r *Request, raw []byte, n int) {
 	}
 	compareHeaders(t, &r.headerSection, raw, std.Header)
 	if kind == ChunkedBody {
-		compareChunks(t, false, raw[n:], std.Body)
+		compareChunks(t, false /* response */, raw[n:], std.Body)
 	}
 }
 
@@ -102,6 +104,7 @@ func compareChunks(t *testing.T, response bool, raw []byte, std io.Reader) {
 	case err == nil && !bytes.Equal(data, theirs):
 		t.Fatalf("chunked body %q, net/http reads %q", data, theirs)
 	case err == nil:
+	// net/http has stricter limits for extensions, trailers and framing overhead. Other errors are disagreements.
 	case !strings.Contains(err.Error(), "chunk extension") && !strings.Contains(err.Error(), "trailer") && !strings.Contains(err.Error(), "too much overhead"):
 		t.Fatalf("chunked body accepted, net/http says %v", err)
 	}
@@ -152,7 +155,7 @@ func compareResponseWithNetHTTP(t *testing.T, r *Response, raw []byte, n int) {
 	}
 	compareHeaders(t, &r.headerSection, raw, std.Header)
 	if kind == ChunkedBody {
-		compareChunks(t, true, raw[n:], std.Body)
+		compareChunks(t, true /* response */, raw[n:], std.Body)
 	}
 }
 

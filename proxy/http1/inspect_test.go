@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// TestCharacterClasses checks for each text whether it is a valid token, header value and request
+// target.
 func TestCharacterClasses(t *testing.T) {
 	for _, c := range []struct {
 		s                    string
@@ -30,6 +32,8 @@ func TestCharacterClasses(t *testing.T) {
 	}
 }
 
+// TestEach: Each visits the headers in order with their values trimmed, and stops when the function
+// returns false.
 func TestEach(t *testing.T) {
 	buf := []byte("GET http://a/b?c HTTP/1.1\r\nHost: x\r\nA:  1 \r\na: 2\r\nEmpty:\r\n\r\n")
 	var r Request
@@ -49,10 +53,11 @@ func TestEach(t *testing.T) {
 	}
 }
 
+// TestInTrailer: InTrailer is true from the byte after the last chunk until the end of the body.
 func TestInTrailer(t *testing.T) {
 	body := "3\r\nabc\r\n0\r\nx: 1\r\n\r\n"
 	var c Chunked
-	c.Reset(true)
+	c.Reset(true /* response */)
 	from := strings.Index(body, "x:")
 	for i := range len(body) {
 		if got := c.InTrailer(); got != (i >= from) {

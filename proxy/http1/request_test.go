@@ -141,6 +141,8 @@ var requestCases = []struct {
 	{"too many Connection options", "GET / HTTP/1.1\r\nHost: a\r\nConnection: " + strings.Repeat("a,", 40) + "b\r\n\r\n", 400},
 }
 
+// TestRequestCases parses each of requestCases in one piece. In their names, CL stands for
+// Content-Length and TE for Transfer-Encoding.
 func TestRequestCases(t *testing.T) {
 	for _, c := range requestCases {
 		t.Run(c.name, func(t *testing.T) {
@@ -182,6 +184,7 @@ func TestRequestByteByByte(t *testing.T) {
 	}
 }
 
+// TestRequestAccessors checks what the methods of a parsed request return.
 func TestRequestAccessors(t *testing.T) {
 	raw := "POST http://b.example:81/p?q HTTP/1.1\r\nHost: a\r\nContent-Length: 12\r\nExpect: 100-Continue\r\nIdempotency-Key: k\r\n\r\n"
 	var r Request
@@ -199,6 +202,8 @@ func TestRequestAccessors(t *testing.T) {
 	}
 }
 
+// TestRequestKeepAlive checks for each HTTP version and Connection header whether the connection is
+// kept.
 func TestRequestKeepAlive(t *testing.T) {
 	for _, c := range []struct {
 		version, connection string
@@ -223,6 +228,8 @@ func TestRequestKeepAlive(t *testing.T) {
 	}
 }
 
+// TestUpgrade checks which headers make a valid upgrade request. want is the protocol list, or
+// empty if they do not.
 func TestUpgrade(t *testing.T) {
 	for _, c := range []struct{ head, want string }{
 		{"Connection: Upgrade\r\nUpgrade: websocket\r\n", "websocket"},

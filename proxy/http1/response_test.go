@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// TestResponseCases checks which header sections of a backend are accepted, in one piece and byte
+// by byte. CL stands for Content-Length and TE for Transfer-Encoding.
 func TestResponseCases(t *testing.T) {
 	for _, c := range []struct {
 		name, raw string
@@ -67,6 +69,8 @@ func TestResponseCases(t *testing.T) {
 	}
 }
 
+// TestResponseBody checks the framing and the length of the body, given the response and the method
+// of its request.
 func TestResponseBody(t *testing.T) {
 	for _, c := range []struct {
 		head   string
@@ -94,6 +98,7 @@ func TestResponseBody(t *testing.T) {
 	}
 }
 
+// TestResponseKeepAlive checks after which responses the backend's connection may be reused.
 func TestResponseKeepAlive(t *testing.T) {
 	for raw, want := range map[string]bool{
 		"HTTP/1.1 200 OK\r\n\r\n":                           true,
@@ -114,6 +119,7 @@ func TestResponseKeepAlive(t *testing.T) {
 	}
 }
 
+// TestBareLFBecomesCRLF: a response whose lines all end in LF is forwarded with CRLF.
 func TestBareLFBecomesCRLF(t *testing.T) {
 	for raw, want := range map[string]string{
 		"HTTP/1.0 200 OK\nA:b\nC: d\n\n": "HTTP/1.1 200 OK\r\nA: b\r\nC: d\r\n\r\n",

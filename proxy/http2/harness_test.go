@@ -57,7 +57,7 @@ func handle(t testing.TB, h func(w io.Writer, r *http.Request) error) func(net.C
 	}
 }
 
-// echo responds with the request line and the length of the body.
+// echo responds with the method, the host, the URL, the length of the body and the trailers.
 func echo(w io.Writer, r *http.Request) error {
 	n, err := io.Copy(io.Discard, r.Body)
 	if err != nil {
@@ -81,6 +81,7 @@ func transport(t testing.TB) *http.Client {
 	return &http.Client{Transport: tr}
 }
 
+// do sends a request, and returns the response with its complete body.
 func do(t testing.TB, c *http.Client, method, url string, body io.Reader) (*http.Response, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(testkit.Context(t), method, url, body)

@@ -60,12 +60,16 @@ func newRecorder() *recorder {
 	return &recorder{bodies: map[uint32]*bytes.Buffer{}, ended: map[uint32]bool{}}
 }
 
+// newRecordedServer returns a server machine that allows 10 streams, and the recorder of its
+// events.
 func newRecordedServer() (*recorder, *machine) {
 	w := newRecorder()
 	w.m = newServerMachine(w, 10)
 	return w, w.m
 }
 
+// serverAfterPreface is newRecordedServer after the client's preface and settings, with the output
+// discarded.
 func serverAfterPreface() (*recorder, *machine) {
 	w, m := newRecordedServer()
 	must(m.Receive(prefaceAndSettings()))
@@ -75,8 +79,9 @@ func serverAfterPreface() (*recorder, *machine) {
 
 func prefaceAndSettings() []byte { return append([]byte(clientPreface), settingsFrame()...) }
 
+// settingsFrame returns a SETTINGS frame. pairs alternates between identifiers and values.
 func settingsFrame(pairs ...uint32) []byte {
-	b := frameHeader{size: 6 * len(pairs) / 2, kind: frameSettings}.append(nil)
+	b := frameHeader{size: settingLen * len(pairs) / 2, kind: frameSettings}.append(nil)
 	for i := 0; i < len(pairs); i += 2 {
 		b = binary.BigEndian.AppendUint16(b, uint16(pairs[i]))
 		b = binary.BigEndian.AppendUint32(b, pairs[i+1])
@@ -107,12 +112,15 @@ func headerBlock(words string) string {
 	return b.String()
 }
 
+// The header blocks of two requests, and the flags of a HEADERS frame that is a complete request.
 var (
 	get                 = headerBlock(":method=GET :scheme=http :path=/ :authority=a")
 	post                = headerBlock(":method=POST :scheme=http :path=/ :authority=a content-length=4")
 	endHeadersAndStream = uint8(flagEndHeaders | flagEndStream)
 )
 
+// u32 returns n as a 4-byte payload: an error code (7 is REFUSED_STREAM, 8 is CANCEL), a stream ID
+// or a window increment.
 func u32(n uint32) string { return string(binary.BigEndian.AppendUint32(nil, n)) }
 
 // errorFrames returns the RST_STREAM and GOAWAY frames in a machine's output, read by
@@ -138,8 +146,10 @@ func errorFrames(t testing.TB, out []byte) string {
 	}
 }
 
-// TestFaults sends invalid frames after valid ones and checks the errors that RFC 9113
-// demands. Names begin with the section.
+// TestFaults sends invalid frames after valid ones and checks the errors that RFC 9113 demands.
+// Names begin with the section. The arguments of frame are the type, the flags, the stream and the
+// payload. want is the server's reaction: "reset STREAM CODE", "goaway LAST-STREAM CODE", or
+// nothing.
 func TestFaults(t *testing.T) {
 	join := func(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
 	open := func(id uint32) []byte {
@@ -228,6 +238,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
+// TestInvalidPreface: a connection must begin with the preface and a SETTINGS frame.
 func TestInvalidPreface(t *testing.T) {
 	_, m := newRecordedServer()
 	if err := m.Receive([]byte("GET / HTTP/1.1\r\n")); err == nil || errorFrames(t, m.Output()) != "goaway 0 PROTOCOL_ERROR" {
@@ -525,8 +536,8 @@ func TestResponses(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		send []byte
-		log  string
-		want string
+		log  string // the events that the handler gets
+		want string // the error frames that the client sends
 	}{
 		{"interim", bytes.Join([][]byte{frame(frameHeaders, flagEndHeaders, 1, headerBlock(":status=103")), frame(frameHeaders, endHeadersAndStream, 1, headerBlock(":status=204"))}, nil), "headers 1 end=false :status=103\nheaders 1 end=true :status=204", ""},
 		{"HEAD has a length and no body", frame(frameHeaders, endHeadersAndStream, 1, ok), "headers 1 end=true :status=200 content-length=3", ""},

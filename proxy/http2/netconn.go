@@ -9,6 +9,7 @@ import (
 
 // This file has the methods of net.Conn, other than Read, Write and Close, for a stream. st.shared
 // is the HTTP/2 connection that carries the stream.
+
 // LocalAddr returns the local address of the connection.
 func (st *stream) LocalAddr() net.Addr { return st.shared.conn.LocalAddr() }
 

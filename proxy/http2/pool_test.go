@@ -34,6 +34,7 @@ func goServer(t testing.TB, h http.HandlerFunc) (addr string, srv *httptest.Serv
 	return srv.Listener.Addr().String(), srv
 }
 
+// newTestPool returns a Pool for the backend at addr.
 func newTestPool(t testing.TB, addr string, cfg PoolConfig) *Pool {
 	t.Helper()
 	cfg.Dial = func(ctx context.Context) (net.Conn, error) {
@@ -65,6 +66,8 @@ func roundTrip(ctx context.Context, p *Pool, method, text string) (*http.Respons
 	return resp, string(body), err
 }
 
+// TestPoolWithGoServer: requests with trailers, with a large body and with HEAD work against Go's
+// server, all on one connection.
 func TestPoolWithGoServer(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := goServer(t, func(w http.ResponseWriter, r *http.Request) {
@@ -126,6 +129,8 @@ func TestPoolSharesConnections(t *testing.T) {
 	})
 }
 
+// TestPoolServerGone: a connection that the server has closed leaves the pool, and a closed pool
+// gives out no stream.
 func TestPoolServerGone(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, srv := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
@@ -162,6 +167,7 @@ func TestPoolTruncatedResponse(t *testing.T) {
 	})
 }
 
+// TestPoolClosesIdleConnections: a connection without requests is closed after IdleTimeout.
 func TestPoolClosesIdleConnections(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := goServer(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) })
@@ -180,6 +186,8 @@ func TestPoolClosesIdleConnections(t *testing.T) {
 	})
 }
 
+// TestDeadline: a read from a stream times out like a read from a socket, even if the deadline is
+// set during the read.
 func TestDeadline(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := goServer(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })

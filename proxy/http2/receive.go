@@ -10,6 +10,7 @@ import (
 // payload p. A returned error ends the connection; an error that affects only one stream resets
 // that stream instead. A stream is "idle" until it is opened. Masking with maxStreamID or maxWindow
 // clears the reserved top bit of a 32-bit value.
+
 // Payload sizes that section 6 prescribes.
 const (
 	priorityLen = 5 // a stream dependency and a weight

@@ -23,6 +23,11 @@ import (
 	"pingd/proxy/rawconn"
 )
 
+// listen starts a server, handle adapts a function that writes HTTP/1.1 text, and echo is such a
+// function, which describes the request in its response. transport is Go's HTTP/2 client. Some tests
+// write frames themselves, with frame(type, flags, stream, payload); get is the header block of a GET.
+
+// TestServeGoClient: Go's client can send requests with and without bodies, and many at once.
 func TestServeGoClient(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr, _ := listen(t, ServerConfig{Handle: handle(t, echo)})
@@ -51,6 +56,8 @@ func TestServeGoClient(t *testing.T) {
 	})
 }
 
+// TestLargeResponse: a chunked response that is larger than all windows arrives completely, with
+// its trailers.
 func TestLargeResponse(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		const size = 5 << 20

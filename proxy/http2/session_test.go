@@ -14,6 +14,10 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
+// These tests play the event loop of a Session. They build the client's input with frame(type, flags,
+// stream, payload) and settingsFrame(identifier, value). get and post are header blocks, the second
+// with a Content-Length of 4, and u32 encodes a 4-byte payload.
+
 // newSession returns a session that has received p, and counts how often it asks the loop to write.
 func newSession(t *testing.T, p []byte) (s *Session, wakeups *int) {
 	t.Helper()
@@ -71,8 +75,8 @@ func TestSessionWindows(t *testing.T) {
 		t.Error("the stream is ready although its window is closed")
 	}
 	for _, c := range []struct {
-		opens []byte
-		left  string
+		opens []byte // a frame that opens the stream's window further
+		left  string // the part of the body that is then still unsent
 	}{
 		{settingsFrame(setWindow, 2), "dy-text"},
 		{frame(frameWindowUpdate, 0, 1, u32(3)), "text"},
@@ -204,7 +208,7 @@ func BenchmarkSession(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		id += 2
-		binary.BigEndian.PutUint32(requestFrame[5:], id)
+		binary.BigEndian.PutUint32(requestFrame[5:], id) // the stream ID in the frame header
 		must(s.Receive(requestFrame))
 		st := s.NextReady()
 		st.Consume(len(st.Input()))
@@ -214,7 +218,7 @@ func BenchmarkSession(b *testing.B) {
 		s.Close(st)
 		s.Output()
 		s.Sent()
-		if id%1000 == 1 {
+		if id%1000 == 1 { // keep the connection's window open
 			must(s.Receive(frame(frameWindowUpdate, 0, 0, u32(1000*5))))
 		}
 	}

@@ -7,13 +7,14 @@ import (
 	"pingd/proxy/rawconn"
 )
 
-// TestWaitingStreamIsListedOnce: window updates of a stream must not add it to the list
-// again while the connection's window is closed.
+// TestWaitingStreamIsListedOnce: a stream that cannot send waits in connState.blockedWriters. Each
+// update of its own window wakes it, and it waits again if the connection's window is still closed.
+// The list must not grow because of that.
 func TestWaitingStreamIsListedOnce(t *testing.T) {
 	a, b := net.Pipe()
 	defer a.Close()
 	defer b.Close()
-	s := &connState{conn: rawconn.New(a), machine: newServerMachine(nil, 1)}
+	s := &connState{conn: rawconn.New(a), machine: newServerMachine(nil /* handler */, 1 /* streams */)}
 	s.machine.Swap(nil) // the server's settings
 	st := newStream(s, &streamState{ID: 1})
 	s.mu.Lock()

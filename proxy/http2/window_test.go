@@ -13,31 +13,31 @@ import (
 
 // uploader is a client that sends as much as the server's windows allow.
 type uploader struct {
-	m      *machine
-	conn   int
-	stream map[uint32]int
+	server        *machine
+	connWindow    int
+	streamWindows map[uint32]int
 }
 
 // begin begins an upload.
 func (u *uploader) begin(id uint32) {
-	must(u.m.Receive(frame(frameHeaders, flagEndHeaders, id, headerBlock(":method=POST :scheme=http :path=/ :authority=a"))))
-	u.stream[id] = httpconv.StreamWindow
+	must(u.server.Receive(frame(frameHeaders, flagEndHeaders, id, headerBlock(":method=POST :scheme=http :path=/ :authority=a"))))
+	u.streamWindows[id] = httpconv.StreamWindow
 }
 
 // round simulates a round trip: the server receives all that the windows allow, and then the client
 // processes the server's output.
 func (u *uploader) round(id uint32) int {
 	sent := 0
-	for n := min(maxFrame, u.stream[id], u.conn); n > 0; n = min(maxFrame, u.stream[id], u.conn) {
-		must(u.m.Receive(frame(frameData, 0, id, strings.Repeat("x", n))))
-		u.stream[id], u.conn, sent = u.stream[id]-n, u.conn-n, sent+n
+	for n := min(maxFrame, u.streamWindows[id], u.connWindow); n > 0; n = min(maxFrame, u.streamWindows[id], u.connWindow) {
+		must(u.server.Receive(frame(frameData, 0, id, strings.Repeat("x", n))))
+		u.streamWindows[id], u.connWindow, sent = u.streamWindows[id]-n, u.connWindow-n, sent+n
 	}
-	fr := http2.NewFramer(io.Discard, bytes.NewReader(u.m.Swap(nil)))
+	fr := http2.NewFramer(io.Discard, bytes.NewReader(u.server.Swap(nil)))
 	for f, err := fr.ReadFrame(); err == nil; f, err = fr.ReadFrame() {
 		if w, ok := f.(*http2.WindowUpdateFrame); ok && w.StreamID == 0 {
-			u.conn += int(w.Increment)
+			u.connWindow += int(w.Increment)
 		} else if ok {
-			u.stream[w.StreamID] += int(w.Increment)
+			u.streamWindows[w.StreamID] += int(w.Increment)
 		}
 	}
 	return sent
@@ -46,9 +46,10 @@ func (u *uploader) round(id uint32) int {
 // TestWindowsGrow: an upload that is consumed promptly may send more in a round trip than a stalled
 // upload, and all uploads together stay within the limit.
 func TestWindowsGrow(t *testing.T) {
-	w, m := serverAfterPreface()
-	u := &uploader{m: m, conn: httpconv.ConnWindow, stream: map[uint32]int{}}
+	w, m := serverAfterPreface() // w is the handler, which consumes all data at once
+	u := &uploader{server: m, connWindow: httpconv.ConnWindow, streamWindows: map[uint32]int{}}
 	id := uint32(1)
+	// Four uploads in sequence each reach the largest window, so the growth is given back at their end.
 	for range 4 {
 		u.begin(id)
 		for range 10 {
@@ -60,6 +61,7 @@ func TestWindowsGrow(t *testing.T) {
 		must(m.Receive(append(frame(frameData, flagEndStream, id, ""), frame(frameReset, 0, id, u32(uint32(codeCancel)))...)))
 		id += 2
 	}
+	// Let one window grow, then stop consuming, and fill the windows of nine streams.
 	u.begin(id)
 	for range 10 {
 		u.round(id)

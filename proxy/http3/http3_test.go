@@ -34,7 +34,7 @@ func frame(kind uint64, payload string) string {
 	return string(appendFrameHeader(nil, kind, len(payload))) + payload
 }
 
-// headersFrame returns a HEADERS frame.
+// headersFrame returns a HEADERS frame. pairs alternates between names and values.
 func headersFrame(pairs ...string) string {
 	var h headersBuilder
 	for i := 0; i < len(pairs); i += 2 {
@@ -162,7 +162,7 @@ func TestHTTP3Faults(t *testing.T) {
 	}{
 		"data first":                {request: frame(frameData, "x"), conn: codeFrameUnexpected},
 		"settings on a request":     {request: frame(frameSettings, ""), conn: codeFrameUnexpected},
-		"a frame of HTTP/2":         {request: getHeaders() + frame(8, ""), conn: codeFrameUnexpected},
+		"a frame of HTTP/2":         {request: getHeaders() + frame(8, ""), conn: codeFrameUnexpected}, // 8 is WINDOW_UPDATE
 		"headers after trailers":    {request: postHeaders() + headersFrame("a", "b") + headersFrame("a", "b"), conn: codeFrameUnexpected},
 		"truncated frame":           {request: postHeaders() + string(appendFrameHeader(nil, frameData, 5)) + "x", conn: codeFrameError},
 		"dynamic table":             {request: frame(frameHeaders, "\x01\x00\x80"), conn: codeDecompressionFailed},
@@ -220,9 +220,10 @@ func TestHTTP3Faults(t *testing.T) {
 	}
 }
 
-// TestHTTP3Text: unknown frames are ignored everywhere, and frames may be of any size.
+// TestHTTP3Text checks the HTTP/1.1 text for a sequence of frames. Unknown frames are ignored
+// everywhere, and frames may be of any size.
 func TestHTTP3Text(t *testing.T) {
-	grease := frame(0x21, "grease")
+	grease := frame(0x21, "grease") // a frame type that is reserved for testing that unknown types are ignored
 	for text, want := range map[string]string{
 		grease + getHeaders("cookie", "a=1", "cookie", "b=2") + grease:                                    "GET / HTTP/1.1\r\nhost: h\r\ncookie: a=1; b=2\r\n\r\n",
 		postHeaders("content-length", "3") + frame(frameData, "a") + grease + frame(frameData, "bc"):      "POST / HTTP/1.1\r\nhost: h\r\ncontent-length: 3\r\n\r\nabc",

@@ -22,6 +22,9 @@ func headerList(words string) (f []hpack.HeaderField) {
 
 const getPseudoHeaders = ":method=GET :scheme=https :authority=a.example :path=/x?y=1 "
 
+// TestRequests checks the HTTP/1.1 text for valid header lists. Each row has the list, whether the
+// stream ends with it, and the expected framing and text. | stands for CRLF, and "k" is the
+// WebSocket key.
 func TestRequests(t *testing.T) {
 	for _, c := range []struct {
 		fields string
@@ -57,6 +60,8 @@ func TestRequests(t *testing.T) {
 	}
 }
 
+// TestMalformedRequests: header lists that are invalid, or that would mean something else as
+// HTTP/1.1 text, are rejected.
 func TestMalformedRequests(t *testing.T) {
 	with := func(name, value string) []hpack.HeaderField {
 		return append(headerList(getPseudoHeaders), hpack.HeaderField{Name: name, Value: value})
@@ -107,6 +112,7 @@ func TestMalformedRequests(t *testing.T) {
 	}
 }
 
+// TestResponseText is TestRequests for responses. head is true if the request was HEAD.
 func TestResponseText(t *testing.T) {
 	for _, c := range []struct {
 		fields    string
@@ -190,6 +196,9 @@ func readEvents(t testing.TB, request bool, method http1.Method, text string, si
 	return b.String()
 }
 
+// TestReader parses messages in pieces of every size. want lists the headers as name=value, "final"
+// after the final headers, the body in quotes, the trailers, and "end" if the message is complete.
+// request is false for a response to method.
 func TestReader(t *testing.T) {
 	for _, c := range []struct {
 		request bool
@@ -233,7 +242,7 @@ func TestReader(t *testing.T) {
 func TestReaderReuse(t *testing.T) {
 	var r Reader
 	for range 2 {
-		r.Begin(false, http1.GET)
+		r.Begin(false /* request */, http1.GET)
 		p := []byte("HTTP/1.1 103 E\r\n\r\nHTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\na: b\r\n\r\n")
 		events := 0
 		for len(p) > 0 {
@@ -250,6 +259,7 @@ func TestReaderReuse(t *testing.T) {
 	}
 }
 
+// TestChunks checks the chunk framing, and that a trailer cannot smuggle a request.
 func TestChunks(t *testing.T) {
 	got := AppendChunk(AppendChunk(nil, []byte("hello")), nil)
 	got, err := AppendLastChunk(got, headerList("a=1 b="))
@@ -264,6 +274,7 @@ func TestChunks(t *testing.T) {
 	}
 }
 
+// TestLowerName: names become lower case, and common names need no allocation.
 func TestLowerName(t *testing.T) {
 	long := strings.Repeat("X", 100)
 	for _, n := range []string{"Content-Type", "content-type", "X-Odd", "", long} {
@@ -318,8 +329,8 @@ func FuzzReader(f *testing.F) {
 	f.Add("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\na: b\r\n\r\n", 3)
 	f.Add("HTTP/1.1 100 C\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nabcd", 1)
 	f.Fuzz(func(t *testing.T, text string, size int) {
-		whole := readEvents(t, false, http1.GET, text, len(text)+1)
-		parts := readEvents(t, false, http1.GET, text, max(size, 1))
+		whole := readEvents(t, false /* request */, http1.GET, text, len(text)+1)
+		parts := readEvents(t, false /* request */, http1.GET, text, max(size, 1))
 		if i := strings.Index(whole, "rest"); i >= 0 {
 			whole, parts = whole[:i], parts[:min(i, len(parts))]
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 )
 
+// ownerPort is the port of the pingd process that has registered the machine's backends.
 const ownerPort = 9000
 
 // world is a model of one remote machine and of the local kernel's TCP timers, in fake time.
@@ -66,13 +67,14 @@ type fakeBackend struct {
 	*Backend
 	world       *world
 	port        uint16
-	owned       bool
-	alternative bool
-	requests    int
+	owned       bool // a pingd process has registered the backend
+	alternative bool // another backend could take its requests
+	requests    int  // in flight
 	responses   int64
-	verdicts    []Verdict
+	verdicts    []Verdict // all changes of the verdict, in order
 }
 
+// addBackend adds a backend that listens on port to the machine and to the Watcher.
 func (w *world) addBackend(port uint16) *fakeBackend {
 	b := &fakeBackend{world: w, port: port, alternative: true}
 	b.Backend = w.watcher.Add(Config{
@@ -102,12 +104,12 @@ func (w *world) addBackend(port uint16) *fakeBackend {
 // fakeSocket is a connection to a fakeBackend.
 type fakeSocket struct {
 	backend                *fakeBackend
-	flow                   *rand.Rand
+	flow                   *rand.Rand // decides which packets are lost
 	phase                  phase
-	accepted               bool
+	accepted               bool // the backend has accepted the connection
 	lastPacket, lastData   time.Time
 	unacked, keepAlive     bool // data or a keepalive probe is unanswered
-	windowClosed           bool
+	windowClosed           bool // the backend has stopped reading
 	urgent                 bool // see setKeepAlive
 	inUse, closed          bool
 	resetAt, lastKeepAlive time.Time
@@ -122,7 +124,7 @@ func (b *fakeBackend) open(p phase, accepted bool) *fakeSocket {
 }
 
 // request starts a request on a kept connection.
-func (b *fakeBackend) request() *fakeSocket { return b.open(established, true).send() }
+func (b *fakeBackend) request() *fakeSocket { return b.open(established, true /* accepted */).send() }
 
 // send starts a request. The backend never responds to it.
 func (s *fakeSocket) send() *fakeSocket {

@@ -6,6 +6,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// TestInterpretTCPInfo reads the state of an idle connection, changes the kernel's counters, and
+// checks the next reading. Each row ends in three expectations: a packet has just arrived, the
+// backend has accepted the connection, and something is unanswered. The Last_ fields are
+// milliseconds ago.
 func TestInterpretTCPInfo(t *testing.T) {
 	// A connection that has carried a request and a response, half a second ago.
 	kept := unix.TCPInfo{

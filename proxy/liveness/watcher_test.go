@@ -10,6 +10,12 @@ import (
 	"pingd/integration/testkit"
 )
 
+// These tests run a Watcher in fake time against a world, the model of one remote machine.
+// addBackend(port) adds a backend to it. request starts a request that never gets a response.
+// open(phase, accepted) returns a connection without a request, where accepted says whether the
+// backend has accepted it, and send starts a request on it. An "owned" backend has been registered by
+// a pingd process on that machine.
+
 const ms = time.Millisecond
 
 // simulate runs test with a timeout of one second.
@@ -19,6 +25,7 @@ func simulate(t *testing.T, name string, test func(*testing.T, *world)) {
 	})
 }
 
+// advance lets fake time pass, and waits until the Watcher has caught up.
 func advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
@@ -52,6 +59,7 @@ func wantOpen(t *testing.T, d time.Duration, sockets ...*fakeSocket) {
 	}
 }
 
+// wantVerdicts checks all changes of the backend's verdict so far.
 func (b *fakeBackend) wantVerdicts(t *testing.T, want ...Verdict) {
 	t.Helper()
 	b.world.withLock(func() {
@@ -61,6 +69,8 @@ func (b *fakeBackend) wantVerdicts(t *testing.T, want ...Verdict) {
 	})
 }
 
+// TestSilentMachineIsReset: when a machine loses power, the connections to it are reset in time,
+// whatever they were doing.
 func TestSilentMachineIsReset(t *testing.T) {
 	simulate(t, "request on a kept connection", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
@@ -129,6 +139,8 @@ func TestSilentMachineIsReset(t *testing.T) {
 	})
 }
 
+// TestLiveBackendIsNotCutOff: a backend that is slow, overloaded or hard to reach keeps the
+// connections that it has accepted.
 func TestLiveBackendIsNotCutOff(t *testing.T) {
 	simulate(t, "slow", func(t *testing.T, w *world) {
 		b := w.addBackend(80)
@@ -198,6 +210,7 @@ func TestLiveBackendIsNotCutOff(t *testing.T) {
 	})
 }
 
+// TestLongerTimeout: the time until the reset follows the configured timeout.
 func TestLongerTimeout(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newWorld(20 * time.Second)
@@ -209,6 +222,9 @@ func TestLongerTimeout(t *testing.T) {
 	})
 }
 
+// TestFrozenOwner: if the kernel responds but the owning pingd process does not, its backends are
+// Frozen until it responds again. Connections are reset only if the backend sends no data and
+// another backend is available.
 func TestFrozenOwner(t *testing.T) {
 	for offset := time.Duration(0); offset < 800*ms; offset += 90 * ms {
 		simulate(t, fmt.Sprint("after ", offset), func(t *testing.T, w *world) {
@@ -261,6 +277,8 @@ func TestFrozenOwner(t *testing.T) {
 	})
 }
 
+// TestIdleWatcherCostsNothing: the Watcher does no work for a backend that responds, and keeps no
+// resources afterwards.
 func TestIdleWatcherCostsNothing(t *testing.T) {
 	simulate(t, "responses cost no system call", func(t *testing.T, w *world) {
 		b := w.addBackend(80)

@@ -30,6 +30,7 @@ type ownResponseRouter func(q *exchange.Query) *http1.Error
 
 func (r ownResponseRouter) Route(q *exchange.Query, p *exchange.Plan) { p.Own = r(q) }
 
+// teapot is the response by which the tests recognize that a request was served.
 var teapot = &http1.Error{Status: 418, Reason: "short and stout"}
 
 // teapotConfig returns a configuration that responds to every request with teapot, except for
@@ -94,12 +95,12 @@ func requestStatusAfter(c net.Conn, before, target string) int {
 }
 
 // serve runs an Engine until stop is called, which returns the result of Serve.
-func serve(cfg exchange.Config, ln net.Listener) (f *Engine, stop func() error) {
-	f = New(cfg)
+func serve(cfg exchange.Config, ln net.Listener) (engine *Engine, stop func() error) {
+	engine = New(cfg)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- f.Serve(ctx, ln) }()
-	return f, func() error { cancel(); return <-done }
+	go func() { done <- engine.Serve(ctx, ln) }()
+	return engine, func() error { cancel(); return <-done }
 }
 
 // TestAcceptContinuesAfterErrors: the engine retries Accept after any error other than a closed
@@ -138,11 +139,12 @@ func TestAcceptContinuesAfterErrors(t *testing.T) {
 	})
 }
 
+// TestServeEndsWithTheListener: Serve returns the error if its listener is closed by someone else.
 func TestServeEndsWithTheListener(t *testing.T) {
 	ln := newListener()
-	f := New(teapotConfig())
+	engine := New(teapotConfig())
 	_ = ln.Close()
-	if err := f.Serve(t.Context(), ln); !errors.Is(err, net.ErrClosed) {
+	if err := engine.Serve(t.Context(), ln); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("%v, want the error that ended accepting", err)
 	}
 	// Without a listener only the context ends it.
@@ -193,14 +195,14 @@ func TestAdoptAfterShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := teapotConfig()
 		cfg.Gate = exchange.NewGate(2)
-		f, stop := serve(cfg, nil)
+		engine, stop := serve(cfg, nil)
 		adopt := func() (net.Conn, bool) {
 			if !cfg.Gate.TryEnter() {
 				t.Fatal("no room")
 			}
 			cfg.Gate.Accepted()
 			ours, theirs := net.Pipe()
-			return ours, f.Adopt(theirs, []byte("GET /early HTTP/1.1\r\nHo"), nil)
+			return ours, engine.Adopt(theirs, []byte("GET /early HTTP/1.1\r\nHo"), nil)
 		}
 		c, ok := adopt()
 		if !ok {
@@ -235,17 +237,17 @@ func TestAdoptAfterShutdown(t *testing.T) {
 func TestHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := teapotConfig()
-		f := New(cfg)
-		release := f.Hold()
+		engine := New(cfg)
+		release := engine.Hold()
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
-		go func() { ended <- f.Serve(ctx, nil) }()
+		go func() { ended <- engine.Serve(ctx, nil) }()
 		cancel()
 		synctest.Wait()
-		f.cfg.Gate.TryEnter()
-		f.cfg.Gate.Accepted()
+		engine.cfg.Gate.TryEnter()
+		engine.cfg.Gate.Accepted()
 		ours, theirs := net.Pipe()
-		if !f.Adopt(theirs, nil, nil) {
+		if !engine.Adopt(theirs, nil, nil) {
 			t.Error("Adopt refused a connection during Hold")
 		}
 		if status := requestStatus(ours, "/"); status != 418 {
@@ -348,6 +350,7 @@ func TestSlowHeaders(t *testing.T) {
 	})
 }
 
+// TestAddrPort checks the client address that each kind of net.Addr is converted to.
 func TestAddrPort(t *testing.T) {
 	for _, test := range []struct {
 		addr net.Addr
@@ -405,8 +408,8 @@ func TestProxyProtocolClients(t *testing.T) {
 		_, stop := serve(cfg, ln)
 		for _, test := range []struct {
 			from, header string
-			status       int
-			who          string
+			status       int    // 0: the connection is closed without a response
+			who          string // the client as the router sees it
 		}{
 			{"172.16.0.1", "", 418, "172.16.0.1"},
 			{"172.16.0.1", "PROXY TCP4 1.2.3.4 5.6.7.8 1 2\r\n", 400, ""},
@@ -436,10 +439,10 @@ func TestHandshakeFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, ln := teapotConfig(), newListener()
 		cfg.Timeouts.Headers = 2 * time.Second
-		f, stop := serve(cfg, nil)
+		engine, stop := serve(cfg, nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		listened := make(chan error, 1)
-		go func() { listened <- f.Listen(ctx, ln, nil, &tls.Config{}) }()
+		go func() { listened <- engine.Listen(ctx, ln, nil, &tls.Config{}) }()
 		began := time.Now()
 		silent, plain := ln.dial(), ln.dial()
 		go func() { _, _ = io.WriteString(plain, "GET / HTTP/1.1\r\nHost: h\r\n\r\n") }()
@@ -453,7 +456,7 @@ func TestHandshakeFails(t *testing.T) {
 			t.Errorf("the silent client: %v after %s", err, time.Since(began))
 		}
 		synctest.Wait()
-		if s := f.TLSStats(); s.Failed != 2 || s.Handshakes != 0 {
+		if s := engine.TLSStats(); s.Failed != 2 || s.Handshakes != 0 {
 			t.Errorf("%+v", s)
 		}
 		_, _ = silent.Close(), plain.Close()

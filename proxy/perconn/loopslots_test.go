@@ -6,8 +6,10 @@ import (
 	"pingd/proxy/exchange"
 )
 
-// TestBusyConnectionIsNotEvicted: while the Gate is crowded, an HTTP/2 connection is evicted only
-// if it has no request, regardless of which request uses the connection's own slot.
+// TestBusyConnectionIsNotEvicted: while other clients are waiting for a slot of the Gate, an HTTP/2
+// connection is evicted only if it has no request. Its first request uses the connection's own slot
+// and the second takes an additional slot, and either must protect it. An eviction ends
+// shutdownCtx.
 func TestBusyConnectionIsNotEvicted(t *testing.T) {
 	slots, shutdownCtx := New(exchange.Config{Gate: exchange.NewGate(4), HTTP2: exchange.NewGate(4)}).openSlots()
 	runEvictionRounds := func() {

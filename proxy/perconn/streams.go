@@ -96,22 +96,22 @@ type streamSlots struct {
 	streams  map[*client]struct{}
 }
 
-func (l *streamSlots) add(c *client) {
-	l.mu.Lock()
-	l.streams[c] = struct{}{}
-	l.mu.Unlock()
+func (slots *streamSlots) add(c *client) {
+	slots.mu.Lock()
+	slots.streams[c] = struct{}{}
+	slots.mu.Unlock()
 }
 
-func (l *streamSlots) remove(c *client) {
-	l.mu.Lock()
-	delete(l.streams, c)
-	l.mu.Unlock()
+func (slots *streamSlots) remove(c *client) {
+	slots.mu.Lock()
+	delete(slots.streams, c)
+	slots.mu.Unlock()
 }
 
-func (l *streamSlots) each(do func(*client)) {
-	l.mu.Lock()
-	all := slices.Collect(maps.Keys(l.streams))
-	l.mu.Unlock()
+func (slots *streamSlots) each(do func(*client)) {
+	slots.mu.Lock()
+	all := slices.Collect(maps.Keys(slots.streams))
+	slots.mu.Unlock()
 	for _, c := range all {
 		do(c)
 	}
@@ -120,52 +120,52 @@ func (l *streamSlots) each(do func(*client)) {
 // openSlots returns the slots of a new connection, and a context that ends when the connection
 // should shut down. The caller must call closeSlots.
 func (e *Engine) openSlots() (*streamSlots, context.Context) {
-	l := newStreamSlots(e)
+	slots := newStreamSlots(e)
 	ctx, shutdown := context.WithCancel(e.stopping)
-	l.shutdown = shutdown
-	e.registerSlots(l)
-	return l, ctx
+	slots.shutdown = shutdown
+	e.registerSlots(slots)
+	return slots, ctx
 }
 
-func (e *Engine) closeSlots(l *streamSlots) {
-	l.shutdown()
-	e.unregisterSlots(l)
+func (e *Engine) closeSlots(slots *streamSlots) {
+	slots.shutdown()
+	e.unregisterSlots(slots)
 }
 
-func (e *Engine) registerSlots(l *streamSlots) {
+func (e *Engine) registerSlots(slots *streamSlots) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.multiplexed[l] = struct{}{}
+	e.multiplexed[slots] = struct{}{}
 }
 
-func (e *Engine) unregisterSlots(l *streamSlots) {
+func (e *Engine) unregisterSlots(slots *streamSlots) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delete(e.multiplexed, l)
+	delete(e.multiplexed, slots)
 }
 
 func newStreamSlots(e *Engine) *streamSlots {
-	l := &streamSlots{engine: e, connSlot: make(chan struct{}, 1), gateTurn: make(chan struct{}, 1), streams: map[*client]struct{}{}}
-	l.connSlot <- struct{}{}
-	l.freeConnSlot = func() { l.active.Add(-1); l.connSlot <- struct{}{} }
-	l.freeExtraSlot = func() { l.active.Add(-1); e.cfg.Gate.Leave(); e.cfg.HTTP2.Cancel() }
-	return l
+	slots := &streamSlots{engine: e, connSlot: make(chan struct{}, 1), gateTurn: make(chan struct{}, 1), streams: map[*client]struct{}{}}
+	slots.connSlot <- struct{}{}
+	slots.freeConnSlot = func() { slots.active.Add(-1); slots.connSlot <- struct{}{} }
+	slots.freeExtraSlot = func() { slots.active.Add(-1); e.cfg.Gate.Leave(); e.cfg.HTTP2.Cancel() }
+	return slots
 }
 
 // Take takes a free slot for a request and returns the function that frees it. It returns nil if no
 // slot is free.
-func (l *streamSlots) Take() (free func()) {
+func (slots *streamSlots) Take() (free func()) {
 	select {
-	case <-l.connSlot:
-		l.active.Add(1)
-		return l.freeConnSlot
+	case <-slots.connSlot:
+		slots.active.Add(1)
+		return slots.freeConnSlot
 	default:
 	}
-	if cfg := &l.engine.cfg; cfg.HTTP2.TryTake() {
+	if cfg := &slots.engine.cfg; cfg.HTTP2.TryTake() {
 		if cfg.Gate.TryTake() {
 			cfg.Gate.CountRequest()
-			l.active.Add(1)
-			return l.freeExtraSlot
+			slots.active.Add(1)
+			return slots.freeExtraSlot
 		}
 		cfg.HTTP2.Cancel()
 	}
@@ -175,33 +175,33 @@ func (l *streamSlots) Take() (free func()) {
 // waitForSlot waits for a slot and returns the function that frees it. If the request gets no slot,
 // free is nil, and refused is the response to send, or nil if the client has canceled the request.
 // Waiting requests use memory, so a request is refused at once if too many are waiting.
-func (l *streamSlots) waitForSlot(conn net.Conn) (free func(), refused *http1.Error) {
+func (slots *streamSlots) waitForSlot(conn net.Conn) (free func(), refused *http1.Error) {
 	defer func() {
 		if free != nil {
-			l.active.Add(1)
+			slots.active.Add(1)
 		}
 	}()
-	gate, waiting := l.engine.cfg.Gate, &l.engine.waitingStreams
+	gate, waiting := slots.engine.cfg.Gate, &slots.engine.waitingStreams
 	defer waiting.Add(-1)
 	if waiting.Add(1) > gate.Stats().Limit {
 		return nil, exchange.ErrCrowded
 	}
 	gone := make(chan struct{})
 	onGone(conn, func() { close(gone) })
-	timeout := time.NewTimer(l.engine.cfg.Queue)
+	timeout := time.NewTimer(slots.engine.cfg.Queue)
 	defer timeout.Stop()
 	select {
-	case <-l.connSlot:
-		return l.freeConnSlot, nil
-	case l.gateTurn <- struct{}{}:
+	case <-slots.connSlot:
+		return slots.freeConnSlot, nil
+	case slots.gateTurn <- struct{}{}:
 	case <-gone:
 		return nil, nil
 	case <-timeout.C:
 		return nil, exchange.ErrCrowded
 	}
-	defer func() { <-l.gateTurn }()
+	defer func() { <-slots.gateTurn }()
 	// Take a slot of both limits in turn. The connection's own slot may become free in the meantime.
-	for _, g := range []*exchange.Gate{l.engine.cfg.HTTP2, gate} {
+	for _, g := range []*exchange.Gate{slots.engine.cfg.HTTP2, gate} {
 		turn := g.Queue()
 		if turn == nil {
 			continue
@@ -209,20 +209,20 @@ func (l *streamSlots) waitForSlot(conn net.Conn) (free func(), refused *http1.Er
 		select {
 		case <-turn:
 			continue
-		case <-l.connSlot:
-			free = l.freeConnSlot
+		case <-slots.connSlot:
+			free = slots.freeConnSlot
 		case <-gone:
 		case <-timeout.C:
 			refused = exchange.ErrCrowded
 		}
 		g.LeaveQueue(turn)
 		if g == gate { // the slot of the first limit has already been taken
-			l.engine.cfg.HTTP2.Cancel()
+			slots.engine.cfg.HTTP2.Cancel()
 		}
 		return free, refused
 	}
 	gate.CountRequest()
-	return l.freeExtraSlot, nil
+	return slots.freeExtraSlot, nil
 }
 
 // refuseStream responds to a request that got no slot and records it, without waiting for the

@@ -32,7 +32,7 @@ func carrierOf(c *Conn) *Carrier {
 // Carrier.
 func tlsPair(t *testing.T) (*Conn, *tls.Conn) {
 	t.Helper()
-	c, peer := pair(t)
+	c, peer := pair(t) // the two ends of a TCP connection
 	carrier := carrierOf(c)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -109,7 +109,7 @@ func TestCarrierStalls(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		c, _ := tlsPair(t)
 		began := time.Now()
-		err := c.Write(make([]byte, 64<<20), 50*time.Millisecond)
+		err := c.Write(make([]byte, 64<<20), 50*time.Millisecond) // more than the sockets buffer
 		if !timedOut(t, err, time.Since(began), 50*time.Millisecond) {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}

@@ -42,6 +42,7 @@ func timedOut(t *testing.T, err error, took, limit time.Duration) bool {
 
 func deadlineIn(d time.Duration) Instant { return Now().After(d) }
 
+// TestReadWriteAndEnd: a large write is echoed completely, and the end of the input is io.EOF.
 func TestReadWriteAndEnd(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		c, peer := pair(t)
@@ -93,6 +94,7 @@ func TestLimits(t *testing.T) {
 	})
 }
 
+// TestWriteStalls: a write to a peer that reads nothing times out.
 func TestWriteStalls(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		c, _ := pair(t)
@@ -104,6 +106,7 @@ func TestWriteStalls(t *testing.T) {
 	})
 }
 
+// TestInterrupt: Interrupt ends a blocked read and all later reads, until Resume is called.
 func TestInterrupt(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		c, peer := pair(t)
@@ -125,6 +128,7 @@ func TestInterrupt(t *testing.T) {
 	})
 }
 
+// countingLease is a Lease of 8-byte buffers that counts its calls.
 type countingLease struct{ taken, returned int }
 
 func (l *countingLease) Take() []byte { l.taken++; return make([]byte, 8) }
@@ -190,6 +194,8 @@ func (w *emptyReadConn) Read(p []byte) (int, error) {
 	return copy(p, "all"), nil
 }
 
+// TestReadLeasedWithEmptyRead: on a connection with BlocksOnEmptyRead, ReadLeased waits with an
+// empty buffer, and only then takes the buffer from the lease.
 func TestReadLeasedWithEmptyRead(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		_, peer := pair(t)

@@ -13,6 +13,9 @@ import (
 	"pingd/integration/testkit"
 )
 
+// These tests need the raw system calls, and therefore real sockets. pair returns a Conn and its
+// peer, and a countingLease counts the buffers that are taken and returned.
+
 // readLate calls read, whose deadline has passed, until data has arrived.
 func readLate(t *testing.T, read func() (int, error)) (n int) {
 	t.Helper()
@@ -46,14 +49,15 @@ func TestDataSeenAfterDeadline(t *testing.T) {
 			t.Errorf("%s: %d bytes of 2", name, n)
 		}
 	}
-	if err := c.Write([]byte("cd"), 0); err != nil {
+	if err := c.Write([]byte("cd"), 0 /* stall */); err != nil {
 		t.Errorf("write to an empty socket: %v", err)
 	}
-	if err := c.Write(make([]byte, 64<<20), 0); !errors.Is(err, os.ErrDeadlineExceeded) {
+	if err := c.Write(make([]byte, 64<<20), 0 /* stall */); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("write to a full socket: %v, want a timeout", err)
 	}
 }
 
+// TestLeaseHoldsNothingWhileWaiting: ReadLeased keeps a buffer only if it has read data.
 func TestLeaseHoldsNothingWhileWaiting(t *testing.T) {
 	c, peer := pair(t)
 	var l countingLease
@@ -66,6 +70,7 @@ func TestLeaseHoldsNothingWhileWaiting(t *testing.T) {
 	}
 }
 
+// TestQuiet: a connection is quiet only while it is open and has nothing to read.
 func TestQuiet(t *testing.T) {
 	c, peer := pair(t)
 	if !c.Quiet() {
@@ -82,6 +87,7 @@ func TestQuiet(t *testing.T) {
 	testkit.Eventually(t, "the connection not to be quiet", func() bool { return !c.Quiet() })
 }
 
+// TestAbortIsAReset: after Abort the peer sees an error, not a proper end.
 func TestAbortIsAReset(t *testing.T) {
 	c, peer := pair(t)
 	c.Abort()

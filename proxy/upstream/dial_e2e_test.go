@@ -12,7 +12,8 @@ import (
 )
 
 // TestConnectedInTime: a connection that has been established by the deadline is not treated as
-// failed.
+// failed. The listener ends the context as soon as it has accepted the connection, which races with
+// the return of dial, so the test tries many times.
 func TestConnectedInTime(t *testing.T) {
 	ln := testkit.Listen(t)
 	for range 300 {

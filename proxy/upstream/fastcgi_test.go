@@ -14,16 +14,21 @@ func TestFastCGIResolvesOnce(t *testing.T) {
 		n := &fakeNetwork{dials: map[string][]time.Time{}, down: map[string]bool{}}
 		s := NewSet(Config{Dial: n.dial})
 		s.Update(parseBackends("php:9000 proto=fastcgi fastcgi-root=/srv"))
-		m := s.Servers()[0]
+		server := s.Servers()[0]
 		const found = "10.0.0.1:9000"
 		at := netip.MustParseAddrPort(found)
-		m.resolved.Store(&at)
+		server.resolved.Store(&at) // as a health check would
 		for _, want := range []struct {
-			down         bool
-			found, named int // connections so far
-		}{{false, 1, 0}, {false, 2, 0}, {true, 3, 1}, {true, 3, 2}} {
+			down         bool // the resolved address refuses the connection
+			found, named int  // expected connection attempts so far, to that address and to the name
+		}{
+			{down: false, found: 1, named: 0},
+			{down: false, found: 2, named: 0},
+			{down: true, found: 3, named: 1}, // falls back to the name
+			{down: true, found: 3, named: 2}, // the address has been forgotten
+		} {
 			n.setDown(found, want.down)
-			c, err := m.Dial(t.Context(), time.Minute, netip.AddrPort{}, netip.AddrPort{})
+			c, err := server.Dial(t.Context(), time.Minute, netip.AddrPort{}, netip.AddrPort{})
 			if err != nil {
 				t.Fatal(err)
 			}

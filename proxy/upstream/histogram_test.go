@@ -7,6 +7,7 @@ import (
 	"time"
 )
 
+// TestBuckets: a duration is counted in the first bucket whose upper bound is not below it.
 func TestBuckets(t *testing.T) {
 	var h Histogram
 	for _, c := range []struct {
@@ -32,6 +33,7 @@ func TestBuckets(t *testing.T) {
 	}
 }
 
+// TestBoundsAscend: a snapshot has sorted bounds of its own, and one more bucket than bounds.
 func TestBoundsAscend(t *testing.T) {
 	c := new(Histogram).Counts()
 	if !slices.IsSorted(c.Bounds) || len(c.Counts) != len(c.Bounds)+1 {
@@ -43,6 +45,8 @@ func TestBoundsAscend(t *testing.T) {
 	}
 }
 
+// TestCumulativeAndSum: concurrent observations add up. The cumulative buckets are keyed by their
+// bound in seconds.
 func TestCumulativeAndSum(t *testing.T) {
 	var h Histogram
 	var wg sync.WaitGroup

@@ -125,6 +125,8 @@ func TestQueueLetsOthersPass(t *testing.T) {
 	})
 }
 
+// TestLeaveTheQueue: a request that has left the queue is not called back, and the next request
+// gets the slot.
 func TestLeaveTheQueue(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := upServers(t, "10.0.0.1:1 maxconn=1")
@@ -184,6 +186,7 @@ func TestPickersSeeMembershipChanges(t *testing.T) {
 	}
 }
 
+// TestResolved: an IP address is known at once, and a host name not before a health check.
 func TestResolved(t *testing.T) {
 	s := upServers(t, "10.0.0.1:81", "[::1]:82", "name.invalid:83")
 	for i, want := range []string{"10.0.0.1:81", "[::1]:82", "invalid AddrPort"} {

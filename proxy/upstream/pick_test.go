@@ -11,6 +11,11 @@ import (
 	"pingd/proxy/health"
 )
 
+// withFakeTimeSet runs a Set in fake time on a fakeNetwork, in which setDown makes an address refuse
+// connections. synctest.Wait after Update lets the first health checks finish, and ten seconds are
+// enough for the checks to find a backend down or up again.
+
+// hashing is a Config.Balance that selects consistent hashing.
 func hashing(load func(*Server) int64) balance.Balancer[*Server] {
 	return balance.NewHash((*Server).ID)
 }
@@ -31,6 +36,8 @@ func picks(t *testing.T, s *Set, w Want, n int) map[string]int {
 	return got
 }
 
+// TestHashSticksToAServer: a key always gets the same backend, moves to one other while that
+// backend is down, and then returns.
 func TestHashSticksToAServer(t *testing.T) {
 	withFakeTimeSet(t, Config{Balance: hashing}, func(t *testing.T, s *Set, n *fakeNetwork) {
 		s.Update(parseBackends("a:1", "b:1", "c:1"))
@@ -66,6 +73,8 @@ func TestHashSticksToAServer(t *testing.T) {
 	})
 }
 
+// TestPreferredServer: a request goes to the backend that its sticky cookie names, or waits for it,
+// unless that backend is drained or down.
 func TestPreferredServer(t *testing.T) {
 	withFakeTimeSet(t, Config{StickyKeys: []string{"k", "old"}, Queue: time.Second}, func(t *testing.T, s *Set, n *fakeNetwork) {
 		s.Update(parseBackends("a:1", "b:1 maxconn=1", "c:1 weight=0"))
@@ -111,6 +120,8 @@ func TestPreferredServer(t *testing.T) {
 	})
 }
 
+// TestOverride: an operator can drain a backend or change its weight, and the setting survives
+// updates of the list.
 func TestOverride(t *testing.T) {
 	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *fakeNetwork) {
 		s.Override(map[string]Override{"b:1": {Drain: true}}) // before the backend exists
@@ -142,6 +153,8 @@ func TestOverride(t *testing.T) {
 	})
 }
 
+// TestSlowStart: the share of a backend that has come up grows to its full half within ten seconds.
+// Each row has a further wait, and the range of its share of 1,000 requests.
 func TestSlowStart(t *testing.T) {
 	withFakeTimeSet(t, Config{SlowStart: 10 * time.Second}, func(t *testing.T, s *Set, n *fakeNetwork) {
 		n.setDown("b:1", true)
@@ -211,6 +224,8 @@ func TestVotes(t *testing.T) {
 	})
 }
 
+// TestRestore: a backend that was down before a restart needs two passed checks, while a new
+// backend needs one.
 func TestRestore(t *testing.T) {
 	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *fakeNetwork) {
 		s.Restore(map[string]bool{"a:1": true})
@@ -227,6 +242,7 @@ func TestRestore(t *testing.T) {
 	})
 }
 
+// TestCheckTimingPerBackend: a backend's own check options override the defaults of the Set.
 func TestCheckTimingPerBackend(t *testing.T) {
 	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
 		s.Update(parseBackends("a:1 check-interval=100ms check-fall=1", "b:1"))

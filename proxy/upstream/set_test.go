@@ -23,9 +23,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // fakeNetwork is a set of backends without sockets, for tests in fake time.
 type fakeNetwork struct {
 	mu    sync.Mutex
-	dials map[string][]time.Time
-	down  map[string]bool
-	serve func(addr string, c net.Conn)
+	dials map[string][]time.Time        // the times of the connection attempts, by address
+	down  map[string]bool               // addresses that refuse connections
+	serve func(addr string, c net.Conn) // the backends' side of a connection; nil closes it at once
 }
 
 func (n *fakeNetwork) dial(_ context.Context, addr string) (net.Conn, error) {
@@ -84,6 +84,8 @@ func parseBackends(values ...string) (l []Backend) {
 	return l
 }
 
+// TestFirstCheckAtOnceThenEveryInterval: a new backend is checked immediately, and then about every
+// two seconds.
 func TestFirstCheckAtOnceThenEveryInterval(t *testing.T) {
 	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
 		s.Update(parseBackends("a:1"))
@@ -98,6 +100,8 @@ func TestFirstCheckAtOnceThenEveryInterval(t *testing.T) {
 	})
 }
 
+// TestFallAndRise: a backend goes down after five failed checks, gets no requests, and comes back
+// when its checks pass.
 func TestFallAndRise(t *testing.T) {
 	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
 		s.Update(parseBackends("a:1", "b:1"))
@@ -147,6 +151,7 @@ func TestRequestsWaitAtStartup(t *testing.T) {
 	})
 }
 
+// TestAllDownFailsAtOnce: a request does not wait if every backend has failed its check.
 func TestAllDownFailsAtOnce(t *testing.T) {
 	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
 		n.setDown("a:1", true)
@@ -161,6 +166,8 @@ func TestAllDownFailsAtOnce(t *testing.T) {
 	})
 }
 
+// TestRefusingIsTheLastResort: a backend that has refused three connections gets requests only if
+// no other backend is up.
 func TestRefusingIsTheLastResort(t *testing.T) {
 	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
 		s.Update(parseBackends("a:1", "b:1"))
@@ -195,6 +202,8 @@ func TestRefusingIsTheLastResort(t *testing.T) {
 	})
 }
 
+// TestTriedIsAvoidedButNotForbidden: a retry avoids the backends on which it has failed while there
+// are others. A keyed request goes only to a backend with idempotency=key.
 func TestTriedIsAvoidedButNotForbidden(t *testing.T) {
 	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *fakeNetwork) {
 		s.Update(parseBackends("a:1", "b:1 idempotency=key"))
@@ -219,6 +228,8 @@ func TestTriedIsAvoidedButNotForbidden(t *testing.T) {
 	})
 }
 
+// TestQueueIsFIFO: three requests wait for one slot. The first two get it in order, and the third
+// times out. Each reports its number, negated if it has failed.
 func TestQueueIsFIFO(t *testing.T) {
 	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, _ *fakeNetwork) {
 		s.Update(parseBackends("a:1 maxconn=1"))
@@ -254,6 +265,8 @@ func TestQueueIsFIFO(t *testing.T) {
 	})
 }
 
+// TestUpdateKeepsAndRemoves: an update keeps the state of a backend whose address stays the same. A
+// removed backend is no longer checked, and is listed as leaving until its last request ends.
 func TestUpdateKeepsAndRemoves(t *testing.T) {
 	withFakeTimeSet(t, Config{}, func(t *testing.T, s *Set, n *fakeNetwork) {
 		s.Update(parseBackends("a:1", "b:1"))
@@ -294,6 +307,8 @@ func TestUpdateKeepsAndRemoves(t *testing.T) {
 	})
 }
 
+// TestHTTPCheck checks the result, in HAProxy's notation, for each response to an HTTP check. For
+// "hang" the backend never responds.
 func TestHTTPCheck(t *testing.T) {
 	for response, want := range map[string]string{
 		"HTTP/1.1 200 OK\r\n\r\n":                      "L7OK 200",
@@ -338,6 +353,8 @@ func TestHTTPCheck(t *testing.T) {
 	}
 }
 
+// TestParse covers valid descriptions of backends, and checks that each invalid one gets an error
+// with a hint.
 func TestParse(t *testing.T) {
 	full := "10.0.0.1:80 slowstart=30s check=/ok check-host=x.org check-status=200,204 check-body=a%20b check-interval=1s check-fast-interval=100ms " +
 		"check-down-interval=5s check-timeout=900ms check-rise=1 check-fall=4 proto=h2 send-proxy=v2"
@@ -378,6 +395,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
+// FuzzParse: the address and the check path of an accepted backend contain no whitespace.
 func FuzzParse(f *testing.F) {
 	f.Add("10.0.0.1:80 weight=3 check=/ok idempotency=key")
 	f.Fuzz(func(t *testing.T, v string) {

@@ -14,6 +14,7 @@ import (
 // This file connects a Server to package liveness. Its watcher detects within about a second that a
 // backend has gone "silent": the machine no longer answers packets, or is frozen. Such a backend
 // leaves the rotation, which means that it gets requests only if no other backend is up.
+
 // startWatching registers the backend with the liveness watcher. A backend on a Unix socket cannot
 // go silent.
 func (s *Server) startWatching() {

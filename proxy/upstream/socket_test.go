@@ -9,6 +9,8 @@ import (
 	"testing"
 )
 
+// TestParseSockets covers the descriptions of backends with a Unix socket or FastCGI. An empty
+// expectation means that the description is valid.
 func TestParseSockets(t *testing.T) {
 	t.Parallel()
 	for value, want := range map[string]string{ // a part of the expected error
