@@ -128,7 +128,7 @@ func writeUntilRefused(c *redis.Client, id int, last *atomic.Int64) {
 func TestMoveFromBusyRedis(t *testing.T) {
 	source := startRedis(t)
 	ctx := t.Context()
-	nodes, stops := startCluster(t, 3)
+	nodes, stops := startCluster(t, 3) // nodes[0] is the leader
 	source.Set(ctx, "large", strings.Repeat("z", 3<<20), 0)
 	fill := []any{}
 	for i := range 500 {
@@ -160,6 +160,7 @@ func TestMoveFromBusyRedis(t *testing.T) {
 		t.Errorf("write during the migration: %s", got)
 	}
 	source.FunctionLoad(ctx, library("later"))
+	// Break the replication link, then stop the leader.
 	source.Do(ctx, "CLIENT", "KILL", "TYPE", "replica")
 	if err := stops[0](); err != nil {
 		t.Fatal(err)
@@ -167,6 +168,7 @@ func TestMoveFromBusyRedis(t *testing.T) {
 	second, third := isReplicating(nodes[1]), isReplicating(nodes[2])
 	testkit.Eventually(t, "the next leader", func() bool { return second() || third() })
 	testkit.Eventually(t, "the switch", func() bool { return dial(t, nodes[1]).ask("PINGD FOLLOW SWITCH") == "+OK" })
+	// The switch makes the source refuse writes, which ends the writers.
 	writers.Wait()
 	target := redisClient(t, nodes[2].Addrs()["redis"])
 	testkit.Eventually(t, "the last writes", func() bool { return target.Set(ctx, "after", 1, 0).Err() == nil })

@@ -20,6 +20,9 @@ const (
 	gcInterval = time.Second
 )
 
+// gcTolerance is how far the wanted GOGC must be from the current value before it is changed.
+const gcTolerance = 2
+
 // gcPercent returns the value of GOGC for the given number of live bytes.
 func gcPercent(live uint64) int {
 	return int(min(garbagePercent+baseGarbageBytes*100/max(live, 1), defaultGCPercent))
@@ -43,7 +46,7 @@ func limitGarbage(ctx context.Context) {
 		}
 		metrics.Read(live)
 		// Small differences are ignored, because each change briefly stops the process.
-		if want := gcPercent(live[0].Value.Uint64()); want > current+2 || want < current-2 {
+		if want := gcPercent(live[0].Value.Uint64()); want > current+gcTolerance || want < current-gcTolerance {
 			debug.SetGCPercent(want)
 			current = want
 		}

@@ -17,7 +17,7 @@ func (c *connection) info(name string) int64 {
 	c.t.Helper()
 	size, _ := strconv.Atoi(strings.TrimPrefix(c.ask("INFO"), "$"))
 	text := make([]byte, size+2)
-	if _, err := io.ReadFull(c.r, text); err != nil {
+	if _, err := io.ReadFull(c.reader, text); err != nil {
 		c.t.Fatal(err)
 	}
 	_, after, _ := strings.Cut(string(text), "\r\n"+name+":")
@@ -34,11 +34,12 @@ func TestMaxMemory(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		cfg := singleNodeConfig(t, t.TempDir())
 		cfg.MaxMemory = engine.Limit{Bytes: 100_000}
-		cfg.KeepPrefix = "/mine/"
+		cfg.KeepPrefix = "/mine/" // never evicted
 		n, _ := startNode(t, cfg)
 		c := dial(t, n)
 		value := strings.Repeat("x", 1000)
 		c.ask("SET /mine/a " + value)
+		// Without an eviction policy, writes are refused after about 100 values of 1000 bytes.
 		set := 0
 		for ; set < 1000; set++ {
 			if got := c.ask(fmt.Sprintf("SET key:%d %s", set, value)); got != "+OK" {

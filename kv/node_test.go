@@ -32,7 +32,7 @@ func singleNodeConfig(t *testing.T, dir string) Config {
 	t.Helper()
 	redis, raft := testkit.Listen(t), testkit.Listen(t)
 	cfg := Config{
-		Name: "s1", Dir: dir, Redis: redis, Raft: raft, Reserve: -1,
+		Name: "s1", Dir: dir, Redis: redis, Raft: raft, Reserve: -1, // the free space of the real disk does not matter
 		Advertised: Addresses{Redis: redis.Addr().String(), Raft: raft.Addr().String()},
 	}
 	if testkit.Simulated(t) {
@@ -81,14 +81,14 @@ func listens(t *testing.T, addr string) bool {
 type connection struct {
 	t *testing.T
 	net.Conn
-	r *bufio.Reader
+	reader *bufio.Reader
 }
 
 func dial(t *testing.T, n *Node) *connection {
 	t.Helper()
 	c := testkit.Dial(t, n.Addrs()["redis"])
 	_ = c.SetDeadline(time.Now().Add(testkit.Patience))
-	return &connection{t, c, bufio.NewReader(c)}
+	return &connection{t: t, Conn: c, reader: bufio.NewReader(c)}
 }
 
 // ask sends a line and returns the first line of the reply.
@@ -97,7 +97,7 @@ func (c *connection) ask(line string) string {
 	if _, err := io.WriteString(c, line+"\r\n"); err != nil {
 		c.t.Fatal(err)
 	}
-	reply, err := c.r.ReadString('\n')
+	reply, err := c.reader.ReadString('\n')
 	if err != nil {
 		c.t.Fatalf("%s: %v", line, err)
 	}
@@ -125,7 +125,7 @@ func TestStopAndStart(t *testing.T) {
 			if err := stop(); err != nil {
 				t.Errorf("run %d: %v", run, err)
 			}
-			if _, err := c.r.ReadByte(); err == nil {
+			if _, err := c.reader.ReadByte(); err == nil {
 				t.Errorf("run %d: the connection outlived the node", run)
 			}
 			if listens(t, n.Addrs()["redis"]) {
@@ -148,7 +148,7 @@ func TestStopRepliesToCommandsInFlight(t *testing.T) {
 		}
 		replies := 0
 		next := func() bool {
-			line, err := c.r.ReadString('\n')
+			line, err := c.reader.ReadString('\n')
 			if err != nil {
 				return false
 			}
@@ -194,7 +194,7 @@ func TestAnotherNodeLeadsBeforeThePortCloses(t *testing.T) {
 		otherNodeLeads := make(chan bool, 1)
 		nodes, stops := startCluster(t, 3, func(cfg *Config) {
 			if cfg.Name == "s1" {
-				cfg.Redis = closeObserver{cfg.Redis, sync.OnceFunc(func() {
+				cfg.Redis = closeObserver{Listener: cfg.Redis, closing: sync.OnceFunc(func() {
 					otherNodeLeads <- slices.ContainsFunc(nodes, func(n *Node) bool { return n != nodes[0] && n.Replica().IsLeader() })
 				})}
 			}
@@ -226,6 +226,7 @@ func TestRunWithCanceledContext(t *testing.T) {
 	})
 }
 
+// Close releases the data directory of a node that has never run.
 func TestCloseWithoutRun(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -291,6 +292,8 @@ func TestDiscoverInvalidReplies(t *testing.T) {
 			var conns sync.WaitGroup
 			var asked atomic.Bool
 			conns.Go(func() {
+				// A fake server, which recognizes commands by single lines and sends reply for
+				// PINGD PEER.
 				for {
 					c, err := l.Accept()
 					if err != nil {
@@ -356,7 +359,7 @@ func TestStoppingAllNodesDoesNotWaitForALeader(t *testing.T) {
 				}
 				testkit.Eventually(t, "the command", func() bool { return received() > before })
 				stop(stops[2:])
-				if reply, err := c.r.ReadString('\n'); reply != "-"+replica.ErrClosed.Error()+"\r\n" {
+				if reply, err := c.reader.ReadString('\n'); reply != "-"+replica.ErrClosed.Error()+"\r\n" {
 					t.Errorf("%q, %v", reply, err)
 				}
 				stop(stops[numStopped:2])

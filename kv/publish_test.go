@@ -16,7 +16,7 @@ func (c *connection) askUntil(line, last string) {
 	c.t.Helper()
 	got := c.ask(line)
 	for got != last {
-		text, err := c.r.ReadString('\n')
+		text, err := c.reader.ReadString('\n')
 		if err != nil {
 			c.t.Fatalf("%s: %v", line, err)
 		}
@@ -34,7 +34,7 @@ func TestShardChannelsOfAllNodes(t *testing.T) {
 			})
 		}
 		subscribers := []*connection{dial(t, nodes[0]), dial(t, nodes[1])}
-		subscribers[1].askUntil("HELLO 3", "*0")
+		subscribers[1].askUntil("HELLO 3", "*0") // the reply ends with the empty list of modules
 		for _, d := range subscribers {
 			d.askUntil("SSUBSCRIBE orders", ":1")
 		}
@@ -44,10 +44,11 @@ func TestShardChannelsOfAllNodes(t *testing.T) {
 			}
 		}
 		for i, d := range subscribers {
+			// A message is an array in RESP2 and a push in RESP3.
 			one := []string{"*", ">"}[i] + "3\r\n$8\r\nsmessage\r\n$6\r\norders\r\n$5\r\nfrom0\r\n"
 			want := one + strings.Replace(one, "from0", "from1", 1)
 			got := make([]byte, len(want))
-			if _, err := io.ReadFull(d.r, got); err != nil || string(got) != want {
+			if _, err := io.ReadFull(d.reader, got); err != nil || string(got) != want {
 				t.Errorf("node %d: got %q, %v, want %q", i, got, err, want)
 			}
 		}

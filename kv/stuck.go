@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Live returns an error if the node is stuck in a way that a restart fixes: a read keeps the data
-// locked, so that no log entry can be applied.
+// Live is the node's liveness check. The replica reports that it is stuck when a log entry has not
+// been applied for too long. Live returns an error only if a restart fixes that: the entry is
+// waiting (stuck.Waiting) because a read keeps the data locked.
 //
 // A node that is stuck inside an entry counts as live. After a restart it would apply the same
 // entry from its beginning, so a watchdog would keep a long entry from ever finishing.

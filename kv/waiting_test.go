@@ -47,8 +47,8 @@ func (c *connection) sendBlocking(line string, leader *Node, waiting int) {
 func (c *connection) readElement() string {
 	c.t.Helper()
 	var lines []string
-	for range 5 {
-		line, err := c.r.ReadString('\n')
+	for range 5 { // the array's header, and two lines each for the key and the element
+		line, err := c.reader.ReadString('\n')
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -71,6 +71,7 @@ func TestOneQueueForAllNodes(t *testing.T) {
 			}
 		}
 		var waiting []*connection
+		// Nine clients block, spread over the nodes in the order 1, 0, 2.
 		for i := range 9 {
 			c := dial(t, nodes[(2*i+1)%3])
 			c.sendBlocking("BLPOP k 0", nodes[0], i+1)
@@ -118,7 +119,7 @@ func TestOneQueueForAllNodes(t *testing.T) {
 func TestNoElementIsPoppedForASilentNode(t *testing.T) {
 	for _, tc := range []struct {
 		name, push string
-		via        int
+		via        int // index of the node that receives the push
 	}{
 		{"at the leader", "RPUSH k e", 0},
 		{"through a follower", "RPUSH k e", 1},
@@ -144,7 +145,7 @@ func TestNoElementIsPoppedForASilentNode(t *testing.T) {
 				if got := dial(t, nodes[tc.via]).ask(tc.push); got != ":1" {
 					t.Fatal(got)
 				}
-				if got, _ := second.r.Peek(2); string(got) != "*2" || second.readElement() != "e" {
+				if got, _ := second.reader.Peek(2); string(got) != "*2" || second.readElement() != "e" {
 					t.Fatal("the client of the live node did not get the element")
 				}
 				if took := time.Since(began); took > 300*time.Millisecond {

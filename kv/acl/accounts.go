@@ -24,10 +24,10 @@ type Account struct {
 // accountRules are the rules of an account at one time.
 type accountRules struct {
 	user *User
-	// The two forms in which a command carries the rules into the log. Both are empty if the user
-	// may do everything.
-	complete  string // for scripts
-	reference string // for all other commands
+	// A command carries its client's rules into the log in one of two forms. Both are empty if the
+	// user may do everything.
+	complete  string // the encoded rules themselves, for commands that run a script
+	reference string // a short string that names the user, for all other commands
 }
 
 // ApplicationAccount returns the account of the clients that logged in with the application secret.

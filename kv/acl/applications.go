@@ -34,7 +34,8 @@ func newApplications() *User {
 }
 
 // patternsWithout returns patterns that match every key that does not begin with prefix, because
-// ACL has no rule that forbids keys. The pattern that matches most keys comes first.
+// ACL has no rule that forbids keys. For the prefix "ab" they are "[^a]*", "a[^b]*", "" and "a".
+// The pattern that matches most keys comes first.
 func patternsWithout(prefix string) (patterns []string) {
 	for i := range len(prefix) {
 		patterns = append(patterns, prefix[:i]+"[^"+prefix[i:i+1]+"]*")

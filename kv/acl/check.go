@@ -75,8 +75,10 @@ func (u *User) Unrestricted() bool {
 	return slices.ContainsFunc(u.selectors, func(s selector) bool { return s.allCommands && s.allKeys && s.allChannels })
 }
 
-// Check checks whether the user may run a command, which must have a valid number of words. For
-// ONCE and PINGD.FULL it also checks the command that they run.
+// Check checks whether the user may run a command, which must have a valid number of words. ONCE
+// and PINGD.FULL are wrappers that run another command, which Check also checks.
+//
+// u.legacy is set for log entries of pingd 0.2, and makes the check behave as in that release.
 func (u *User) Check(cmd *spec.Command, args [][]byte) Denial {
 	for {
 		if d := u.checkSelectors(cmd, args); d.Reason != Permitted {
@@ -87,7 +89,7 @@ func (u *User) Check(cmd *spec.Command, args [][]byte) Denial {
 			return Denial{}
 		}
 		cmd = spec.Find(args)
-		unknown := cmd == nil || (u.legacy && cmd.Level >= Level)
+		unknown := cmd == nil || (u.legacy && cmd.Level >= Level) // 0.2 does not know newer commands
 		if unknown || !cmd.ArityOK(len(args)) {
 			return Denial{} // the inner command fails when it runs
 		}
@@ -112,8 +114,8 @@ func (u *User) checkSelectors(cmd *spec.Command, args [][]byte) Denial {
 
 var followCommand = spec.Named("pingd.follow")
 
-// check checks a command with its keys and channels against the selector. See User.legacy for the
-// last argument.
+// check checks a command with its keys and channels against the selector. If legacy is set, it
+// checks as pingd 0.2 did.
 func (s *selector) check(cmd *spec.Command, args [][]byte, legacy bool) (d Denial) {
 	if !s.allCommands && !cmd.Is(spec.NoAuth) && !s.permitsCommand(cmd, args) {
 		return Denial{Reason: DeniedCommand, Object: cmd.Name}
@@ -150,7 +152,7 @@ func (s *selector) check(cmd *spec.Command, args [][]byte, legacy bool) (d Denia
 }
 
 // permitsCommand reports whether the selector permits a command, regardless of its keys and
-// channels.
+// channels. s.permitted has one bit per command, and s.firstArgs holds rules such as +select|0.
 func (s *selector) permitsCommand(cmd *spec.Command, args [][]byte) bool {
 	if s.permitted[cmd.Index/64]&(1<<(cmd.Index%64)) != 0 {
 		return true
@@ -200,6 +202,7 @@ func (u *User) CheckSort(cmd *spec.Command, args [][]byte) string {
 	if cmd == nil || len(args) < 2 || !cmd.Is(spec.KeysFromPatterns) {
 		return ""
 	}
+	// readsAll says that a selector permits both the call and reading every key.
 	readsAll := slices.ContainsFunc(u.selectors, func(s selector) bool {
 		return s.check(cmd, args, u.legacy).Reason == Permitted && (s.allKeys ||
 			slices.ContainsFunc(s.keys, func(p keyPattern) bool { return p.read && p.pattern == "*" }))

@@ -31,7 +31,7 @@ func Cat(w *resp.Writer, args [][]byte) {
 
 // GetUser implements ACL GETUSER name.
 func (a *Accounts) GetUser(w *resp.Writer, args [][]byte) {
-	u, secretHashes := a.shownUser(string(args[2]))
+	u, secretHashes := a.shownUser(string(args[2])) // secretHashes stand in for the cluster's secret
 	if u == nil {
 		w.Null()
 		return
@@ -46,7 +46,7 @@ func (a *Accounts) GetUser(w *resp.Writer, args [][]byte) {
 	w.BulkString("passwords")
 	w.Strings(append(secretHashes, u.Passwords...))
 	perms := u.Permissions()
-	writePermissions(w, perms[0])
+	writePermissions(w, perms[0]) // the root selector: the rules outside parentheses
 	w.BulkString("selectors")
 	w.Array(len(perms) - 1)
 	for _, p := range perms[1:] {
@@ -123,7 +123,7 @@ func GenPass(w *resp.Writer, args [][]byte) {
 			return
 		}
 	}
-	digits := int(math.Ceil(float64(bits) / 4))
+	digits := int(math.Ceil(float64(bits) / 4)) // a hexadecimal digit holds 4 bits
 	b := make([]byte, digits/2+1)
 	_, _ = rand.Read(b) // never fails (crypto/rand)
 	w.BulkString(hex.EncodeToString(b)[:digits])

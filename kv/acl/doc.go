@@ -19,5 +19,9 @@
 // checks it again with a [Guard], which also sees each key that the command really touches.
 //
 // Because replicas must reach the same decision for the same log entry, the checks are part of the
-// log format. Entries below [Level] are checked exactly as pingd 0.2 checked them.
+// log format. Entries whose log format version is below [Level] are checked exactly as pingd 0.2
+// checked them, which the code calls legacy.
+//
+// The keys under /pingd/ (spec.StatePrefix) hold pingd's own state, and are hidden from clients
+// that have no permission for them.
 package acl

@@ -13,8 +13,9 @@ type Guard struct {
 	cmd  *spec.Command
 	args [][]byte
 	user *User // nil if only delegated restricts the command
-	// delegated is set for the commands of a function whose library belongs to applications. They
-	// need the permissions of Applications in addition to the permissions of the user.
+	// delegated is set for the commands of a function whose library was loaded by, or on behalf of,
+	// an application (FUNCTION DELEGATE). Such commands need the fixed permissions of Applications
+	// in addition to the permissions of the calling user.
 	delegated bool
 
 	// selectors are the user's selectors that permit the call and every key that it has touched so far.
@@ -65,9 +66,10 @@ func (g *Guard) selectorPermits(s *selector, key []byte, use spec.KeyFlags) bool
 	if s.allKeys || s.permitsKey(key, use) {
 		return true
 	}
-	// For a key in the arguments Redis demands less in two cases. A command that does not reveal
-	// the value, such as SET or EXISTS, looks the key up without the permission to read. And a
-	// read may update bookkeeping inside the value, such as the position of a consumer group.
+	// Redis demands less for a key in the arguments, in two cases. A command that does not reveal
+	// the value, such as SET or EXISTS, looks the key up without the permission to read (use is
+	// Access). And a read may update bookkeeping inside the value, such as the position of a
+	// consumer group (the key is declared RW, or the command is XREADGROUP).
 	flags, declared := g.findDeclared(key)
 	if !declared || !s.permitsKey(key, flags) {
 		return false

@@ -53,6 +53,7 @@ func (l *Log) Add(r Refusal, client string) {
 	for i := range l.entries[:min(len(l.entries), mergeDepth)] {
 		if old := &l.entries[i]; old.Refusal == r && e.Time.Sub(old.Time) <= mergeWindow {
 			e.Count += old.Count
+			// Move the merged entry to the front.
 			copy(l.entries[1:i+1], l.entries[:i])
 			l.entries[0] = e
 			return

@@ -59,19 +59,19 @@ func (c *Cache) Resolve(rights string, level uint8, stored map[string]string) *U
 	case rights == "":
 		return nil
 	case level < Level:
-		return c.decode(rights, true)
+		return c.decode(rights, true /* legacy */)
 	case rights == ApplicationRights:
 		return applications
 	}
 	if name, ok := strings.CutPrefix(rights, userRightsPrefix); ok {
-		return c.decode(stored[name], false) // a deleted user has no rules, and so no permissions
+		return c.decode(stored[name], false /* legacy */) // a deleted user has no rules, and so no permissions
 	}
-	return c.decode(rights, false)
+	return c.decode(rights, false /* legacy */)
 }
 
-// decode is DecodeUser with a cache. See User.legacy for the second argument.
+// decode is DecodeUser with a cache. If legacy is set, the user checks commands as pingd 0.2 did.
 func (c *Cache) decode(rules string, legacy bool) *User {
-	key := cacheKey{rules, legacy}
+	key := cacheKey{rules: rules, legacy: legacy}
 	u := c.users[key]
 	if u == nil {
 		if c.users == nil || len(c.users) >= maxCachedUsers {

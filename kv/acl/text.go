@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// This file converts a User to text: to the rules that ACL GETUSER and ACL LIST show, and to the form
+// in which the store keeps the user. The root selector, u.selectors[0], holds the rules that are
+// outside parentheses.
+
 // Flags returns the flags that ACL GETUSER shows.
 func (u *User) Flags() []string {
 	flags := []string{"off"}
@@ -126,7 +130,7 @@ func (u *User) Encode() string {
 // DecodeUser is the inverse of Encode. A rule that this version does not understand grants nothing.
 func DecodeUser(text string) *User {
 	u := NewUser()
-	current := 0
+	current := 0 // index of the selector that the lines belong to
 	for line := range strings.SplitSeq(text, "\n") {
 		switch {
 		case line == "(":

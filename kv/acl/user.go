@@ -72,7 +72,7 @@ func (u *User) With(rules []string) (*User, error) {
 // joinSelectors turns each selector that spans several arguments, such as "(~a*" and "+get)", into
 // a single rule.
 func joinSelectors(rules []string) (joined []string, err error) {
-	open := -1
+	open := -1 // index of the rule that opened the current selector; -1 outside a selector
 	for i, rule := range rules {
 		switch {
 		case strings.HasPrefix(rule, "(") && !strings.HasSuffix(rule, ")"):
@@ -119,7 +119,7 @@ func (u *User) applyRule(rule string) error {
 		return nil
 	}
 	switch {
-	case strings.IndexByte("><#!", rule[0]) >= 0:
+	case strings.IndexByte("><#!", rule[0]) >= 0: // the operators of password rules
 		return u.setPassword(rule[0], rule[1:])
 	case rule[0] == '(' && rule[len(rule)-1] == ')':
 		return u.addSelector(rule[1 : len(rule)-1])

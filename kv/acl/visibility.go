@@ -7,16 +7,18 @@ import (
 	"pingd/kv/spec"
 )
 
-// Sees reports whether the user may learn that a key exists. As in Redis, the names of ordinary keys
-// are visible whatever the user's patterns are. A key under /pingd/ has to match one of the patterns.
+// Sees reports whether the user may learn that a key exists. As in Redis, the names of ordinary
+// keys are visible whatever the user's patterns are. A key under /pingd/, which holds pingd's own
+// state, has to match one of the patterns.
 func (u *User) Sees(key []byte) bool {
 	if !bytes.HasPrefix(key, []byte(spec.StatePrefix)) {
 		return true
 	}
-	return slices.ContainsFunc(u.selectors, func(s selector) bool { return s.allKeys || s.permitsKey(key, 0) })
+	return slices.ContainsFunc(u.selectors, func(s selector) bool { return s.allKeys || s.permitsKey(key, 0 /* neither read nor write */) })
 }
 
-// Sees is User.Sees for the current rules of the account. A deleted user sees nothing.
+// Sees is User.Sees for the current rules of the account. A nil account is an operator, who sees
+// everything. A deleted user sees nothing.
 func (a *Account) Sees(key []byte) bool {
 	if a == nil {
 		return true

@@ -24,8 +24,9 @@ type attempt struct {
 	batchIndex   int  // the position of cmd in the batch that insertAttempts built
 }
 
-// attemptOnAllKeys returns an attempt with the client's complete command. If the token is in doubt,
-// the attempt also settles it.
+// attemptOnAllKeys returns an attempt with the client's complete command. If an earlier attempt
+// under this node's ONCE token had an unknown outcome (the token is in doubt), the attempt also
+// settles the token.
 func attemptOnAllKeys(w *waiter) attempt {
 	if w.pop.token == ownTokenInDoubt {
 		return attempt{waiter: w, cmd: w.pop.settleCommand(), settlesToken: true}
@@ -41,18 +42,19 @@ func (m *Manager) startAttempts(attempts []attempt, q *queue, n int) []attempt {
 		queue    *queue
 		elements int
 	}
-	supplies := []supply{{q, n}}
+	supplies := []supply{{queue: q, elements: n}}
 	for i := 0; i < len(supplies); i++ {
 		q, elements := supplies[i].queue, supplies[i].elements
 		next := q.waiters.Front()
 		for next != nil && elements > 0 {
 			w := next.Value.(*waiter)
 			next = next.Next()
+			// The waiter is busy with another attempt, and looks at its keys again afterwards.
 			if w.inFlight() {
 				w.deferred |= requestRecheck
 				continue
 			}
-			if w.remote != nil && !w.remote.Alive() {
+			if w.remote != nil && !w.remote.Alive() { // an element for a dead node would be lost
 				m.finish(w, nil)
 				continue
 			}
@@ -69,7 +71,7 @@ func (m *Manager) startAttempts(attempts []attempt, q *queue, n int) []attempt {
 					continue // the destination has the wrong type, so the element stays for the next waiter
 				}
 				if destinationQueue := m.popQueues[destination]; destinationQueue != nil {
-					supplies = append(supplies, supply{destinationQueue, 1})
+					supplies = append(supplies, supply{queue: destinationQueue, elements: 1})
 				}
 			}
 			elements--
@@ -109,7 +111,7 @@ func (m *Manager) completeAttempt(a *attempt, storeReply []byte) (done bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	usedUp := pop.isUsedUpReply(reply)
+	usedUp := pop.isUsedUpReply(reply) // the token was settled earlier, and holds no element
 	if reply != nil && !usedUp {
 		// An error, or a reply that was stored under the token, leaves the element for the next waiter.
 		elementMayRemain := isError(reply) || pop.token.mayHaveReply()
@@ -123,10 +125,13 @@ func (m *Manager) completeAttempt(a *attempt, storeReply []byte) (done bool) {
 	if usedUp { // the engine returned the stored reply without looking at the keys
 		w.deferred |= requestRecheck
 	}
+	// The attempt has shown that no element is stored under the token, so the pop may go to the
+	// leader again.
 	if usedUp || (a.queue == nil && pop.token.mayHaveReply()) {
 		pop.markTokenEmpty(usedUp || a.settlesToken)
 		m.sendToLeaderLater()
 	}
+	// An attempt that was requested is no longer needed once all keys have been found empty.
 	onlyKeyWasEmpty := len(pop.keys) == 1 && pop.token != ownTokenInDoubt
 	if a.queue == nil || onlyKeyWasEmpty {
 		w.deferred &^= requestAttempt
@@ -157,7 +162,7 @@ func (m *Manager) failAttempt(a *attempt, err error) {
 		m.finish(w, responseUnknown)
 	case w.remote != nil: // the follower retries
 		m.finish(w, nil)
-	case w.pop.token == ownTokenInDoubt, w.pop.token == ownToken && unknown:
+	case w.pop.token == ownTokenInDoubt, w.pop.token == ownToken && unknown: // running the command again returns the same element
 		m.resolveUnknownOutcome(w)
 		if a.queue != nil {
 			// Do not start a round now, or a store that rejects commands would be retried in a busy loop.

@@ -36,7 +36,7 @@ func documentedTransitions(t *testing.T) map[string]bool {
 // the test if a waiter makes a transition that the package comment does not list.
 type cluster struct {
 	t     *testing.T
-	log   *fakeStore
+	log   *fakeStore // stands for the replicated log and the data of all nodes
 	nodes []*node
 	tasks sync.WaitGroup // messages in flight, and clients
 
@@ -137,7 +137,9 @@ func (n *node) IsLeader() bool {
 	return n.leader == n
 }
 
-// Do applies commands after a delay. If n is a follower, the leader appends the pops that they serve.
+// Do applies commands after a delay. If n is a follower, the leader appends the pops that they
+// serve. A simulated failure is ErrUncertain, whether or not the commands were applied, or
+// ErrNoLeader if they were not.
 func (n *node) Do(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
 	n.mu.Lock()
 	leader := n.leader

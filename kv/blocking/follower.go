@@ -8,7 +8,8 @@ import (
 	"pingd/kv/replica"
 )
 
-// This file holds the follower's side of waiting at the leader.
+// This file holds the follower's side of waiting at the leader: it sends the pops of this node's
+// clients to the leader's queues, each under a ONCE token, and handles the responses.
 
 // maxAtLeader limits the pops that one node sends to the leader. Each occupies a request on the
 // connection to the leader, and the limit leaves room for cancellations. Further pops wait locally.
@@ -49,6 +50,8 @@ func (m *Manager) handleLeaderResponse(w *waiter, response []byte, err error) {
 	if errors.Is(err, replica.ErrLevel) {
 		m.leaderTooOld = true
 	}
+	// The response is the client's reply, or responseUnknown, or empty if the leader gives the pop
+	// back unserved.
 	switch {
 	case bytes.Equal(response, responseUnknown), errors.Is(err, replica.ErrUncertain):
 		m.resolveUnknownOutcome(w)

@@ -8,13 +8,15 @@ import (
 	"pingd/kv/replica"
 )
 
-// This file holds the leader's side of waiting at the leader.
+// This file holds the leader's side of waiting at the leader: it queues the pops that followers
+// send. A request arrives as a replica.Question, whose body starts with a byte for its kind and
+// which is answered when the wait is over.
 
 // remoteNode is another node whose clients wait at this one. Manager.mu protects its fields.
 type remoteNode struct {
 	numWaiters  int
 	lastContact time.Time
-	probe       func() // replica.Question.Probe
+	probe       func() // waits until the node has responded or is overdue
 }
 
 // handleRequest handles a request from the Manager of another node (see replica.ServerHooks). A
@@ -27,7 +29,7 @@ func (m *Manager) handleRequest(request replica.Question) {
 		w := m.remoteWaiters[string(body[1:])]
 		m.mu.Unlock()
 		if w != nil {
-			m.leave(w, false)
+			m.leave(w, false /* disconnected */)
 		}
 	case len(body) > 1 && body[0] == waitRequest && m.store.IsLeader():
 		if pop, waited := m.decodeWaitRequest(body[1:]); pop != nil {
@@ -50,7 +52,7 @@ func (m *Manager) startRemotePop(request replica.Question, pop *popCommand, sinc
 	}
 	m.remoteWaiters[token] = w
 	m.retainRemoteNode(request)
-	stopWatching := context.AfterFunc(request.Ctx, func() { m.leave(w, true) })
+	stopWatching := context.AfterFunc(request.Ctx, func() { m.leave(w, true /* disconnected */) })
 	w.deliver = func(reply []byte) {
 		if m.remoteWaiters[token] == w {
 			delete(m.remoteWaiters, token)

@@ -121,7 +121,7 @@ func (m *Manager) Wait(ctx context.Context, cmd engine.Command, start time.Time,
 	}}
 
 	var timeout time.Duration
-	var confirmedEmpty bool
+	var confirmedEmpty bool // a linearizable read has found the keys of a pop empty
 	if read := engine.ParseWaitingRead(cmd.Resolve(), cmd.Args); read != nil {
 		w.stream = newStreamRead(ctx, cmd, read)
 		defer w.stream.release()
@@ -191,7 +191,7 @@ func (m *Manager) KeysChanged(events []engine.Event) {
 		if e.Class == engine.ClassZSet || e.Class == engine.ClassGeneric {
 			m.popKeyChanged(e, sortedSetType)
 		}
-		if groups := m.streamQueues[queueKey{e.DB, streamType, string(e.Key)}]; groups != nil {
+		if groups := m.streamQueues[queueKey{db: e.DB, typ: streamType, name: string(e.Key)}]; groups != nil {
 			// Any event but xadd may have removed the stream or a group, which concerns all consumers.
 			m.wakeStreamReads(groups, e.Name != "xadd")
 		}
@@ -214,7 +214,7 @@ func (m *Manager) wakeAll() {
 		m.serveSoon(q)
 	}
 	for _, groups := range m.streamQueues {
-		m.wakeStreamReads(groups, true)
+		m.wakeStreamReads(groups, true /* allConsumers */)
 	}
 }
 

@@ -14,9 +14,14 @@ import (
 	"pingd/kv/replica"
 )
 
+// These tests drive one Manager through races that are hard to produce in a cluster. fakeStore
+// applies commands directly to an engine, and its hook beforeDo can delay or fail them. A token is
+// the name in "ONCE token ms command", under which the engine stores the command's reply. A token
+// is in doubt after an attempt with an unknown outcome, until the node settles it.
+
 // waitRequestFor returns the waitRequest for a command, which need not be valid.
 func waitRequestFor(words string) []byte {
-	return encodeWaitRequest(&popCommand{proto: 2, args: command(words).Args}, 0)
+	return encodeWaitRequest(&popCommand{proto: 2, args: command(words).Args}, 0 /* waited */)
 }
 
 // newRequest returns a request from a node that is alive.
@@ -39,7 +44,8 @@ func (patientClient) Sleep(timeout time.Duration, _ func() bool) (bool, error) {
 func (patientClient) Wake()     {}
 func (patientClient) ID() int64 { return 1 }
 
-// Nodes of release 0.2 send and expect exactly these bytes.
+// Nodes of release 0.2 send and expect exactly these bytes: the kind 'w', 300 as a uvarint, and the
+// encoded command, in which a length precedes each word.
 func TestWaitRequestFormat(t *testing.T) {
 	got := encodeWaitRequest(parsePop(command("ONCE t 60000 BLPOP k 0")), 300*time.Millisecond)
 	if want := "w\xac\x02\x01\x00\x00\x02\x06\x04ONCE\x01t\x0560000\x05BLPOP\x01k\x010"; string(got) != want {
@@ -55,7 +61,7 @@ func FuzzRequest(f *testing.F) {
 	} {
 		f.Add(waitRequestFor(words))
 	}
-	f.Add([]byte("lt"))
+	f.Add([]byte("lt")) // a cancelRequest for the token t
 	f.Fuzz(func(t *testing.T, body []byte) {
 		m := NewManager(newFakeStore(), nil)
 		responses := 0
@@ -64,7 +70,7 @@ func FuzzRequest(f *testing.F) {
 			t.Errorf("%d responses to %q, and %d waiters", responses, body, waiting)
 		}
 		for _, w := range m.remoteWaiters {
-			m.leave(w, true)
+			m.leave(w, true /* disconnected */)
 		}
 		if responses != 1 || m.BlockedPops() != 0 || len(m.popQueues) != 0 {
 			t.Errorf("%d responses to %q in the end, and %d waiters", responses, body, m.BlockedPops())
@@ -72,6 +78,8 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
+// The leader queues a request only if it is a valid pop under ONCE, and responds to any other
+// request at once.
 func TestLeaderQueuesOnlyValidPopsWithAToken(t *testing.T) {
 	m := NewManager(newFakeStore(), nil)
 	for words, wantQueued := range map[string]bool{
@@ -97,8 +105,8 @@ func TestRepeatedKeyOfALostNode(t *testing.T) {
 		request.Alive = func() bool { return alive }
 		m.handleRequest(request)
 	}
-	send("lost", "ONCE t 60000 BLPOP k k 0", false)
-	send("alive", "ONCE u 60000 BLPOP k 0", true)
+	send("lost", "ONCE t 60000 BLPOP k k 0", false /* alive */)
+	send("alive", "ONCE u 60000 BLPOP k 0", true /* alive */)
 	if err := m.DoAndServe(t.Context(), []engine.Command{command("RPUSH k a")}, &engine.Replies{}); err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +151,7 @@ func TestRejectedAttemptIsRetriedAtIntervals(t *testing.T) {
 		runManager(t, m)
 		time.AfterFunc(100*time.Millisecond, func() {
 			store.engine.Apply(engine.Stamp{UnixMilli: 1}, []engine.Command{command("RPUSH k a")}, &engine.Replies{})
-			m.Restored()
+			m.Restored() // makes the Manager check all keys
 		})
 		m.Wait(t.Context(), command("BLPOP k 1"), time.Now(), patientClient{})
 		time.Sleep(time.Second)
@@ -356,6 +364,7 @@ func TestOrderOfPopsThatArriveTogether(t *testing.T) {
 	m := NewManager(newFakeStore(), nil)
 	now := time.Now()
 	pop := parsePop(command("BLPOP k 0"))
+	// The map gives the time of arrival for each connection ID.
 	for id, delay := range map[int64]time.Duration{1: 2 * sameArrival, 2: sameArrival / 2, 3: 0, 4: -sameArrival} {
 		m.enqueue(&waiter{pop: pop, since: now.Add(delay), clientID: id})
 	}
@@ -380,14 +389,14 @@ func TestDuePopLeavesAfterTheLastRound(t *testing.T) {
 			m.enqueue(w)
 			m.applyKeyCheck(w, keyCheck{length: 1})
 			if when == "before" {
-				m.leave(w, false)
+				m.leave(w, false /* disconnected */)
 			}
 			<-m.wake // this round never starts
 			stopped, stop := context.WithCancel(t.Context())
 			stop()
 			m.Run(stopped)
 			if when == "after" {
-				m.leave(w, false)
+				m.leave(w, false /* disconnected */)
 			}
 			if !left {
 				t.Errorf("a client that leaves %s the last round waits forever", when)

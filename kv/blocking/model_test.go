@@ -55,6 +55,7 @@ type model struct {
 	finished []*modelClient      // since the last comparison
 }
 
+// modelClient is a real blocked client, with the result that the model expects for it.
 type modelClient struct {
 	*client
 	words    string
@@ -114,7 +115,7 @@ func TestAgainstModel(t *testing.T) {
 			for step := range 150 {
 				n := c.nodes[rng.IntN(len(c.nodes))]
 				switch action := rng.IntN(10); {
-				case action < 5:
+				case action < 5: // a client blocks
 					var timeout time.Duration
 					blocked := &modelClient{}
 					if rng.IntN(2) == 0 { // times out in the middle of a later step
@@ -127,7 +128,7 @@ func TestAgainstModel(t *testing.T) {
 					}
 					blocked.client = n.block(blocked.words)
 					ref.blocked = append(ref.blocked, blocked)
-				case action < 8:
+				case action < 8: // an element is pushed
 					key, words := randomPush(rng, step)
 					ref.elements[key] = append(ref.elements[key], fmt.Sprint("e", step))
 					if rng.IntN(3) == 0 {
@@ -135,12 +136,12 @@ func TestAgainstModel(t *testing.T) {
 					} else {
 						_ = n.manager.DoAndServe(t.Context(), []engine.Command{command(words)}, &engine.Replies{})
 					}
-				case action == 8 && len(ref.blocked) > 0:
+				case action == 8 && len(ref.blocked) > 0: // a client disconnects or is unblocked
 					leaving := ref.blocked[rng.IntN(len(ref.blocked))]
 					leaving.interrupt <- rng.IntN(2) == 0
 					ref.finish(leaving)
 				default:
-					c.changeLeader(n, rng.IntN(2) == 0)
+					c.changeLeader(n, rng.IntN(2) == 0 /* crash */)
 				}
 				ref.serve()
 				time.Sleep(stepTime)
@@ -181,16 +182,16 @@ func testOverlappingOperations(t *testing.T, seed uint64, failures bool) {
 	for step := range acknowledged {
 		n := c.nodes[rng.IntN(len(c.nodes))]
 		switch action := rng.IntN(20); {
-		case action < 9:
+		case action < 9: // a client blocks
 			_, words := randomBlock(rng, time.Duration(1+rng.IntN(100))*time.Millisecond)
 			clients = append(clients, n.block(words))
-		case action < 16:
+		case action < 16: // an element is pushed
 			_, words := randomPush(rng, step)
 			pushes.Go(func() {
 				err := n.manager.DoAndServe(t.Context(), []engine.Command{command(words)}, &engine.Replies{})
 				acknowledged[step] = err == nil
 			})
-		case action < 19 && len(clients) > 0:
+		case action < 19 && len(clients) > 0: // a recent client disconnects or is unblocked
 			recent := clients[max(0, len(clients)-1-rng.IntN(4))]
 			disconnect := !failures && rng.IntN(2) == 0
 			if len(recent.interrupt) == 0 {

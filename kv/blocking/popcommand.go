@@ -12,9 +12,9 @@ import (
 
 // popCommand is a parsed blocking command on lists or sorted sets.
 type popCommand struct {
-	db, proto uint8
-	client    uint64 // engine.Command.Client
-	rights    string // engine.Command.Rights
+	db, proto uint8  // the client's database and RESP version
+	client    uint64 // the client's ID for CLIENT TRACKING NOLOOP (engine.Command.Client)
+	rights    string // the client's ACL permissions (engine.Command.Rights)
 
 	args    [][]byte // the command, without ONCE
 	keys    [][]byte // the keys that it pops from
@@ -67,10 +67,14 @@ func parsePop(cmd engine.Command) *popCommand {
 }
 
 // queueKey identifies the i-th key of the command.
-func (p *popCommand) queueKey(i int) queueKey { return queueKey{p.db, p.typ, string(p.keys[i])} }
+func (p *popCommand) queueKey(i int) queueKey {
+	return queueKey{db: p.db, typ: p.typ, name: string(p.keys[i])}
+}
 
 // destination identifies the list that a command with p.moves pushes to.
-func (p *popCommand) destination() queueKey { return queueKey{p.db, listType, string(p.args[2])} }
+func (p *popCommand) destination() queueKey {
+	return queueKey{db: p.db, typ: listType, name: string(p.args[2])}
+}
 
 // command returns args as a command of p's client, with the ONCE prefix if p has a token.
 func (p *popCommand) command(args [][]byte) engine.Command {

@@ -33,7 +33,8 @@ func (m *Manager) DoAndServe(ctx context.Context, cmds []engine.Command, out *en
 		}
 		return err
 	}
-	out.Cut = out.Cut || replies.Cut
+	out.Cut = out.Cut || replies.Cut // the store stopped reads whose replies exceeded ReadLimit
+	// Pass the reply to each inserted attempt to its waiter, and the other replies to the caller.
 	for i := range batch {
 		if len(attempts) > 0 && attempts[0].batchIndex == i {
 			m.completeAttempt(&attempts[0], replies.At(i))
@@ -160,11 +161,12 @@ func forEachPush(cmd *engine.Command, fn func(key queueKey, elements int)) {
 		if flags&(spec.Insert|spec.Update) == 0 {
 			return
 		}
+		// Generic commands and scripts may create a key of either type.
 		if call.Group != spec.GroupSortedSet {
-			fn(queueKey{cmd.DB, listType, string(key)}, elements)
+			fn(queueKey{db: cmd.DB, typ: listType, name: string(key)}, elements)
 		}
 		if call.Group != spec.GroupList {
-			fn(queueKey{cmd.DB, sortedSetType, string(key)}, elements)
+			fn(queueKey{db: cmd.DB, typ: sortedSetType, name: string(key)}, elements)
 		}
 	})
 }

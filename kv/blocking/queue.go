@@ -69,7 +69,7 @@ func (m *Manager) enqueue(w *waiter) {
 	if w.stream != nil {
 		m.numStreamReads.Add(1)
 		for _, name := range w.stream.Keys {
-			key := queueKey{w.stream.cmd.DB, streamType, string(name)}
+			key := queueKey{db: w.stream.cmd.DB, typ: streamType, name: string(name)}
 			m.streamQueue(key, string(w.stream.Group)).insert(w)
 		}
 		return
@@ -90,9 +90,9 @@ func (q *queue) insert(w *waiter) {
 	}
 	switch {
 	case prev == nil:
-		w.places = append(w.places, place{q, q.waiters.PushFront(w)})
+		w.places = append(w.places, place{queue: q, element: q.waiters.PushFront(w)})
 	case prev.Value != w: // a command that names a key twice gets only one place
-		w.places = append(w.places, place{q, q.waiters.InsertAfter(w, prev)})
+		w.places = append(w.places, place{queue: q, element: q.waiters.InsertAfter(w, prev)})
 	}
 }
 

@@ -74,7 +74,7 @@ func (m *Manager) planRound() []attempt {
 	var attempts []attempt
 	for i, q := range queues {
 		length, _ := resp.ParseIntReply(lengths.At(i))
-		elements := max(int(length), q.minLength)
+		elements := max(int(length), q.minLength) // this node's data may lag behind the leader's
 		q.minLength = 0
 		attempts = m.startAttempts(attempts, q, elements)
 	}
@@ -130,12 +130,12 @@ func commandsOf(attempts []attempt) []engine.Command {
 // popKeyChanged marks the queue of an event's key as ready. A deletion takes the mark back, so a
 // push whose elements were all popped in the same log entry causes no round. The caller holds m.mu.
 func (m *Manager) popKeyChanged(e *engine.Event, typ keyType) {
-	q := m.popQueues[queueKey{e.DB, typ, string(e.Key)}]
+	q := m.popQueues[queueKey{db: e.DB, typ: typ, name: string(e.Key)}]
 	switch {
 	case q == nil:
 	case e.Name != "del":
 		m.markReady(q)
-	case q.minLength == 0:
+	case q.minLength == 0: // otherwise the key is known to have had elements that this node may not see yet
 		q.ready = false
 	}
 }

@@ -13,8 +13,8 @@ import (
 
 // streamRead is a parsed XREAD or XREADGROUP with BLOCK.
 type streamRead struct {
-	*engine.WaitingRead
-	cmd engine.Command // with each ID "$" resolved, once the first attempt has started
+	*engine.WaitingRead                // the keys, IDs and options; Group is nil for XREAD
+	cmd                 engine.Command // with each ID "$" resolved, once the first attempt has started
 
 	storeCtx context.Context // for attempts, which run to completion even if the client leaves
 	waitCtx  context.Context // done when the wait is over

@@ -40,7 +40,7 @@ func (c *Client) Backup(ctx context.Context, stale bool) (io.ReadCloser, error) 
 		// all of backupStartTimeout.
 		ping := call{client: c, args: []any{"PING"}, idempotent: true, nodes: seeds, probe: true}
 		if !stale {
-			ping.args, ping.prefer = []any{"PINGD", "MEMBERS"}, listsLeader
+			ping.args, ping.prefer = []any{"PINGD", "MEMBERS"}, listsLeader // prefer a node that knows the leader
 		}
 		if winner, _ := ping.run(ctx); winner != nil {
 			seeds = moveToFront(seeds, winner.node)
@@ -81,7 +81,8 @@ func (c *Client) backupFrom(ctx context.Context, addr string, stale bool) (io.Re
 	return s, nil
 }
 
-// backupError converts an error reply of a node to an error of this package.
+// backupError converts an error reply of a node to an error of this package. A reply that means
+// that the command did not run is returned unchanged, so that Backup tries the next node.
 func backupError(addr string, secretGiven bool, err error) error {
 	var reply resp.ReplyError
 	if !errors.As(err, &reply) {

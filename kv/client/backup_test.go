@@ -42,6 +42,8 @@ func startCannedServer(t *testing.T, reply string) string {
 	return ln.Addr().String()
 }
 
+// newClient returns a client of addrs that is closed after the test. An empty secret means no
+// password.
 func newClient(t *testing.T, secret string, addrs ...string) *client.Client {
 	t.Helper()
 	var secrets []string
@@ -56,13 +58,16 @@ func newClient(t *testing.T, secret string, addrs ...string) *client.Client {
 	return c
 }
 
+// Backup skips unreachable nodes, detects an incomplete stream, and maps error replies to this
+// package's errors. A backup is a streamed string: "$?", then chunks that each begin with
+// ";length", then ";0".
 func TestBackupStream(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx := t.Context()
 		good := startCannedServer(t, "$?\r\n;5\r\nHello\r\n;0\r\n")
 		refused := startCannedServer(t, "-ERR unknown command 'PINGD'\r\n")
 		c := newClient(t, "", unusedAddr, good)
-		rc, err := c.Backup(ctx, false)
+		rc, err := c.Backup(ctx, false /* stale */)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +78,7 @@ func TestBackupStream(t *testing.T) {
 			t.Error(err)
 		}
 
-		rc, err = newClient(t, "", startCannedServer(t, "$?\r\n;5\r\nHel")).Backup(ctx, true)
+		rc, err = newClient(t, "", startCannedServer(t, "$?\r\n;5\r\nHel")).Backup(ctx, true /* stale */)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -123,7 +128,7 @@ func TestLoadAndBackupOfARealStore(t *testing.T) {
 		c := newClient(t, "", nodes[0].redis)
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		// "s" = "ab" in two parts.
+		// The payload, in the format of package loadfmt, sets the key "s" to "ab" in two parts.
 		payload := []byte("\x01k\x01\x01s\x00\x01am\x01\x01s\x01b")
 		for range 2 {
 			got, err := c.Load(ctx, "token", payload)

@@ -215,6 +215,7 @@ func (c *call) race(ctx context.Context) (*attempt, error) {
 	return nil, &c.failure
 }
 
+// candidates returns the nodes that the call may try, best first.
 func (c *call) candidates(ctx context.Context) ([]*node, error) {
 	all, err := c.client.candidates(ctx) // also reports that the client is closed
 	if c.nodes != nil {
@@ -236,7 +237,7 @@ func (c *call) nextNode(nodes []*node) (next *node, due time.Time) {
 			next, due = n, s.due
 		}
 	}
-	if c.sender.Load() != nil { // no further attempt while the command may be running
+	if c.sender.Load() != nil { // no further attempt while a command that must not run twice may be running
 		return next, time.Now().Add(time.Hour)
 	}
 	if c.latest == nil {
@@ -271,6 +272,7 @@ func (c *call) startAttempt(ctx context.Context, n *node) {
 		s = &retrySchedule{delays: backoff.Exponential{Min: backoffMin, Max: backoffMax}}
 		c.tried[n] = s
 	}
+	// An earlier attempt at this node is still without a reply.
 	if slices.ContainsFunc(c.pending, func(a *attempt) bool { return a.node == n }) {
 		s.unanswered++
 		c.recordOutcome(n, silent, context.DeadlineExceeded)

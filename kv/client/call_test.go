@@ -12,6 +12,11 @@ import (
 	"pingd/integration/testkit"
 )
 
+// These tests cover calls to slow and silent nodes. A fakeNode (startFake) is a server whose
+// replies a function defines; replying(x) gives x to every command but PINGD. Instead of a reply,
+// replyHang stays silent, replyClose closes the connection, and replyLate replies "late" once the
+// channel release is closed.
+
 // startSlowFake starts a node that holds back its replies to GET and INCR until release is closed.
 func startSlowFake(t *testing.T) *fakeNode {
 	return startFake(t, func(args []string) string {
@@ -30,7 +35,7 @@ func TestSlowNodeIsNotCutOff(t *testing.T) {
 				const slow = 8 * time.Second
 				f := startSlowFake(t)
 				time.AfterFunc(slow, func() { close(f.release) })
-				c := connect(t, f.addr, testkit.Addr(t))
+				c := connect(t, f.addr, testkit.Addr(t)) // nothing listens at the second address
 				began := time.Now()
 				if got := mustDo(t, c, command, "k"); got != "late" || time.Since(began) != slow {
 					t.Errorf("%v after %v", got, time.Since(began))

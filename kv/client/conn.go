@@ -36,7 +36,7 @@ func (c *Client) connect(ctx context.Context, addr string) (*conn, error) {
 	}
 	// redigo needs no timeouts, because a context limits each command. CheckReplies is needed
 	// because redigo allocates as much memory as the length in a reply claims.
-	cn := &conn{Conn: redis.NewConn(resp.CheckReplies(nc), 0, 0), raw: socket.BelowTLS(nc)}
+	cn := &conn{Conn: redis.NewConn(resp.CheckReplies(nc), 0 /* read timeout */, 0 /* write timeout */), raw: socket.BelowTLS(nc)}
 	switch {
 	case len(c.cfg.Secrets) > 0:
 		err = login(c.cfg.Secrets, func(secret string) error {

@@ -14,6 +14,12 @@ import (
 	"pingd/integration/testkit"
 )
 
+// These tests cover the client's connections. A fakeNode (startFake) is a server whose replies a
+// function defines; replying(x) gives x to every command but PINGD. Instead of a reply, replyHang
+// stays silent, replyClose closes the connection, and replyLate replies "late" once the channel
+// release is closed.
+
+// The byte slices in redigo's replies become strings, at any depth.
 func TestBytesToStrings(t *testing.T) {
 	for _, tc := range []struct{ reply, want any }{
 		{nil, nil},

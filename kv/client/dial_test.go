@@ -14,6 +14,9 @@ import (
 	"pingd/integration/testkit"
 )
 
+// These tests cover Config.Dial, which the client uses for TLS. startFake starts a node whose
+// replies a function defines, and replying(x) gives x to every command but PINGD.
+
 // dialRecorder records the calls of Config.Dial.
 type dialRecorder struct {
 	next testkit.DialFunc

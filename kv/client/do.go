@@ -30,7 +30,7 @@ func (c *Client) Do(ctx context.Context, args ...any) (any, error) {
 func (c *Client) Once(ctx context.Context, ttl time.Duration, token string, args ...any) (any, error) {
 	full := make([]any, 0, len(args)+3)
 	full = append(full, "ONCE", token, ttl.Milliseconds())
-	return c.run(ctx, true, append(full, args...))
+	return c.run(ctx, true /* idempotent */, append(full, args...))
 }
 
 // OnceIncr adds one to key for each token that has not been counted within the last ttl, and
@@ -41,7 +41,7 @@ func (c *Client) OnceIncr(ctx context.Context, key string, ttl time.Duration, to
 	for _, t := range tokens {
 		args = append(args, t)
 	}
-	reply, err := c.run(ctx, true, args)
+	reply, err := c.run(ctx, true /* idempotent */, args)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,8 @@ func (c *Client) replyDelay() time.Duration {
 	return min(max(2*usual, c.cfg.TryTimeout/3), c.cfg.TryTimeout)
 }
 
-// observeLatency adds the duration of a successful attempt to the moving average.
+// observeLatency adds the duration of a successful attempt to the moving average, with a weight of
+// a quarter.
 func (c *Client) observeLatency(took time.Duration) {
 	usual := c.latency.Load()
 	c.latency.Store(usual + (int64(took)-usual)/4) // a lost update does no harm
@@ -94,7 +95,7 @@ func (c *Client) tryNode(ctx context.Context, n *node, timeout time.Duration, ar
 // recordOutcome updates the health of a node after an attempt. It logs the beginning and the end
 // of a series of failures, and refreshes the member list if that is due.
 func (c *Client) recordOutcome(n *node, result outcome, err error) {
-	failed := !result.final()
+	failed := !result.final() // a reply, even an error that every node would give, shows that the node works
 	if failed {
 		n.markFailed(time.Now(), result)
 	} else {

@@ -17,6 +17,15 @@ import (
 	"pingd/integration/testkit"
 )
 
+// These tests cover retries and errors. A fakeNode (startFake) is a server whose replies a function
+// defines; replying(x) gives x to every command but PINGD. Instead of a reply, replyHang stays
+// silent, replyClose closes the connection, and replyLate replies "late" once the channel release
+// is closed.
+//
+// withSimRedis and startSimRedis(machine, password) run a stand-in for Redis in fake time. The
+// functions named check... also run against a real Redis in TestWithRealRedis.
+
+// New refuses a missing or malformed address, with a hint where possible.
 func TestNewChecksAddresses(t *testing.T) {
 	for _, tc := range []struct {
 		addrs []string
@@ -32,6 +41,7 @@ func TestNewChecksAddresses(t *testing.T) {
 	}
 }
 
+// Do returns each kind of reply as the documented Go type, and an error reply as a *ReplyError.
 func TestReplies(t *testing.T) { withSimRedis(t, checkReplies) }
 
 func checkReplies(t *testing.T, addr string) {
@@ -204,6 +214,7 @@ func TestOnceIncrWithLostReplies(t *testing.T) {
 	})
 }
 
+// OnceIncr refuses a reply that does not have one integer for each token.
 func TestOnceIncrChecksTheReply(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		for _, reply := range []string{"+OK\r\n", "*1\r\n:1\r\n", "*2\r\n:1\r\n$1\r\nx\r\n"} {
@@ -215,6 +226,7 @@ func TestOnceIncrChecksTheReply(t *testing.T) {
 	})
 }
 
+// A wrong password fails every kind of call without retries, with a hint for the operator.
 func TestWrongPasswordIsReportedAtOnce(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		start := time.Now()
@@ -317,6 +329,7 @@ func TestStoreRestarts(t *testing.T) {
 	})
 }
 
+// Close may be called twice, and all later calls return ErrClosed.
 func TestCloseIsFinal(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := connect(t, startFake(t, replying("+OK\r\n")).addr)
@@ -365,6 +378,7 @@ func TestStartupFailuresAreNotLogged(t *testing.T) {
 	})
 }
 
+// A store that is still unreachable after the grace period at startup is logged exactly once.
 func TestStoreThatNeverStartsIsLogged(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var log bytes.Buffer

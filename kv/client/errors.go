@@ -43,7 +43,7 @@ func (e *CallError) addFailure(addr string, err error) {
 			return
 		}
 	}
-	e.nodes = append(e.nodes, nodeFailure{addr, err})
+	e.nodes = append(e.nodes, nodeFailure{addr: addr, err: err})
 }
 
 // Error implements error.

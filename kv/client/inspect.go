@@ -31,7 +31,8 @@ func (c *Client) Each(ctx context.Context, args ...any) ([]NodeReply, error) {
 		replies[i] = NodeReply{Member: m, Err: ErrUnavailable}
 		for _, n := range nodes {
 			if n.addr == m.Redis && m.Alive {
-				wg.Go(func() { replies[i].Reply, replies[i].Err = c.tryNode(ctx, n, 3*c.cfg.TryTimeout, args) })
+				timeout := 3 * c.cfg.TryTimeout // generous, because there is no retry
+				wg.Go(func() { replies[i].Reply, replies[i].Err = c.tryNode(ctx, n, timeout, args) })
 			}
 		}
 	}
@@ -113,7 +114,7 @@ func (c *Client) connectToFollower(ctx context.Context) (*conn, error) {
 		return nil, err
 	}
 	if len(nodes) > 1 {
-		nodes = append(nodes[1:len(nodes):len(nodes)], nodes[0])
+		nodes = append(nodes[1:len(nodes):len(nodes)], nodes[0]) // move the leader to the end
 	}
 	first := c.respondingFirst(ctx, nodes)[0]
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)

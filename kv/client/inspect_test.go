@@ -35,7 +35,9 @@ func TestInspect(t *testing.T) {
 				return true
 			})
 			big := seen["big\r\n<b>"]
-			return err == nil && len(seen) == keys+1 && big.Type == "hash" && big.Bytes > 10_000 && big.Bytes < 20_000 && seen["k7"].Type == "string" && seen["k7"].Bytes > 0
+			bigIsRight := big.Type == "hash" && big.Bytes > 10_000 && big.Bytes < 20_000
+			smallIsRight := seen["k7"].Type == "string" && seen["k7"].Bytes > 0
+			return err == nil && len(seen) == keys+1 && bigIsRight && smallIsRight
 		})
 		steps := 0
 		if err := c.KeySizes(ctx, func([]client.KeySize) bool { steps++; return false }); err != nil || steps != 1 {

@@ -37,11 +37,15 @@ func (c *Client) lease(ctx context.Context, l *lease) error {
 }
 
 // lease is the state of one call of Lease or Register.
+//
+// Register keeps a backend in the registry. A backend's options, such as its weight, normally live
+// in a second key, the options key. If a proxy of an earlier release reads the registry, they must
+// be inline instead: in the backend's own key, after the address.
 type lease struct {
 	client     *Client
 	key, value string
 	ttl        time.Duration
-	changes    *changeSet
+	changes    *changeSet    // keyspace events of the key
 	backend    *Registration // set for a backend with options; its value depends on Registration.InlineOptions
 
 	written      bool // the key has been written at least once
@@ -59,6 +63,7 @@ func (l *lease) run(ctx context.Context) error {
 		// trip later.
 		l.optionsFresh = l.setOptions(ctx) == nil
 	}
+	// Wait until it is known whether the options must be inline.
 	for l.backend != nil && l.value == "" {
 		select {
 		case <-ctx.Done():
@@ -138,7 +143,7 @@ func (l *lease) renew(ctx context.Context, reason string) error {
 		}
 	}
 	l.optionsFresh = false
-	old, err := l.client.run(ctx, true, []any{"SET", l.key, l.value, "PX", l.ttl.Milliseconds(), "GET"})
+	old, err := l.client.run(ctx, true /* idempotent */, []any{"SET", l.key, l.value, "PX", l.ttl.Milliseconds(), "GET"})
 	if err != nil {
 		return err
 	}
@@ -170,7 +175,7 @@ func (l *lease) isOwnValue(value any) bool {
 func (l *lease) setOptions(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, max(l.ttl/3, time.Second))
 	defer cancel()
-	_, err := l.client.run(ctx, true, []any{"SET", OptionsPrefix + l.key, l.backend.addrWithOptions(), "PX", 2 * l.ttl.Milliseconds()})
+	_, err := l.client.run(ctx, true /* idempotent */, []any{"SET", OptionsPrefix + l.key, l.backend.addrWithOptions(), "PX", 2 * l.ttl.Milliseconds()})
 	return err
 }
 
@@ -191,10 +196,10 @@ func (l *lease) release(ctx context.Context) error {
 		return nil
 	}
 	if err == nil {
-		_, err = l.client.run(ctx, true, []any{"DEL", l.key})
+		_, err = l.client.run(ctx, true /* idempotent */, []any{"DEL", l.key})
 	}
 	if err == nil && l.backend != nil && l.value == l.backend.Addr {
-		_, err = l.client.run(ctx, true, []any{"DEL", OptionsPrefix + l.key})
+		_, err = l.client.run(ctx, true /* idempotent */, []any{"DEL", OptionsPrefix + l.key})
 	}
 	if err != nil {
 		return fmt.Errorf("remove registration %s: %w", l.key, err)

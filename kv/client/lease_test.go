@@ -9,6 +9,10 @@ import (
 	"pingd/integration/testkit"
 )
 
+// These tests cover Lease, which keeps a key alive. withSimRedis and startSimRedis(machine,
+// password) run a stand-in for Redis in fake time. The functions named check... also run against a
+// real Redis in TestWithRealRedis.
+
 // startLease runs Lease in the background. The returned function stops it and returns its error.
 func startLease(t *testing.T, c *Client, key, value string, ttl time.Duration) func() error {
 	t.Helper()
@@ -28,6 +32,8 @@ func startLease(t *testing.T, c *Client, key, value string, ttl time.Duration) f
 	return stop
 }
 
+// A lease restores its key after other clients remove or overwrite it, and deletes the key when it
+// ends.
 func TestLease(t *testing.T) { withSimRedis(t, checkLeaseRestoresItsKey) }
 
 func checkLeaseRestoresItsKey(t *testing.T, addr string) {
@@ -63,6 +69,7 @@ func checkLeaseRestoresItsKey(t *testing.T, addr string) {
 	}
 }
 
+// Each step sleeps, and then expects the key's remaining time to live in milliseconds.
 func TestLeaseIsRenewedAfterAThirdOfItsTTL(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := connect(t, startSimRedis(t, "10.0.0.1", "").addr)
@@ -98,6 +105,8 @@ func TestLeaseKeepsAnOverwrittenKey(t *testing.T) {
 	})
 }
 
+// A lease writes its key again after the store restarts, and gives up deleting it after
+// releaseTimeout if the store is down.
 func TestLeaseWithoutStore(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		server := startSimRedis(t, "10.0.0.1", "")
@@ -119,6 +128,8 @@ func TestLeaseWithoutStore(t *testing.T) {
 	})
 }
 
+// A lease that ends before it has written its key has nothing to delete. A very short time to live
+// is refused.
 func TestLeaseWithCancelledContext(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := connect(t, testkit.Addr(t))

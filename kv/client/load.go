@@ -25,7 +25,7 @@ func (c *Client) Load(ctx context.Context, token string, payload []byte) (Loaded
 	if err != nil {
 		return Loaded{}, err
 	}
-	n, err := parseIntegers("PINGD.LOAD", reply, 3)
+	n, err := parseIntegers("PINGD.LOAD", reply, 3 /* at least */)
 	if err != nil {
 		return Loaded{}, err
 	}
@@ -35,11 +35,11 @@ func (c *Client) Load(ctx context.Context, token string, payload []byte) (Loaded
 // Sizes returns the number of keys in each database (PINGD.SIZES). It returns the same errors as
 // Do.
 func (c *Client) Sizes(ctx context.Context) ([]int64, error) {
-	reply, err := c.run(ctx, true, []any{"PINGD.SIZES"})
+	reply, err := c.run(ctx, true /* idempotent */, []any{"PINGD.SIZES"})
 	if err != nil {
 		return nil, err
 	}
-	return parseIntegers("PINGD.SIZES", reply, 0)
+	return parseIntegers("PINGD.SIZES", reply, 0 /* at least */)
 }
 
 // parseIntegers converts a reply that must be an array of atLeast or more integers.

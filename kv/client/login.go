@@ -2,8 +2,9 @@ package client
 
 import "errors"
 
-// login calls try with each secret in turn until the node accepts one. While the secret is being
-// rotated, different nodes may accept different secrets.
+// login calls try with each secret in turn until the node does not reject the password, and returns
+// the last result. A client has several secrets while the cluster's secret is being rotated, when
+// different nodes may accept different secrets.
 func login(secrets []string, try func(secret string) error) error {
 	err := errors.New("no secret")
 	for _, s := range secrets {

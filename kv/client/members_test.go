@@ -16,6 +16,8 @@ import (
 	"pingd/integration/testkit"
 )
 
+// Nodes are tried in this order: the leader, healthy members, other members, seeds, and last the
+// nodes that are avoided after a failure.
 func TestRankAddrs(t *testing.T) {
 	now := time.Unix(1000, 0)
 	members := []Member{
@@ -61,14 +63,16 @@ func TestRankAddrs(t *testing.T) {
 	}
 }
 
+// Each error is classified by whether the command may have run, and whether another node is worth
+// trying.
 func TestClassify(t *testing.T) {
 	refused := &connectError{&net.OpError{Op: "dial", Err: errors.New("connection refused")}}
 	slow := &net.OpError{Op: "read", Err: timeoutError{}}
 	for _, tc := range []struct {
 		err   error
 		want  outcome
-		ran   bool
-		final bool
+		ran   bool // the command may have run without a result
+		final bool // another node would give the same result
 	}{
 		{nil, replied, false, true},
 		{redis.Error("WRONGTYPE Operation against a key holding the wrong kind of value"), rejected, false, true},
@@ -99,6 +103,7 @@ type timeoutError struct{}
 func (timeoutError) Error() string { return "i/o timeout" }
 func (timeoutError) Timeout() bool { return true }
 
+// Only commands that are known to change nothing count as safe to retry.
 func TestIsReadOnly(t *testing.T) {
 	for _, tc := range []struct {
 		args []any
@@ -120,6 +125,7 @@ func TestIsReadOnly(t *testing.T) {
 	}
 }
 
+// The member list is a JSON array, or an object with that array. Unknown fields are ignored.
 func TestParseMembers(t *testing.T) {
 	want := []Member{{Name: "a", Redis: "a:1", Voter: true, Leader: true, Alive: true}}
 	for _, text := range []string{
@@ -185,6 +191,8 @@ func TestMembersAreLearned(t *testing.T) {
 	})
 }
 
+// The methods for cluster administration send the right subcommands of PINGD and parse their
+// replies.
 func TestPingdSubcommands(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		want := []Member{{Name: "a", Redis: "127.0.0.1:1", Alive: true}}
@@ -217,6 +225,7 @@ func TestPingdSubcommands(t *testing.T) {
 	})
 }
 
+// Peers returns the replies of the nodes that respond, and fails only if no node responds.
 func TestPeers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		a := startPingdFake(t, func() []Member { return nil })

@@ -23,7 +23,7 @@ type node struct {
 	failedDials  int // consecutive failures to connect
 	avoidedUntil time.Time
 	lastCheck    time.Time     // when a subscription last checked that the node has a leader
-	cutOff       chan struct{} // see nextCutOff
+	cutOff       chan struct{} // closed and replaced when the node is found to be cut off from the majority
 }
 
 func newNode(c *Client, addr string) *node {
@@ -63,7 +63,8 @@ func (n *node) markFailed(now time.Time, result outcome) {
 	var avoid time.Duration
 	switch result {
 	case unreachable:
-		avoid = min(avoidRefused<<min(n.failedDials, 8), avoidMax)
+		const maxShift = 8 // avoids an overflow
+		avoid = min(avoidRefused<<min(n.failedDials, maxShift), avoidMax)
 		n.failedDials++
 	case silent:
 		avoid = avoidSilent

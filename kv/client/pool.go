@@ -58,7 +58,7 @@ type dialAttempt struct{ err error }
 func (p *pool) take(ctx context.Context, limit int) (*conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var awaited *dialAttempt
+	var awaited *dialAttempt // the connection that was being opened during the last wait
 	for ctx.Err() == nil {
 		if last := len(p.idle) - 1; last >= 0 {
 			cn := p.idle[last]

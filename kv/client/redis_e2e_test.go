@@ -94,6 +94,7 @@ func TestIdleConnectionIsCheckedBeforeAWrite(t *testing.T) {
 	}
 }
 
+// Without Config.LookupHost, host names are resolved by the system.
 func TestSystemResolverIsTheDefault(t *testing.T) {
 	server := startFake(t, replying("+OK\r\n"))
 	_, port, _ := net.SplitHostPort(server.addr)

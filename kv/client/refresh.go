@@ -11,7 +11,7 @@ import (
 const (
 	refreshInterval             = time.Second            // short, because the seeds may fail soon after startup
 	refreshIntervalAfterFailure = 200 * time.Millisecond // also used while the list is incomplete
-	refreshIntervalNoMemberList = time.Minute            // see Client.noMemberList
+	refreshIntervalNoMemberList = time.Minute            // the store is a plain Redis, or this password may not run PINGD
 )
 
 // refreshMembersIfStale refreshes the member list in the background if it is too old. It is called
@@ -48,6 +48,7 @@ func (c *Client) refreshMembers(ctx context.Context) {
 	if winner == nil {
 		return
 	}
+	// An error reply may show that the store has no member list to offer.
 	if err != nil {
 		if text := winner.err.Error(); strings.Contains(text, "unknown command") || strings.HasPrefix(text, "NOPERM") {
 			c.mu.Lock()

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// The registry is the set of keys through which proxies find their backends. Each backend keeps a
+// key with its address alive, and each proxy watches all keys with a prefix.
+
 // OptionsPrefix is prepended to a backend's key to form the key that holds its options, in the form
 // "host:port option ...". The options apply only while the backend's own key holds exactly that
 // address. Keeping them separate lets other programs that read the registry, in the way that confd

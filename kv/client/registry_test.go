@@ -10,7 +10,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// fakeProxies stands for the proxies of a cluster, one of which may run an earlier release.
+// fakeProxies stands for the proxies of a cluster. A proxy of an earlier release needs a backend's
+// options inline, in the backend's own key after the address.
 type fakeProxies struct {
 	mu      sync.Mutex
 	inline  bool
@@ -24,6 +25,7 @@ func (r *fakeProxies) needOptionsInline() (inline, known bool, changed <-chan st
 	return r.inline, r.known, r.changed
 }
 
+// set makes it known whether the options are needed inline, and notifies the registration.
 func (r *fakeProxies) set(inline bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -68,12 +70,12 @@ func checkServersWithOptions(t *testing.T, addr string) {
 	mustDo(t, c, "SET", "/app/old", "h:2 weight=3")
 	awaitWatched("/app/old", "h:2 weight=3")
 	awaitStored("/app/a", nil) // it is not yet known what the proxies need
-	proxies.set(false)
+	proxies.set(false /* inline */)
 	awaitWatched("/app/a", "h:1 weight=2 check=/ok")
 	awaitStored("/app/a", "h:1")
-	proxies.set(true)
+	proxies.set(true /* inline */)
 	awaitStored("/app/a", "h:1 weight=2 check=/ok")
-	proxies.set(false)
+	proxies.set(false /* inline */)
 	awaitStored("/app/a", "h:1")
 	awaitWatched("/app/a", "h:1 weight=2 check=/ok")
 

@@ -25,12 +25,14 @@ var errOtherSender = errors.New("the command was already sent to another node")
 // errSilent ends the wait for the reply of a node that no longer responds at all.
 var errSilent = fmt.Errorf("the node has stopped responding: %w", context.DeadlineExceeded)
 
-// sendOnce sends a command that must not run twice, unless another attempt has already sent it.
+// sendOnce sends a command that must not run twice, unless another attempt of the call has already
+// sent it. The attempts of a call run concurrently at different nodes, and the first to set
+// c.sender sends.
 //
 // If such a command is sent to a silent node, its outcome is unknown and the call fails. The node
 // must therefore first respond on this connection. After that, the command may take a long time, as
 // long as the node keeps responding to PING. A client that knows only one node has no alternative,
-// and skips both checks.
+// and skips both checks. A *connectError tells the call that nothing was sent.
 func (c *call) sendOnce(ctx context.Context, a *attempt, cn *conn) (any, error) {
 	nodes, _ := c.candidates(ctx) // race reports the error
 	hasChoice := len(nodes) > 1

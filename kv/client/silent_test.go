@@ -79,9 +79,11 @@ func within(t *testing.T, limit time.Duration, what string, step func(context.Co
 	}
 }
 
-// A visit waits only for the election, and is counted once. Later visits do not wait.
+// A visit is an increment by pingd's visit counter. When the leader goes silent, the next visit
+// waits only for the election, and is counted once. Later visits do not wait: they take no fake
+// time at all.
 func TestVisitsWhileLeaderIsSilent(t *testing.T) {
-	withEachSilentFault(t, true, func(t *testing.T, s *faultyStore) {
+	withEachSilentFault(t, true /* victimLeads */, func(t *testing.T, s *faultyStore) {
 		c := newClient(t, "", s.addrs()...)
 		visits := int64(0)
 		visit := func(ctx context.Context) error {
@@ -108,7 +110,7 @@ func TestVisitsWhileLeaderIsSilent(t *testing.T) {
 
 // A new client works even if its first address belongs to a failed node.
 func TestFirstAddressIsSilent(t *testing.T) {
-	withEachSilentFault(t, false, func(t *testing.T, s *faultyStore) {
+	withEachSilentFault(t, false /* victimLeads */, func(t *testing.T, s *faultyStore) {
 		s.failVictim()
 		time.Sleep(500 * time.Millisecond)
 		for name, step := range map[string]func(context.Context, *client.Client) error{
@@ -141,7 +143,7 @@ func TestFirstAddressIsSilent(t *testing.T) {
 // A write that is not idempotent is not sent on an idle connection to a leader that has just
 // failed.
 func TestWriteAvoidsSilentLeader(t *testing.T) {
-	withEachSilentFault(t, true, func(t *testing.T, s *faultyStore) {
+	withEachSilentFault(t, true /* victimLeads */, func(t *testing.T, s *faultyStore) {
 		c := newClient(t, "", s.addrs()...)
 		writeWithRetry(t.Context(), t, c, "INCR", "n")
 		s.failVictim()
@@ -156,8 +158,9 @@ func TestWriteAvoidsSilentLeader(t *testing.T) {
 	})
 }
 
+// A watch moves away from a silent follower, and reports the next change soon.
 func TestWatchLeavesSilentNode(t *testing.T) {
-	withEachSilentFault(t, false, func(t *testing.T, s *faultyStore) {
+	withEachSilentFault(t, false /* victimLeads */, func(t *testing.T, s *faultyStore) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var watcher sync.WaitGroup
 		defer watcher.Wait()

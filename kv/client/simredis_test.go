@@ -138,6 +138,7 @@ func (r *simRedis) run(s *simSession, args []string) (reply []byte) {
 		}
 		return r.apply(cmd)
 	}
+	// Confirm each new subscription.
 	for _, topic := range args[1:] {
 		reply = append(reply, "*3\r\n"+bulk(name)+bulk(topic)...)
 		reply = resp.AppendInt(reply, int64(len(s.channels)+len(s.patterns)))

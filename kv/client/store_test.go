@@ -24,13 +24,14 @@ type storeNode struct {
 	done                 chan error
 }
 
+// shutDown stops the node and waits for it. It may be called again.
 func (sn *storeNode) shutDown(t *testing.T) {
 	t.Helper()
 	sn.stop()
 	if err := <-sn.done; err != nil {
 		t.Errorf("node %s: %v", sn.name, err)
 	}
-	sn.done <- nil
+	sn.done <- nil // for the next call
 }
 
 // machineOf returns the address of the machine of node i.
@@ -98,8 +99,8 @@ func writeWithRetry(ctx context.Context, t *testing.T, c *client.Client, args ..
 	})
 }
 
-// When the leader stops, no number is missing or repeated, the lease holds and the watch
-// misses no change.
+// When the leader stops, no number of a counter is missing or repeated, the lease holds and the
+// watch misses no change.
 func TestRealStoreLosesItsLeader(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		nodes := startStore(t, 3)
@@ -140,6 +141,7 @@ func TestRealStoreLosesItsLeader(t *testing.T) {
 
 		next := int64(1)
 		var longest time.Duration
+		// count increments the counter twice per round, and checks the numbers.
 		count := func(rounds int) {
 			t.Helper()
 			for range rounds {

@@ -55,7 +55,8 @@ func (s *subscription) run(ctx context.Context) error {
 			nodes = s.client.respondingFirst(ctx, nodes)
 		}
 		n := nodes[failures%len(nodes)]
-		subscribed, err := s.listenAt(ctx, n, s.client.cfg.TryTimeout<<min(failures, 4))
+		const maxDialDoublings = 4 // the timeout for connecting doubles with each failure
+		subscribed, err := s.listenAt(ctx, n, s.client.cfg.TryTimeout<<min(failures, maxDialDoublings))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -64,7 +65,8 @@ func (s *subscription) run(ctx context.Context) error {
 			return authError(n.addr, len(s.client.cfg.Secrets) > 0, err)
 		}
 		// Losing the subscription counts as a failure even if the node sent a regular error reply.
-		// notRun is the first outcome that is not final.
+		// The outcomes that do not count as failures are ordered before notRun, so max raises them
+		// to notRun.
 		s.client.recordOutcome(n, max(result, notRun), err)
 		s.report(event{disconnected: true})
 		if subscribed {
@@ -202,7 +204,7 @@ func (s *subscription) receive(sub redis.PubSubConn) error {
 			}
 		}
 		// A client that only watches needs the current members too.
-		s.client.refreshMembersIfStale(false)
+		s.client.refreshMembersIfStale(false /* after a failure */)
 	}
 }
 

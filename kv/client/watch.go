@@ -242,7 +242,8 @@ func parseScan(reply any) (cursor string, keys []string, err error) {
 }
 
 // readValues adds the values of keys to list, omitting keys that do not exist. With includeOptions,
-// each value is merged with its options key.
+// the keys are backends, and each address is replaced by the address with options that is stored
+// under OptionsPrefix + key.
 func (c *Client) readValues(ctx context.Context, keys []string, includeOptions bool, list map[string]string) error {
 	for part := range slices.Chunk(keys, mgetCount) {
 		args := []any{"MGET"}

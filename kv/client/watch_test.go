@@ -13,6 +13,10 @@ import (
 	"pingd/integration/testkit"
 )
 
+// These tests cover Watch, which follows all keys with a prefix. withSimRedis and
+// startSimRedis(machine, password) run a stand-in for Redis in fake time. The functions named
+// check... also run against a real Redis in TestWithRealRedis.
+
 // watchRecorder records the calls that a Watch makes.
 type watchRecorder struct {
 	t    *testing.T
@@ -70,6 +74,8 @@ func (w *watchRecorder) count() int {
 	return w.calls
 }
 
+// Watch reports each change of a key with the prefix, and makes no call for writes that leave the
+// list unchanged.
 func TestWatchReportsEveryChange(t *testing.T) { withSimRedis(t, checkWatchReportsEveryChange) }
 
 func checkWatchReportsEveryChange(t *testing.T, addr string) {
@@ -123,6 +129,8 @@ func checkWatchPrefixWithSpecialCharacters(t *testing.T, addr string) {
 	}
 }
 
+// Watch reads lists that need several SCAN and MGET commands, and copes with more changes at once
+// than it tracks one by one.
 func TestWatchLongList(t *testing.T) { withSimRedis(t, checkWatchLongList) }
 
 func checkWatchLongList(t *testing.T, addr string) {
@@ -214,6 +222,7 @@ func TestWatchMovesFromAPausedNode(t *testing.T) {
 	})
 }
 
+// Every character that is special in a pattern is escaped.
 func TestEscapeGlob(t *testing.T) {
 	if got := escapeGlob(`a*b?[c]\`); got != `a\*b\?\[c\]\\` {
 		t.Error(got)

@@ -24,7 +24,8 @@ const (
 	wordOverhead = 8
 )
 
-// applier reads the replication stream from the spool and commits its commands in batches.
+// applier reads the replication stream from the spool, the file that buffers it, and commits its
+// commands in batches.
 type applier struct {
 	*session
 	commands    *backup.Commands
@@ -43,7 +44,7 @@ func (s *session) applyStream(ctx context.Context) error {
 	if err := a.flush(ctx); err != nil { // records that the link is up
 		return err
 	}
-	for s.cfg.Store.Engine().Source().State != "" {
+	for s.cfg.Store.Engine().Source().State != "" { // the stored state is empty once the migration has ended
 		if !a.commands.Buffered() && !s.spool.waitReadable(heartbeatInterval) {
 			if err := a.flush(ctx); err != nil { // refreshes the time of the last contact
 				return err
@@ -77,7 +78,8 @@ func (s *session) applyStream(ctx context.Context) error {
 // caughtUp reports whether no further input is available right now.
 func (a *applier) caughtUp() bool { return !a.commands.Buffered() && !a.spool.waitReadable(0) }
 
-// addCommand handles one command of the stream. It adds data commands to the batch.
+// addCommand handles one command of the stream. It adds data commands to the batch. A haltError
+// pauses the migration until an operator acts.
 func (a *applier) addCommand(ctx context.Context, words [][]byte) error {
 	switch strings.ToUpper(string(words[0])) {
 	case "PING":
@@ -103,7 +105,7 @@ func (a *applier) addCommand(ctx context.Context, words [][]byte) error {
 		a.state.DB = uint8(db)
 		return nil
 	}
-	if !engine.Follows(words) {
+	if !engine.Follows(words) { // the store cannot replay this command
 		if !a.state.Skip {
 			return haltError{fmt.Errorf("%s ran %s, which the store does not support; later writes were not copied", a.conn.addr, commandName(words))}
 		}
@@ -119,7 +121,7 @@ func (a *applier) addCommand(ctx context.Context, words [][]byte) error {
 			return err
 		}
 	}
-	a.batch = append(a.batch, sourceCommand{a.state.DB, words})
+	a.batch = append(a.batch, sourceCommand{db: a.state.DB, words: words})
 	a.batchSize += size
 	return nil
 }
@@ -133,7 +135,7 @@ func (a *applier) flush(ctx context.Context) error {
 	a.batch, a.publishes = nil, nil
 	a.batchSize = 0
 	if a.state.Switch && a.state.Offset >= a.state.Until {
-		err := a.commitState(ctx, "", batch)
+		err := a.commitState(ctx, "" /* ends the migration */, batch)
 		if err == nil {
 			a.logger().Info("migration complete: the cluster has all writes of the source and now accepts writes")
 		}

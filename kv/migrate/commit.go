@@ -11,6 +11,7 @@ import (
 	"pingd/kv/backoff"
 	"pingd/kv/engine"
 	"pingd/kv/replica"
+	"pingd/kv/resp"
 )
 
 // sourceCommand is a command to replay, with the database that it applies to.
@@ -28,8 +29,13 @@ func (s *session) commit(ctx context.Context, cmds []sourceCommand) error {
 	return s.commitState(ctx, string(state), cmds)
 }
 
-// commitState is commit with an encoded state. An empty state ends the migration. Retrying is safe,
-// because the engine applies the entry only if the stored state still has the expected version.
+// commitState is commit with an encoded state. An empty state ends the migration. It sends
+//
+//	PINGD.FOLLOW version state [db numwords word ...] ...
+//
+// Retrying is safe, because the engine applies the entry only if the stored state still has the
+// expected version, and otherwise replies OUTDATED. An error that a retry cannot fix is returned as
+// a haltError, which pauses the migration.
 func (s *session) commitState(ctx context.Context, state string, cmds []sourceCommand) error {
 	words := [][]byte{[]byte("PINGD.FOLLOW"), strconv.AppendUint(nil, s.version, 10), []byte(state)}
 	for _, c := range cmds {
@@ -39,13 +45,13 @@ func (s *session) commitState(ctx context.Context, state string, cmds []sourceCo
 	deadline := time.Now().Add(commitTimeout)
 	for {
 		var out engine.Replies
-		err := s.cfg.Store.Do(ctx, []engine.Command{{Proto: 2, Args: words}}, &out)
+		err := s.cfg.Store.Do(ctx, []engine.Command{{Proto: resp.RESP2, Args: words}}, &out)
 		reply := string(out.Buf)
 		current := s.cfg.Store.Engine().Source()
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err == nil && reply[0] == '*':
+		case err == nil && reply[0] == '*': // an array means success
 			s.version++
 			return s.countFailedCommands(reply)
 		case strings.HasPrefix(reply, "-OUTDATED"):

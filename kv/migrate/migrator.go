@@ -14,6 +14,7 @@ import (
 
 	"pingd/kv/backoff"
 	"pingd/kv/engine"
+	"pingd/kv/resp"
 )
 
 // migrationState is the replicated state of a migration. The engine stores it as JSON in
@@ -27,7 +28,7 @@ type migrationState struct {
 	ID     string `json:"id,omitempty"`     // the source's replication ID; empty if a snapshot is needed
 	Offset int64  `json:"offset,omitempty"` // the replication offset of the last applied command
 	DB     uint8  `json:"db,omitempty"`     // the database that the stream has selected at Offset
-	// nonzero while a snapshot is loading, when it counts the snapshot's log entries
+	// Parts counts the log entries of the snapshot that is loading. It is 0 at other times.
 	Parts int `json:"parts,omitempty"`
 
 	Progress
@@ -230,7 +231,7 @@ func (m *Migrator) updateState(ctx context.Context, change func(st migrationStat
 				return err
 			}
 		}
-		follow := engine.Command{Proto: 2, Args: [][]byte{[]byte("PINGD.FOLLOW"), strconv.AppendUint(nil, version, 10), state}}
+		follow := engine.Command{Proto: resp.RESP2, Args: [][]byte{[]byte("PINGD.FOLLOW"), strconv.AppendUint(nil, version, 10), state}}
 		var out engine.Replies
 		if err := m.cfg.Store.Do(ctx, []engine.Command{follow}, &out); err != nil {
 			return err

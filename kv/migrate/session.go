@@ -42,7 +42,7 @@ type session struct {
 	state   migrationState // the next commit stores it
 	version uint64         // the version of the stored state that the next commit replaces
 	conn    *sourceConn
-	spool   *spool
+	spool   *spool // buffers the replication stream in a file
 
 	mu       sync.Mutex
 	applied  int64     // a copy of state.Offset for sendAcks
@@ -144,7 +144,7 @@ func (s *session) run(ctx context.Context) error {
 // loaded completely. The result reports whether the source will send a new snapshot first.
 func (s *session) requestSync() (full bool, err error) {
 	canResume := !s.state.needsSnapshot()
-	id, from := "?", int64(-1)
+	id, from := "?", int64(-1) // asks for a snapshot
 	if canResume {
 		id, from = s.state.ID, s.state.Offset+1
 	}
@@ -219,7 +219,7 @@ func (s *session) recordArrival(n int) {
 		s.arrivals[last].endOffset = s.received
 		return
 	}
-	s.arrivals = append(s.arrivals, arrival{s.received, now})
+	s.arrivals = append(s.arrivals, arrival{endOffset: s.received, at: now})
 }
 
 // sendAcks reports the applied offset to the source at regular intervals, as a Redis replica does.

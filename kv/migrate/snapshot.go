@@ -21,7 +21,7 @@ func (s *session) receiveSnapshot(file *os.File) error {
 	}
 	in := deadlineReader{s.conn}
 	if mark, ok := strings.CutPrefix(line, "$EOF:"); ok {
-		_, err = io.Copy(file, &markReader{r: in, mark: []byte(mark)})
+		_, err = io.Copy(file, &markReader{source: in, mark: []byte(mark)})
 		return err
 	}
 	n, err := strconv.ParseInt(strings.TrimPrefix(line, "$"), 10, 64)
@@ -33,7 +33,8 @@ func (s *session) receiveSnapshot(file *os.File) error {
 }
 
 // loadSnapshot replaces all data in the store with the snapshot. It verifies the complete snapshot
-// first, so that the existing data survives if the snapshot is unusable.
+// first, so that the existing data survives if the snapshot is unusable. The keys are loaded in
+// parts, one log entry each. A haltError pauses the migration until an operator acts.
 func (s *session) loadSnapshot(ctx context.Context, snapshot *os.File) error {
 	if _, err := snapshot.Seek(0, io.SeekStart); err != nil {
 		return err
@@ -55,11 +56,11 @@ func (s *session) loadSnapshot(ctx context.Context, snapshot *os.File) error {
 	s.state.Parts = 1 // marks the snapshot as incomplete
 	s.state.Size = report.Bytes
 	s.state.Failed, s.state.FirstFail = 0, ""
-	if err := s.commit(ctx, []sourceCommand{{0, commandOf("FLUSHALL")}, {0, commandOf("FUNCTION", "FLUSH")}}); err != nil {
+	if err := s.commit(ctx, []sourceCommand{{words: commandOf("FLUSHALL")}, {words: commandOf("FUNCTION", "FLUSH")}}); err != nil {
 		return err
 	}
 	for _, source := range report.Libraries {
-		if err := s.commit(ctx, []sourceCommand{{0, commandOf("FUNCTION", "LOAD", source)}}); err != nil {
+		if err := s.commit(ctx, []sourceCommand{{words: commandOf("FUNCTION", "LOAD", source)}}); err != nil {
 			return err
 		}
 	}
@@ -69,7 +70,7 @@ func (s *session) loadSnapshot(ctx context.Context, snapshot *os.File) error {
 			return err
 		}
 		s.updateLag()
-		return s.commit(ctx, []sourceCommand{{0, [][]byte{[]byte("PINGD.LOAD"), payload}}})
+		return s.commit(ctx, []sourceCommand{{words: [][]byte{[]byte("PINGD.LOAD"), payload}}})
 	})
 	if err != nil {
 		return err

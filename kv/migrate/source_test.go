@@ -11,6 +11,8 @@ import (
 	"pingd/integration/testkit"
 )
 
+// The first table has the URL forms that Redis client libraries accept. The second has invalid
+// URLs, each with a part of its error.
 func TestParseSource(t *testing.T) {
 	for text, want := range map[string]source{
 		"redis://old":                       {hosts: []string{"old:6379"}},
@@ -36,7 +38,8 @@ func TestParseSource(t *testing.T) {
 	}
 }
 
-// The mark after a snapshot may arrive in pieces.
+// markReader returns a snapshot without the 40-byte mark that ends it, even if the mark arrives in
+// pieces or the snapshot resembles the mark.
 func TestMarkReader(t *testing.T) {
 	mark := strings.Repeat("m", 39) + "n"
 	for _, size := range []int{0, 1, 39, 40, 41, 200_000} {
@@ -49,16 +52,17 @@ func TestMarkReader(t *testing.T) {
 			if name == "bytes" {
 				want = body[:min(size, 100)]
 			}
-			if got, err := io.ReadAll(&markReader{r: r, mark: []byte(mark)}); err != nil || string(got) != want {
+			if got, err := io.ReadAll(&markReader{source: r, mark: []byte(mark)}); err != nil || string(got) != want {
 				t.Errorf("%s, %d bytes: got %d, %v", name, size, len(got), err)
 			}
 		}
-		if _, err := io.ReadAll(&markReader{r: strings.NewReader(body + mark[:39]), mark: []byte(mark)}); err != io.ErrUnexpectedEOF {
+		if _, err := io.ReadAll(&markReader{source: strings.NewReader(body + mark[:39]), mark: []byte(mark)}); err != io.ErrUnexpectedEOF {
 			t.Errorf("without a mark: %v", err)
 		}
 	}
 }
 
+// A spool returns exactly the bytes that another goroutine writes to it.
 func TestSpool(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s, err := newSpool(t.TempDir())

@@ -113,7 +113,7 @@ func (s *spool) waitReadable(timeout time.Duration) bool {
 // mark until the replica acknowledges the snapshot, so the mark is always the last input. The
 // reader therefore holds back the last len(mark) bytes and compares only those with the mark.
 type markReader struct {
-	r        io.Reader
+	source   io.Reader
 	mark     []byte
 	buf      []byte
 	returned int // the bytes of buf that Read has already returned
@@ -122,7 +122,7 @@ type markReader struct {
 // Read returns io.EOF at the mark, and io.ErrUnexpectedEOF if the input ends without it.
 func (m *markReader) Read(p []byte) (int, error) {
 	for {
-		if safe := len(m.buf) - m.returned - len(m.mark); safe > 0 {
+		if safe := len(m.buf) - m.returned - len(m.mark); safe > 0 { // bytes that cannot be part of the mark
 			n := copy(p, m.buf[m.returned:m.returned+safe])
 			m.returned += n
 			return n, nil
@@ -134,7 +134,7 @@ func (m *markReader) Read(p []byte) (int, error) {
 		m.returned = 0
 		at := len(m.buf)
 		m.buf = append(m.buf, make([]byte, 64<<10)...)
-		n, err := m.r.Read(m.buf[at:])
+		n, err := m.source.Read(m.buf[at:])
 		m.buf = m.buf[:at+n]
 		if n == 0 && err != nil {
 			if err == io.EOF {

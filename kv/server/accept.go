@@ -33,11 +33,13 @@ func (s *Server) acceptConns(ctx, commandCtx context.Context, conns *sync.WaitGr
 		}
 		s.setKeepAlive(nc)
 		c := newConn(commandCtx, s, nc)
+		// At maxclients, the new client may displace a connection that has not logged in yet.
 		added, displaced := s.clients.Add(c.ID, c, s.live.maxClients.Load(), c.loginPending)
 		if displaced {
 			s.stats.rejected.Add(1)
 		}
 		if !added {
+			// The server is full, but a few local connections are still served, for operators.
 			if !s.serveReserved(c, conns) {
 				s.rejectConn(nc)
 			}
@@ -56,7 +58,8 @@ func (s *Server) setKeepAlive(nc net.Conn) {
 		return
 	}
 	idle := time.Duration(seconds) * time.Second
-	_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: idle > 0, Idle: idle, Interval: max(idle/3, time.Second), Count: 3}) // fails if the client has left
+	const probes = 3                                                                                                                      // unanswered probes after which the kernel closes the connection
+	_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: idle > 0, Idle: idle, Interval: max(idle/probes, time.Second), Count: probes}) // fails if the client has left
 }
 
 // rejectConn closes a connection that exceeds maxclients.
@@ -95,6 +98,8 @@ func (s *Server) runConn(c *conn, first func()) {
 	moved = c.run()
 }
 
+// reportPanic counts and logs a panic p of a connection. If the panic happened on a goroutine of
+// the store, it logs the stack of that goroutine.
 func (s *Server) reportPanic(c *conn, p any) {
 	stack := debug.Stack()
 	if inStore, ok := p.(*replica.PanicError); ok {

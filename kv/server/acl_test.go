@@ -16,8 +16,14 @@ import (
 	"pingd/kv/resp/session"
 )
 
-// aclConversations are the conversations that involve users. Every user may PING, because the test
-// uses PING as a marker.
+// These tests cover ACL users and the two kinds of secrets: Passwords.Full for operators, who may
+// do everything, and Passwords.Apps for applications. startServer runs a server on a fake store
+// without a log, and exchange sends commands and expects exactly the given reply.
+
+// aclConversations are scripts that must get the same replies from pingd as from Redis;
+// TestConversationsMatchRecording plays them. Each line is "connection: command", and connections
+// with a 3 in their name use RESP3. Every user may PING, because the test sends PING to find the
+// end of the replies.
 var aclConversations = map[string]string{
 	"a user and its permissions": `
 a: ACL SETUSER al on >pw ~app:* %R~shared:* &news.* +@all -@dangerous -incr +config|get
@@ -193,6 +199,8 @@ func TestNobodyIsLockedOut(t *testing.T) {
 	})
 }
 
+// Without a secret, pingd's own processes connect as the user default, so that user cannot be
+// restricted.
 func TestDefaultUserWithoutSecret(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -243,6 +251,7 @@ func TestOnceNeedsThePermissionOfItsCommand(t *testing.T) {
 	})
 }
 
+// ACL LOG lists refused logins, commands and keys, newest first, and merges equal refusals.
 func TestACLLog(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)

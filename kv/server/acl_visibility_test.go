@@ -126,7 +126,7 @@ func TestApplicationsDoNotSeeSystemKeys(t *testing.T) {
 				client := login(user)
 				client.send(call + "\r\n")
 				client.readUntil(confirmation)
-				listeners = append(listeners, listener{client, call, user})
+				listeners = append(listeners, listener{testClient: client, call: call, user: user})
 			}
 		}
 		testkit.Eventually(t, "both clients of MONITOR", func() bool { return srv.monitors.count.Load() == 2 }) // they join after the reply
@@ -167,10 +167,12 @@ func TestApplicationsDoNotSeeSystemKeys(t *testing.T) {
 	})
 }
 
+// FUNCTION STATS does not show an application the arguments of a running function if they name one
+// of pingd's own keys.
 func TestFunctionStatsHidesSystemKeys(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv, login := startWithApplications(t)
-		srv.holdLongScripts()
+		srv.holdLongScripts() // the endless function sleeps until it is killed
 		caller, operator, app := login("secret"), login("secret"), login("app")
 		operator.exchange("CONFIG SET lua-time-limit 1", "+OK\r\n")
 		operator.exchange(`FUNCTION LOAD "#!lua name=l\nredis.register_function('f', function() while true do end end)"`, bulk("l"))

@@ -12,6 +12,9 @@ import (
 	"pingd/kv/resp/session"
 )
 
+// aclCommands returns the handlers for the subcommands of ACL. Users are replicated like data: each
+// change goes through the log and increases a version number, and Server.accounts is this node's
+// copy of the users.
 func aclCommands() handlers {
 	// withUsers adapts a command that shows users, which must first be brought up to date.
 	withUsers := func(run func(*acl.Accounts, *resp.Writer, [][]byte)) func(*conn, [][]byte) {
@@ -79,6 +82,7 @@ func (c *conn) aclDelUser(args [][]byte) {
 		}
 	}
 	c.Int(deleted)
+	// A client that has deleted its own user is disconnected after the reply.
 	if c.account.Load().Deleted() {
 		c.quit = true
 	}
@@ -94,6 +98,8 @@ const usersTimeout = 3 * time.Second
 // call. Concurrent calls share one request, so a flood of wrong passwords costs no more than one.
 func (s *Server) refreshUsers(ctx context.Context) { s.usersRefresh.do(ctx, s.awaitLatestUsers) }
 
+// awaitLatestUsers asks the store for the current version of the users (PINGD.USERS), and waits
+// until this node's copy has reached that version.
 func (s *Server) awaitLatestUsers(ctx context.Context) {
 	if s.cfg.Store.Status().State == replica.Forming {
 		// There are no users before there is a cluster. Not waiting lets a node with the wrong
@@ -128,6 +134,8 @@ func (s *Server) changeUser(ctx context.Context, name string, change func(before
 		if err != nil {
 			return err
 		}
+		// PINGD.USER replies with the new version of the users if it has replaced the rules, and
+		// with the current rules if they differ from before.
 		reply := out.At(0)
 		if version, ok := resp.ParseIntReply(reply); ok {
 			ctx, cancel := context.WithTimeout(ctx, usersTimeout)

@@ -10,6 +10,9 @@ import (
 	"pingd/kv/spec"
 )
 
+// These tests cover the commands that inspect and configure a node. runExchanges takes pairs of a
+// command and its exact reply.
+
 // readBulk reads a bulk string.
 func (client *testClient) readBulk() string {
 	client.t.Helper()
@@ -25,6 +28,8 @@ func (client *testClient) readBulk() string {
 	return string(b[:n])
 }
 
+// CONFIG GET and CONFIG SET have Redis's aliases, units and error texts. A failed CONFIG SET
+// changes nothing, and a new limit applies to the next command.
 func TestConfig(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		const failed = "-ERR CONFIG SET failed (possibly related to argument "
@@ -55,6 +60,8 @@ func TestConfig(t *testing.T) {
 	})
 }
 
+// The administrative commands reply as expected. The fake store is the leader n1, and has one
+// follower, n2 at port 7002.
 func TestServerCommands(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -94,6 +101,7 @@ func TestServerCommands(t *testing.T) {
 	})
 }
 
+// INFO has the fields that tools read, selects sections by name, and follows the node's role.
 func TestInfo(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -128,6 +136,8 @@ func TestInfo(t *testing.T) {
 	})
 }
 
+// LASTSAVE is the node's start time until there is a snapshot, whose ID (term-index-milliseconds)
+// gives the time.
 func TestLastSave(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -142,6 +152,8 @@ func TestLastSave(t *testing.T) {
 	})
 }
 
+// CLIENT LIST and CLIENT KILL select connections by their filters. The three clients have the IDs
+// 1, 2 and 3.
 func TestClientListAndKill(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -181,6 +193,8 @@ func TestClientListAndKill(t *testing.T) {
 	})
 }
 
+// CLIENT PAUSE WRITE delays writes until CLIENT UNPAUSE, but not reads, SCRIPT LOAD or read-only
+// scripts.
 func TestClientPause(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -201,6 +215,7 @@ func TestClientPause(t *testing.T) {
 	})
 }
 
+// The slow log keeps the newest entries and shortens long arguments. COMMANDLOG shows the same log.
 func TestSlowlog(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -215,12 +230,12 @@ func TestSlowlog(t *testing.T) {
 		})
 		client.send("SLOWLOG GET 1\r\n")
 		client.want("*1\r\n*6\r\n:3\r\n")
-		for range 2 {
+		for range 2 { // skip the time and the duration
 			client.reader.ReadString('\n')
 		}
 		client.want("*3\r\n$3\r\nSET\r\n$1\r\nc\r\n" + bulk(strings.Repeat("x", 128)+"... (72 more bytes)"))
-		client.readBulk()
-		client.readBulk()
+		client.readBulk() // the client's address
+		client.readBulk() // the client's name
 		runExchanges(t, client, []exchange{
 			{"COMMANDLOG LEN slow", ":2\r\n"},
 			{"COMMANDLOG GET 0 slow", "*0\r\n"},

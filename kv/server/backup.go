@@ -10,9 +10,12 @@ import (
 
 var errStopped = errors.New("server is stopping")
 
-// sendBackup replies with all data as of one log entry, in the format of package backup. The reply
-// is a streamed string, even in RESP2. If an error occurs during the reply, the connection is
-// closed, so that the client knows that the backup is incomplete.
+// sendBackup implements PINGD BACKUP. It replies with all data as of one log entry, in the format
+// of package backup. If stale is set, the backup is this node's current data, which may lack
+// acknowledged writes.
+//
+// The reply is a streamed string, even in RESP2. If an error occurs during the reply, the
+// connection is closed, so that the client knows that the backup is incomplete.
 func (c *conn) sendBackup(stale bool) {
 	if text := c.checkCanStream("PINGD BACKUP"); text != "" {
 		c.Fail(text)
@@ -56,6 +59,8 @@ func (c *conn) writeStreamChunk(b []byte) error {
 	return c.output.Write(b)
 }
 
+// backupHeader returns the header of a backup that was taken at the position p in the log. Level is
+// the log format version.
 func backupHeader(p replica.Point) backup.Head {
 	return backup.Head{
 		Created: p.Taken.UTC(), Cluster: p.Cluster, Node: p.Node, Program: programVersion(),

@@ -15,6 +15,11 @@ import (
 	"pingd/kv/resp"
 )
 
+// These tests cover PINGD BACKUP, whose reply is a streamed string. startServer runs a server on a
+// fake store without a log, and exchange sends commands and expects exactly the given reply.
+
+// PINGD BACKUP streams a valid backup. The fake store reports it as taken on node n1 at log index
+// 7.
 func TestBackupCommand(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -39,6 +44,8 @@ func TestBackupCommand(t *testing.T) {
 	})
 }
 
+// PINGD BACKUP is refused before AUTH, with wrong arguments, inside MULTI and on a connection with
+// subscriptions.
 func TestBackupRefused(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, func(cfg *Config) { cfg.Passwords.Full = []string{"s"} })

@@ -53,6 +53,7 @@ func (b *batch) full() bool {
 	return len(b.cmds) >= maxBatchCommands || b.reads >= b.maxReads()
 }
 
+// maxReads returns how many reads fit into a batch, judging by the size of recent replies.
 func (b *batch) maxReads() int {
 	if b.largestReply == 0 {
 		return maxFirstBatchReads
@@ -87,21 +88,25 @@ func (b *batch) reset() {
 
 var errMissingReplies = errors.New("ERR internal: the store returned too few replies")
 
-// flushBatch runs the batch and appends its replies to c.Out. If the reads after the last write
-// turn out to have large replies, they run again one by one, within the limits of replyMemory.
+// flushBatch runs the batch and appends its replies to c.Out.
+//
+// The store stops running reads once their replies exceed ReadLimit, and reports that in
+// replies.Cut. finishBatch then runs the reads after the last write again, one by one, within the
+// shared budget for large replies (replyMemory).
 func (c *conn) flushBatch() {
 	b := &c.batch
 	if len(b.cmds) == 0 {
 		return
 	}
 	c.awaitPauseFor(b.cmds, b.writes)
+	// For CLIENT TRACKING, keys are recorded before they are read, so that no change is missed.
 	c.tracker.Begin(b.tracked)
 	start := time.Now()
 	b.replies.Reset()
 	b.replies.ReadLimit = maxUnchargedReplies
 	var took time.Duration
 	if c.expectsLargeReplies() {
-		b.replies.Cut = true
+		b.replies.Cut = true // skip the attempt, and go straight to running the reads one by one
 	} else {
 		err := c.runCommands(b.cmds, &b.replies)
 		took = time.Since(start)
@@ -193,6 +198,8 @@ func (c *conn) mergeReplies() {
 	}
 	from := 0
 	for b.earlyMerged < len(b.earlyPositions) {
+		// The next early reply belongs before the reply to command number at, which starts at
+		// offset to.
 		at, to := b.earlyPositions[b.earlyMerged].before, 0
 		if at > 0 {
 			to = b.replies.Ends[at-1]

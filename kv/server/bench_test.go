@@ -14,6 +14,8 @@ func benchPipeline(b *testing.B, command, reply string, depth int) {
 	runPipelines(b, client, command, reply, depth)
 }
 
+// runPipelines sends command depth times in one write, and reads as many bytes as depth replies
+// have.
 func runPipelines(b *testing.B, client *testClient, command, reply string, depth int) {
 	send := []byte(strings.Repeat(command, depth))
 	got := make([]byte, len(reply)*depth)
@@ -39,6 +41,7 @@ func BenchmarkGetAsUser100(b *testing.B) {
 	runPipelines(b, client, benchGet, "$5\r\nvalue\r\n", 100)
 }
 
+// SET key value and GET key, encoded as clients send them.
 const (
 	benchSet = "*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nvalue\r\n"
 	benchGet = "*2\r\n$3\r\nGET\r\n$3\r\nkey\r\n"

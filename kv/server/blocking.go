@@ -14,12 +14,12 @@ import (
 func (c *conn) runBlocking(cmd *command, args [][]byte) {
 	c.flushBatch()
 	start := time.Now()
-	c.awaitPause(true)
+	c.awaitPause(true /* write */)
 	reply, waited := c.srv.blocking.Wait(c.ctx, c.engineCommand(cmd, args), start, &blockedClient{c})
 	c.Out = append(c.Out, reply...)
 	took := time.Since(start) - waited
 	c.countReply(cmd, reply, took)
-	c.logIfSlow(cmd, args, start, took, 0)
+	c.logIfSlow(cmd, args, start, took, 0 /* other commands in the batch */)
 	c.srv.stats.commands.Add(1)
 }
 
@@ -47,7 +47,9 @@ func (b *blockedClient) Wake() {
 	}
 }
 
-// Sleep implements blocking.Client.
+// Sleep implements blocking.Client. It waits until Wake or CLIENT UNBLOCK is called, the timeout
+// expires (0 means never) or the client disconnects. finished reports whether the command has been
+// served already. err is the cause that Wake or CLIENT UNBLOCK gave.
 func (b *blockedClient) Sleep(timeout time.Duration, finished func() bool) (disconnected bool, err error) {
 	c := b.conn
 	if c.writeOutput() != nil { // the replies to earlier commands must not wait

@@ -8,7 +8,10 @@ import (
 	"pingd/integration/testkit"
 )
 
-// streamScripts are scripts for blocked stream reads, in the format of blockingScripts.
+// streamScripts are scripts for blocked stream reads, which must get the same replies from pingd as
+// from Redis; TestWaitingForStreamsMatchesRecording plays them. Each line is "connection: command |
+// blocked", where blocked is the number of blocked clients once the command has taken effect. ID(x)
+// stands for the client ID of connection x, and "\n" separates the commands of a pipeline.
 var streamScripts = map[string]string{
 	"XREAD gets what is added later": `
 		a: XREAD BLOCK 0 STREAMS s $ | 1

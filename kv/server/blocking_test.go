@@ -19,10 +19,13 @@ import (
 	"pingd/kv/replica"
 )
 
+// blockingScripts must get the same replies from pingd as from Redis;
+// TestBlockingCommandsMatchRecording plays them.
+//
 // Each line of a script has the form "connection: command | blocked", where blocked is the number
-// of blocked clients once the command has taken effect. At the end, every connection must have
-// received the same replies as from a real Redis. ID(x) stands for the client ID of connection x,
-// and "\n" separates the commands of a pipeline. Connections with a 3 in their name use RESP3.
+// of blocked clients once the command has taken effect. ID(x) stands for the client ID of
+// connection x, and "\n" separates the commands of a pipeline. Connections with a 3 in their name
+// use RESP3.
 var blockingScripts = map[string]string{
 	"first come first served": `
 a: BLPOP k 0 | 1
@@ -191,7 +194,7 @@ func playBlocking(t *testing.T, addr, script string, _ transcript) (steps transc
 	conns.mustAsk(info, "FLUSHALL")
 	var names []string
 	received := map[string]string{}
-	before := "0"
+	before := "0" // the number of blocked clients after the previous line
 	for line := range strings.Lines(strings.TrimSpace(script)) {
 		line, waiting, _ := strings.Cut(strings.TrimSpace(line), " | ")
 		name, command, _ := strings.Cut(line, ": ")
@@ -274,12 +277,14 @@ func TestOneElementWakesOneClient(t *testing.T) {
 			client.exchange(fmt.Sprintf("RPUSH k %d", 100+i), ":1\r\n")
 			c.want(fmt.Sprintf("*2\r\n$1\r\nk\r\n$3\r\n%d\r\n", 100+i))
 		}
-		if n := written.Load(); n != 40 {
+		if n := written.Load(); n != 40 { // a push and a pop for each element
 			t.Errorf("%d commands in the log for 20 elements, want 40", n)
 		}
 	})
 }
 
+// A blocked client that disconnects takes no element with it, and a blocked client does not delay
+// the server's stop.
 func TestBlockedClientDisconnects(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, func(c *Config) { c.DrainTimeout = time.Hour }) // the stop must not wait for it

@@ -16,6 +16,7 @@ import (
 	"pingd/integration/testkit"
 )
 
+// The real redis-cli can log in and run commands in RESP2 (-2) and RESP3 (-3).
 func TestRedisCLI(t *testing.T) {
 	cli := testkit.Need(t, "redis-cli", "redis-tools")
 	srv := startServer(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
@@ -68,6 +69,8 @@ func goRedis(t *testing.T, srv *testServer, proto int) *redis.Client {
 	return rdb
 }
 
+// Transactions, long pipelines, CONFIG GET and COMMAND work with the go-redis library, in both
+// protocols.
 func TestGoRedis(t *testing.T) {
 	for _, proto := range []int{2, 3} {
 		srv := startServer(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
@@ -144,6 +147,7 @@ func TestGoRedisWatch(t *testing.T) {
 	}
 }
 
+// go-redis receives keyspace notifications, and closing its subscription leaves none on the server.
 func TestGoRedisSubscribe(t *testing.T) {
 	for _, proto := range []int{2, 3} {
 		srv := startServer(t, nil)
@@ -167,6 +171,7 @@ func TestGoRedisSubscribe(t *testing.T) {
 	}
 }
 
+// redis-cli --rdb fetches a valid RDB file with all keys.
 func TestRedisCLIFetchesRDB(t *testing.T) {
 	cli := testkit.Need(t, "redis-cli", "redis-tools")
 	srv := startServer(t, nil)

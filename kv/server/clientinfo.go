@@ -26,9 +26,9 @@ func (c *conn) updateInfo() {
 	info.Shards = c.subs.Count(pubsub.Shard)
 	info.ReadOnly, info.NoEvict, info.NoTouch = c.ReadOnly, c.NoEvict, c.NoTouch
 	info.Active = c.lastActive
-	info.MultiMem = c.multi.bytes
-	info.Arrived = int(c.input.bytes)
-	info.Queued = -1
+	info.MultiMem = c.multi.bytes     // memory of MULTI and WATCH
+	info.Arrived = int(c.input.bytes) // input that has been received but has not run
+	info.Queued = -1                  // as in Redis, for a connection outside MULTI
 	if c.multi.isOpen() {
 		info.Queued = len(c.multi.queue)
 	}
@@ -37,7 +37,8 @@ func (c *conn) updateInfo() {
 	}
 }
 
-// Info describes the connection. It is safe for concurrent use.
+// Info describes the connection for CLIENT LIST and CLIENT INFO. It adds the values that any
+// goroutine may read to the copy that updateInfo has published. It is safe for concurrent use.
 func (c *conn) Info() session.Info {
 	c.info.Lock()
 	info := c.info.Info

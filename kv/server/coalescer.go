@@ -10,10 +10,12 @@ import (
 // Instead, all callers that arrive during one run share the next run. The zero value is ready to
 // use.
 type coalescer struct {
-	mu            sync.Mutex
-	running, next *coalescedRun
+	mu      sync.Mutex
+	running *coalescedRun // the run that started last; it may have finished
+	next    *coalescedRun // the run that new callers join; nil if no caller is waiting for one
 }
 
+// coalescedRun is one call of the function. The first caller that needs the run performs it.
 type coalescedRun struct {
 	done     chan struct{}
 	canceled bool // the context of the caller that performed the run was done too early

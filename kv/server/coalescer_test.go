@@ -16,6 +16,7 @@ func TestCoalescer(t *testing.T) {
 		var s coalescer
 		var wg sync.WaitGroup
 		began, runs := time.Now(), 0
+		// call starts a caller after a delay. Each run of the shared function takes a second.
 		call := func(ctx context.Context, after time.Duration) {
 			wg.Go(func() {
 				time.Sleep(after)

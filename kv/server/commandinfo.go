@@ -23,6 +23,8 @@ func replyCommandInfo(w *resp.Writer, args [][]byte) {
 	writeCommandInfos(w, findShownCommands(args[2:]))
 }
 
+// findShownCommands returns the command for each name, with nil for unknown commands and for
+// pingd's internal commands, which COMMAND hides.
 // findShownCommands returns the command for each name, with nil for unknown and hidden commands.
 func findShownCommands(names [][]byte) []*spec.Command {
 	list := make([]*spec.Command, len(names))
@@ -34,6 +36,9 @@ func findShownCommands(names [][]byte) []*spec.Command {
 	return list
 }
 
+// writeCommandInfos writes the reply of COMMAND INFO. Each command has Redis's ten elements: name,
+// arity, flags, first key, last key, step between keys, ACL categories, tips, key specifications
+// and subcommands.
 func writeCommandInfos(w *resp.Writer, list []*spec.Command) {
 	w.Array(len(list))
 	for _, c := range list {
@@ -147,7 +152,7 @@ func writeCommandDocs(w *resp.Writer, list []*spec.Command) {
 		}
 		fields = append(fields, mapEntry{"group", string(c.Group)})
 		subs := c.ShownSubs()
-		w.Map(len(fields) + min(len(subs), 1))
+		w.Map(len(fields) + min(len(subs), 1)) // one more entry if there are subcommands
 		for _, f := range fields {
 			w.BulkString(f.name)
 			w.BulkString(f.value.(string))
@@ -198,7 +203,7 @@ func replyGetKeys(w *resp.Writer, args [][]byte, withFlags bool) {
 func replyCommandList(w *resp.Writer, args [][]byte) {
 	keep := func(*spec.Command) bool { return true }
 	if len(args) != 2 {
-		if len(args) != 5 || !strings.EqualFold(string(args[2]), "FILTERBY") {
+		if len(args) != 5 || !strings.EqualFold(string(args[2]), "FILTERBY") { // COMMAND LIST FILTERBY kind value
 			w.Fail(resp.MsgSyntax)
 			return
 		}

@@ -91,7 +91,7 @@ func TestCommandInfoMatchesRedis(t *testing.T) {
 			continue
 		}
 		ours, theirs := servers.ask(t, "COMMAND INFO "+c.Name)
-		var facts [2][]any
+		var facts [2][]any // the parts of pingd's reply and of Redis's reply
 		for i, text := range []string{ours, theirs} {
 			v, _ := parseReply(text)
 			list, ok := v.([]any)[0].([]any)
@@ -122,7 +122,7 @@ func TestCommandDocsMatchRedis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	docs := map[string]map[string]string{}
+	docs := map[string]map[string]string{} // by command, then by field such as summary
 	var read func(v any)
 	read = func(v any) {
 		list := v.([]any)
@@ -149,7 +149,8 @@ func TestCommandDocsMatchRedis(t *testing.T) {
 	}
 }
 
-// COMMAND GETKEYSANDFLAGS returns the same keys and flags as in Redis.
+// COMMAND GETKEYS and GETKEYSANDFLAGS return the same keys and flags as in Redis, for calls whose
+// arguments are random keys, counts and keywords.
 func TestCommandKeysMatchRedis(t *testing.T) {
 	servers := newServerPair(t)
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -178,6 +179,7 @@ func TestCommandKeysMatchRedis(t *testing.T) {
 				commands = append(commands, command+strings.Join(words, " "))
 			}
 		}
+		// Compare all calls in one pipeline first, and one by one only to find a difference.
 		if ours, theirs := servers.ask(t, strings.Join(commands, "\r\n")); ours == theirs {
 			continue
 		}

@@ -15,6 +15,7 @@ func splitWords(s string) (args [][]byte) {
 	return args
 }
 
+// The table maps the arguments of COMMAND to the exact reply.
 func TestCommandInfo(t *testing.T) {
 	for call, want := range map[string]string{
 		"GETKEYS WATCH a b":                "*2\r\n$1\r\na\r\n$1\r\nb\r\n",
@@ -35,13 +36,13 @@ func TestCommandInfo(t *testing.T) {
 		"DOCS strlen": "*2\r\n$6\r\nstrlen\r\n*6\r\n$7\r\nsummary\r\n$43\r\nGet the length of the value stored in a key\r\n" +
 			"$5\r\nsince\r\n$5\r\n2.2.0\r\n$5\r\ngroup\r\n$6\r\nstring\r\n",
 	} {
-		w := &resp.Writer{Proto: 2}
+		w := &resp.Writer{Proto: resp.RESP2}
 		args := splitWords("COMMAND " + call)
 		switch strings.ToUpper(string(args[1])) {
 		case "GETKEYS":
-			replyGetKeys(w, args, false)
+			replyGetKeys(w, args, false /* withFlags */)
 		case "GETKEYSANDFLAGS":
-			replyGetKeys(w, args, true)
+			replyGetKeys(w, args, true /* withFlags */)
 		case "LIST":
 			replyCommandList(w, args)
 		case "INFO":
@@ -55,6 +56,8 @@ func TestCommandInfo(t *testing.T) {
 	}
 }
 
+// The first words of an HTTP request are recognized, so that a browser cannot be made to send
+// commands.
 func TestLooksLikeHTTP(t *testing.T) {
 	if !looksLikeHTTP([]byte("post")) || !looksLikeHTTP([]byte("Host:")) || looksLikeHTTP([]byte("get")) {
 		t.Error("looksLikeHTTP must match POST and Host: only")

@@ -27,6 +27,10 @@ func argsOnly(f func(*resp.Writer, [][]byte)) func(*conn, [][]byte) {
 	return func(c *conn, args [][]byte) { f(&c.Writer, args) }
 }
 
+// connectionCommands returns the handlers for the commands that concern the client's own
+// connection, and for CLIENT. The flags in mode say when a handler may run: whileSubscribed allows
+// it for a RESP2 subscriber, repliesEarly lets it run before the pending batch, notQueued makes it
+// run at once inside MULTI, and notInMulti refuses it there.
 func connectionCommands() handlers {
 	return handlers{
 		"client|caching": {run: func(c *conn, a [][]byte) { c.tracker.ClientCaching(&c.Writer, a) }},
@@ -61,6 +65,8 @@ func connectionCommands() handlers {
 	}
 }
 
+// transactionCommands returns the handlers for MULTI and its relatives. EXEC decides by itself
+// whether the pending batch must run first (flushesItself).
 func transactionCommands() handlers {
 	return handlers{
 		"exec":    {run: (*conn).cmdExec, mode: notQueued | flushesItself},
@@ -85,9 +91,11 @@ func pubsubCommands() handlers {
 			}
 		}
 	}
+	// onHub adapts a subcommand of PUBSUB. Its last argument hides channels that the client may not see.
 	onHub := func(f func(*pubsub.Hub, *resp.Writer, [][]byte, bool, func([]byte) bool), shard bool) func(*conn, [][]byte) {
 		return func(c *conn, a [][]byte) { f(c.srv.hub, &c.Writer, a, shard, c.seesText) }
 	}
+	const ordinaryChannels, shardChannels = false, true
 	return handlers{
 		"subscribe":            {run: subscribe(pubsub.Channel), mode: whileSubscribed},
 		"unsubscribe":          {run: unsubscribe(pubsub.Channel), mode: whileSubscribed},
@@ -95,17 +103,18 @@ func pubsubCommands() handlers {
 		"punsubscribe":         {run: unsubscribe(pubsub.Pattern), mode: whileSubscribed},
 		"ssubscribe":           {run: subscribe(pubsub.Shard), mode: whileSubscribed},
 		"sunsubscribe":         {run: unsubscribe(pubsub.Shard), mode: whileSubscribed},
-		"publish":              {run: func(c *conn, a [][]byte) { c.publish(a, false) }},
-		"spublish":             {run: func(c *conn, a [][]byte) { c.publish(a, true) }},
-		"pubsub|channels":      {run: onHub((*pubsub.Hub).PubSubChannels, false)},
+		"publish":              {run: func(c *conn, a [][]byte) { c.publish(a, ordinaryChannels) }},
+		"spublish":             {run: func(c *conn, a [][]byte) { c.publish(a, shardChannels) }},
+		"pubsub|channels":      {run: onHub((*pubsub.Hub).PubSubChannels, ordinaryChannels)},
 		"pubsub|help":          {run: replyOnly(pubsub.Help)},
 		"pubsub|numpat":        {run: func(c *conn, _ [][]byte) { c.srv.hub.PubSubNumPat(&c.Writer) }},
-		"pubsub|numsub":        {run: onHub((*pubsub.Hub).PubSubNumSub, false)},
-		"pubsub|shardchannels": {run: onHub((*pubsub.Hub).PubSubChannels, true)},
-		"pubsub|shardnumsub":   {run: onHub((*pubsub.Hub).PubSubNumSub, true)},
+		"pubsub|numsub":        {run: onHub((*pubsub.Hub).PubSubNumSub, ordinaryChannels)},
+		"pubsub|shardchannels": {run: onHub((*pubsub.Hub).PubSubChannels, shardChannels)},
+		"pubsub|shardnumsub":   {run: onHub((*pubsub.Hub).PubSubNumSub, shardChannels)},
 	}
 }
 
+// cmdPing implements PING [message]. A RESP2 subscriber gets the reply in the form of a message.
 func (c *conn) cmdPing(args [][]byte) {
 	if len(args) > 2 {
 		c.Fail(resp.MsgWrongArity("ping"))
@@ -140,6 +149,7 @@ func (c *conn) cmdReset([][]byte) {
 	c.Status("RESET")
 }
 
+// clientKill implements CLIENT KILL. A client that kills itself still gets the reply.
 func (c *conn) clientKill(args [][]byte) {
 	c.updateInfo()
 	if c.srv.clients.ClientKill(&c.Writer, c, args) {
@@ -158,8 +168,9 @@ func (c *conn) subscribe(k pubsub.Kind, names [][]byte) {
 	c.subs.Subscribe(k, names)
 }
 
+// publish implements PUBLISH, or SPUBLISH if shard is set.
 func (c *conn) publish(args [][]byte, shard bool) {
-	c.awaitPause(true)
+	c.awaitPause(true /* write */)
 	n, err := c.srv.publishToCluster(c.ctx, args[1], args[2], shard)
 	if err != nil {
 		c.Fail(resp.ErrorText(err))

@@ -12,8 +12,10 @@ import (
 type command struct {
 	*spec.Command
 	handler       // zero for data commands, which the engine runs
-	loopSafe bool // an event loop may run the command; see isLoopSafe
+	loopSafe bool // an event loop may run the command, because it waits for nothing but the store
 
+	// Numbers of calls: those that ran, those that ran and replied with an error, and those that
+	// were refused.
 	calls, failed, rejected atomic.Int64
 	nanos                   atomic.Int64 // total duration of all calls
 	durations               histogram
@@ -70,6 +72,8 @@ func (t commandTable) lookup(c *spec.Command) *command {
 	return t[c.Index]
 }
 
+// newCommandTable returns a table with every command of package spec. Commands that get no handler
+// are data commands.
 func newCommandTable() commandTable {
 	t := make(commandTable, spec.Len())
 	for i, c := range spec.All() {

@@ -106,6 +106,8 @@ func newConn(ctx context.Context, s *Server, nc net.Conn) *conn {
 		passesToJoin: s.cfg.passesToJoin,
 		joinScore:    -s.cfg.passesToJoin,
 	}
+	// The session calls back into the connection to log users in, count errors and, after a login,
+	// raise the limits on the size of commands.
 	c.Users = c
 	c.loginPending = !c.Authed || socket.BelowTLS(nc) != nc
 	c.Failed = c.countError
@@ -143,8 +145,8 @@ func (c *conn) run() (moved bool) {
 	return false
 }
 
-// resumePass completes the pass that an event loop began before it gave the connection up, if there
-// is one.
+// resumePass completes the pass that an event loop began before it gave the connection up. There is
+// such a pass if commands or replies are pending.
 func (c *conn) resumePass() error {
 	switch {
 	case len(c.batch.cmds)+len(c.Out) == 0:
@@ -244,7 +246,7 @@ func (c *conn) updateJoinScore() {
 	switch {
 	case c.sawNonLoopCommand:
 		c.sawNonLoopCommand, c.joinScore = false, -c.passesToJoin
-	case c.passesToJoin == 0 || c.srv.running.Load() >= minConcurrency:
+	case c.passesToJoin == 0 || c.srv.running.Load() >= minConcurrency: // 0 makes connections join at once, in tests
 		c.joinScore++
 	}
 }

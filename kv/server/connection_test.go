@@ -8,11 +8,13 @@ import (
 	"pingd/integration/testkit"
 )
 
+// unknownFoo is the reply to the unknown command "foo a b".
 const unknownFoo = "-ERR unknown command 'foo', with args beginning with: 'a' 'b' \r\n"
 
 // exchange is the input of a client and the exact reply.
 type exchange struct{ send, want string }
 
+// runExchanges sends each input in turn, and expects its reply.
 func runExchanges(t *testing.T, client *testClient, exchanges []exchange) {
 	t.Helper()
 	for _, e := range exchanges {
@@ -21,6 +23,7 @@ func runExchanges(t *testing.T, client *testClient, exchanges []exchange) {
 	}
 }
 
+// The commands that concern the connection itself have Redis's replies.
 func TestConnectionCommands(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		runExchanges(t, startServer(t, nil).dial(), []exchange{
@@ -62,6 +65,7 @@ func TestConnectionCommands(t *testing.T) {
 	})
 }
 
+// QUIT closes the connection, and the rest of the pipeline does not run.
 func TestQuitCloses(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		client := startServer(t, nil).dial()
@@ -70,6 +74,7 @@ func TestQuitCloses(t *testing.T) {
 	})
 }
 
+// HELLO validates its arguments, and switches the protocol in both directions.
 func TestHello(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		client := startServer(t, nil).dial()
@@ -89,6 +94,7 @@ func TestHello(t *testing.T) {
 	})
 }
 
+// With a password, commands are refused until AUTH or HELLO logs in, and again after RESET.
 func TestAuth(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, func(c *Config) { c.Passwords.Full = []string{"sesame"} })
@@ -171,7 +177,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 		authenticated.exchange("PING", "+PONG\r\n")
 		late := srv.dial() // all four are authenticated
 		late.want("-ERR max number of clients reached\r\n")
-		if st := srv.Status().(Status); st.Clients != 4 || st.Rejected != 21 {
+		if st := srv.Status().(Status); st.Clients != 4 || st.Rejected != 21 { // 20 displaced connections and the late one
 			t.Errorf("status %+v", st)
 		}
 		// RESET logs out, but must not let a new client displace the connection, because connection

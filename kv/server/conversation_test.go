@@ -12,8 +12,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// Each of the conversations consists of lines "connection: command". After each line, every
-// connection must have received the same bytes as from a real Redis. ID(x) stands for the ID of
+// conversations are scripts that must get the same replies from pingd as from Redis;
+// TestConversationsMatchRecording plays them. Each line is "connection: command". After each line,
+// every connection must have received the same bytes as from Redis. ID(x) stands for the ID of
 // connection x. Connections with a 3 in their name use RESP3.
 var conversations = map[string]string{
 	"tracking, default mode": `
@@ -301,9 +302,9 @@ a: DBSIZE
 type conversationClients struct {
 	t      *testing.T
 	addr   string
-	all    map[string]*replyClient
-	ids    map[string]string
-	closed map[string]bool
+	all    map[string]*replyClient // by name, like the following maps
+	ids    map[string]string       // the replies to CLIENT ID
+	closed map[string]bool         // the server has closed the connection
 }
 
 // get returns the connection with a name, and opens it on first use.
@@ -344,7 +345,7 @@ func (conns *conversationClients) playLine(line string, names []string) (receive
 // receive adds to received whatever has arrived on the connections in the meantime.
 func (conns *conversationClients) receive(names []string, received map[string]string) {
 	for _, n := range names {
-		conns.ask(n, "", received) // only the marker
+		conns.ask(n, "", received) // sends only the PING that marks the end of the replies
 	}
 }
 

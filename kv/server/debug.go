@@ -77,7 +77,7 @@ func debugHelp(w *resp.Writer) {
 // debugDigest implements DEBUG DIGEST, RELOAD and LOADAOF. It reads the data from a streamed
 // backup, so that other commands do not have to wait.
 func (c *conn) debugDigest(name string) {
-	point, state, err := c.srv.cfg.Store.Backup(c.ctx, false)
+	point, state, err := c.srv.cfg.Store.Backup(c.ctx, false /* stale */)
 	if err != nil {
 		c.Fail(resp.ErrorText(err))
 		return
@@ -132,6 +132,7 @@ func bulkText(reply []byte) []byte {
 	return bytes.TrimSuffix(rest, []byte("\r\n"))
 }
 
+// debugDigestValue implements DEBUG DIGEST-VALUE. A missing key has the zero digest.
 func (c *conn) debugDigestValue(keys [][]byte) {
 	sums := make([]string, len(keys))
 	for i, key := range keys {
@@ -142,7 +143,8 @@ func (c *conn) debugDigestValue(keys [][]byte) {
 		var sum engine.Digest
 		if dump := bulkText(out.At(0)); dump != nil {
 			var err error
-			if sum, err = engine.DigestOfDump(dump, string(out.At(1)) != ":-1\r\n"); err != nil {
+			hasExpiry := string(out.At(1)) != ":-1\r\n"
+			if sum, err = engine.DigestOfDump(dump, hasExpiry); err != nil {
 				c.Fail("ERR " + err.Error())
 				return
 			}
@@ -152,6 +154,8 @@ func (c *conn) debugDigestValue(keys [][]byte) {
 	c.Statuses(sums)
 }
 
+// debugObject implements DEBUG OBJECT. It builds Redis's reply from the replies of ordinary
+// commands.
 func (c *conn) debugObject(key []byte) {
 	out, ok := c.queryKey(key, "OBJECT ENCODING", "DUMP", "OBJECT IDLETIME")
 	if !ok {
@@ -176,7 +180,8 @@ func (c *conn) debugSleep(arg []byte) {
 	if err != nil || math.IsNaN(seconds) {
 		seconds = 0 // as in Redis
 	}
-	timer := time.NewTimer(time.Duration(min(max(seconds, 0), 3600) * float64(time.Second)))
+	const maxSeconds = 3600
+	timer := time.NewTimer(time.Duration(min(max(seconds, 0), maxSeconds) * float64(time.Second)))
 	defer timer.Stop()
 	select {
 	case <-timer.C:

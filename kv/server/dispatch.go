@@ -13,6 +13,9 @@ import (
 	"pingd/kv/spec"
 )
 
+// This file decides what happens to each command that a client sends: it is refused, queued by
+// MULTI, added to the batch, or run by a handler of the server.
+
 // dispatch checks one command and then runs it, or adds it to the batch or the transaction. It
 // returns the total size of the command's words.
 func (c *conn) dispatch(args [][]byte) (size int) {
@@ -20,6 +23,7 @@ func (c *conn) dispatch(args [][]byte) (size int) {
 		size += len(a)
 	}
 	cmd := c.srv.table.lookup(spec.Find(args))
+	// A command that an event loop cannot run keeps the connection on its goroutine for a while.
 	c.sawNonLoopCommand = c.sawNonLoopCommand || cmd == nil || !cmd.loopSafe
 	if c.Mode != session.ReplyOn {
 		c.dispatchSilently(cmd, args)
@@ -68,6 +72,7 @@ func (c *conn) routeCommand(cmd *command, args [][]byte) {
 	case mayBlock:
 		c.runBlocking(cmd, args)
 	case cmd.Group == spec.GroupScripting && repliesWithoutFunctions[cmd.Name] != "" && c.srv.cfg.Store.Lacks(cmd.Level):
+		// Some node is too old for functions, so no library exists and the reply is known.
 		c.replyEarly(func() { c.Out = append(c.Out, repliesWithoutFunctions[cmd.Name]...) })
 	case cmd.isData():
 		c.addDataCommand(cmd, args)
@@ -79,6 +84,7 @@ func (c *conn) routeCommand(cmd *command, args [][]byte) {
 		c.flushBatch()
 		c.runHandler(cmd, args)
 	}
+	// CLIENT CACHING applies only to the next command or transaction.
 	if !c.multi.isOpen() && !cmd.Is(spec.KeepsCaching) {
 		c.tracker.EndCaching()
 	}
@@ -93,7 +99,7 @@ func (c *conn) runHandler(cmd *command, args [][]byte) {
 	c.srv.latency.record(latencyEvent(cmd), start, took)
 	c.srv.stats.commands.Add(1)
 	if !cmd.Is(spec.SkipSlowlog) && !cmd.Is(spec.Blocking) {
-		c.logIfSlow(cmd, args, start, took, 0)
+		c.logIfSlow(cmd, args, start, took, 0 /* other commands in the batch */)
 	}
 }
 
@@ -174,7 +180,7 @@ func (c *conn) checkCommand(cmd *command, args [][]byte) string {
 		return c.unknownCommandError(args)
 	case c.reader.Refused():
 		return replica.ErrTooLarge.Error()
-	case c.reserved && !allowedOnReservedConn(cmd):
+	case c.reserved && !allowedOnReservedConn(cmd): // an operator's connection beyond maxclients
 		c.quit = true
 		c.srv.stats.rejected.Add(1)
 		return msgMaxClients
@@ -193,12 +199,13 @@ func (c *conn) checkCommand(cmd *command, args [][]byte) string {
 		return engine.OutOfMemory // as in Redis, when the command is queued and not at EXEC
 	case c.srv.lacksReplicas(c, cmd, args):
 		return "NOREPLICAS Not enough good replicas to write."
-	case c.srv.cfg.FollowerWrites != "" && c.isRejectedWrite(cmd):
+	case c.srv.cfg.FollowerWrites != ForwardWrites && c.isRejectedWrite(cmd):
 		return c.srv.redirectError(cmd, args)
 	case c.Proto < resp.RESP3 && cmd.mode&whileSubscribed == 0 && c.subs.Total() > 0:
 		return "ERR Can't execute '" + cmd.Name + "': only (P|S)SUBSCRIBE / " +
 			"(P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
 	case c.srv.scripts.since.Load() != 0 && !cmd.Is(spec.AllowBusy|spec.ClusterControl) && c.srv.scriptIsBusy():
+		// A script has run for longer than busy-reply-threshold. The first test is only a shortcut.
 		return c.srv.scripts.busyText()
 	}
 	return ""

@@ -10,6 +10,20 @@
 //	Store: events of each applied entry, PUBLISH ──> pubsub.Hub ──> output buffer of each subscriber
 //	                  └──> blocking.Manager: blocked commands ──> Store.Do again
 //
+// # Terms
+//
+// The engine (package kv/engine) holds the data. The store (the interface Store) replicates writes
+// through a Raft log, whose entries every node applies to its engine. Package kv/spec describes all
+// commands, and names a subcommand "container|subcommand". A handler gets all words of a command as
+// args, so the arguments of a subcommand start at args[2].
+//
+// A conn is a client's connection. It embeds a resp.Writer, so methods such as c.OK, c.Int and c.Fail
+// (an error) append a reply to the buffer c.Out. Setting c.quit closes the connection after its
+// replies have been written. To "cut" a client is to disconnect it at once and log the reason.
+//
+// Commands named PINGD.SOMETHING are internal commands of the engine. An operator is a client that
+// has logged in with the cluster's secret, and may do everything.
+//
 // # Passes and batches
 //
 // A call of the store costs a round trip between nodes, so a pipeline must not make one call per

@@ -10,10 +10,14 @@ import (
 	"pingd/integration/testkit"
 )
 
+// These tests cover corner cases of transactions, timeouts and CLIENT. runExchanges takes pairs of
+// a command and its exact reply.
+
 // EXEC fails after an error during queuing. A later WATCH or MULTI, whose own error does not abort
 // a transaction, must not clear that state.
 func TestAbortedTransactionStaysAborted(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
+		// Each string is a command, a line break and the error reply to the command.
 		for _, next := range []string{
 			"WATCH k\r\n-ERR WATCH inside MULTI is not allowed\r\n",
 			"MULTI\r\n-ERR MULTI calls can not be nested\r\n",

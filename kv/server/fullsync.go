@@ -56,7 +56,7 @@ func (c *conn) sendRDB([][]byte) {
 		}
 		return len(b), c.writeStreamChunk(b)
 	}), 64<<10)
-	err := c.srv.writeRDB(c.ctx, w, false)
+	err := c.srv.writeRDB(c.ctx, w, false /* stale */)
 	if err != nil && !begun {
 		c.Fail(resp.ErrorText(err))
 		return

@@ -24,13 +24,18 @@ import (
 	"pingd/kv/replica/consistency"
 )
 
+// This file holds the fake store, the server and the client that the tests of this package share.
+// testkit.Simulate runs a test in fake time on a simulated network. testkit.InBothTiers does the
+// same, but uses real time and sockets with the build tag e2e.
+
 // Event loops need real sockets, so only the e2e tier uses them. There, connections join a loop
 // immediately, and again after each command that makes them leave it.
 var loops = flag.Int("server.loops", 1, "number of event loops with the build tag e2e; -1: none")
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// singleNodeStore is a Store that consists of an engine without a log.
+// singleNodeStore is a Store that consists of an engine without a log. It claims to be node n1 of a
+// cluster with one other node, n2.
 type singleNodeStore struct {
 	mu           sync.Mutex // serializes Do as the log would
 	engine       *engine.Engine
@@ -211,7 +216,7 @@ func startServer(t testing.TB, change func(*Config)) *testServer {
 	t.Helper()
 	l := testkit.Listen(t)
 	store := newSingleNodeStore()
-	cfg := Config{Listener: l, Store: store, Name: "n1", loops: *loops, passesToJoin: -1}
+	cfg := Config{Listener: l, Store: store, Name: "n1", loops: *loops, passesToJoin: -1 /* join a loop at once */}
 	if testkit.Simulated(t) {
 		cfg.dialSource = testkit.Dialer(t).DialContext
 	}
@@ -246,6 +251,7 @@ type testClient struct {
 	reader *bufio.Reader
 }
 
+// dial opens a connection that is closed when the test ends.
 func (srv *testServer) dial() *testClient {
 	srv.t.Helper()
 	nc := testkit.Dial(srv.t, srv.addr)

@@ -8,9 +8,11 @@ import (
 	"pingd/kv/resp"
 )
 
-// A histogram covers durations from a microsecond to about half an hour. The range between two
-// powers of two is divided into eight buckets. The first three powers have only eight values in
-// total, so they share one set of buckets.
+// A histogram covers durations from a microsecond to about half an hour (2^31 microseconds).
+// Buckets 0 to 7 hold 1 to 8 microseconds. After that, the range between two powers of two is
+// divided into eight buckets: buckets 8 to 15 are 1 microsecond wide and end at 16, buckets 16 to
+// 23 are 2 wide and end at 32, and so on. The first three powers share one set of buckets, which is
+// why the code subtracts 2 from the power.
 const (
 	histogramPowers  = 31
 	bucketsPerPower  = 8

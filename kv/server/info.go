@@ -8,20 +8,20 @@ var infoSections = []struct {
 	extra bool // not a default section: shown only by name, or for "all" and "everything"
 	write func(d *infoData, b *strings.Builder)
 }{
-	{"Server", false, (*infoData).infoServer},
-	{"Clients", false, (*infoData).infoClients},
-	{"Memory", false, (*infoData).infoMemory},
-	{"Persistence", false, (*infoData).infoPersistence},
-	{"Stats", false, (*infoData).infoStats},
-	{"Replication", false, (*infoData).infoReplication},
-	{"CPU", false, (*infoData).infoCPU},
-	{"Modules", false, func(*infoData, *strings.Builder) {}},
-	{"Commandstats", true, (*infoData).infoCommands},
-	{"Latencystats", true, (*infoData).infoLatencies},
-	{"Errorstats", false, (*infoData).infoErrors},
-	{"Cluster", false, func(_ *infoData, b *strings.Builder) { writeField(b, "cluster_enabled", 0) }},
-	{"Raft", false, (*infoData).infoRaft},
-	{"Keyspace", false, (*infoData).infoKeyspace},
+	{title: "Server", write: (*infoData).infoServer},
+	{title: "Clients", write: (*infoData).infoClients},
+	{title: "Memory", write: (*infoData).infoMemory},
+	{title: "Persistence", write: (*infoData).infoPersistence},
+	{title: "Stats", write: (*infoData).infoStats},
+	{title: "Replication", write: (*infoData).infoReplication},
+	{title: "CPU", write: (*infoData).infoCPU},
+	{title: "Modules", write: func(*infoData, *strings.Builder) {}},
+	{title: "Commandstats", extra: true, write: (*infoData).infoCommands},
+	{title: "Latencystats", extra: true, write: (*infoData).infoLatencies},
+	{title: "Errorstats", write: (*infoData).infoErrors},
+	{title: "Cluster", write: func(_ *infoData, b *strings.Builder) { writeField(b, "cluster_enabled", 0) }},
+	{title: "Raft", write: (*infoData).infoRaft},
+	{title: "Keyspace", write: (*infoData).infoKeyspace},
 }
 
 // render returns the text of INFO [section ...]. A section is selected by its name or by one of the

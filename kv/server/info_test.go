@@ -32,6 +32,8 @@ func (c fakeCluster) Leader() (replica.Member, bool) {
 	return replica.Member{}, false
 }
 
+// newInfoData returns the data for INFO of a node in c. GET has 99 durations of 20 microseconds and
+// one of 5 milliseconds, and every setting except latency-tracking has the value 1.
 func newInfoData(c fakeCluster) *infoData {
 	var times histogram
 	for range 99 {
@@ -41,11 +43,13 @@ func newInfoData(c fakeCluster) *infoData {
 	settings := map[string]string{"latency-tracking": "yes"}
 	return &infoData{
 		setting: func(name string) string { return cmp.Or(settings[name], "1") }, runID: "id", errorCodes: map[string]int64{"ERR": 1, "A": 2},
-		calls:       []commandStats{{"get", 3, 1, 2, 30 * time.Microsecond, &times}, {name: "unused", durations: new(histogram)}},
+		calls:       []commandStats{{name: "get", calls: 3, failed: 1, rejected: 2, took: 30 * time.Microsecond, durations: &times}, {name: "unused", durations: new(histogram)}},
 		percentiles: []float64{50, 99.9}, raft: c.Status(), replication: newReplicationInfo(c),
 	}
 }
 
+// INFO replication shows the leader as a master with its followers, a follower as a slave, and a
+// missing leader as a link that is down.
 func TestInfoReplication(t *testing.T) {
 	members := []replica.Member{
 		{Name: "a", Redis: "h1:1", Leader: true},
@@ -57,10 +61,10 @@ func TestInfoReplication(t *testing.T) {
 		cluster fakeCluster
 		want    string
 	}{
-		{fakeCluster{nil, true, members}, "role:master\r\nconnected_slaves:2\r\nslave0:ip=h2,port=2,state=online,offset=40,lag=3\r\n" +
+		{fakeCluster{leads: true, members: members}, "role:master\r\nconnected_slaves:2\r\nslave0:ip=h2,port=2,state=online,offset=40,lag=3\r\n" +
 			"slave1:ip=::1,port=3,state=wait_bgsave,offset=0,lag=0\r\n"},
-		{fakeCluster{nil, false, members}, "role:slave\r\nmaster_host:h1\r\nmaster_port:1\r\nmaster_link_status:up\r\n"},
-		{fakeCluster{nil, false, nil}, "role:slave\r\nmaster_host:\r\nmaster_port:\r\nmaster_link_status:down\r\n"},
+		{fakeCluster{members: members}, "role:slave\r\nmaster_host:h1\r\nmaster_port:1\r\nmaster_link_status:up\r\n"},
+		{fakeCluster{}, "role:slave\r\nmaster_host:\r\nmaster_port:\r\nmaster_link_status:down\r\n"},
 	} {
 		got := newInfoData(c.cluster).render([][]byte{[]byte("Replication")})
 		if !strings.HasPrefix(got, "# Replication\r\n"+c.want) || !strings.Contains(got, "\r\nmaster_repl_offset:42\r\n") {
@@ -69,6 +73,7 @@ func TestInfoReplication(t *testing.T) {
 	}
 }
 
+// The table maps the arguments of INFO to the sections of the reply.
 func TestInfoSections(t *testing.T) {
 	d := newInfoData(fakeCluster{})
 	for request, want := range map[string]string{
@@ -116,6 +121,7 @@ func TestErrorCodesAreLimited(t *testing.T) {
 	}
 }
 
+// Commands that were never called are left out.
 func TestInfoCommandstats(t *testing.T) {
 	want := "# Commandstats\r\ncmdstat_get:calls=3,usec=30,usec_per_call=10.00,rejected_calls=2,failed_calls=1\r\n"
 	if got := newInfoData(fakeCluster{}).render([][]byte{[]byte("commandstats")}); got != want {
@@ -123,6 +129,7 @@ func TestInfoCommandstats(t *testing.T) {
 	}
 }
 
+// Percentiles are the upper bounds of histogram buckets, so 5 ms appears as 5120 microseconds.
 func TestInfoLatencystats(t *testing.T) {
 	want := "# Latencystats\r\nlatency_percentiles_usec_get:p50=20.000,p99.9=5120.000\r\n"
 	if got := newInfoData(fakeCluster{}).render([][]byte{[]byte("latencystats")}); got != want {
@@ -130,6 +137,8 @@ func TestInfoLatencystats(t *testing.T) {
 	}
 }
 
+// Rates are averages per second over the latest samples, and are not negative after the counters
+// are reset.
 func TestRates(t *testing.T) {
 	var r rates
 	now := time.Unix(1000, 0)
@@ -148,17 +157,18 @@ func TestRates(t *testing.T) {
 	}
 }
 
+// ROLE describes a leader, a follower and a node without a leader in the terms of Redis.
 func TestRole(t *testing.T) {
 	members := []replica.Member{{Name: "a", Redis: "h1:1", Leader: true}, {Name: "b", Redis: "h2:2", Applied: 40}}
 	for _, c := range []struct {
 		cluster fakeCluster
 		want    string
 	}{
-		{fakeCluster{nil, true, members}, "*3\r\n$6\r\nmaster\r\n:42\r\n*1\r\n*3\r\n$2\r\nh2\r\n$1\r\n2\r\n$2\r\n40\r\n"},
-		{fakeCluster{nil, false, members}, "*5\r\n$5\r\nslave\r\n$2\r\nh1\r\n:1\r\n$9\r\nconnected\r\n:42\r\n"},
-		{fakeCluster{nil, false, nil}, "*5\r\n$5\r\nslave\r\n$0\r\n\r\n:0\r\n$7\r\nconnect\r\n:42\r\n"},
+		{fakeCluster{leads: true, members: members}, "*3\r\n$6\r\nmaster\r\n:42\r\n*1\r\n*3\r\n$2\r\nh2\r\n$1\r\n2\r\n$2\r\n40\r\n"},
+		{fakeCluster{members: members}, "*5\r\n$5\r\nslave\r\n$2\r\nh1\r\n:1\r\n$9\r\nconnected\r\n:42\r\n"},
+		{fakeCluster{}, "*5\r\n$5\r\nslave\r\n$0\r\n\r\n:0\r\n$7\r\nconnect\r\n:42\r\n"},
 	} {
-		w := &resp.Writer{Proto: 2}
+		w := &resp.Writer{Proto: resp.RESP2}
 		replyRole(w, c.cluster)
 		if string(w.Out) != c.want {
 			t.Errorf("got  %q\nwant %q", w.Out, c.want)

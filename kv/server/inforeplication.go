@@ -65,6 +65,8 @@ func splitAddr(addr string) (host, port string) {
 	return host, port
 }
 
+// infoReplication writes the section Replication of INFO. The fields with constant values describe
+// features that pingd lacks, and exist because tools expect them.
 func (d *infoData) infoReplication(b *strings.Builder) {
 	info := d.replication
 	if info.master {
@@ -79,7 +81,7 @@ func (d *infoData) infoReplication(b *strings.Builder) {
 	for i, r := range info.slaves {
 		state := "online"
 		if !r.online {
-			state = "wait_bgsave"
+			state = "wait_bgsave" // Redis has no state for an unreachable replica
 		}
 		writeField(b, "slave"+strconv.Itoa(i), "ip="+r.host+",port="+r.port+",state="+state+
 			",offset="+strconv.FormatInt(r.offset, 10)+",lag="+strconv.FormatInt(r.lag, 10))

@@ -13,8 +13,11 @@ import (
 	"pingd/kv/resp"
 )
 
-// writeField writes one line of INFO. Many fields in this file have constant values: they describe
-// features that pingd lacks, and exist because tools expect them.
+// This file formats the sections of INFO from an infoData, which holds the node's statistics as of
+// the call. Many fields have constant values: they describe features that pingd lacks, and exist
+// because tools expect them.
+
+// writeField writes one line of INFO.
 func writeField(b *strings.Builder, name string, value any) { fmt.Fprintf(b, "%s:%v\r\n", name, value) }
 
 // writeFields writes several lines of INFO from alternating names and values.

@@ -8,14 +8,15 @@ import (
 	"time"
 )
 
-// inputMemory limits the total memory of large commands that have arrived but have not run. It has
-// the same limit as replyMemory.
+// inputMemory limits the total memory of large commands that have arrived but have not run. Its
+// limit is the setting maxmemory-clients, which is stored in Server.replies.limit. To charge a
+// connection is to add its bytes to held.
 //
 // At the limit, the server stops reading from clients that are sending a large command. If all of
 // them waited, no command would complete and no memory would be freed. So one client at a time may
 // exceed the limit.
 type inputMemory struct {
-	held      atomic.Int64
+	held      atomic.Int64  // bytes that are charged to all connections
 	overdraft chan struct{} // semaphore of capacity 1, held by the client that may exceed the limit
 	freed     chan struct{} // capacity 1; signals that held has decreased
 }
@@ -31,7 +32,7 @@ func newInputMemory() *inputMemory {
 
 // connInput accounts for the commands that a connection has received but has not run yet.
 type connInput struct {
-	bytes        int64
+	bytes        int64        // received in the current pass
 	hasOverdraft bool         // the connection holds inputMemory.overdraft
 	charged      atomic.Int64 // this connection's share of inputMemory.held
 	reading      atomic.Bool  // the connection is waiting for the rest of a large command
@@ -63,6 +64,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	c.srv.stats.bytesIn.Add(int64(n))
 	in.bytes += int64(n)
 	if in.bytes > maxUnchargedInput {
+		// Charge only the bytes that have not been charged before.
 		c.srv.input.held.Add(in.bytes - in.charged.Swap(in.bytes))
 	}
 	return n, err
@@ -74,7 +76,7 @@ func (c *conn) awaitInputMemory() error {
 	if c.input.hasOverdraft || m.held.Load() < limit.Load() {
 		return nil
 	}
-	stallCheck := time.NewTicker(c.srv.replies.stallTimeout / 20)
+	stallCheck := time.NewTicker(c.srv.replies.stallTimeout / stallChecksPerTimeout)
 	defer stallCheck.Stop()
 	for m.held.Load() >= limit.Load() {
 		select {
@@ -111,7 +113,7 @@ func (c *conn) releaseInput() {
 }
 
 // closeStalledSenders closes the connections of clients that have stopped in the middle of a large
-// command.
+// command, except for clients that have sent CLIENT NO-EVICT.
 func (s *Server) closeStalledSenders() {
 	for _, other := range s.clients.All() {
 		c, ok := other.(*conn)

@@ -12,6 +12,9 @@ import (
 	"pingd/kv/engine"
 )
 
+// These tests cover clients that send very large commands. srv.input.held counts the bytes of such
+// commands that have arrived but have not run.
+
 // Partly sent large commands must not fill the memory, and every client that keeps sending must
 // succeed.
 func TestPartialCommandsAreBounded(t *testing.T) {
@@ -20,7 +23,8 @@ func TestPartialCommandsAreBounded(t *testing.T) {
 		var log lockedBuffer
 		srv := startServer(t, func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 		srv.replies.stallTimeout = time.Second
-		// The input is at its peak when a command is complete.
+		// The input is at its peak when a command is complete. One client may exceed the limit with
+		// its command, and each of the four clients may add its uncharged input and one read.
 		const bound = limit + size + 4*(maxUnchargedInput+inputChunk)
 		checkBound := func() {
 			if held := srv.input.held.Load(); held > bound {
@@ -31,11 +35,13 @@ func TestPartialCommandsAreBounded(t *testing.T) {
 		client := srv.dial()
 		client.exchange(fmt.Sprintf("CONFIG SET maxmemory-clients %d", limit), "+OK\r\n")
 		value := strings.Repeat("x", size)
+		// Two clients send all but the last byte of a value, which uses up the limit.
 		for i := range 2 {
 			silent := srv.dial()
 			go silent.nc.Write([]byte(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$2\r\ns%d\r\n$%d\r\n%s", i, size, value[1:]))) // ends with the connection
 		}
 		testkit.Eventually(t, "silent clients", func() bool { return srv.input.held.Load() >= limit })
+		// Two other clients send complete commands.
 		done := make(chan string, 2)
 		for i := range 2 {
 			c := srv.dial()

@@ -30,7 +30,7 @@ type latencyMonitor struct {
 // latencySeries holds the spikes of one event, oldest first.
 type latencySeries struct {
 	samples []latencySample
-	max     int64
+	max     int64 // the longest spike ever, in milliseconds
 }
 
 // latencySample is a spike: its Unix time in seconds, and its duration in milliseconds.
@@ -63,7 +63,7 @@ func (m *latencyMonitor) record(event string, at time.Time, took time.Duration) 
 	if len(s.samples) == maxLatencySamples {
 		s.samples = slices.Delete(s.samples, 0, 1)
 	}
-	s.samples = append(s.samples, latencySample{at.Unix(), ms})
+	s.samples = append(s.samples, latencySample{at: at.Unix(), ms: ms})
 }
 
 // replyLatest implements LATENCY LATEST.

@@ -9,11 +9,14 @@ import (
 
 // captureReply returns the reply of a handler.
 func captureReply(f func(*resp.Writer)) string {
-	w := &resp.Writer{Proto: 2}
+	w := &resp.Writer{Proto: resp.RESP2}
 	f(w)
 	return string(w.Out)
 }
 
+// The monitor records only durations from the threshold on, keeps a limited history for each event,
+// and forgets events on LATENCY RESET. LATENCY LATEST has the name, time, latest and worst
+// milliseconds of each event.
 func TestLatencyMonitor(t *testing.T) {
 	var m latencyMonitor
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
@@ -56,6 +59,8 @@ func TestLatencyMonitor(t *testing.T) {
 	}
 }
 
+// LATENCY HISTOGRAM lists pairs of a power of two and the number of calls up to that many
+// microseconds. It omits commands without calls.
 func TestHistogram(t *testing.T) {
 	var h, unused histogram
 	for _, us := range []time.Duration{0, 1, 2, 3, 4, 5, 1000, 1024, 1025} {
@@ -88,8 +93,10 @@ func TestHistogramBuckets(t *testing.T) {
 	}
 }
 
+// Each spike is a column of the graph, with its age (43m, 10m and 5s) written downwards below it.
 func TestLatencyGraph(t *testing.T) {
-	got := drawSpikes([]latencySample{{1000, 10}, {3000, 80}, {3595, 45}}, 10, 80, 3600)
+	spikes := []latencySample{{at: 1000, ms: 10}, {at: 3000, ms: 80}, {at: 3595, ms: 45}}
+	got := drawSpikes(spikes, 10 /* low */, 80 /* high */, 3600 /* now */)
 	want := "\n #\n #\n #\n #\n ##\n ##\n ##\n###\n\n415\n30s\nmm\n"
 	if got != want[1:] {
 		t.Errorf("got\n%s\nwant\n%s", got, want[1:])

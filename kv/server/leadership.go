@@ -33,7 +33,8 @@ func (s *Server) watchLeadership(ctx context.Context) {
 	}
 }
 
-// leadership caches whether this node is the leader.
+// leadership caches whether this node is the leader, so that a connection asks the store only once
+// per pass.
 type leadership uint8
 
 const (
@@ -43,7 +44,8 @@ const (
 )
 
 // isRejectedWrite reports whether a command is a write and this node is not the leader. It is used
-// unless Config.FollowerWrites is ForwardWrites.
+// only if followers are configured to reject writes instead of forwarding them
+// (Config.FollowerWrites).
 func (c *conn) isRejectedWrite(cmd *command) bool {
 	if !c.isWrite(cmd) {
 		return false
@@ -98,12 +100,14 @@ const replicaCheckInterval = 100 * time.Millisecond
 func (s *Server) lacksReplicas(c *conn, cmd *command, args [][]byte) bool {
 	check := &s.replicas
 	rule := check.rule.Load()
+	// Commands that only change the script cache, such as SCRIPT LOAD, are exempt.
 	if rule.minReplicas == 0 || rule.maxLag == 0 || !c.isWrite(cmd) || cmd.Is(spec.ScriptCache) {
 		return false
 	}
 	if now := time.Now().UnixNano(); now-check.checkedAt.Load() > int64(replicaCheckInterval) {
 		responding := int64(0)
 		for _, m := range s.cfg.Store.Members() {
+			// A negative LastContactSeconds means that no contact is known.
 			if !m.Leader && m.LastContactSeconds >= 0 && m.LastContactSeconds <= rule.maxLag {
 				responding++
 			}
@@ -111,5 +115,8 @@ func (s *Server) lacksReplicas(c *conn, cmd *command, args [][]byte) bool {
 		check.enough.Store(responding >= rule.minReplicas)
 		check.checkedAt.Store(now)
 	}
-	return !check.enough.Load() && (cmd.Group != spec.GroupScripting || s.cfg.Store.Engine().ScriptWrites(cmd.Command, args))
+	if check.enough.Load() {
+		return false
+	}
+	return cmd.Group != spec.GroupScripting || s.cfg.Store.Engine().ScriptWrites(cmd.Command, args)
 }

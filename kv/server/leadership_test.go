@@ -11,6 +11,13 @@ import (
 	"pingd/kv/engine"
 )
 
+// These tests cover how a node's role affects its clients, and CLIENT TRACKING. The server runs on
+// a fake store: isFollower sets the role that the store reports, stepDown also notifies the server,
+// and the hook before runs at the start of each call of the store.
+
+// A follower forwards writes, refuses them with READONLY or redirects them with MOVED, as its
+// policy says. Reads always work. The fake store's leader is at port 7002, and 12182 is the hash
+// slot of the key foo.
 func TestFollowerWrites(t *testing.T) {
 	const readOnly = "-READONLY You can't write against a read only replica.\r\n"
 	for _, c := range []struct {
@@ -102,6 +109,7 @@ func TestTrackingAfterLeaderChange(t *testing.T) {
 		srv := startServer(t, func(c *Config) { c.Store.(*singleNodeStore).isFollower.Store(true) })
 		client := srv.dial()
 		client.send("HELLO 3\r\nCLIENT TRACKING on\r\nGET k\r\n")
+		// Skip the replies up to the null of GET.
 		for line := ""; line != "_\r\n"; {
 			var err error
 			if line, err = client.reader.ReadString('\n'); err != nil {

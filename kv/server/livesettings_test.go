@@ -11,6 +11,9 @@ import (
 	"pingd/kv/server/settings"
 )
 
+// These tests check that CONFIG SET takes effect in the server. startServer runs a server on a fake
+// store without a log, and exchange sends commands and expects exactly the given reply.
+
 // CONFIG SET accepts only settings that the server applies or that have no observable effect.
 func TestEffectiveSettingsAreApplied(t *testing.T) {
 	if got, want := slices.Sorted(maps.Keys(settingAppliers)), settings.Effective(); !slices.Equal(got, want) {
@@ -18,6 +21,8 @@ func TestEffectiveSettingsAreApplied(t *testing.T) {
 	}
 }
 
+// CONFIG GET shows the settings that come from pingd's flags. CONFIG SET accepts the current value,
+// and refuses any other value with an error that names the flag to use.
 func TestSettingsThatFlagsDecide(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, func(c *Config) { c.Dir, c.Advertised, c.Passwords.Full = "/srv/s1", "h1:7001", []string{"hush"} })
@@ -43,6 +48,7 @@ func TestSettingsThatFlagsDecide(t *testing.T) {
 	})
 }
 
+// CONFIG SET loglevel changes the logger's level, but starting the server does not.
 func TestConfigSetLogLevel(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		level := new(slog.LevelVar)
@@ -59,6 +65,7 @@ func TestConfigSetLogLevel(t *testing.T) {
 	})
 }
 
+// replica-priority 0 makes the node yield leadership to other nodes, and 100 ends that.
 func TestReplicaPriority(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -74,6 +81,8 @@ func TestReplicaPriority(t *testing.T) {
 	})
 }
 
+// With too few followers, writes and scripts that may write are refused. min-replicas-max-lag 0
+// turns the rule off.
 func TestMinReplicasToWrite(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil) // with one follower, which is responding
@@ -101,6 +110,7 @@ func TestMinReplicasToWrite(t *testing.T) {
 	})
 }
 
+// Changing latency-tracking clears the histograms, and none are shown while it is off.
 func TestConfigSetLatencyTracking(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		runExchanges(t, startServer(t, nil).dial(), []exchange{
@@ -116,6 +126,7 @@ func TestConfigSetLatencyTracking(t *testing.T) {
 	})
 }
 
+// Lowering acllog-max-len shortens the existing log.
 func TestConfigSetACLLogLength(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		client := startServer(t, func(c *Config) { c.Passwords.Full = []string{"hush"} }).dial()

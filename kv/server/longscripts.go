@@ -26,7 +26,7 @@ type longScripts struct {
 	since atomic.Int64 // Unix time in ms at which the first long script was noticed; 0 if there is none
 
 	mu            sync.Mutex
-	running       int
+	running       int  // number of long scripts
 	killable      bool // at least one of the scripts can be interrupted
 	killRequested bool
 	firstFunction *engine.ScriptRun // the first long script, if it is a function
@@ -91,7 +91,7 @@ func (l *longScripts) kill(w *resp.Writer, function bool) {
 		w.Fail(msgNotBusy)
 	case !l.killable:
 		w.Fail(msgNotKillable)
-	case function != (l.firstFunction != nil):
+	case function != (l.firstFunction != nil): // SCRIPT KILL for a function, or FUNCTION KILL for a script
 		w.Fail(busy)
 	default:
 		l.killRequested = true

@@ -32,6 +32,8 @@ func (srv *testServer) holdLongScripts() {
 	srv.store.engine.ObserveScripts(holdingObserver{scriptObserver{srv.Server}, srv.t.Context()})
 }
 
+// While a script runs for longer than lua-time-limit, other commands get BUSY, and SCRIPT KILL ends
+// the script.
 func TestLongScripts(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -56,11 +58,14 @@ func TestLongScripts(t *testing.T) {
 	})
 }
 
+// A long function causes BUSY too. FUNCTION STATS shows the function, and only FUNCTION KILL ends
+// it.
 func TestLongFunctions(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
 		srv.holdLongScripts()
 		client, other := srv.dial(), srv.dial()
+		// none is the reply to FUNCTION STATS while no function is running.
 		none := "*4\r\n$14\r\nrunning_script\r\n$-1\r\n$7\r\nengines\r\n*2\r\n$3\r\nLUA\r\n*4\r\n$15\r\nlibraries_count\r\n:1\r\n$15\r\nfunctions_count\r\n:1\r\n"
 		runExchanges(t, other, []exchange{
 			{"FUNCTION KILL", "-" + msgNotBusy + "\r\n"},
@@ -88,7 +93,7 @@ func TestLongFunctions(t *testing.T) {
 func TestFunctionsWhileANodeIsOlder(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
-		srv.store.lackingLevel = 4
+		srv.store.lackingLevel = 4 // the log format version that introduced functions
 		runExchanges(t, srv.dial(), []exchange{
 			{"FUNCTION FLUSH", "+OK\r\n"},
 			{"FUNCTION LIST", "*0\r\n"},

@@ -28,10 +28,12 @@ type eventLoop struct {
 	used     chan struct{} // closed when the first connection joins
 	usedOnce sync.Once
 
-	mu         sync.Mutex  // held during a turn; guards the fields below
-	slots      []*loopConn // the connections, by the lower half of their keys; nil for a free slot
+	mu sync.Mutex // held during a turn; guards the fields below
+	// The poller reports a connection by its key: the index in slots in the lower 32 bits, and a
+	// generation in the upper 32 bits, so that a late event cannot reach the next user of the slot.
+	slots      []*loopConn // nil for a free slot
 	freeSlots  []int
-	generation uint32             // the upper half of the latest key, which distinguishes the users of one slot
+	generation uint32             // of the latest key
 	requests   []*replica.Request // to be submitted to the store at the end of this turn
 	backlog    []*loopConn        // connections with unprocessed input, for the next turn
 	socketIO   *nonblockingIO
@@ -40,7 +42,7 @@ type eventLoop struct {
 	mailbox struct {
 		sync.Mutex
 		list   []loopEvent
-		spare  []loopEvent
+		spare  []loopEvent   // the previous list, kept for reuse
 		turn   bool          // a turn is running and will check list before it ends
 		signal chan struct{} // capacity 1; wakes serveMailbox when an event arrives between turns
 	}
@@ -110,7 +112,7 @@ func (l *eventLoop) serveMailbox() {
 		select {
 		case <-l.mailbox.signal:
 			l.mu.Lock()
-			l.runTurn(0)
+			l.runTurn(0 /* events of the poller */)
 			l.mu.Unlock()
 		case <-l.stopped:
 			return
@@ -192,6 +194,8 @@ func (l *eventLoop) takeEvents() []loopEvent {
 	return list
 }
 
+// handleEvent handles a posted event: the store has completed a request, a connection is joining
+// the loop, or a connection is closing.
 func (l *eventLoop) handleEvent(event loopEvent) {
 	lc := event.conn
 	switch {
@@ -247,7 +251,7 @@ func (l *eventLoop) abandonRequests() {
 		if b.writes {
 			lc.request.Err = replica.ErrUncertain
 		}
-		l.post(loopEvent{lc, lc.request})
+		l.post(loopEvent{conn: lc, request: lc.request})
 	}
 	l.mu.Unlock()
 }

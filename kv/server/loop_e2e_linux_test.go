@@ -16,7 +16,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// randomCommands returns the commands of one client, most of which are loop-safe.
+// randomCommands returns the commands of one client. An event loop can run most of them. The
+// others, such as transactions, scripts and large values, make the connection move back to a
+// goroutine. The last command marks the end of the replies.
 func randomCommands(r *rand.Rand, client int) (lines []string) {
 	key := func() string { return fmt.Sprintf("k%d:%d", client, r.IntN(4)) }
 	for range 40 + r.IntN(40) {
@@ -136,7 +138,7 @@ func TestLoopsReplyLikeGoroutines(t *testing.T) {
 			srv.stop()
 			return list
 		}
-		plain, looped := replies(-1), replies(2)
+		plain, looped := replies(-1 /* no event loops */), replies(2)
 		for i := range plain {
 			if a, b := plain[i], looped[i]; a != b {
 				at := 0

@@ -23,7 +23,9 @@ type loopConn struct {
 	loop  *eventLoop
 	raw   syscall.RawConn
 	state loopState
-	key   uint64 // identifies the connection in the poller's events; see eventLoop.slots
+	// identifies the connection in the poller's events: a generation in the upper 32 bits, the
+	// index in loop.slots in the lower 32
+	key uint64
 
 	readable bool // the socket may have input that has not been read
 	hungUp   bool // the client has stopped sending, so read until EOF
@@ -90,6 +92,7 @@ func (c *conn) suitsLoop() bool {
 // must no longer use c.
 func (c *conn) joinLoop() bool {
 	s := c.srv
+	// joinScore counts up to 0 with each pass that a loop could have served.
 	if len(s.loops) == 0 || c.joinScore < 0 || !c.suitsLoop() {
 		return false
 	}
@@ -161,6 +164,8 @@ func (lc *loopConn) readAvailable(p []byte) (int, error) {
 		return 0, errWouldBlock
 	}
 	n, err := lc.loop.socketIO.do(lc.raw, lc.loop.socketIO.read, p)
+	// A short read has emptied the socket. After a hangup no further event comes, so reading
+	// continues until EOF.
 	lc.readable = n == len(p) || (lc.hungUp && err != errWouldBlock)
 	lc.srv.stats.bytesIn.Add(int64(n))
 	lc.input.bytes += int64(n)
@@ -176,6 +181,7 @@ func (lc *loopConn) serve() {
 		return
 	}
 	b := &lc.batch
+	// Dispatch all buffered commands, but read from the socket only while the pass is still empty.
 	for lc.reader.Buffered() || len(b.cmds)+len(lc.Out) == 0 {
 		if !lc.reader.Buffered() {
 			err := lc.reader.Fill()
@@ -239,7 +245,7 @@ func (lc *loopConn) submitBatch() {
 }
 
 func (lc *loopConn) newRequest() *replica.Request {
-	return &replica.Request{Done: func(q *replica.Request) { lc.loop.post(loopEvent{lc, q}) }}
+	return &replica.Request{Done: func(q *replica.Request) { lc.loop.post(loopEvent{conn: lc, request: q}) }}
 }
 
 // recordConcurrency records how many other clients are waiting for the store. It is called at the
@@ -266,7 +272,8 @@ func (lc *loopConn) handleReplies() {
 	} else if b.replies.Len() != len(b.cmds) {
 		lc.failBatch(resp.ErrorText(errMissingReplies))
 	}
-	// Repeating reads with large replies may have to wait for replyMemory.
+	// The store has stopped the reads after the last write, because their replies are too large
+	// (Cut). Running them again may have to wait for memory, which a loop must not do.
 	if b.replies.Cut && b.writeEnd < len(b.cmds) {
 		start := lc.start
 		lc.leave(func() { lc.finishBatch(start, took) })
@@ -295,6 +302,7 @@ func (lc *loopConn) writeReplies() {
 	}
 	n, err := lc.loop.socketIO.do(lc.raw, lc.loop.socketIO.write, out)
 	lc.srv.stats.bytesOut.Add(int64(n))
+	// The socket is full or broken. A goroutine sends the rest.
 	if n < len(out) {
 		lc.Out = nil
 		lc.leave(func() {

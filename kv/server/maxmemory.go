@@ -6,8 +6,11 @@ import (
 	"pingd/kv/engine"
 )
 
-// applyMemoryLimit passes the memory settings to the engine. It also sets the limit of replyMemory,
-// because maxmemory-clients may be a percentage of maxmemory.
+// applyMemoryLimit passes the memory settings to the engine. The two store-budget settings limit
+// the work and the memory of a single command.
+//
+// It also sets the limit on the replies that clients have not read, because that limit,
+// maxmemory-clients, may be a percentage of maxmemory.
 func (s *Server) applyMemoryLimit() {
 	s.replies.limit.Store(cmp.Or(s.settings.Bytes("maxmemory-clients"), s.replies.defaultLimit))
 	s.cfg.Store.Engine().SetLimit(engine.Limit{

@@ -8,7 +8,7 @@ import (
 
 // collector exports the statistics of the server to Prometheus. The label cmd takes only the names
 // of existing commands, so clients cannot create additional time series.
-type collector struct{ s *Server }
+type collector struct{ srv *Server }
 
 func newDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("pingd_store_"+name, help, labels, nil)
@@ -48,7 +48,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v int64) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(v))
 	}
-	s := c.s
+	s := c.srv
 	for _, cmd := range s.table {
 		if n := cmd.calls.Load(); n > 0 {
 			counter(descCommands, n, cmd.Name)

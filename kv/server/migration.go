@@ -9,8 +9,9 @@ import (
 	"pingd/kv/resp"
 )
 
-// replicaOf implements REPLICAOF host port, which starts a migration from a Redis server, and
-// REPLICAOF NO ONE, which stops it. See package migrate.
+// replicaOf implements REPLICAOF host port, which starts a migration, and REPLICAOF NO ONE, which
+// stops it. In a migration, the cluster acts as a replica of a Redis server, the source, to copy
+// its data and follow its writes. See package migrate.
 func (c *conn) replicaOf(args [][]byte) {
 	host, port := string(args[1]), string(args[2])
 	if strings.EqualFold(host, "no") && strings.EqualFold(port, "one") {

@@ -16,6 +16,9 @@ import (
 	"pingd/kv/resp"
 )
 
+// These tests migrate from a fake Redis master, the source. The node acts as its replica until a
+// switch (PINGD FOLLOW SWITCH) ends the migration and the node accepts writes again.
+
 // startFakeMaster starts a fake Redis master. It handles the handshake itself, and passes each
 // successive PSYNC to the next function in sessions.
 func startFakeMaster(t *testing.T, sessions ...func(c *replicaLink, psync string)) (addr string) {
@@ -78,6 +81,7 @@ type replicaLink struct {
 
 func (c *replicaLink) send(text string) { _, _ = io.WriteString(c, text) }
 
+// encodeCommand returns words as a RESP array of bulk strings.
 func encodeCommand(words ...string) string {
 	text := resp.AppendArray(nil, len(words))
 	for _, w := range words {
@@ -112,6 +116,7 @@ func (c *replicaLink) drain() {
 // The switch works for a source that has never had a write, and whose offset is therefore 0.
 func TestSwitchFromIdleMaster(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
+		// The switch reconnects, so the master gets a second PSYNC.
 		snapshot := fullResyncAt(t, 0)
 		addr := startFakeMaster(t,
 			func(c *replicaLink, _ string) { c.send(snapshot); c.drain() },

@@ -20,6 +20,7 @@ func args(words ...string) (list [][]byte) {
 	return list
 }
 
+// Each client of MONITOR gets a command once, in Redis's format, and gets none after it has left.
 func TestMonitorClients(t *testing.T) {
 	var clients monitorClients
 	a, b := &lineRecorder{}, &lineRecorder{}
@@ -31,7 +32,7 @@ func TestMonitorClients(t *testing.T) {
 	clients.join(b)
 	clients.join(b)
 	at := time.Unix(1700000000, 1234567)
-	clients.show(at, 9, "127.0.0.1:5", args("set", "k", "v"))
+	clients.show(at, 9 /* database */, "127.0.0.1:5", args("set", "k", "v"))
 	clients.leave(b)
 	clients.show(at, 0, "h:1", args("get", "k"))
 	if want := "+1700000000.001234 [9 127.0.0.1:5] \"set\" \"k\" \"v\"\r\n|+1700000000.001234 [0 h:1] \"get\" \"k\"\r\n"; strings.Join(a.got, "|") != want {
@@ -43,6 +44,7 @@ func TestMonitorClients(t *testing.T) {
 	}
 }
 
+// MONITOR quotes arguments as Redis does, and shortens very long arguments.
 func TestAppendQuoted(t *testing.T) {
 	for in, want := range map[string]string{
 		"": `""`, `a"b\c`: `"a\"b\\c"`, "\n\r\t\a\b\x00\x7f\xff": `"\n\r\t\a\b\x00\x7f\xff"`, "é": `"\xc3\xa9"`,
@@ -57,6 +59,7 @@ func TestAppendQuoted(t *testing.T) {
 	}
 }
 
+// No argument can put a line break into a line of MONITOR.
 func FuzzAppendMonitorLine(f *testing.F) {
 	f.Add([]byte("x\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -8,6 +8,9 @@ import (
 	"pingd/kv/spec"
 )
 
+// This file implements MULTI, EXEC and WATCH. Commands are queued on the connection, and EXEC sends
+// them to the store as one engine.Txn, which the engine runs atomically.
+
 // multi is the state of MULTI and WATCH on one connection. The zero value has no open transaction
 // and no watched keys.
 type multi struct {
@@ -38,9 +41,9 @@ func (m *multi) isOpen() bool { return m.state != txnNone }
 // watchedKey is a key that the client has named in WATCH.
 type watchedKey struct {
 	engine.Watch
-	// removed is the reply to PINGD.REMOVED if the key did not exist at WATCH, and -1 otherwise. An
-	// absent key has no version, so this number reveals whether the key was created and removed
-	// again.
+	// An absent key has no version, so its version cannot show that the key was created and removed
+	// again. The reply to PINGD.REMOVED changes in that case. removed is that reply at WATCH if the
+	// key did not exist, and -1 otherwise.
 	removed int64
 }
 
@@ -128,6 +131,8 @@ func (c *conn) cmdDiscard([][]byte) {
 	c.OK()
 }
 
+// cmdWatch implements WATCH. It records the version of each key (PINGD.VERSION, 0 for an absent
+// key), which the engine compares again when it runs the transaction.
 func (c *conn) cmdWatch(args [][]byte) {
 	if c.multi.isOpen() {
 		c.failWithoutAbort("ERR WATCH inside MULTI is not allowed")
@@ -155,7 +160,8 @@ func (c *conn) cmdWatch(args [][]byte) {
 		if !ok || version != 0 { // a leader of an older version does not know PINGD.REMOVED
 			removed = -1
 		}
-		c.multi.watched = append(c.multi.watched, watchedKey{engine.Watch{DB: c.DB, Key: bytes.Clone(key), Version: uint64(version)}, removed})
+		watch := engine.Watch{DB: c.DB, Key: bytes.Clone(key), Version: uint64(version)}
+		c.multi.watched = append(c.multi.watched, watchedKey{Watch: watch, removed: removed})
 	}
 	c.OK()
 }
@@ -170,7 +176,7 @@ func keyQuery(command string, db uint8, key []byte) engine.Command {
 // no client can have seen the key before it sent EXEC.
 func (c *conn) absentKeyChanged(list []watchedKey) (bool, error) {
 	var reads []engine.Command
-	var before []int64
+	var before []int64 // the reply that each of the reads had at WATCH
 	for _, w := range list {
 		if w.removed >= 0 {
 			reads = append(reads, keyQuery("PINGD.VERSION", w.DB, w.Key), keyQuery("PINGD.REMOVED", w.DB, w.Key))
@@ -231,6 +237,8 @@ func (c *conn) cmdExec([][]byte) {
 		q.denied = c.checkPermissionAtExec(q.cmd, q.args)
 		switch {
 		case q.denied != "" && q.cmd.isData():
+			// The engine returns a Literal as it is, which puts the error at the right place in the
+			// reply.
 			txn.Cmds = append(txn.Cmds, engine.Command{Literal: resp.AppendError(nil, q.denied)})
 		case q.cmd.isData():
 			if c.tracker.Tracks() && c.readsKeys(q.cmd, q.args) {

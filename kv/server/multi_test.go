@@ -9,6 +9,10 @@ import (
 	"pingd/kv/engine"
 )
 
+// These tests cover transactions and pipelines. runExchanges takes pairs of a command and its exact
+// reply.
+
+// MULTI, EXEC and DISCARD have Redis's replies, including the errors.
 func TestTransactions(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -75,6 +79,7 @@ func TestMixedTransaction(t *testing.T) {
 	})
 }
 
+// EXEC replies with null (*-1) exactly if a watched key has changed since WATCH.
 func TestWatch(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -123,6 +128,7 @@ func TestWatch(t *testing.T) {
 	})
 }
 
+// In RESP3, a transaction that WATCH has aborted replies with the RESP3 null.
 func TestWatchNullInResp3(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -177,6 +183,7 @@ func TestQueueAcrossPasses(t *testing.T) {
 	})
 }
 
+// CLIENT REPLY SKIP and OFF suppress replies, but the commands still run.
 func TestClientReply(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		client := startServer(t, nil).dial()
@@ -187,6 +194,7 @@ func TestClientReply(t *testing.T) {
 	})
 }
 
+// WAIT does not block inside a transaction. Outside, it waits until its timeout.
 func TestWaitInTransactions(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -197,6 +205,8 @@ func TestWaitInTransactions(t *testing.T) {
 	})
 }
 
+// Above maxmemory, a command that needs memory is refused when it is queued, which aborts the
+// transaction.
 func TestQueueingAboveMaxMemory(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		runExchanges(t, startServer(t, nil).dial(), []exchange{

@@ -18,12 +18,15 @@ func (c *conn) writeOutput() error {
 	}
 	hardLimit := c.srv.live.normalLimit.Load().Hard
 	overLimit := hardLimit > 0 && int64(len(c.Out)) > hardLimit
+	// Subscribers have a limit of their own, which the output buffer enforces.
 	if overLimit && !c.subscribed.Load() {
 		c.Out = nil
 		c.Cut("replies exceed client-output-buffer-limit normal")
 		return errClosing
 	}
-	c.chargeUnread(0)
+	// While the write is in progress, large replies count toward the node's budget for unread
+	// replies.
+	c.chargeUnread(0 /* bytes besides c.Out */)
 	defer c.releaseUnread()
 	out := c.Out
 	c.Out = c.Out[:0]
@@ -88,7 +91,7 @@ func (c *conn) send(b []byte) error {
 func (c *conn) Push(message []byte) { c.output.add(message, c.usesRESP3.Load()) }
 
 // pushLine sends a line of MONITOR. It is safe for concurrent use.
-func (c *conn) pushLine(line []byte) { c.output.add(line, false) }
+func (c *conn) pushLine(line []byte) { c.output.add(line, false /* push */) }
 
 // RESP3 reports whether the client uses RESP3. It is safe for concurrent use.
 func (c *conn) RESP3() bool { return c.usesRESP3.Load() }

@@ -22,6 +22,8 @@ type recordingBuffer struct {
 	sendErrors int
 }
 
+// newRecordingBuffer returns a buffer with the given limit on unread messages. If send is nil, the
+// output is recorded in sent.
 func newRecordingBuffer(limit settings.Limit, send func([]byte) error) *recordingBuffer {
 	r := &recordingBuffer{}
 	sharedLimit := new(atomic.Int64)
@@ -44,11 +46,13 @@ func newRecordingBuffer(limit settings.Limit, send func([]byte) error) *recordin
 	return r
 }
 
+// Messages (add) and replies (Write) are sent in the order of the calls, and messages after finish
+// are dropped.
 func TestOutputBufferOrder(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		o := newRecordingBuffer(settings.Limit{}, nil)
-		o.add([]byte("*1\r\n"), false)
-		o.add([]byte("*2\r\n"), true)
+		o.add([]byte("*1\r\n"), false /* push */)
+		o.add([]byte("*2\r\n"), true /* push */)
 		for i := range 100 {
 			if i%10 == 0 { // earlier messages are sent first
 				if err := o.Write([]byte{'0' + byte(i/10)}); err != nil {
@@ -80,9 +84,11 @@ func TestOutputBufferWithReservedSocket(t *testing.T) {
 		}
 		o.add([]byte("message"), false)
 		synctest.Wait()
-		if o.size() != 7 {
+		if o.size() != len("message") {
 			t.Error("a message overtakes the caller")
 		}
+		// Release the socket without waking the sending goroutine, so that the message stays
+		// pending.
 		o.outputBuffer.mu.Lock()
 		o.outputBuffer.markSent()
 		o.outputBuffer.mu.Unlock()
@@ -140,6 +146,7 @@ func TestOutputBufferConcurrently(t *testing.T) {
 	})
 }
 
+// A failed reply is reported to the caller, and a failed message through onSendError.
 func TestOutputBufferSendFails(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		bad := errors.New("bad")
@@ -155,6 +162,8 @@ func TestOutputBufferSendFails(t *testing.T) {
 	})
 }
 
+// A client is disconnected (cut) as soon as it exceeds the hard limit, or after it has exceeded the
+// soft limit for longer than SoftSeconds.
 func TestOutputBufferLimits(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		reading := make(chan struct{}) // closed when the client begins to read
@@ -193,6 +202,7 @@ func TestOutputBufferLimits(t *testing.T) {
 	})
 }
 
+// A reply above the limit of the class normal closes only its own connection.
 func TestOutputBufferLimitAppliesToReplies(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -226,7 +236,7 @@ func TestMessagesOfAllClientsAreBounded(t *testing.T) {
 		for range 10 {
 			for i, c := range clients {
 				if c.cuts == 0 {
-					c.add(make([]byte, 1000+100_000*(i%2)), false)
+					c.add(make([]byte, 1000+100_000*(i%2)), false) // odd clients get large messages
 				}
 			}
 		}

@@ -72,7 +72,7 @@ func (c *conn) awaitPauseFor(cmds []engine.Command, write bool) {
 func (p *clientPause) remaining(write bool) (d time.Duration, lifted <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.until.IsZero() || !(write || p.all) {
+	if p.until.IsZero() || !(write || p.all) { // no pause, or a read during a pause of writes
 		return 0, nil
 	}
 	return time.Until(p.until), p.lifted
@@ -121,7 +121,7 @@ func (p *clientPause) cmdPause(w *resp.Writer, args [][]byte) {
 	case ms < 0:
 		w.Fail("ERR timeout is negative")
 	default:
-		ms = min(ms, int64(24*time.Hour/time.Millisecond))
+		ms = min(ms, int64(24*time.Hour/time.Millisecond)) // at most a day
 		p.set(time.Now().Add(time.Duration(ms)*time.Millisecond), all)
 		w.OK()
 	}

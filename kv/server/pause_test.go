@@ -10,46 +10,51 @@ import (
 	"pingd/kv/resp"
 )
 
+// A pause delays the commands that it covers until it expires, is lifted, or the waiter's context
+// ends.
 func TestPause(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var p clientPause
+		const writesOnly, allCommands = false, true
+		const read, write = false, true
 		took := func(write bool) time.Duration {
 			start := time.Now()
 			p.wait(t.Context(), write)
 			return time.Since(start)
 		}
-		if took(true) != 0 {
+		if took(write) != 0 {
 			t.Error("the zero value delays a write")
 		}
-		p.set(time.Now().Add(time.Second), false)
-		if got := took(false); got != 0 {
+		p.set(time.Now().Add(time.Second), writesOnly)
+		if got := took(read); got != 0 {
 			t.Errorf("a read waited %v", got)
 		}
-		p.set(time.Now().Add(time.Millisecond), false) // never shorter
-		if got := took(true); got != time.Second {
+		p.set(time.Now().Add(time.Millisecond), writesOnly) // never shorter
+		if got := took(write); got != time.Second {
 			t.Errorf("a write waited %v", got)
 		}
-		p.set(time.Now().Add(time.Second), true)
-		p.set(time.Now().Add(time.Second), false) // never narrower
-		if got := took(false); got != time.Second {
+		p.set(time.Now().Add(time.Second), allCommands)
+		p.set(time.Now().Add(time.Second), writesOnly) // never narrower
+		if got := took(read); got != time.Second {
 			t.Errorf("a read waited %v", got)
 		}
-		p.set(time.Now().Add(time.Hour), true)
+		p.set(time.Now().Add(time.Hour), allCommands)
 		time.AfterFunc(time.Minute, p.lift)
-		if got := took(true); got != time.Minute {
+		if got := took(write); got != time.Minute {
 			t.Errorf("a write waited %v for CLIENT UNPAUSE", got)
 		}
-		p.set(time.Now().Add(time.Hour), true)
+		p.set(time.Now().Add(time.Hour), allCommands)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		start := time.Now()
-		p.wait(ctx, true)
+		p.wait(ctx, write)
 		if time.Since(start) != time.Second {
 			t.Errorf("waited %v with a context that ends after a second", time.Since(start))
 		}
 	})
 }
 
+// CLIENT PAUSE validates its arguments with Redis's error texts.
 func TestPauseCommand(t *testing.T) {
 	for line, want := range map[string]string{
 		"CLIENT PAUSE x":         "-ERR timeout is not an integer or out of range\r\n",
@@ -63,7 +68,7 @@ func TestPauseCommand(t *testing.T) {
 		for word := range strings.FieldsSeq(line) {
 			args = append(args, []byte(word))
 		}
-		w := &resp.Writer{Proto: 2}
+		w := &resp.Writer{Proto: resp.RESP2}
 		p.cmdPause(w, args)
 		if string(w.Out) != want {
 			t.Errorf("%s: %q", line, w.Out)

@@ -9,6 +9,10 @@ import (
 	"pingd/kv/spec"
 )
 
+// This file applies package acl to connections. conn.account holds the rules of the client's user.
+// It is nil for an operator, who may do everything. Applications, which log in with a secret of their
+// own, share an account with fixed rules that protect pingd's own keys and the node.
+
 const msgNoAuth = "NOAUTH Authentication required."
 
 // configuredSecrets classifies the passwords of a server for package acl.
@@ -48,7 +52,7 @@ func (s *Server) usersChanged() {
 	}
 }
 
-// Login implements session.Users.
+// Login implements session.Users. It logs the client in as a user that ACL SETUSER has created.
 func (c *conn) Login(name string, password []byte) bool {
 	if c.tryLogin(name, password) {
 		return true
@@ -75,7 +79,8 @@ func (c *conn) tryLogin(name string, password []byte) bool {
 	return true
 }
 
-// Default implements session.Users.
+// Default implements session.Users. It makes the client the user default: an application if limited
+// is set, and otherwise an operator.
 func (c *conn) Default(limited bool) {
 	if limited {
 		c.account.Store(acl.ApplicationAccount())
@@ -137,7 +142,8 @@ func (c *conn) checkPermissionAtExec(cmd *command, args [][]byte) string {
 	return text
 }
 
-// commandRights returns the engine.Command.Rights for a command of the client.
+// commandRights returns the permissions that a command carries into the log
+// (engine.Command.Rights), so that every node can check the command again when it runs.
 func (c *conn) commandRights(cmd *spec.Command, args [][]byte) string {
 	return c.account.Load().Rights(cmd, args)
 }
@@ -146,6 +152,8 @@ func (c *conn) commandRights(cmd *spec.Command, args [][]byte) string {
 // safe for concurrent use.
 func (c *conn) Sees(key []byte) bool { return c.account.Load().Sees(key) }
 
+// seesText reports whether the client may see a text that could name a hidden key, such as a
+// channel or an argument in the slow log.
 func (c *conn) seesText(text []byte) bool { return c.account.Load().SeesText(text) }
 
 func (c *conn) seesCommand(args [][]byte) bool { return c.account.Load().SeesCommand(args) }

@@ -14,12 +14,12 @@ import (
 // goroutines that commit the clients' commands. Instead, Go's own network poller waits until the
 // epoll descriptor is readable.
 type poller struct {
-	fd     int
-	file   *os.File
-	raw    syscall.RawConn
-	events [256]syscall.EpollEvent
-	n      int                   // number of valid events
-	poll   func(fd uintptr) bool // fetches events without blocking; stored to avoid an allocation per call
+	fd        int
+	file      *os.File
+	raw       syscall.RawConn
+	events    [256]syscall.EpollEvent
+	numEvents int
+	poll      func(fd uintptr) bool // fetches events without blocking; stored to avoid an allocation per call
 }
 
 // epollET is EPOLLET. The constant in package syscall is negative on some architectures.
@@ -39,15 +39,16 @@ func newPoller(turnMu *sync.Mutex) (*poller, error) {
 	}
 	p.poll = func(fd uintptr) bool {
 		turnMu.Lock()
+		// The timeout is 0, so the call does not block.
 		n, _, errno := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&p.events)), uintptr(len(p.events)), 0, 0, 0)
-		p.n = int(n)
+		p.numEvents = int(n)
 		if errno != 0 {
-			p.n = 0
+			p.numEvents = 0
 		}
-		if p.n == 0 {
+		if p.numEvents == 0 {
 			turnMu.Unlock()
 		}
-		return p.n > 0
+		return p.numEvents > 0
 	}
 	return p, nil
 }
@@ -60,7 +61,7 @@ func newPoller(turnMu *sync.Mutex) (*poller, error) {
 // together.
 func (p *poller) wait() (int, error) {
 	err := p.raw.Read(p.poll)
-	return p.n, err
+	return p.numEvents, err
 }
 
 // event returns the key of the connection in the i-th event. hungUp says that the client has closed
@@ -96,28 +97,28 @@ func (p *poller) close() { _ = p.file.Close() }
 
 // nonblockingIO reads and writes sockets without blocking. It is not safe for concurrent use.
 type nonblockingIO struct {
-	b           []byte
-	n           int
+	buf         []byte
+	n           int // n and err are the result of the latest system call
 	err         error
 	read, write func(fd uintptr) // the arguments for do; stored to avoid an allocation per call
 }
 
 func newNonblockingIO() *nonblockingIO {
 	t := &nonblockingIO{}
-	t.read = func(fd uintptr) { t.n, t.err = syscall.Read(int(fd), t.b) }
-	t.write = func(fd uintptr) { t.n, t.err = syscall.Write(int(fd), t.b) }
+	t.read = func(fd uintptr) { t.n, t.err = syscall.Read(int(fd), t.buf) }
+	t.write = func(fd uintptr) { t.n, t.err = syscall.Write(int(fd), t.buf) }
 	return t
 }
 
 // do calls t.read or t.write with the buffer b. It returns errWouldBlock if the socket has no
 // input, or no room for output.
 func (t *nonblockingIO) do(conn syscall.RawConn, call func(fd uintptr), b []byte) (int, error) {
-	t.b = b
+	t.buf = b
 	err := conn.Control(call)
 	for err == nil && t.err == syscall.EINTR {
 		err = conn.Control(call)
 	}
-	t.b = nil
+	t.buf = nil
 	switch {
 	case err != nil:
 		return 0, err

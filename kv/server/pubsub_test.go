@@ -13,6 +13,11 @@ import (
 	"pingd/kv/engine"
 )
 
+// These tests cover Pub/Sub as clients see it. startServer runs a server on a fake store without a
+// log, and exchange sends commands and expects exactly the given reply.
+
+// A RESP2 subscriber gets Redis's confirmations and messages, and may run data commands again only
+// after its last subscription has ended.
 func TestSubscribe(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -68,6 +73,8 @@ func TestPushes(t *testing.T) {
 	})
 }
 
+// Writes publish the keyspace notifications that notify-keyspace-events selects. Unlike Redis,
+// pingd also has an event for FLUSHALL.
 func TestKeyspaceEvents(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -92,6 +99,7 @@ func TestKeyspaceEvents(t *testing.T) {
 	})
 }
 
+// bulk encodes s as a RESP bulk string.
 func bulk(s string) string { return "$" + itoa(int64(len(s))) + "\r\n" + s + "\r\n" }
 
 // A subscriber that does not read is disconnected at the limit; the others get all messages.

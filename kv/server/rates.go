@@ -11,7 +11,7 @@ type rates struct {
 	mu      sync.Mutex
 	samples [rateSamples]rateSample // a ring buffer; next is the slot to overwrite
 	next    int
-	filled  int
+	filled  int // number of valid samples
 }
 
 // sampleInterval is the time between two samples.
@@ -19,6 +19,7 @@ const sampleInterval = 100 * time.Millisecond
 
 const rateSamples = 16
 
+// rateSample holds the totals of commands, received bytes and sent bytes at one time.
 type rateSample struct {
 	at                time.Time
 	commands, in, out int64
@@ -34,7 +35,7 @@ type perSecond struct {
 func (r *rates) record(now time.Time, commands, in, out int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.samples[r.next] = rateSample{now, commands, in, out}
+	r.samples[r.next] = rateSample{at: now, commands: commands, in: in, out: out}
 	r.next = (r.next + 1) % rateSamples
 	r.filled = min(r.filled+1, rateSamples)
 }

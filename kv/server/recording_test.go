@@ -28,10 +28,10 @@ type comparison struct {
 }
 
 var (
-	replyComparison        = comparison{"testdata/redis-replies.txt", replyScripts(), playReplies}
-	conversationComparison = comparison{"testdata/redis-conversations.txt", allConversations(), playConversation}
-	blockingComparison     = comparison{"testdata/redis-blocking.txt", blockingScripts, playBlocking}
-	streamComparison       = comparison{"testdata/redis-streams.txt", streamScripts, playBlocking}
+	replyComparison        = comparison{recording: "testdata/redis-replies.txt", scripts: replyScripts(), play: playReplies}
+	conversationComparison = comparison{recording: "testdata/redis-conversations.txt", scripts: allConversations(), play: playConversation}
+	blockingComparison     = comparison{recording: "testdata/redis-blocking.txt", scripts: blockingScripts, play: playBlocking}
+	streamComparison       = comparison{recording: "testdata/redis-streams.txt", scripts: streamScripts, play: playBlocking}
 )
 
 func TestRepliesMatchRecording(t *testing.T) { replyComparison.runAgainstRecording(t) }
@@ -42,6 +42,8 @@ func TestBlockingCommandsMatchRecording(t *testing.T) { blockingComparison.runAg
 
 func TestWaitingForStreamsMatchesRecording(t *testing.T) { streamComparison.runAgainstRecording(t) }
 
+// runAgainstRecording plays each script to a new simulated server, and compares the result with the
+// recording.
 func (c comparison) runAgainstRecording(t *testing.T) {
 	recorded := c.readRecording(t)
 	for title, script := range c.scripts {

@@ -17,6 +17,10 @@ import (
 	"pingd/integration/testkit/respclient"
 )
 
+// These tests play scripts of commands to a real Redis and to pingd, and compare the replies. Each
+// comparison is a set of scripts with a recording of the replies of Redis in testdata, which the
+// tests without Redis use. The flag -server.record rewrites the recordings.
+
 var record = flag.Bool("server.record", false, "write the replies of Redis to testdata")
 
 // startRedis runs a real Redis until the test ends.

@@ -11,8 +11,9 @@ import (
 	"pingd/kv/resp"
 )
 
-// sameAsRedis holds commands whose replies must equal a real Redis's replies byte for byte. They
-// run in order on one connection.
+// sameAsRedis holds commands whose replies must equal a real Redis's replies byte for byte, except
+// for the commands in unlikeRedis. They run in order on one connection. TestRepliesMatchRecording
+// plays them.
 var sameAsRedis = `
 PING
 PING a
@@ -473,7 +474,7 @@ const unordered = "Redis replies in an unspecified order"
 // replyClient sends commands and reads their complete replies.
 type replyClient struct {
 	nc  net.Conn
-	buf []byte
+	buf []byte // received, but not yet returned
 }
 
 func newReplyClient(t *testing.T, addr string) *replyClient {
@@ -501,6 +502,8 @@ func (client *replyClient) ask(command string) (string, error) {
 		}
 		reply := string(client.buf[:n])
 		client.buf = client.buf[n:]
+		// The reply to the PING is the marker, or a message for a RESP2 subscriber, or QUEUED
+		// inside MULTI.
 		switch {
 		case reply == bulk("marker"), reply == "*2\r\n$4\r\npong\r\n"+bulk("marker"),
 			reply == "+QUEUED\r\n" && (all != "" || command == ""): // in MULTI

@@ -13,13 +13,15 @@ import (
 	"pingd/kv/spec"
 )
 
-// callHandler calls fn with the words of a command and returns its reply.
+// callHandler calls fn with the words of a command and returns its reply. proto is the RESP
+// version, 2 or 3.
 func callHandler(proto uint8, text string, fn func(*resp.Writer, [][]byte)) string {
 	w := &resp.Writer{Proto: proto}
 	fn(w, splitWords(text))
 	return string(w.Out)
 }
 
+// noArgs adapts a handler that takes no arguments to callHandler.
 func noArgs(fn func(*resp.Writer)) func(*resp.Writer, [][]byte) {
 	return func(w *resp.Writer, _ [][]byte) { fn(w) }
 }
@@ -56,6 +58,8 @@ func TestAdminReplies(t *testing.T) {
 	}
 }
 
+// ACL CAT lists Redis's 21 categories, and gives a well-formed list of commands for each. resp.Skip
+// returns the length of the first complete reply.
 func TestACLCat(t *testing.T) {
 	if got := callHandler(2, "ACL CAT", acl.Cat); !strings.HasPrefix(got, "*21\r\n") {
 		t.Errorf("categories: %q", got)
@@ -74,6 +78,8 @@ func TestACLCat(t *testing.T) {
 	}
 }
 
+// ACL GENPASS returns a new password with one hexadecimal digit for every four bits, and refuses
+// sizes outside 1 to 4096 bits.
 func TestACLGenPass(t *testing.T) {
 	seen := map[string]bool{}
 	for bits, digits := range map[string]int{"": 64, "1": 1, "4": 1, "5": 2, "8": 2, "255": 64, "256": 64, "4096": 1024} {

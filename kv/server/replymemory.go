@@ -33,6 +33,9 @@ const (
 	// Replies, messages and large commands may each use that much.
 	maxReplyMemory     = 256 << 20
 	replyMemoryDivisor = 8
+	// stallChecksPerTimeout is how often, per stallTimeout, a client that waits for memory looks for
+	// stalled clients.
+	stallChecksPerTimeout = 20
 )
 
 func newReplyMemory(memory int64) *replyMemory {
@@ -57,7 +60,7 @@ func (m *replyMemory) awaitTurn(ctx context.Context, closeStalled func()) (end f
 	if m.unread.Load() < m.limit.Load() {
 		return end, nil
 	}
-	stallCheck := time.NewTicker(m.stallTimeout / 20)
+	stallCheck := time.NewTicker(m.stallTimeout / stallChecksPerTimeout)
 	defer stallCheck.Stop()
 	for m.unread.Load() >= m.limit.Load() {
 		select {
@@ -88,7 +91,10 @@ func (s *Server) closeStalledReaders() {
 			continue
 		}
 		unread := c.unreadBytes.Load()
-		if unread > 0 && !c.Info().NoEvict && time.Since(time.Unix(0, c.lastWriteProgress.Load())) > s.replies.stallTimeout {
+		if unread == 0 || c.Info().NoEvict {
+			continue
+		}
+		if time.Since(time.Unix(0, c.lastWriteProgress.Load())) > s.replies.stallTimeout {
 			c.Cut(fmt.Sprintf("client has not read its replies (%d MB) for %v, and others need the memory", unread>>20, s.replies.stallTimeout))
 		}
 	}
@@ -110,13 +116,14 @@ func (c *conn) expectsLargeReplies() bool {
 	}
 	preview := engine.Replies{Buf: b.replies.Buf[:0], ReadLimit: maxUnchargedReplies}
 	c.srv.cfg.Store.Engine().Read(time.Now().UnixMilli(), b.cmds, &preview)
-	return preview.Cut
+	return preview.Cut // the replies exceeded ReadLimit
 }
 
 // runLargeReads runs the reads that follow the last write of the batch one by one, each in a turn
 // of replyMemory, and writes their replies. It returns the time that the reads took.
 func (c *conn) runLargeReads() (took time.Duration) {
 	b := &c.batch
+	// Keep the replies up to the last write, which must not run again.
 	b.replies.Ends = b.replies.Ends[:b.writeEnd]
 	c.countReplies(0)
 	for i := range b.writeEnd {

@@ -14,6 +14,9 @@ import (
 	"pingd/integration/testkit"
 )
 
+// These tests cover large replies. srv.replies.unread counts the bytes of large replies that
+// clients have not read, which the setting maxmemory-clients limits.
+
 // Clients that ask for many large values and read none of them must neither fill the memory
 // nor delay others.
 func TestUnreadRepliesAreBounded(t *testing.T) {
@@ -63,20 +66,20 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 
 // lockedBuffer is a log that is read while it is written.
 type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
+	mu  sync.Mutex
+	buf bytes.Buffer
 }
 
 func (l *lockedBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.b.Write(p)
+	return l.buf.Write(p)
 }
 
 func (l *lockedBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.b.String()
+	return l.buf.String()
 }
 
 // Large replies keep their positions in a pipeline, whatever commands surround them.

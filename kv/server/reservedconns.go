@@ -31,14 +31,15 @@ func (s *Server) serveReserved(c *conn, conns *sync.WaitGroup) bool {
 	if !ok || !from.IP.IsLoopback() {
 		return false
 	}
-	slot, _ := s.reservedConns.Add(maxReservedConns, true, c.Drop)
+	slot, _ := s.reservedConns.Add(maxReservedConns, true /* may be displaced */, c.Drop)
 	conns.Go(func() {
 		defer slot.Release()
 		raw := socket.BelowTLS(c.nc)
 		raw.SetReadDeadline(time.Now().Add(firstCommandTimeout)) //nolint:errcheck // fails only if the connection is closed
 		hasInput := socket.AwaitInput(raw)
 		raw.SetReadDeadline(time.Time{}) //nolint:errcheck // fails only if the connection is closed
-		if added, _ := s.clients.Add(c.ID, c, math.MaxInt64, false); !hasInput || !added {
+		added, _ := s.clients.Add(c.ID, c, math.MaxInt64 /* ignore maxclients */, false /* login pending */)
+		if !hasInput || !added {
 			s.clients.Remove(c.ID)
 			s.rejectConn(c.nc)
 			return
@@ -49,7 +50,8 @@ func (s *Server) serveReserved(c *conn, conns *sync.WaitGroup) bool {
 	return true
 }
 
-// allowedOnReservedConn reports whether a reserved connection may run the command.
+// allowedOnReservedConn reports whether a reserved connection may run the command. Commands that
+// applications send routinely, such as PING, are refused although they belong to the groups below.
 func allowedOnReservedConn(cmd *command) bool {
 	if cmd.Is(spec.ApplicationTraffic) {
 		return false

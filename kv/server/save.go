@@ -171,7 +171,7 @@ func (s *Server) writeSaveFile(ctx context.Context) (err error) {
 		}
 	}()
 	buffered := bufio.NewWriterSize(out, 256<<10)
-	if err = s.writeRDB(ctx, buffered, true); err != nil {
+	if err = s.writeRDB(ctx, buffered, true /* stale */); err != nil {
 		return err
 	}
 	if err = errors.Join(buffered.Flush(), out.Sync()); err != nil {
@@ -184,7 +184,8 @@ func (s *Server) writeSaveFile(ctx context.Context) (err error) {
 	return nil
 }
 
-// writeRDB writes all data to w in the RDB format. See Store.Backup for stale.
+// writeRDB writes all data to w in the RDB format, by converting a streamed backup. If stale is
+// set, the data is this node's current state, which may lack acknowledged writes.
 func (s *Server) writeRDB(ctx context.Context, w io.Writer, stale bool) error {
 	point, state, err := s.cfg.Store.Backup(ctx, stale)
 	if err != nil {

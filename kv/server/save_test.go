@@ -71,7 +71,7 @@ func TestLastSaveStandsStillDuringSave(t *testing.T) {
 		if !srv.saves.begin(before) {
 			t.Fatal("a save is already running")
 		}
-		srv.store.snapshot = "1-1-" + itoa((before+5)*1000)
+		srv.store.snapshot = "1-1-" + itoa((before+5)*1000) // term-index-milliseconds: a snapshot 5 seconds later
 		runExchanges(t, srv.dial(), []exchange{
 			{"LASTSAVE", ":" + itoa(before) + "\r\n"},
 			{"BGSAVE", "-ERR Background save already in progress\r\n"},
@@ -84,6 +84,7 @@ func TestLastSaveStandsStillDuringSave(t *testing.T) {
 	})
 }
 
+// SAVE writes the RDB file before it replies. A failure is reported in the reply and in INFO.
 func TestSave(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -128,6 +129,7 @@ func TestSavePoints(t *testing.T) {
 	})
 }
 
+// A Redis replica gets through its handshake, and is then refused with an error that explains why.
 func TestReplicaOfRedisIsRefused(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		client := startServer(t, nil).dial()

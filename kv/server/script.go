@@ -13,7 +13,7 @@ import (
 // scriptObserver counts the commands that scripts run on this node, and shows them to MONITOR.
 type scriptObserver struct{ *Server }
 
-// Called implements engine.ScriptObserver.
+// Called implements engine.ScriptObserver. It is called for each command that a script calls.
 func (o scriptObserver) Called(call engine.ScriptCall) {
 	cmd := o.table.lookup(call.Spec)
 	switch {
@@ -32,15 +32,17 @@ func (o scriptObserver) Called(call engine.ScriptCall) {
 	}
 }
 
-// Working implements engine.ScriptObserver.
+// Working implements engine.ScriptObserver. It is called regularly while a long script runs.
+// started is set only in the first call, mayEnd says whether the script can be interrupted, and the
+// result interrupts it (SCRIPT KILL).
 func (o scriptObserver) Working(started *engine.ScriptRun, mayEnd bool) (end bool) {
 	return o.scripts.reportProgress(started, mayEnd)
 }
 
-// Ended implements engine.ScriptObserver.
+// Ended implements engine.ScriptObserver. It is called when a long script has finished.
 func (o scriptObserver) Ended() { o.scripts.reportEnd() }
 
-// Caught implements engine.ScriptObserver.
+// Caught implements engine.ScriptObserver. It counts an error reply that a script has caught.
 func (o scriptObserver) Caught(text string) { o.stats.countError(text) }
 
 // repliesWithoutFunctions holds the replies to use while some node runs a version that has no

@@ -68,38 +68,45 @@ type Config struct {
 
 // Server serves the Redis protocol for one store node. Create it with New.
 type Server struct {
-	cfg           Config
-	log           *slog.Logger
-	started       time.Time
-	session       *session.Server
-	table         commandTable
-	settings      *settings.Table
-	hub           *pubsub.Hub
-	events        *pubsub.Events
+	cfg     Config
+	log     *slog.Logger
+	started time.Time
+	table   commandTable
+
+	settings *settings.Table // the values of CONFIG SET
+	live     liveSettings    // copies of settings that can be read without a lock
+
+	session       *session.Server // passwords and other state that all sessions share
 	clients       *session.Registry
-	reservedConns socket.Limiter // see maxReservedConns
-	accounts      acl.Accounts
-	usersRefresh  coalescer
-	aclLog        acl.Log
-	tracking      *tracking.Table
-	monitors      monitorClients
-	slowLog       *slowLog
-	latency       latencyMonitor
-	pause         clientPause
-	scripts       longScripts
-	blocking      *blocking.Manager
-	saves         *saveState
-	replicas      replicaCheck
-	migrator      *migrate.Migrator
-	replies       *replyMemory
-	messages      messageMemory
-	input         *inputMemory
-	rates         rates
-	stats         stats
-	live          liveSettings
+	reservedConns socket.Limiter // operators' connections beyond maxclients
 	loops         []*eventLoop
 	running       atomic.Int64 // number of clients that are waiting for the store
-	logLimit      session.LogLimiter
+
+	accounts     acl.Accounts // this node's copy of the ACL users
+	usersRefresh coalescer    // shares the requests that bring accounts up to date
+	aclLog       acl.Log
+
+	hub      *pubsub.Hub
+	events   *pubsub.Events    // keyspace notifications
+	tracking *tracking.Table   // CLIENT TRACKING
+	monitors monitorClients    // MONITOR
+	pause    clientPause       // CLIENT PAUSE
+	scripts  longScripts       // the BUSY error and SCRIPT KILL
+	blocking *blocking.Manager // BLPOP and other commands that wait for data
+	saves    *saveState        // SAVE and BGSAVE
+	replicas replicaCheck      // min-replicas-to-write
+	migrator *migrate.Migrator // copies the data of a Redis server (REPLICAOF)
+
+	// The three memory budgets that the package comment describes.
+	replies  *replyMemory
+	messages messageMemory
+	input    *inputMemory
+
+	slowLog  *slowLog
+	latency  latencyMonitor
+	rates    rates
+	stats    stats
+	logLimit session.LogLimiter // keeps clients from flooding the log
 }
 
 // New validates cfg and connects the server to its store. Run starts it.
@@ -144,7 +151,7 @@ func New(cfg Config) (*Server, error) {
 	s.session = session.NewServer(cfg.Passwords, s.log, "standalone", s.role)
 	s.tracking = tracking.NewTable(s.findTrackingClient)
 	s.events = pubsub.NewEvents(s.hub)
-	s.blocking = blocking.NewManager(cfg.Store, func(ctx context.Context) { s.pause.wait(ctx, true) })
+	s.blocking = blocking.NewManager(cfg.Store, func(ctx context.Context) { s.pause.wait(ctx, true /* write */) })
 	s.saves = newSaveState()
 	s.migrator = migrate.New(migrate.Config{Store: cfg.Store, Dir: cfg.Dir, Logger: s.log, Dial: cfg.dialSource, Publish: s.publishToCluster})
 	s.configure()

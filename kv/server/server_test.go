@@ -20,6 +20,11 @@ import (
 	"pingd/kv/resp"
 )
 
+// These tests cover the life cycle of the server and its connections. startServer runs a server on
+// a fake store without a log, and exchange sends commands and expects exactly the given reply. The
+// hook srv.store.before runs at the start of each call of the store, and can delay it or make it
+// fail.
+
 var _ Store = (*replica.Replica)(nil)
 
 func TestNewChecksConfig(t *testing.T) {
@@ -28,6 +33,8 @@ func TestNewChecksConfig(t *testing.T) {
 	}
 }
 
+// Beyond maxclients, a client gets an error whether it stays silent or sends a data command. A
+// local operator can still use CONFIG to raise the setting, up to MaxClientsLimit.
 func TestMaxClients(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		srv := startServer(t, func(c *Config) { c.MaxClients, c.MaxClientsLimit = 2, 100 })
@@ -52,6 +59,7 @@ func TestMaxClients(t *testing.T) {
 	})
 }
 
+// A client is disconnected exactly when it has been idle for the setting timeout.
 func TestIdleTimeout(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -64,6 +72,7 @@ func TestIdleTimeout(t *testing.T) {
 	})
 }
 
+// The table maps malformed input to the reply, after which the server closes that connection only.
 func TestProtocolErrorsCloseOnlyTheirConnection(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -93,6 +102,8 @@ func TestHTTPRequestIsClosed(t *testing.T) {
 	})
 }
 
+// After garbage and the end of the input, the server closes the connection, and no incomplete
+// command runs.
 func TestInvalidInput(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -163,6 +174,8 @@ func TestPanicEndsOneConnection(t *testing.T) {
 	})
 }
 
+// An error of the store is the reply to every command that needs the store. An error without a code
+// gets the code ERR.
 func TestStoreErrors(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		srv := startServer(t, nil)
@@ -257,6 +270,7 @@ func TestDrain(t *testing.T) {
 	})
 }
 
+// The metrics count commands, clients and keys, and an unknown command creates no label value.
 func TestMetrics(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		reg := prometheus.NewRegistry()

@@ -10,6 +10,8 @@ import (
 	"pingd/kv/server/settings"
 )
 
+// serverCommands returns the handlers for the commands that describe, configure or save the node.
+// replyOnly and argsOnly adapt functions that do not need the connection.
 func serverCommands() handlers {
 	getKeys := func(withFlags bool) func(*conn, [][]byte) {
 		return func(c *conn, a [][]byte) { replyGetKeys(&c.Writer, a, withFlags) }
@@ -18,8 +20,8 @@ func serverCommands() handlers {
 		"command":                 {run: replyOnly(replyCommands)},
 		"command|count":           {run: replyOnly(replyCommandCount)},
 		"command|docs":            {run: argsOnly(replyCommandDocs)},
-		"command|getkeys":         {run: getKeys(false)},
-		"command|getkeysandflags": {run: getKeys(true)},
+		"command|getkeys":         {run: getKeys(false /* withFlags */)},
+		"command|getkeysandflags": {run: getKeys(true /* withFlags */)},
 		"command|help":            {run: replyOnly(replyCommandHelp)},
 		"command|info":            {run: argsOnly(replyCommandInfo)},
 		"command|list":            {run: argsOnly(replyCommandList)},
@@ -47,6 +49,8 @@ func serverCommands() handlers {
 	}
 }
 
+// adminCommands returns the handlers for the diagnostic commands. slow and spikes pass the server's
+// slow log or latency monitor to a handler.
 func adminCommands() handlers {
 	slow := func(f func(*slowLog, *conn, [][]byte)) func(*conn, [][]byte) {
 		return func(c *conn, a [][]byte) { f(c.srv.slowLog, c, a) }
@@ -87,11 +91,11 @@ func adminCommands() handlers {
 func scriptCommands() handlers {
 	return handlers{
 		"function|help":  {run: replyOnly(functionHelp)},
-		"function|kill":  {run: func(c *conn, _ [][]byte) { c.srv.scripts.kill(&c.Writer, true) }},
+		"function|kill":  {run: func(c *conn, _ [][]byte) { c.srv.scripts.kill(&c.Writer, true /* function */) }},
 		"function|stats": {run: (*conn).functionStats},
 		"script|debug":   {run: argsOnly(refuseScriptDebug)},
 		"script|help":    {run: replyOnly(scriptHelp)},
-		"script|kill":    {run: func(c *conn, _ [][]byte) { c.srv.scripts.kill(&c.Writer, false) }},
+		"script|kill":    {run: func(c *conn, _ [][]byte) { c.srv.scripts.kill(&c.Writer, false /* function */) }},
 	}
 }
 

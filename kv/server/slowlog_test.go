@@ -7,6 +7,8 @@ import (
 	"pingd/integration/testkit"
 )
 
+// The slow log keeps the newest entries up to its size. latest(-1) returns all of them, newest
+// first.
 func TestSlowLog(t *testing.T) {
 	l := newSlowLog()
 	l.resize(3)
@@ -32,6 +34,7 @@ func TestSlowLog(t *testing.T) {
 	}
 }
 
+// As in Redis, an entry has at most 32 arguments of 128 bytes, with notes about what was left out.
 func TestShortenArgs(t *testing.T) {
 	args := make([][]byte, 40)
 	args[0] = []byte(strings.Repeat("x", 130))
@@ -63,6 +66,7 @@ func TestSlowLogHasAllCommands(t *testing.T) {
 		for _, e := range srv.slowLog.latest(-1) {
 			got = append(got, strings.Join(e.args, " "))
 		}
+		// The entries are listed newest first.
 		want := "CONFIG SET masterauth (redacted)|PING|MULTI|BLPOP none 0.001|SET k v|PING|SLOWLOG RESET"
 		if all := strings.Join(got, "|"); all != want {
 			t.Errorf("got  %s\nwant %s", all, want)

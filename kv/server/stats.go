@@ -24,10 +24,11 @@ type infoData struct {
 	clients, pubSubClients int
 	blocked, maxClients    int64
 	channels, patterns     int // with subscribers
-	shards                 int
+	shards                 int // shard channels with subscribers
 	tracking               tracking.Counts
 
-	accepted, rejected, cut int64 // connections
+	// connections; cut counts those that the server closed, for example for unread output
+	accepted, rejected, cut int64
 	commands, errors        int64
 	bytesIn, bytesOut       int64
 	rates                   perSecond
@@ -53,10 +54,10 @@ type commandStats struct {
 // stats holds the counters for INFO and the metrics. They count from the start of the node or from
 // the last CONFIG RESETSTAT.
 type stats struct {
-	accepted, rejected  atomic.Int64
+	accepted, rejected  atomic.Int64 // connections
 	commands            atomic.Int64
 	bytesIn, bytesOut   atomic.Int64
-	errors, cut, panics atomic.Int64
+	errors, cut, panics atomic.Int64 // error replies; connections that were cut; connections ended by a panic
 	blocked             atomic.Int64 // clients that are currently blocked
 
 	codes errorCodes

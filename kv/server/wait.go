@@ -59,7 +59,7 @@ func (c *conn) waitReplicas(replicas, timeoutMillis []byte) (count int, ok bool)
 		return 0, false
 	}
 	if c.inExec { // a transaction does not wait
-		return c.srv.cfg.Store.WaitReplicas(c.ctx, 0), true
+		return c.srv.cfg.Store.WaitReplicas(c.ctx, 0 /* nodes to wait for */), true
 	}
 	// A timeout of 0 means forever in Redis. pingd waits for an hour at most.
 	timeout := time.Hour
@@ -70,6 +70,7 @@ func (c *conn) waitReplicas(replicas, timeoutMillis []byte) (count int, ok bool)
 		c.quit = true
 		return 0, false
 	}
+	// Invalidations of CLIENT TRACKING were held back until those replies had been written.
 	c.tracker.End()
 	ctx, end := c.beginWait(timeout)
 	defer end()

@@ -14,11 +14,13 @@ func TestHashSlot(t *testing.T) {
 	}
 }
 
+// A follower's error for a write depends on the policy and on whether the leader's address is
+// known. 12182 is the hash slot of the key foo.
 func TestFollowerWriteError(t *testing.T) {
 	for _, c := range []struct {
 		mode  WritePolicy
-		addr  string
-		known bool
+		addr  string // of the leader
+		known bool   // there is a leader
 		want  string
 	}{
 		{ReplyReadOnly, "h:1", true, "READONLY You can't write against a read only replica."},

@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+// At the limit of four connections, a new connection displaces the oldest replaceable connection,
+// and is refused if there is none.
 func TestOldestReplaceableConnectionLosesItsSlot(t *testing.T) {
 	var l Limiter
 	var dropped []int
@@ -21,14 +23,14 @@ func TestOldestReplaceableConnectionLosesItsSlot(t *testing.T) {
 	}
 	slots[2].SetReplaceable(false) // authenticated
 	for id := 5; id <= 6; id++ {
-		if added, displaced := add(id, false); !added || !displaced {
+		if added, displaced := add(id, false /* replaceable */); !added || !displaced {
 			t.Fatalf("connection %d: added %t, displaced %t", id, added, displaced)
 		}
 	}
 	if !slices.Equal(dropped, []int{3, 4}) {
 		t.Errorf("dropped %v", dropped)
 	}
-	if added, displaced := add(7, true); added || displaced {
+	if added, displaced := add(7, true /* replaceable */); added || displaced {
 		t.Error("added although every connection keeps its slot")
 	}
 	slots[3].Release() // its goroutine ends late: the slot is not given back twice
@@ -48,7 +50,7 @@ func TestReplaceableConnectionsAreLimited(t *testing.T) {
 	l := Limiter{Replaceable: 2}
 	var dropped []int
 	for id := range 5 {
-		if slot, _ := l.Add(100, id != 1, func() { dropped = append(dropped, id) }); slot == nil {
+		if slot, _ := l.Add(100 /* limit */, id != 1 /* replaceable */, func() { dropped = append(dropped, id) }); slot == nil {
 			t.Errorf("connection %d is refused", id)
 		}
 	}

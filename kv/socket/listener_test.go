@@ -29,6 +29,8 @@ func (f *failingListener) Accept() (net.Conn, error) {
 func (f *failingListener) Close() error   { return nil }
 func (f *failingListener) Addr() net.Addr { return &net.TCPAddr{} }
 
+// The delays are 5, 10 and 20 ms and so on, up to retryMax. The list has their sums, by number of
+// failures.
 func TestRetryWaitsLongerAfterEachFailure(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		for failures, want := range []time.Duration{0, 5 * time.Millisecond, 15 * time.Millisecond, 35 * time.Millisecond} {
@@ -48,6 +50,7 @@ func TestRetryWaitsLongerAfterEachFailure(t *testing.T) {
 	})
 }
 
+// Close interrupts an Accept that keeps failing, and may be called twice.
 func TestCloseEndsTheWait(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		l := Retry(&failingListener{failures: 1 << 30}, slog.New(slog.DiscardHandler))
@@ -59,6 +62,7 @@ func TestCloseEndsTheWait(t *testing.T) {
 	})
 }
 
+// The wrapper passes connections through, and does not retry once the inner listener is closed.
 func TestRetryReturnsConnections(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ln := testkit.Listen(t)

@@ -72,7 +72,7 @@ func AwaitInput(conn net.Conn) bool {
 	s, ok := conn.(syscall.Conn)
 	if !ok {
 		other, ok := conn.(awaiter)
-		return !ok || other.AwaitInput()
+		return !ok || other.AwaitInput() // if there is no way to wait, assume input
 	}
 	raw, err := s.SyscallConn()
 	if err == nil {

@@ -9,6 +9,7 @@ import (
 	"pingd/integration/testkit"
 )
 
+// Peek reports Ended however a real TCP connection ends. near is the end that is inspected.
 func TestPeek(t *testing.T) {
 	for name, end := range map[string]func(near, far net.Conn){
 		"closed by the other side":      func(_, far net.Conn) { _ = far.Close() },
@@ -27,6 +28,7 @@ func TestPeek(t *testing.T) {
 	}
 }
 
+// Input that Peek has reported can still be read.
 func TestPeekReadsNothing(t *testing.T) {
 	near, far := connPair(t)
 	if _, err := far.Write([]byte("PING")); err != nil {

@@ -48,6 +48,8 @@ func TestConnectionThatIsNotASocket(t *testing.T) {
 	}
 }
 
+// AwaitEnd returns true when either side closes the connection, even with unread input, and false
+// at the read deadline.
 func TestAwaitEnd(t *testing.T) {
 	for name, end := range map[string]func(near, far net.Conn){
 		"closed by the other side": func(_, far net.Conn) { _ = far.Close() },
@@ -80,6 +82,8 @@ func TestAwaitEnd(t *testing.T) {
 	}
 }
 
+// AwaitInput returns true for input or a closed connection without consuming anything, and false at
+// the read deadline.
 func TestAwaitInput(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
 		near, far := connPair(t)

@@ -1,5 +1,7 @@
 package spec
 
+// bitmapCommands are the commands that treat a string as an array of bits. The package comment
+// explains how to read an entry.
 var bitmapCommands = []Command{
 	{Name: "bitcount", Arity: -2, Flags: ReadOnly, Keys: key(1, RO|Access), Since: "2.6.0", Summary: "Count set bits in a string", Level: 3},
 	{Name: "bitfield", Arity: -2, Flags: Write | DenyOOM, Keys: key(1, RW|Access|Update|VariableFlags), Since: "3.2.0", Summary: "Perform arbitrary bitfield integer operations on strings", Level: 3},

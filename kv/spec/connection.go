@@ -1,5 +1,11 @@
 package spec
 
+// connectionCommands are the commands that concern a client's connection. The package comment
+// explains how to read an entry.
+//
+// Three flags are pingd's own. KeepsCaching commands do not use up a preceding CLIENT CACHING,
+// Repeatable commands are safe to retry, and ApplicationTraffic commands are refused on the
+// connections that are reserved for operators.
 var connectionCommands = []Command{
 	{Name: "auth", Arity: -2, Flags: NoScript | Loading | Stale | Fast | NoAuth | AllowBusy, Since: "1.0.0", Summary: "Authenticate to the server"},
 	{Name: "client", Arity: -2, Flags: KeepsCaching, Since: "2.4.0", Summary: "A container for client connection commands", Subs: []Command{

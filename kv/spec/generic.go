@@ -1,5 +1,10 @@
 package spec
 
+// genericCommands are the commands that work on keys of any type. The package comment explains how
+// to read an entry.
+//
+// DeletesKeys, ListsKeys, MovesKey and SetsExpiry are pingd's own flags, which describe what a
+// command does. SORT reads keys that are not among its arguments (KeysFromPatterns, unknownKeys).
 var genericCommands = []Command{
 	{Name: "copy", Arity: -3, Flags: Write | DenyOOM, Keys: key(1, RO|Access).and(key(2, OW|Update)), Since: "6.2.0", Summary: "Copy a key"},
 	{Name: "del", Arity: -2, Flags: Write | DeletesKeys, Keys: keys(1, -1, 1, RM|Delete), Tips: "request_policy:multi_shard response_policy:agg_sum", Since: "1.0.0", Summary: "Delete a key"},
@@ -34,9 +39,11 @@ var genericCommands = []Command{
 	{Name: "wait", Arity: 3, Flags: NoScript, ACL: "connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "3.0.0", Summary: "Wait for the synchronous replication of all the write commands sent in the context of the current connection"},
 	{Name: "waitaof", Arity: 4, Flags: NoScript, ACL: "connection", Tips: "request_policy:all_shards response_policy:agg_min", Since: "7.2.0", Summary: "Wait until the write commands of the current connection are on disk, here and on replicas"},
 
-	// The following commands exist only in pingd.
+	// ONCE and ONCEINCR exist only in pingd. The syntax of ONCE is ONCE token ms command, so the
+	// command that it runs starts at word 3 (InnerAt).
 	{Name: "once", Arity: -4, Flags: Write | TakesToken | AllowWhileMigrating, InnerAt: 3, Summary: "Run a command once per token; a retry gets the same reply"},
 	{Name: "onceincr", Arity: -4, Flags: Write | DenyOOM, Keys: key(1, RW), Summary: "Increment a key once per token; a retry gets the same numbers"},
+
 	{Name: "sort", Arity: -2, Flags: Write | DenyOOM | KeysFromPatterns, Keys: key(1, RO|Access).and(unknownKeys(RO | Access)).and(hiddenKeyAfter("STORE", 2, OW|Update)), ACL: "set sortedset list dangerous", Since: "1.0.0", Summary: "Sort the elements in a list, set or sorted set", Level: 3},
 	{Name: "sort_ro", Arity: -2, Flags: ReadOnly | KeysFromPatterns, Keys: key(1, RO|Access).and(unknownKeys(RO | Access)), ACL: "set sortedset list dangerous", Since: "7.0.0", Summary: "Sort the elements in a list, set or sorted set. Read-only variant of SORT.", Level: 3},
 }

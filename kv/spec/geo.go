@@ -1,5 +1,8 @@
 package spec
 
+// geoCommands are the geospatial commands. The package comment explains how to read an entry.
+// keysAfter("STORE", 6, 0, 0, ...) is the single key after the keyword STORE, which is searched for
+// from word 6 on.
 var geoCommands = []Command{
 	{Name: "geoadd", Arity: -5, Flags: Write | DenyOOM, Keys: key(1, RW|Update), Since: "3.2.0", Summary: "Add one or more geospatial items in the geospatial index represented using a sorted set", Level: 4},
 	{Name: "geodist", Arity: -4, Flags: ReadOnly, Keys: key(1, RO|Access), Since: "3.2.0", Summary: "Returns the distance between two members of a geospatial index", Level: 4},

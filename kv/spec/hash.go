@@ -1,5 +1,6 @@
 package spec
 
+// hashCommands are the commands for hashes. The package comment explains how to read an entry.
 var hashCommands = []Command{
 	{Name: "hdel", Arity: -3, Flags: Write | Fast, Keys: key(1, RW|Delete), Since: "2.0.0", Summary: "Delete one or more hash fields"},
 	{Name: "hexists", Arity: 3, Flags: ReadOnly | Fast, Keys: key(1, RO), Since: "2.0.0", Summary: "Determine if a hash field exists"},

@@ -82,7 +82,8 @@ func countedPairs(word int, f KeyFlags) KeySpecs {
 	return KeySpecs{{Index: word, Step: 2, Counted: true, Flags: f}}
 }
 
-// keysAfter specifies keys that follow a keyword.
+// keysAfter specifies keys that follow a keyword. from, last and limit are the fields of KeySpec
+// with the same names.
 func keysAfter(keyword string, from, last, limit int, f KeyFlags) KeySpecs {
 	return KeySpecs{{Keyword: keyword, From: from, Last: last, Step: 1, Limit: limit, Flags: f}}
 }
@@ -154,7 +155,7 @@ func (k *KeySpec) findRange(args [][]byte) (first, last int, ok bool) {
 	switch {
 	case k.Counted:
 		n, err := strconv.Atoi(string(args[first]))
-		if err != nil || n < 0 || n > (len(args)-first-1)/k.Step {
+		if err != nil || n < 0 || n > (len(args)-first-1)/k.Step { // the count must fit the remaining words
 			return len(args), 0, false
 		}
 		first++
@@ -211,7 +212,7 @@ func (c *Command) eachKey(args [][]byte, fn func(key []byte, k *KeySpec)) {
 // variableFlags returns what a call of SET, DELEX or BITFIELD does with its key.
 func variableFlags(c *Command, args [][]byte) KeyFlags {
 	isGet := func(arg []byte) bool { return equalFold(arg, "GET") }
-	switch options := args[min(3, len(args)):]; {
+	switch options := args[min(3, len(args)):]; { // of SET, after the key and the value
 	case c.Name == "delex" && len(args) == 2:
 		return RM | Delete
 	case c.Name == "delex":
@@ -236,7 +237,8 @@ func variableFlags(c *Command, args [][]byte) KeyFlags {
 // Compares reports whether the options of SET include a condition on the old value, such as IFEQ.
 func Compares(options [][]byte) bool {
 	return slices.ContainsFunc(options, func(arg []byte) bool {
-		// The length and the first letter rule out the common options cheaply.
+		// The length and the first letter rule out the common options cheaply. |0x20 converts a
+		// letter to lower case.
 		return len(arg) > 3 && arg[0]|0x20 == 'i' &&
 			(equalFold(arg, "IFEQ") || equalFold(arg, "IFNE") || equalFold(arg, "IFDEQ") || equalFold(arg, "IFDNE"))
 	})

@@ -1,5 +1,7 @@
 package spec
 
+// listCommands are the commands for lists. The package comment explains how to read an entry.
+// NonBlocking names the equivalent of a blocking command that never waits.
 var listCommands = []Command{
 	{Name: "blmove", Arity: 6, Flags: Write | DenyOOM | NoScript | Blocking, Keys: key(1, RW|Access|Delete).and(key(2, RW|Insert)), NonBlocking: "lmove", Since: "6.2.0", Summary: "Pop an element from a list, push it to another list and return it; or block until one is available", Level: 3},
 	{Name: "blmpop", Arity: -5, Flags: Write | Blocking, Keys: countedKeys(2, RW|Access|Delete), NonBlocking: "lmpop", Since: "7.0.0", Summary: "Pop elements from a list, or block until one is available", Level: 3},

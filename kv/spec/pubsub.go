@@ -1,5 +1,8 @@
 package spec
 
+// pubsubCommands are the commands of Pub/Sub. The package comment explains how to read an entry.
+// Channels says which arguments are channels that ACL checks. As in Redis, shard channels have key
+// positions, with the flag NotKey.
 var pubsubCommands = []Command{
 	{Name: "psubscribe", Arity: -2, Flags: PubSub | NoScript | Loading | Stale, Channels: ChannelPatterns, Since: "2.0.0", Summary: "Listen for messages published to channels matching the given patterns"},
 	{Name: "publish", Arity: 3, Flags: PubSub | Loading | Stale | Fast, Channels: OneChannel, Since: "2.0.0", Summary: "Post a message to a channel"},

@@ -1,5 +1,11 @@
 package spec
 
+// scriptingCommands are the commands for Lua scripts and functions. The package comment explains
+// how to read an entry.
+//
+// Three flags are pingd's own. MayWrite commands go through the log although COMMAND does not show
+// them as writes, RunsScript commands run Lua code, and ScriptCache commands manage scripts without
+// changing keys.
 var scriptingCommands = []Command{
 	{Name: "eval", Arity: -3, Flags: NoScript | Stale | SkipMonitor | NoMandatoryKeys | MayWrite | RunsScript, Keys: countedKeys(2, RW|Access|Update), Since: "2.6.0", Summary: "Execute a Lua script server side", Level: 3},
 	{Name: "eval_ro", Arity: -3, Flags: ReadOnly | NoScript | Stale | SkipMonitor | NoMandatoryKeys | RunsScript, Keys: countedKeys(2, RO|Access), Since: "7.0.0", Summary: "Execute a read-only Lua script server side", Level: 3},

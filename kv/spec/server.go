@@ -1,5 +1,7 @@
 package spec
 
+// serverCommands are the commands that inspect and manage the node or all of its data. The package
+// comment explains how to read an entry.
 var serverCommands = []Command{
 	{Name: "acl", Arity: -2, Since: "6.0.0", Summary: "A container for Access List Control commands", Subs: []Command{
 		{Name: "cat", Arity: -2, Flags: NoScript | Loading | Stale, Since: "6.0.0", Summary: "List the ACL categories or the commands inside a category"},
@@ -90,7 +92,10 @@ var serverCommands = []Command{
 	{Name: "sync", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading | NoMulti | Hidden, Since: "1.0.0", Summary: "Internal command used for replication"},
 	{Name: "time", Arity: 1, Flags: Loading | Stale | Fast | Repeatable, Tips: "nondeterministic_output", Since: "2.6.0", Summary: "Return the current server time"},
 
-	// The following commands exist only in pingd.
+	// The following commands exist only in pingd. ClusterControl commands work even while a script
+	// is busy. KeysInPayload commands have their keys encoded inside an argument.
+	// AllowWhileMigrating writes are accepted while the store copies a Redis server. InnerAt is the
+	// word at which the wrapped command starts.
 	{Name: "pingd", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Hidden | ClusterControl, Summary: "A container for commands that manage the pingd cluster", Subs: []Command{
 		{Name: "backup", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Send a backup of all data"},
 		{Name: "compare", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Compare the data of all nodes"},

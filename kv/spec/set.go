@@ -1,5 +1,6 @@
 package spec
 
+// setCommands are the commands for sets. The package comment explains how to read an entry.
 var setCommands = []Command{
 	{Name: "sadd", Arity: -3, Flags: Write | DenyOOM | Fast, Keys: key(1, RW|Insert), Since: "1.0.0", Summary: "Add one or more members to a set", Level: 3},
 	{Name: "scard", Arity: 2, Flags: ReadOnly | Fast, Keys: key(1, RO), Since: "1.0.0", Summary: "Get the number of members in a set", Level: 3},

@@ -1,5 +1,7 @@
 package spec
 
+// sortedSetCommands are the commands for sorted sets. The package comment explains how to read an
+// entry. NonBlocking names the equivalent of a blocking command that never waits.
 var sortedSetCommands = []Command{
 	{Name: "bzmpop", Arity: -5, Flags: Write | Blocking, Keys: countedKeys(2, RW|Access|Delete), NonBlocking: "zmpop", Since: "7.0.0", Summary: "Remove and return members with scores in a sorted set or block until one is available", Level: 3},
 	{Name: "bzpopmax", Arity: -3, Flags: Write | NoScript | Blocking | Fast, Keys: keys(1, -2, 1, RW|Access|Delete), NonBlocking: "zpopmax", Since: "5.0.0", Summary: "Remove and return the member with the highest score from one or more sorted sets, or block until one is available", Level: 3},

@@ -12,6 +12,8 @@ func split(text string) (args [][]byte) {
 	return args
 }
 
+// The first table maps a call to the name of the command that Find returns, or to "" if there is
+// none.
 func TestFind(t *testing.T) {
 	for call, want := range map[string]string{
 		"get": "get", "GeT a b": "get", "nope": "", "": "", strings.Repeat("x", 100): "", "client": "client",
@@ -63,6 +65,7 @@ func TestEntriesAreComplete(t *testing.T) {
 	}
 }
 
+// A positive arity is the exact number of words, and a negative arity is the minimum.
 func TestArity(t *testing.T) {
 	for _, test := range []struct {
 		arity, words int
@@ -84,7 +87,8 @@ func TestArity(t *testing.T) {
 	}
 }
 
-// TestKeys covers every form of key specification.
+// TestKeys covers every form of key specification. Each row has a call, the keys that must be found
+// in it, and the specification.
 func TestKeys(t *testing.T) {
 	xread := keysAfter("STREAMS", 1, -1, 2, RO|Access)
 	zunionstore := key(1, OW|Update).and(countedKeys(2, RO|Access))
@@ -133,7 +137,8 @@ func TestKeys(t *testing.T) {
 }
 
 // The keys that a call uses, and how it uses them, may depend on its options. Redis's key
-// specifications, which COMMAND GETKEYS shows, miss some of the keys of these calls.
+// specifications, which COMMAND GETKEYS shows, miss some of the keys of these calls. shown is the
+// result of EachKey, and used is the result of EachUsedKey, with which permissions are checked.
 func TestUsedKeys(t *testing.T) {
 	for _, tc := range []struct{ call, shown, used string }{
 		{"georadius g 0 0 1 km STORE a STORE b", "g a", "g a b"},
@@ -157,6 +162,7 @@ func TestUsedKeys(t *testing.T) {
 	}
 }
 
+// The options of SET, DELEX and BITFIELD decide what the call does with its key.
 func TestFlagsOfOptions(t *testing.T) {
 	for call, want := range map[string]string{
 		"SET k v": "OW update", "SET k v GET": "RW access update", "SET k v ifeq w": "RW update", "SET k ifeq NX": "OW update",

@@ -1,5 +1,8 @@
 package spec
 
+// streamCommands are the commands for streams. The package comment explains how to read an entry.
+// keysAfter("STREAMS", 1, -1, 2, ...) means: search for the keyword STREAMS from word 1 on; the
+// first half of the words after it are keys.
 var streamCommands = []Command{
 	{Name: "xack", Arity: -4, Flags: Write | Fast, Keys: key(1, RW|Update), Since: "5.0.0", Summary: "Marks a pending message as correctly processed, effectively removing it from the pending entries list of the consumer group. Return value of the command is the number of messages successfully acknowledged, that is, the IDs we were actually able to resolve in the PEL.", Level: 4},
 	{Name: "xackdel", Arity: -6, Flags: Write | Fast, Keys: key(1, RW|Update|Delete), Since: "8.2.0", Summary: "Acknowledge entries for a consumer group and delete them", Level: 5},

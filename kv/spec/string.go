@@ -1,5 +1,7 @@
 package spec
 
+// stringCommands are the commands for strings. The package comment explains how to read an entry.
+// VariableFlags means that the options of a call decide what it does with its key.
 var stringCommands = []Command{
 	{Name: "append", Arity: 3, Flags: Write | DenyOOM | Fast, Keys: key(1, RW|Insert), Since: "2.0.0", Summary: "Append a value to a key"},
 	{Name: "decr", Arity: 2, Flags: Write | DenyOOM | Fast, Keys: key(1, RW|Access|Update), Since: "1.0.0", Summary: "Decrement the integer value of a key by one"},

@@ -138,7 +138,7 @@ func (c *Command) findSub(name []byte) *Command {
 	var buf [maxNameLen]byte
 	word, ok := lowerName(&buf, name)
 	for i := range c.Subs {
-		if sub := &c.Subs[i]; ok && sub.Name[len(c.Name)+1:] == string(word) {
+		if sub := &c.Subs[i]; ok && sub.Name[len(c.Name)+1:] == string(word) { // the part after "container|"
 			return sub
 		}
 	}

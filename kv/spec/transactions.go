@@ -1,5 +1,7 @@
 package spec
 
+// transactionCommands are MULTI, EXEC and their relatives. The package comment explains how to read
+// an entry.
 var transactionCommands = []Command{
 	{Name: "discard", Arity: 1, Flags: NoScript | Loading | Stale | Fast | AllowBusy, Since: "2.0.0", Summary: "Discard all commands issued after MULTI"},
 	{Name: "exec", Arity: 1, Flags: NoScript | Loading | Stale | SkipSlowlog, Since: "1.2.0", Summary: "Execute all commands issued after MULTI"},

@@ -13,7 +13,7 @@ func (c *Command) EachUsedKey(args [][]byte, fn func(key []byte, f KeyFlags)) {
 	switch c.Name {
 	case "georadius", "georadiusbymember":
 		fn(args[1], RO|Access)
-		eachGeoDestination(args[-c.Arity:], fn)
+		eachGeoDestination(args[-c.Arity:], fn) // the options follow the -Arity mandatory words
 	case "onceincr":
 		fn(args[1], RW|Access|Update)
 	case "sort":

@@ -47,7 +47,7 @@ type queuedEvent struct {
 
 // eventMask is the parsed value of the setting notify-keyspace-events.
 type eventMask struct {
-	keyspace, keyevent bool
+	keyspace, keyevent bool      // publish on the __keyspace@ channels (K), on the __keyevent@ channels (E)
 	classes            [256]bool // indexed by the letter of the class
 }
 
@@ -120,7 +120,7 @@ func (e *Events) Run(ctx context.Context) {
 		if lost {
 			e.hub.CutAll("keyspace events were lost")
 		}
-		spare = eventQueue{batch.events[:0], batch.keys[:0]}
+		spare = eventQueue{events: batch.events[:0], keys: batch.keys[:0]}
 		if cap(spare.keys) > maxReusedBytes {
 			spare = eventQueue{}
 		}

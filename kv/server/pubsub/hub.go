@@ -25,7 +25,7 @@ type Subscriber interface {
 // commands SUBSCRIBE and PSUBSCRIBE). It is safe for concurrent use.
 type Hub struct {
 	active atomic.Int64 // the number of subscriptions; while it is 0, publishing takes no lock
-	keys   keyFilter
+	keys   keyFilter    // summarizes the subscriptions, so that most unwatched keyspace events are dropped early
 
 	mu       sync.RWMutex
 	channels map[string][]Subscriber

@@ -65,6 +65,8 @@ func (r *recorder) want(t *testing.T, messages ...string) {
 // noConfirmation is the callback for a subscription whose confirmation the test ignores.
 func noConfirmation() {}
 
+// A message reaches the subscribers of its channel and of all matching patterns, and the hub is
+// idle again after all subscriptions have ended.
 func TestHub(t *testing.T) {
 	h := NewHub()
 	a, b := newRecorder(), newRecorder()
@@ -187,6 +189,7 @@ func TestEventsOverflow(t *testing.T) {
 	})
 }
 
+// BenchmarkEvents measures queueing and delivering an event that no subscription matches.
 func BenchmarkEvents(b *testing.B) {
 	h := NewHub()
 	h.subscribePattern(discard{}, "__keyspace@0__:app/*", noConfirmation)
@@ -197,7 +200,7 @@ func BenchmarkEvents(b *testing.B) {
 		e.Add(ev)
 		e.mu.Lock()
 		q := e.queue
-		e.queue = eventQueue{q.events[:0], q.keys[:0]}
+		e.queue = eventQueue{events: q.events[:0], keys: q.keys[:0]}
 		e.mu.Unlock()
 		e.deliver(q)
 	}

@@ -5,9 +5,10 @@ import (
 	"sync/atomic"
 )
 
-// keyFilter is a cheap test for keys whose events no subscription can match. pingd's own roles
-// always subscribe to keys under /pingd/, so the Hub is rarely idle. Without the filter, every
-// write would be formatted as two channel names and matched against those subscriptions. It is safe
+// keyFilter is a cheap test for keys whose events no subscription can match. The other parts of
+// pingd, such as the proxy, always subscribe to keys under /pingd/, so the Hub is rarely without
+// subscriptions. Without the filter, every write would be formatted as two channel names
+// (__keyspace@0__:key and __keyevent@0__:event) and matched against those subscriptions. It is safe
 // for concurrent use.
 type keyFilter struct {
 	anyKey      atomic.Int64      // subscriptions that may match the events of every key
@@ -38,6 +39,7 @@ func (f *keyFilter) countPrefix(prefix string, delta int64) {
 	case strings.HasPrefix(prefix, "__keyspace@") && key != "":
 		f.byFirstByte[key[0]].Add(delta)
 	case strings.HasPrefix(prefix, "__key") || strings.HasPrefix("__key", prefix):
+		// The prefix may match notification channels, but does not narrow down the key.
 		f.anyKey.Add(delta)
 	}
 }

@@ -12,6 +12,9 @@ func (silentSubscriber) Push([]byte)      {}
 func (silentSubscriber) Cut(string)       {}
 func (silentSubscriber) Sees([]byte) bool { return true }
 
+// The hub's key filter drops events that no subscription can match. Whatever the channel or
+// pattern, it must pass every key whose events the subscription matches, and pass none once the
+// subscription has ended.
 func TestKeyFilterPassesSubscribedKeys(t *testing.T) {
 	keys := []string{"", "a", "ab", "b", "/pingd/x", "*", "__:a", "flushdb", "\xff"}
 	names := []string{
@@ -35,7 +38,7 @@ func TestKeyFilterPassesSubscribedKeys(t *testing.T) {
 				}
 			}
 			unsubscribe(s, name)
-			for _, key := range keys[1:] {
+			for _, key := range keys[1:] { // the empty key stands for a flush, and always passes
 				if h.keys.mayMatch([]byte(key)) {
 					t.Errorf("%q passes the filter after the subscription to %q has ended", key, name)
 				}
@@ -44,6 +47,8 @@ func TestKeyFilterPassesSubscribedKeys(t *testing.T) {
 	}
 }
 
+// pingd's own subscriptions, to keys under /pingd/ and to flushes, do not make the events of other
+// keys pass the filter.
 func TestKeyFilterDropsKeysOfApplications(t *testing.T) {
 	h, s := NewHub(), silentSubscriber{}
 	h.subscribePattern(s, "__keyspace@0__:/pingd/*", func() {})

@@ -60,7 +60,7 @@ func (s *Session) Subscribe(k Kind, args [][]byte) {
 	}
 	for _, arg := range args {
 		name := string(arg)
-		confirm := func() { s.self.Push(s.appendConfirmation(nil, resp.RESP2, k, true, &name)) }
+		confirm := func() { s.self.Push(s.appendConfirmation(nil, resp.RESP2, k, true /* subscribed */, &name)) }
 		if _, ok := s.names[k][name]; ok {
 			confirm()
 			continue
@@ -82,7 +82,7 @@ func (s *Session) Subscribe(k Kind, args [][]byte) {
 func (s *Session) Unsubscribe(w *resp.Writer, k Kind, args [][]byte) {
 	if len(args) == 0 {
 		if len(s.names[k]) == 0 {
-			w.Out = s.appendConfirmation(w.Out, w.Proto, k, false, nil)
+			w.Out = s.appendConfirmation(w.Out, w.Proto, k, false /* subscribed */, nil)
 			return
 		}
 		for _, name := range slices.Sorted(maps.Keys(s.names[k])) {
@@ -92,7 +92,7 @@ func (s *Session) Unsubscribe(w *resp.Writer, k Kind, args [][]byte) {
 	for _, arg := range args {
 		name := string(arg)
 		s.remove(k, name)
-		w.Out = s.appendConfirmation(w.Out, w.Proto, k, false, &name)
+		w.Out = s.appendConfirmation(w.Out, w.Proto, k, false /* subscribed */, &name)
 	}
 }
 
@@ -123,7 +123,7 @@ func (s *Session) Leave() {
 // appendConfirmation appends the reply that confirms one change of a subscription. name is nil if
 // there was nothing to unsubscribe from.
 func (s *Session) appendConfirmation(dst []byte, proto uint8, k Kind, subscribed bool, name *string) []byte {
-	dst = resp.AppendPush(dst, proto, 3)
+	dst = resp.AppendPush(dst, proto, 3) // the command's name, the channel or pattern, and the count
 	dst = resp.AppendBulkString(dst, k.commandName(subscribed))
 	if name != nil {
 		dst = resp.AppendBulkString(dst, *name)

@@ -32,7 +32,8 @@ var aliases = map[string]string{
 	"slave-announce-port":           "replica-announce-port",
 }
 
-// The following functions build rules. Their first argument is the default value.
+// A rule holds the default and the valid values of a setting. The following functions build rules.
+// Their first argument is the default value, and the others are the bounds or the permitted words.
 func integerRule(value string, low, high int64) rule {
 	return rule{kind: kindInteger, defaultValue: value, min: low, max: high}
 }

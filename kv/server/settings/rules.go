@@ -133,7 +133,7 @@ func SavePoints(v string) (points []SavePoint, ok bool) {
 		if err != nil || err2 != nil || seconds < 1 || changes < 0 {
 			return nil, false
 		}
-		points = append(points, SavePoint{time.Duration(seconds) * time.Second, changes})
+		points = append(points, SavePoint{After: time.Duration(seconds) * time.Second, Changes: changes})
 	}
 	return points, true
 }
@@ -142,7 +142,7 @@ func SavePoints(v string) (points []SavePoint, ok bool) {
 func Percentiles(v string) (list []float64, ok bool) {
 	for word := range strings.FieldsSeq(v) {
 		p, err := strconv.ParseFloat(word, 64)
-		if err != nil || !(p >= 0 && p <= 100) {
+		if err != nil || !(p >= 0 && p <= 100) { // written this way to reject NaN
 			return nil, false
 		}
 		list = append(list, p)
@@ -186,8 +186,9 @@ func normalizeEventFlags(v string) (canonical string, ok bool) {
 // limit.
 type Limit struct{ Hard, Soft, SoftSeconds int64 }
 
-// BufferLimit returns the limit of a class (normal, slave or pubsub) from the
-// value of client-output-buffer-limit.
+// BufferLimit returns the limit of a class (normal, slave or pubsub) from the value of
+// client-output-buffer-limit, which consists of groups of four words: class, hard limit, soft limit
+// and seconds.
 func BufferLimit(value, class string) Limit {
 	fields := strings.Fields(value)
 	for i := 0; i+3 < len(fields); i += 4 {
@@ -197,7 +198,7 @@ func BufferLimit(value, class string) Limit {
 		hard, _ := engine.ParseBytes(fields[i+1])
 		soft, _ := engine.ParseBytes(fields[i+2])
 		seconds, _ := engine.ParseBytes(fields[i+3])
-		return Limit{hard, soft, seconds}
+		return Limit{Hard: hard, Soft: soft, SoftSeconds: seconds}
 	}
 	return Limit{}
 }

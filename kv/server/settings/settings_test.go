@@ -2,6 +2,8 @@ package settings
 
 import "testing"
 
+// The table maps values of notify-keyspace-events to the form that Redis reports. "!" means
+// invalid.
 func TestNormalizeEventFlags(t *testing.T) {
 	for in, want := range map[string]string{
 		"": "", "KEA": "AKE", "Kg": "gK", "Eg$lshzxetd": "AE", "xE": "xE", "KEAmn": "AKEmn", "Kq": "!", "A": "A",
@@ -16,6 +18,8 @@ func TestNormalizeEventFlags(t *testing.T) {
 	}
 }
 
+// Setting client-output-buffer-limit changes only the classes that the value names, and converts
+// units to bytes.
 func TestBufferLimits(t *testing.T) {
 	tab := New(nil)
 	const name = "client-output-buffer-limit"
@@ -25,7 +29,7 @@ func TestBufferLimits(t *testing.T) {
 	if got := tab.Get(name); got != "normal 0 0 0 slave 5 6 7 pubsub 1048576 2000 3" {
 		t.Errorf("stored %q", got)
 	}
-	if got := BufferLimit(tab.Get(name), "pubsub"); got != (Limit{1 << 20, 2000, 3}) {
+	if got := BufferLimit(tab.Get(name), "pubsub"); got != (Limit{Hard: 1 << 20, Soft: 2000, SoftSeconds: 3}) {
 		t.Errorf("limit %+v", got)
 	}
 	if got := BufferLimit(tab.Get(name), "other"); got != (Limit{}) {
@@ -52,6 +56,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
+// One invalid value keeps all values of a CONFIG SET from being stored or applied.
 func TestSetIsAllOrNothing(t *testing.T) {
 	var changed []string
 	tab := New(func(name, value string) { changed = append(changed, name+"="+value) })
@@ -72,6 +77,7 @@ func TestSetIsAllOrNothing(t *testing.T) {
 	}
 }
 
+// A value that was accepted and stored is accepted again.
 func FuzzSet(f *testing.F) {
 	f.Add("timeout", "5")
 	f.Add("client-output-buffer-limit", "pubsub 1mb 2k 3")
@@ -88,6 +94,7 @@ func FuzzSet(f *testing.F) {
 	})
 }
 
+// maxmemory-clients is a number of bytes or a percentage of maxmemory.
 func TestShareOfMaxmemory(t *testing.T) {
 	tab := New(nil)
 	for _, c := range []struct {
@@ -108,6 +115,8 @@ func TestShareOfMaxmemory(t *testing.T) {
 	}
 }
 
+// CONFIG GET finds a hidden setting by its exact name, but not by a pattern. The table has the
+// number of matches.
 func TestHiddenSettings(t *testing.T) {
 	tab := New(nil)
 	for pattern, want := range map[string]int{"key-load-dela?": 0, "KEY-load-delay": 1, "rdbcom*": 1} {

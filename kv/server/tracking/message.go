@@ -7,8 +7,9 @@ import (
 // invalidateChannel is the channel on which a RESP2 connection receives redirected invalidations.
 const invalidateChannel = "__redis__:invalidate"
 
-// pushMessage returns the invalidation for a RESP3 connection, encoded for Client.Push. A nil slice
-// invalidates all keys.
+// pushMessage returns the invalidation for a RESP3 connection. It is encoded as an array, which
+// Client.Push turns into a RESP3 push. A nil slice invalidates all keys, and is sent as the RESP3
+// null, "_".
 func pushMessage(keys []string) []byte {
 	b := append([]byte(nil), "*2\r\n$10\r\ninvalidate\r\n"...)
 	if keys == nil {

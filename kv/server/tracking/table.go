@@ -170,7 +170,7 @@ func (t *Table) evict() {
 		if int64(len(t.keys)) <= limit {
 			return
 		}
-		t.invalidate(name, 0)
+		t.invalidate(name, 0 /* no writer */)
 	}
 }
 
@@ -200,7 +200,7 @@ func (t *Table) Changed(events []engine.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range events {
-		if e := &events[i]; e.Key == nil {
+		if e := &events[i]; e.Key == nil { // FLUSHDB or FLUSHALL
 			t.flush()
 		} else if _, known := t.keys[string(e.Key)]; known {
 			t.invalidate(string(e.Key), e.Client)
@@ -259,6 +259,8 @@ func (t *Table) Flush() {
 	t.flush()
 }
 
+// flush forgets all keys and sends every client the message without keys, which invalidates
+// everything. The caller holds t.mu.
 func (t *Table) flush() {
 	t.keys, t.items = map[string]*trackedKey{}, 0
 	for _, tracker := range slices.SortedFunc(maps.Keys(t.trackers), func(a, b *Tracker) int { return cmp.Compare(a.id, b.id) }) {

@@ -42,6 +42,7 @@ type node struct {
 	trackers map[int64]*Tracker
 }
 
+// newNode returns a node with n RESP3 connections.
 func newNode(n int) *node {
 	nd := &node{clients: map[int64]*client{}, trackers: map[int64]*Tracker{}}
 	nd.Table = NewTable(func(id int64) (Client, bool) { c, ok := nd.clients[id]; return c, ok })
@@ -54,7 +55,7 @@ func newNode(n int) *node {
 
 // run runs CLIENT TRACKING or CACHING for a connection.
 func (nd *node) run(id int64, line string) string {
-	w := &resp.Writer{Proto: 2}
+	w := &resp.Writer{Proto: resp.RESP2}
 	args := [][]byte{[]byte("CLIENT")}
 	for _, word := range strings.Fields(line) {
 		args = append(args, []byte(word))
@@ -88,6 +89,8 @@ func (nd *node) change(writer int64, keys ...string) {
 	nd.Changed(events)
 }
 
+// want checks the messages that a client has received since the last check. Messages are separated
+// by "; ", and "invalidate _" invalidates all keys.
 func (nd *node) want(t *testing.T, id int64, want string) {
 	t.Helper()
 	if got := nd.clients[id].take(); got != want {
@@ -95,6 +98,7 @@ func (nd *node) want(t *testing.T, id int64, want string) {
 	}
 }
 
+// A client gets one invalidation for a key that it has read, and none after tracking is turned off.
 func TestDefaultMode(t *testing.T) {
 	nd := newNode(3)
 	nd.read(1, "a") // before tracking is on
@@ -136,6 +140,7 @@ func TestDefaultMode(t *testing.T) {
 	nd.want(t, 2, "")
 }
 
+// CLIENT CACHING turns tracking of the next read on with OPTIN, and off with OPTOUT.
 func TestOptInAndOptOut(t *testing.T) {
 	nd := newNode(2)
 	nd.run(1, "TRACKING on OPTIN")
@@ -156,6 +161,8 @@ func TestOptInAndOptOut(t *testing.T) {
 	nd.want(t, 2, "")
 }
 
+// With NOLOOP, a client gets no message about its own writes. The first argument of change is the
+// writer.
 func TestNoLoop(t *testing.T) {
 	nd := newNode(2)
 	nd.run(1, "TRACKING on NOLOOP")
@@ -178,6 +185,7 @@ func TestNoLoop(t *testing.T) {
 	nd.want(t, 2, "invalidate a")
 }
 
+// With BCAST, a client gets one sorted message per prefix, whether or not it has read the keys.
 func TestBroadcast(t *testing.T) {
 	nd := newNode(3)
 	nd.run(1, "TRACKING on BCAST PREFIX user: PREFIX session:")
@@ -196,6 +204,8 @@ func TestBroadcast(t *testing.T) {
 	nd.want(t, 1, "invalidate _")
 }
 
+// With REDIRECT, messages go to another connection, and the tracking client learns when that
+// connection is gone.
 func TestRedirect(t *testing.T) {
 	nd := newNode(3)
 	nd.clients[1].resp3, nd.clients[2].resp3 = false, false
@@ -270,6 +280,8 @@ func TestMessagesWaitForTheReply(t *testing.T) {
 	nd.want(t, 1, "invalidate _")
 }
 
+// Beyond tracking-table-max-keys, keys are evicted from the table and their clients get
+// invalidations.
 func TestTableIsBounded(t *testing.T) {
 	nd := newNode(2)
 	nd.SetMax(100)
@@ -366,6 +378,8 @@ func TestCachesAreNeverStale(t *testing.T) {
 	}
 }
 
+// CLIENT TRACKING and CLIENT CACHING have Redis's error texts. The command in before, if any, runs
+// first.
 func TestOptionErrors(t *testing.T) {
 	for _, c := range []struct{ before, line, want string }{
 		{"", "TRACKING maybe", "-ERR syntax error"},
@@ -398,6 +412,7 @@ func TestOptionErrors(t *testing.T) {
 	}
 }
 
+// No options cause a panic or leave anything in the table after tracking is turned off.
 func FuzzParse(f *testing.F) {
 	f.Add("on REDIRECT 1 BCAST PREFIX a PREFIX b NOLOOP")
 	f.Fuzz(func(t *testing.T, line string) {
