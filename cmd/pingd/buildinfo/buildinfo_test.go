@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// The table gives the start of String and the result of Short, for a release and for a development
+// build.
 func TestVersion(t *testing.T) {
 	for b, want := range map[Info][2]string{
 		{Version: "1.2", Go: "go1.26"}:                            {"pingd 1.2 go1.26 ", "1.2"},

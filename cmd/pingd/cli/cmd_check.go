@@ -66,7 +66,7 @@ func (c *checkCmd) Run(ctx context.Context, e *env) error {
 func compareStores(ctx context.Context, e *env) (*consistency.Report, error) {
 	var members []client.Member
 	err := e.withClusterAdmin(ctx, queryTimeout, func(ctx context.Context, _ *env, cluster clusterAdmin) (err error) {
-		members, err = awaitLeader(ctx, cluster, "")
+		members, err = awaitLeader(ctx, cluster, "" /* oldLeader */)
 		return err
 	})
 	if err != nil {
@@ -187,7 +187,8 @@ func printRebuilds(w io.Writer, nodes []consistency.NodeResult, now time.Time) {
 
 // printConsistency prints the warnings of "pingd status" about diverged data. status comes from the
 // store named self, which responded to the request. Nothing is printed unless a comparison has
-// found a problem.
+// found a problem. A node's Finding is the result of the last comparison, and its State is what the
+// node reports about itself.
 func printConsistency(w io.Writer, self string, status consistency.Status, now time.Time) {
 	nodes := []consistency.NodeResult{{Name: self}}
 	if status.Last != nil {
@@ -202,7 +203,7 @@ func printConsistency(w io.Writer, self string, status consistency.Status, now t
 		}
 		state := n.Status.State
 		switch {
-		case n.Finding == consistency.Agrees:
+		case n.Finding == consistency.Agrees: // nothing to report
 		case state == consistency.Rebuilding:
 			fmt.Fprintf(w, "warning: %s is being rebuilt; its new data has not been compared yet\n", n.Name)
 		case n.Finding == consistency.Differs || state == consistency.Diverged:

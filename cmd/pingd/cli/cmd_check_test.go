@@ -8,6 +8,9 @@ import (
 	"pingd/kv/replica/consistency"
 )
 
+// "pingd status", answered by s1, warns about the data of s2. finding is the result for s2 in the
+// last comparison of the stores, and status is what s2 reports about itself. want is a part of the
+// warning, or empty for none. A rebuild is mentioned for a day.
 func TestStatusWarnsOfDivergedData(t *testing.T) {
 	now := time.Now()
 	type status = consistency.NodeStatus
@@ -34,6 +37,7 @@ func TestStatusWarnsOfDivergedData(t *testing.T) {
 	}
 }
 
+// "pingd check --cluster" fails for every outcome other than Equal, and names the stores concerned.
 func TestComparisonFailsUnlessAllStoresAreEqual(t *testing.T) {
 	for outcome, want := range map[consistency.Outcome]string{
 		consistency.Incomplete:      "not all stores were compared: s3",

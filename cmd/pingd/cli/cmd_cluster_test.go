@@ -22,6 +22,9 @@ import (
 	"pingd/kv/client"
 )
 
+// "pingd replace s3 s4" removes s3 only when s4 has joined, responds and has become a voter. Until
+// then it prints what it waits for. Each step changes the fake cluster, and names the expected
+// message.
 func TestReplaceWaitsForTheNewNode(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		oldNode, newNode := client.Member{Name: "s3", Leader: true, Voter: true, Alive: true}, client.Member{Name: "s4"}
@@ -29,7 +32,7 @@ func TestReplaceWaitsForTheNewNode(t *testing.T) {
 		var out bytes.Buffer
 		done := make(chan error, 1)
 		e := newEnv(config.Options{}, nil, &out, &out)
-		go func() { done <- (&replaceCmd{"s3", "s4"}).runWith(t.Context(), e, c) }()
+		go func() { done <- (&replaceCmd{Old: "s3", New: "s4"}).runWith(t.Context(), e, c) }()
 		for _, step := range []struct {
 			with func()
 			want string
@@ -57,19 +60,21 @@ func TestReplaceWaitsForTheNewNode(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		err := (&replaceCmd{"s3", "s5"}).runWith(ctx, e, c)
+		err := (&replaceCmd{Old: "s3", New: "s5"}).runWith(ctx, e, c)
 		if !errors.Is(err, errNotReady) || (!strings.Contains(err.Error(), "hint") && !strings.Contains(err.Error(), "--join")) {
 			t.Fatal(err)
 		}
 	})
 }
 
+// If the leader keeps refusing the new node, "pingd replace" fails with the reason instead of
+// waiting for its timeout.
 func TestReplaceNamesAnAddressConflict(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := &fakeCluster{status: `{"refused_nodes": {"s4": "s4 advertises the address of s1"}}`, members: []client.Member{{Name: "s3"}}}
 		ctx, cancel := context.WithTimeout(t.Context(), replaceTimeout)
 		defer cancel()
-		err := (&replaceCmd{"s3", "s4"}).runWith(ctx, newEnv(config.Options{}, nil, io.Discard, io.Discard), c)
+		err := (&replaceCmd{Old: "s3", New: "s4"}).runWith(ctx, newEnv(config.Options{}, nil, io.Discard, io.Discard), c)
 		if err == nil || !strings.Contains(err.Error(), "s4 advertises the address of s1") || ctx.Err() != nil || c.changes != "" {
 			t.Errorf("error %v, context %v, changes %q", err, ctx.Err(), c.changes)
 		}
@@ -100,8 +105,8 @@ func (f *fakeCluster) Transfer(_ context.Context, name string) error {
 	return f.err
 }
 
-// exitingLeader is a cluster whose leader, s1, exits before it replies to a transfer. After a
-// while, the node named next becomes the leader.
+// exitingLeader is a cluster whose leader, s1, exits before it replies to a transfer. s1 is listed
+// as dead from the fourth query on, and the node named next as the leader from the seventh.
 type exitingLeader struct {
 	fakeCluster
 	next    string
@@ -125,6 +130,8 @@ func (c *exitingLeader) Members(context.Context) ([]client.Member, error) {
 	return c.members, nil
 }
 
+// If the reply to a transfer is lost, "pingd transfer" looks at who became the leader. to is the
+// requested leader (empty for any), next the actual one, and err the start of the expected error.
 func TestTransferWhoseReplyIsLost(t *testing.T) {
 	for _, tt := range []struct{ to, next, err string }{
 		{"", "s2", ""},
@@ -218,6 +225,8 @@ type clusterCommand interface {
 	runWith(ctx context.Context, e *env, cluster clusterAdmin) error
 }
 
+// Each case runs a subcommand against a fake cluster, and checks its output, its changes and its
+// error.
 func TestClusterCommands(t *testing.T) {
 	members := []client.Member{{Name: "s1", Redis: "h1:6379", Raft: "h1:16379", Leader: true, Voter: true, Alive: true}, {Name: "s2"}}
 	tests := []struct {
@@ -241,7 +250,7 @@ func TestClusterCommands(t *testing.T) {
 			"s2 runs on a busy machine: an unresponsive leader is replaced after 0.4s\n",
 		}},
 		{
-			name: "status as JSON", cluster: fakeCluster{status: threeNodeStatus}, cmd: &statusCmd{jsonFlag{true}},
+			name: "status as JSON", cluster: fakeCluster{status: threeNodeStatus}, cmd: &statusCmd{jsonFlag{JSON: true}},
 			want: []string{`"leader": "s1"`, `"lag_entries": 12`, `"node": {`},
 		},
 		{
@@ -265,7 +274,7 @@ func TestClusterCommands(t *testing.T) {
 		{name: "members", cluster: fakeCluster{members: members}, cmd: &membersCmd{}, want: []string{
 			"NAME   ROLE      STATE   REDIS     RAFT       SENTINEL   ADMIN\n", "s1     leader    alive   h1:6379   h1:16379   -          -\n", "s2     learner   dead",
 		}},
-		{name: "members as JSON", cluster: fakeCluster{members: members}, cmd: &membersCmd{jsonFlag{true}}, want: []string{`"name": "s2"`}},
+		{name: "members as JSON", cluster: fakeCluster{members: members}, cmd: &membersCmd{jsonFlag{JSON: true}}, want: []string{`"name": "s2"`}},
 		{name: "members without a store", cluster: fakeCluster{err: client.ErrUnavailable}, cmd: &membersCmd{}, err: "no store node"},
 		{name: "remove", cmd: &removeCmd{"s3"}, want: []string{"s3 is no longer a member"}, did: "remove s3"},
 		{name: "remove refused", cluster: fakeCluster{err: errors.New("no such member")}, cmd: &removeCmd{"x"}, did: "remove x", err: "no such member"},

@@ -8,6 +8,7 @@ import (
 	"pingd/cmd/pingd/config"
 )
 
+// completionCmd is "pingd completion".
 type completionCmd struct {
 	Shell string `arg:"" name:"SHELL"`
 }
@@ -23,6 +24,7 @@ func (c *completionCmd) Run(_ context.Context, e *env) error {
 	return nil
 }
 
+// manCmd is "pingd man".
 type manCmd struct{}
 
 // Run writes the manual page.

@@ -31,7 +31,7 @@ func (c *backupCmd) Problems(config.Options) []config.Problem {
 func (c *backupCmd) Run(ctx context.Context, e *env) error {
 	std := e.streams()
 	std.Out = e.raw
-	return e.withStore(0, func(store *client.Client) error { return c.Write(ctx, store, std) })
+	return e.withStore(defaultTryTimeout, func(store *client.Client) error { return c.Write(ctx, store, std) })
 }
 
 // restoreCmd is "pingd restore".

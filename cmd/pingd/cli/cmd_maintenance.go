@@ -22,7 +22,8 @@ type maintenanceCmd struct {
 	Except []string `name:"except" placeholder:"CIDR,..." help:"Networks whose clients are still served."`
 }
 
-// request returns the request to send to a proxy.
+// request returns the request to send to a proxy. A closure is a host and path that is in
+// maintenance. Without a path, "on" closes everything and "off" ends all closures.
 func (c *maintenanceCmd) request() (m proxy.Maintenance, err error) {
 	m.Closure = proxy.Closure{At: c.At, Except: c.Except}
 	m.Open = c.State == "off"
@@ -52,29 +53,30 @@ var errNotClosed = errors.New("is not closed")
 
 // Run starts or ends maintenance, or lists what is closed.
 func (c *maintenanceCmd) Run(ctx context.Context, e *env) error {
-	m, err := c.request()
+	req, err := c.request()
 	if err != nil {
 		return err
 	}
-	return e.withProxies(ctx, func(ctx context.Context, p *proxyadmin.Client) error {
-		target, closed, err := p.Closures(ctx)
+	return e.withProxies(ctx, func(ctx context.Context, proxies *proxyadmin.Client) error {
+		target, closed, err := proxies.Closures(ctx)
 		if err != nil {
 			return err
 		}
-		if m.Open && m.At != "" && !slices.ContainsFunc(closed, func(o proxy.Closure) bool { return o.At == m.At }) {
-			return fmt.Errorf("%s %w\nhint: pingd maintenance lists what is closed", m.At, errNotClosed)
+		endsOneClosure := req.Open && req.At != ""
+		if endsOneClosure && !slices.ContainsFunc(closed, func(o proxy.Closure) bool { return o.At == req.At }) {
+			return fmt.Errorf("%s %w\nhint: pingd maintenance lists what is closed", req.At, errNotClosed)
 		}
-		if c.State != "" {
-			if err := p.Do(ctx, target, http.MethodPost, "/proxy/maintenance", m, nil); err != nil {
+		if c.State != "" { // without a state, the command only lists the closures
+			if err := proxies.Do(ctx, target, http.MethodPost, "/proxy/maintenance", req, nil); err != nil {
 				return err
 			}
 		}
 		switch {
-		case m.Open:
-			fmt.Fprintln(e.out, cmp.Or(m.At, "everything"), "is open")
+		case req.Open:
+			fmt.Fprintln(e.out, cmp.Or(req.At, "everything"), "is open")
 			return nil
 		case c.State == "on":
-			closed = []proxy.Closure{m.Closure}
+			closed = []proxy.Closure{req.Closure}
 		case len(closed) == 0:
 			fmt.Fprintln(e.out, "nothing is closed for maintenance")
 		}

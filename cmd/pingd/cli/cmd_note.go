@@ -44,7 +44,7 @@ func (c *noteCmd) Run(ctx context.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	return e.withStore(0, func(store *client.Client) error {
+	return e.withStore(defaultTryTimeout, func(store *client.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 		defer cancel()
 		if err := (node.NoteStore{Store: store}).Put(ctx, cluster.Note{Time: time.Now().UTC(), Text: text}); err != nil {

@@ -141,6 +141,7 @@ func terminalOf(r io.Reader) (fd int, ok bool) {
 }
 
 func (cmd *redisCLICmd) runSession(ctx context.Context, e *env) error {
+	// e.Program holds the arguments after "redis-cli", which package config passes on unparsed.
 	c, err := parseRedisCLI(e.Program)
 	if err != nil {
 		return err
@@ -161,7 +162,7 @@ func (cmd *redisCLICmd) runSession(ctx context.Context, e *env) error {
 	if len(c.command) == 0 {
 		return s.runInteractive(e)
 	}
-	for i := 0; c.repeat < 0 || i < c.repeat; i++ {
+	for i := 0; c.repeat < 0 || i < c.repeat; i++ { // a negative count repeats forever
 		if i > 0 {
 			time.Sleep(c.interval)
 		}
@@ -230,7 +231,7 @@ func (e *env) openRedisSession(ctx context.Context, c *redisCLIArgs) (*redisSess
 // the kernel still accepts connections for a frozen server.
 func pingAndClose(ctx context.Context, conn net.Conn) error {
 	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })() // interrupts the read
 	if _, err := io.WriteString(conn, "PING\r\n"); err != nil {
 		return err
 	}
@@ -307,7 +308,7 @@ func (s *redisSession) do(out io.Writer, command []string) error {
 			text = appendRaw(nil, s.last)
 		case s.formatted:
 			text = append(appendFormatted(nil, s.last, ""), '\n')
-		case s.last.Kind == '-': // as redis-cli does
+		case s.last.Kind == '-': // an error; redis-cli adds an empty line
 			text = append(appendRaw(nil, s.last), "\n\n"...)
 		default:
 			text = append(appendRaw(nil, s.last), '\n')
@@ -344,7 +345,7 @@ func (s *redisSession) runInteractive(e *env) error {
 		}
 	} else {
 		scanner := bufio.NewScanner(e.in)
-		scanner.Buffer(nil, 512<<20)
+		scanner.Buffer(nil, 512<<20) // the maximum size of a Redis string
 		next = func() (string, error) {
 			if !scanner.Scan() {
 				return "", cmp.Or(scanner.Err(), io.EOF)

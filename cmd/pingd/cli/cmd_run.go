@@ -23,7 +23,9 @@ func (c *runCmd) Run(context.Context, *env) error { return nil }
 // reloadCmd is "pingd reload".
 type reloadCmd struct{}
 
-// Run asks the process on this machine to replace the instances of its program.
+// Run asks the process on this machine to replace the instances of its program, the one that "pingd
+// run" has started. It borrows the client for proxies, which can send any request to an admin
+// listener.
 func (c *reloadCmd) Run(ctx context.Context, e *env) error {
 	certificates, err := node.OpenCerts(e.Options, nil)
 	if err != nil {

@@ -11,6 +11,8 @@ import (
 // Each backend takes one line, which names the proxies that do not see it as up. The table fits in
 // 80 columns while the proxies agree.
 func TestServersTable(t *testing.T) {
+	// seen returns the views of the proxies h1, h2 and so on, which see a backend in the given
+	// states.
 	seen := func(states ...string) map[string]proxy.BackendStatus {
 		out := map[string]proxy.BackendStatus{}
 		for i, state := range states {
@@ -46,6 +48,9 @@ s        app      10.0.0.1:8000  DOWN   for DOWN  1       2       10        h2`}
 	}
 }
 
+// "pingd status" has a line for each proxy, with the backends that this proxy does not see as up.
+// Seen holds each proxy's view of a backend. L4CON is the result of a health check whose connection
+// was refused.
 func TestSummarizeBackends(t *testing.T) {
 	type seen = map[string]proxy.BackendStatus
 	rows := []proxyadmin.BackendRow{

@@ -89,7 +89,7 @@ type statusCmd struct{ jsonFlag }
 // Run prints the monitor's verdict (its one-line summary of the cluster's health), the store nodes,
 // the proxies and the virtual addresses.
 func (c *statusCmd) Run(ctx context.Context, e *env) error {
-	return e.withStore(0, func(store *client.Client) error {
+	return e.withStore(defaultTryTimeout, func(store *client.Client) error {
 		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		if c.JSON {

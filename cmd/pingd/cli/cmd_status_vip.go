@@ -11,7 +11,8 @@ import (
 	"pingd/proxy/vip"
 )
 
-// showVirtualAddresses prints which machine holds each virtual IP address, since when and why.
+// showVirtualAddresses prints which machine holds each virtual IP address, since when and why. A
+// machine holds an address as long as it renews the address's lease, a key in the store.
 //
 // A lease stays in the store when its holder dies, so the lease alone does not show that the
 // address is held. This function therefore watches the leases until each has been renewed or its
@@ -27,9 +28,9 @@ func (e *env) showVirtualAddresses(ctx context.Context, store *client.Client) {
 			first = last
 		}
 		wait := time.Duration(0)
-		for ip, l := range last {
-			if l.Holder != "" && l.N == first[ip].N && l.Run == first[ip].Run {
-				wait = max(wait, l.Wait())
+		for ip, lease := range last {
+			if lease.Holder != "" && lease.N == first[ip].N && lease.Run == first[ip].Run {
+				wait = max(wait, lease.Wait())
 			}
 		}
 		if wait == 0 {
@@ -38,9 +39,9 @@ func (e *env) showVirtualAddresses(ctx context.Context, store *client.Client) {
 		time.AfterFunc(wait, cancel)
 	})
 	var lines []string
-	for ip, l := range last {
-		renewed := l.N != first[ip].N || l.Run != first[ip].Run
-		lines = append(lines, describeAddress(ip, &l, renewed))
+	for ip, lease := range last {
+		renewed := lease.N != first[ip].N || lease.Run != first[ip].Run
+		lines = append(lines, describeAddress(ip, &lease, renewed))
 	}
 	slices.Sort(lines)
 	if len(lines) > 0 {
@@ -50,21 +51,21 @@ func (e *env) showVirtualAddresses(ctx context.Context, store *client.Client) {
 
 // describeAddress returns the line that "pingd status" prints for a virtual address, with a hint if
 // there is a problem. renewed says whether the lease was seen to be renewed.
-func describeAddress(ip string, l *vip.Lease, renewed bool) string {
+func describeAddress(ip string, lease *vip.Lease, renewed bool) string {
 	const journalHint = "\nhint: journalctl -u pingd -g 'virtual address', on the proxies"
 	line, why := "virtual address "+ip+": ", ""
-	if l.Why != "" {
-		why = " (" + l.Why + ")"
+	if lease.Why != "" {
+		why = " (" + lease.Why + ")"
 	}
 	switch {
-	case l.Rival != "":
-		return line + "not held by the cluster, because another machine uses it, with the MAC address " + l.Rival + "\nhint: give that machine another address"
-	case l.Holder == "" || !renewed:
+	case lease.Rival != "":
+		return line + "not held by the cluster, because another machine uses it, with the MAC address " + lease.Rival + "\nhint: give that machine another address"
+	case lease.Holder == "" || !renewed:
 		return line + "not held by any machine" + why + journalHint + "; if it is no longer used: pingd redis-cli DEL " + vip.KeyPrefix + ip
-	case l.Pending && l.NotifyError != "":
-		return line + "moving to " + l.Holder + ", not complete: " + l.NotifyError + "; retrying" + why + journalHint
-	case l.Pending:
-		return line + "moving to " + l.Holder + ", not complete: --vip-notify is running" + why
+	case lease.Pending && lease.NotifyError != "": // Pending: the holder's --vip-notify command has not succeeded yet
+		return line + "moving to " + lease.Holder + ", not complete: " + lease.NotifyError + "; retrying" + why + journalHint
+	case lease.Pending:
+		return line + "moving to " + lease.Holder + ", not complete: --vip-notify is running" + why
 	}
-	return line + l.Holder + ", since " + l.Since.Local().Format(time.DateTime) + why
+	return line + lease.Holder + ", since " + lease.Since.Local().Format(time.DateTime) + why
 }

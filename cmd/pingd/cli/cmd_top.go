@@ -48,19 +48,19 @@ type topCmd struct {
 
 // Run shows the state that a monitor reports, in the terminal or once as text.
 func (c *topCmd) Run(ctx context.Context, e *env) error {
-	m, err := c.monitorClient(ctx, e)
+	monitor, err := c.monitorClient(ctx, e)
 	if err != nil {
 		return err
 	}
-	defer m.HTTP.CloseIdleConnections()
+	defer monitor.HTTP.CloseIdleConnections()
 	if c.Once || !isTerminal(e.raw) {
-		return top.Once(ctx, m, e.raw) // replaces control characters itself
+		return top.Once(ctx, monitor, e.raw) // replaces control characters itself
 	}
 	screen, err := tcell.NewScreen()
 	if err != nil {
 		return fmt.Errorf("open the terminal: %w\nhint: pingd top --once prints the same as text", err)
 	}
-	return top.Follow(ctx, m, screen)
+	return top.Follow(ctx, monitor, screen)
 }
 
 // monitorClient returns a client for the monitor at --admin-addr or, if only --join is on the
@@ -86,7 +86,7 @@ func (c *topCmd) monitorClient(ctx context.Context, e *env) (*top.Client, error)
 		scheme = "https://"
 	}
 	m.HTTP.Transport = adminclient.WithSecrets(transport, e.AdminLogins())
-	return m, e.withStore(0, func(store *client.Client) error {
+	return m, e.withStore(defaultTryTimeout, func(store *client.Client) error {
 		if err := pingStore(ctx, store); err != nil {
 			return err
 		}

@@ -11,6 +11,8 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
+// "pingd top" does not wait for a frozen monitor: after headStart it also asks the next monitor,
+// and uses the first that responds.
 func TestTopSkipsUnresponsiveMonitor(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		m := &top.Client{HTTP: *simhttp.Client(t)}

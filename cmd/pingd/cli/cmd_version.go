@@ -7,6 +7,7 @@ import (
 	"pingd/cmd/pingd/buildinfo"
 )
 
+// versionCmd is "pingd version". jsonFlag adds the flag --json.
 type versionCmd struct{ jsonFlag }
 
 // Run shows the version.

@@ -85,8 +85,11 @@ func (e *env) storeAddrs() []string {
 	return []string{"127.0.0.1:" + config.DefaultRedisPort}
 }
 
+// defaultTryTimeout, as the tryTimeout of withStore, selects the client's default.
+const defaultTryTimeout = 0
+
 // withStore calls do with a client of the cluster, and adds a hint if the cluster is unavailable.
-// tryTimeout is how long a single node may take to reply; 0 selects the client's default.
+// tryTimeout is how long a single node may take to reply.
 func (e *env) withStore(tryTimeout time.Duration, do func(*client.Client) error) (err error) {
 	certificates, err := node.OpenCerts(e.Options, nil)
 	if err != nil {
@@ -142,7 +145,7 @@ type clusterAdmin interface {
 
 // withClusterAdmin calls do with a client of the cluster and a context that expires after timeout.
 func (e *env) withClusterAdmin(ctx context.Context, timeout time.Duration, do func(context.Context, *env, clusterAdmin) error) error {
-	return e.withStore(0, func(c *client.Client) error {
+	return e.withStore(defaultTryTimeout, func(c *client.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		return do(ctx, e, c)

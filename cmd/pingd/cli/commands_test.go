@@ -16,25 +16,26 @@ func loadArgs(args ...string) config.Loaded {
 	return config.Load(append([]string{"--name=n1"}, args...), config.Sources{}, &commands{})
 }
 
+// Each command line is parsed into the struct of its subcommand, with its flags and arguments.
 func TestCommandLines(t *testing.T) {
 	for line, want := range map[string]any{
 		"":                                       nil,
 		"version":                                &versionCmd{},
-		"--join h1 status --json":                &statusCmd{jsonFlag{true}},
+		"--join h1 status --json":                &statusCmd{jsonFlag{JSON: true}},
 		"members":                                &membersCmd{},
 		"remove s1 --join=h1":                    &removeCmd{"s1"},
 		"replace s3 s4":                          &replaceCmd{"s3", "s4"},
 		"transfer":                               &transferCmd{},
 		"transfer s2":                            &transferCmd{"s2"},
-		"servers --json":                         &serversCmd{jsonFlag: jsonFlag{true}},
-		"drain a --service=b":                    &drainCmd{backendArgs{"a", "b"}},
+		"servers --json":                         &serversCmd{jsonFlag: jsonFlag{JSON: true}},
+		"drain a --service=b":                    &drainCmd{backendArgs{Backend: "a", Service: "b"}},
 		"ready a":                                &readyCmd{backendArgs{Backend: "a"}},
 		"weight a own":                           &weightCmd{backendArgs{Backend: "a"}, "own"},
-		"explain 1 --json":                       &explainCmd{"1", jsonFlag{true}},
+		"explain 1 --json":                       &explainCmd{"1", jsonFlag{JSON: true}},
 		"note deployed 1.4 --join=h1":            &noteCmd{[]noteWord{"deployed", "1.4"}},
 		"health --admin-addr=:1":                 &healthCmd{},
-		"health --ready --wait=3s":               &healthCmd{true, 3 * time.Second},
-		"top h2 --once":                          &topCmd{"h2", true},
+		"health --ready --wait=3s":               &healthCmd{Ready: true, Wait: 3 * time.Second},
+		"top h2 --once":                          &topCmd{Name: "h2", Once: true},
 		"backup b":                               &backupCmd{datacmd.Backup{File: "b", Format: "pingd"}},
 		"backup - --format rdb --stale":          &backupCmd{datacmd.Backup{File: "-", Format: "rdb", Stale: true}},
 		"restore b --join=h1":                    &restoreCmd{datacmd.Restore{File: "b"}},
@@ -52,6 +53,7 @@ func TestCommandLines(t *testing.T) {
 	}
 }
 
+// A subcommand's invalid arguments are refused with a message that begins as given.
 func TestCommandMistakes(t *testing.T) {
 	for line, want := range map[string]string{
 		"replace s3 s3":               "pingd replace s3 s3: names the same node twice\nhint: pingd replace OLD NEW",

@@ -25,7 +25,8 @@ func completionScript(t *testing.T, name string) (path, script string) {
 	return path, script
 }
 
-// runShell runs a shell without the user's settings and returns the words of its output.
+// runShell runs a shell without the user's settings and returns the words of its output. Its
+// working directory holds the file a.conf and the directory a.d, for completing names.
 func runShell(t *testing.T, path string, args ...string) []string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), path, args...)
@@ -71,6 +72,8 @@ var completions = []struct {
 
 func TestBashCompletes(t *testing.T) {
 	path, script := completionScript(t, "bash")
+	// The script sets the variables that bash would set on Tab, calls the completion function and
+	// prints its offers.
 	const run = `source "$1"; shift; COMP_WORDS=(pingd "$@"); COMP_CWORD=$#; _pingd; printf '%s\n' "${COMPREPLY[@]}"`
 	for _, tc := range completions {
 		got := runShell(t, path, append([]string{"--norc", "-c", run, "bash", script}, tc.typed...)...)
@@ -81,6 +84,7 @@ func TestBashCompletes(t *testing.T) {
 	}
 }
 
+// fish's "complete -C" prints the offers for a command line, each with a description after a tab.
 func TestFishCompletes(t *testing.T) {
 	path, script := completionScript(t, "fish")
 	for _, tc := range completions {

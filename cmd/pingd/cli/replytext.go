@@ -35,9 +35,9 @@ func appendRaw(dst []byte, v resp.Reply) []byte {
 // indent.
 func appendFormatted(dst []byte, v resp.Reply, indent string) []byte {
 	switch v.Kind {
-	case '_':
+	case '_': // null
 		return append(dst, "(nil)"...)
-	case '-', '!':
+	case '-', '!': // simple error, bulk error
 		return append(append(dst, "(error) "...), v.Text...)
 	case ':':
 		return append(append(dst, "(integer) "...), v.Text...)
@@ -47,14 +47,16 @@ func appendFormatted(dst []byte, v resp.Reply, indent string) []byte {
 		return append(append(dst, "(bignumber) "...), v.Text...)
 	case '#':
 		return append(dst, map[string]string{"t": "(true)", "f": "(false)"}[v.Text]...)
-	case '+', '=':
+	case '+', '=': // simple string, verbatim string
 		return append(dst, v.Text...)
-	case '$':
+	case '$': // bulk string
 		return appendQuoted(dst, v.Text)
 	}
 	if len(v.List) == 0 {
 		return append(dst, map[byte]string{'*': "(empty array)", '%': "(empty hash)", '~': "(empty set)", '>': "(empty push)"}[v.Kind]...)
 	}
+	// The reply is an aggregate. Its elements are numbered: "1) " in an array, "1# " in a map and
+	// "1~ " in a set.
 	step, marker := 1, byte(')')
 	if v.Kind == '%' { // a map alternates keys and values
 		step, marker = 2, '#'

@@ -31,6 +31,8 @@ func TestRedisCLIIsInterrupted(t *testing.T) {
 	})
 }
 
+// Both forms of redis-cli's output, raw and formatted, handle every reply that can be parsed
+// without a panic.
 func FuzzReadReply(f *testing.F) {
 	f.Add([]byte("*2\r\n$1\r\na\r\n%1\r\n+a\r\n:1\r\n"))
 	f.Add([]byte("|1\r\n+a\r\n+b\r\n=5\r\ntxt:x\r\n"))

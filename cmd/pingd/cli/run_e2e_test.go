@@ -26,6 +26,8 @@ func (c *cancelAt) Write(b []byte) (int, error) {
 	return n, err
 }
 
+// The daemon stops gracefully when its context ends. The test cancels the context as soon as the
+// log announces the URL "for the monitor", which happens at the start.
 func TestRunEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -64,6 +64,8 @@ func writeFile(t *testing.T, path, text string, mode os.FileMode) {
 // matches reports whether text matches a regular expression in which ^ and $ match at each line.
 func matches(text, expr string) bool { return regexp.MustCompile("(?m)" + expr).MatchString(text) }
 
+// The program exits with 0 on success, 1 on failure and 2 for invalid settings. out and errors must
+// match its standard output and standard error; an empty expression matches anything.
 func TestRunExitStatus(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const nothing = `\A\z`

@@ -20,7 +20,7 @@ import (
 // terminal.
 func TestControlCharactersAreReplaced(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		const evil = "a\x1b[2J\u202eb"
+		const evil = "a\x1b[2J\u202eb" // clears the screen and reverses the direction of the text
 		srv := simhttp.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasSuffix(r.URL.Path, "explain") {
 				_ = json.NewEncoder(w).Encode([]proxy.Request{{ID: evil, Host: evil, Target: evil, Service: evil}})
@@ -45,6 +45,8 @@ func TestControlCharactersAreReplaced(t *testing.T) {
 			t.Errorf("JSON must be complete: %q, %v", shown, err)
 		}
 		file := filepath.Join(t.TempDir(), "dump.rdb")
+		// A minimal RDB file: the header, the field redis-ver with an escape sequence, the end
+		// marker and an empty checksum.
 		if err := os.WriteFile(file, []byte("REDIS0009\xfa\x09redis-ver\x06"+"7\x1b[2J."+"\xff"+strings.Repeat("\x00", 8)), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -55,7 +55,7 @@ func checkAddr(addr string) string {
 	if rule := checkHost(host); host != "" && rule != "" {
 		return rule
 	}
-	return checkPort(port, 0)
+	return checkPort(port, 0 /* lowest: any free port */)
 }
 
 // checkRemoteAddr returns what is wrong with the address of another machine, or "" if it is valid.
@@ -67,9 +67,11 @@ func checkRemoteAddr(addr string) string {
 	if rule := checkHost(host); rule != "" {
 		return rule
 	}
-	return checkPort(port, 1)
+	return checkPort(port, 1 /* lowest */)
 }
 
+// checkPort returns what is wrong with a port, or "" if it is a plain decimal number from lowest to
+// 65535.
 func checkPort(port string, lowest int) string {
 	n, err := strconv.Atoi(port)
 	if err != nil || n < lowest || n > 65535 || port != strconv.Itoa(n) {
@@ -95,7 +97,8 @@ func checkHost(host string) string {
 			return "host is neither a name nor an IP address"
 		}
 	}
-	if len(host) > 253 || host[0] == '-' || host[0] == '.' || strings.Contains(host, "..") {
+	const maxDNSName = 253
+	if len(host) > maxDNSName || host[0] == '-' || host[0] == '.' || strings.Contains(host, "..") {
 		return "host is neither a name nor an IP address"
 	}
 	// A name whose last label is a number can only be an IPv4 address.

@@ -31,7 +31,7 @@ func parseAdvertise(text string) (a Advertised, rule, example string) {
 	for _, part := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' }) {
 		name, addr, named := strings.Cut(part, "=")
 		if !named {
-			if host, port, err := net.SplitHostPort(part); err == nil && checkHost(host) == "" && checkPort(port, 1) == "" {
+			if host, port, err := net.SplitHostPort(part); err == nil && checkHost(host) == "" && checkPort(port, 1 /* lowest */) == "" {
 				return a, "a port needs the name of its listener, one of " + strings.Join(advertisable, ", "), host + ",redis=" + port
 			}
 			host := strings.Trim(part, "[]")
@@ -52,12 +52,13 @@ func parseAdvertise(text string) (a Advertised, rule, example string) {
 		}
 		addr = strings.TrimPrefix(addr, ":")
 		host, _, err := net.SplitHostPort(addr)
+		hasHost := err == nil // otherwise addr is only a port
 		switch {
-		case err != nil && checkPort(addr, 1) != "":
-			return a, checkPort(addr, 1), name + "=7001"
-		case err == nil && checkRemoteAddr(addr) != "":
+		case !hasHost && checkPort(addr, 1 /* lowest */) != "":
+			return a, checkPort(addr, 1 /* lowest */), name + "=7001"
+		case hasHost && checkRemoteAddr(addr) != "":
 			return a, checkRemoteAddr(addr), name + "=10.0.0.1:7001"
-		case err == nil && isUnspecifiedIP(host):
+		case hasHost && isUnspecifiedIP(host):
 			return a, "no other machine can reach this address", name + "=10.0.0.1:7001"
 		}
 		a.Addrs[name] = addr

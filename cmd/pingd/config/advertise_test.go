@@ -5,6 +5,9 @@ import (
 	"testing"
 )
 
+// --advertise is a host and any number of listener=port or listener=host:port items. A valid text
+// yields host and addrs. An invalid text yields the rule that it breaks, and an example that must
+// itself be valid.
 func TestAdvertise(t *testing.T) {
 	for _, tt := range []struct {
 		text, host, rule, example string

@@ -45,17 +45,23 @@ var foreignCommandHints = map[string]string{
 
 // checkArgs sorts args into flags, subcommand and arguments according to m, and collects the
 // errors.
+//
+// Kong describes the command line as a tree of nodes. The root, which has no Parent, holds the
+// settings, and its children are the subcommands. In this file, node is the root until a subcommand
+// has been read, and that subcommand afterwards.
 func checkArgs(m *model, args []string) commandLine {
 	l := commandLine{}
 	node := m.Model.Node
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
+		inRedisCLI := node.Name == redisCLICommand && node.Parent != nil
+		// To redis-cli, -h followed by a value is the host.
+		asksRedisCLIForHelp := arg == "--help" || (arg == "-h" && i+1 == len(args))
 		switch {
-		case node.Name == redisCLICommand && node.Parent != nil && arg != "--help" && (arg != "-h" || i+1 < len(args)):
-			// To redis-cli, -h followed by a value is the host.
+		case inRedisCLI && !asksRedisCLIForHelp:
 			l.program = args[i:]
 			return l
-		case l.isRun && (arg == "--" || !strings.HasPrefix(arg, "-")):
+		case l.isRun && (arg == "--" || !strings.HasPrefix(arg, "-")): // the user's program begins here
 			l.program = args[i:]
 			if arg == "--" {
 				l.program = args[i+1:]
@@ -114,7 +120,7 @@ func unquotedValueProblem(f *kong.Flag, value string, words []string) Problem {
 	p := Problem{Where: flag + quoteShell(value) + " " + quoteShell(rest), Rule: "is a single value and must be quoted", Hint: flag + quoteShell(value+" "+rest)}
 	switch {
 	case f.IsBool():
-		p = Problem{"--" + f.Name + " " + quoteShell(words[0]), "needs = before its value", flag + quoteShell(words[0])}
+		p = Problem{Where: "--" + f.Name + " " + quoteShell(words[0]), Rule: "needs = before its value", Hint: flag + quoteShell(words[0])}
 	case listSep(f.Value) == ",":
 		all := strings.FieldsFunc(value+","+rest, func(r rune) bool { return r == ',' || r == ' ' })
 		p.Rule, p.Hint = "a list is separated by commas, without spaces", flag+quoteShell(strings.Join(all, ","))
@@ -161,7 +167,7 @@ func (l *commandLine) readFlag(m *model, node *kong.Node, arg string, rest []str
 		if example := f.Tag.Get("example"); example != "" {
 			value = example
 		}
-		l.problems = append(l.problems, Problem{"--" + name, "needs a value", "--" + name + "=" + value})
+		l.problems = append(l.problems, Problem{Where: "--" + name, Rule: "needs a value", Hint: "--" + name + "=" + value})
 		return "", 0
 	}
 	if name == "config" {
@@ -184,7 +190,7 @@ func (l *commandLine) readWord(node *kong.Node, arg string) *kong.Node {
 			l.validArgs = append(l.validArgs, arg)
 			return node
 		}
-		p := Problem{quoteShell(arg), "unexpected argument of pingd " + node.Name, "pingd " + node.Name + " --help"}
+		p := Problem{Where: quoteShell(arg), Rule: "unexpected argument of pingd " + node.Name, Hint: "pingd " + node.Name + " --help"}
 		if slices.Contains(settingsOf(node), "join") && len(node.Positional) == 0 {
 			p.Hint = "pingd " + node.Name + " --join=" + quoteShell(arg) // the word is probably a node's address
 		}
@@ -200,7 +206,7 @@ func (l *commandLine) readWord(node *kong.Node, arg string) *kong.Node {
 		l.validArgs = append(l.validArgs, c.Name)
 		return c
 	}
-	p := Problem{quoteShell(arg), "unknown command", "pingd --help lists the commands"}
+	p := Problem{Where: quoteShell(arg), Rule: "unknown command", Hint: "pingd --help lists the commands"}
 	var names []string
 	for _, c := range node.Children {
 		if !c.Hidden {
@@ -242,7 +248,7 @@ func (l *commandLine) reportMissingArgs(node *kong.Node) {
 	}
 	for i, p := range node.Positional {
 		if p.Required && i >= l.countPositional(node) {
-			l.problems = append(l.problems, Problem{"pingd " + node.Name, "needs " + p.Name, node.Tag.Get("example")})
+			l.problems = append(l.problems, Problem{Where: "pingd " + node.Name, Rule: "needs " + p.Name, Hint: node.Tag.Get("example")})
 			l.incomplete = true
 			l.validArgs = append(l.validArgs, p.Name) // a placeholder, so that kong does not report it again
 		}
@@ -251,7 +257,7 @@ func (l *commandLine) reportMissingArgs(node *kong.Node) {
 
 // unknownFlagProblem describes an unknown flag and suggests the flag that was probably meant.
 func unknownFlagProblem(node *kong.Node, arg, name, value string) Problem {
-	p := Problem{quoteShell(arg), "unknown flag", "pingd --help lists the flags"}
+	p := Problem{Where: quoteShell(arg), Rule: "unknown flag", Hint: "pingd --help lists the flags"}
 	var names []string
 	for _, f := range flagsAt(node) {
 		names = append(names, f.Name)

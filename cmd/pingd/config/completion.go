@@ -22,7 +22,7 @@ func Completion(shell string, commands any) string {
 	c := completion{settings: m.settings()}
 	for _, node := range m.Model.Children {
 		if !node.Hidden {
-			c.commands = append(c.commands, completedCommand{node, flagsFor(m, node)})
+			c.commands = append(c.commands, completedCommand{Node: node, allowed: flagsFor(m, node)})
 		}
 	}
 	return c.script(shell)

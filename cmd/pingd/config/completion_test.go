@@ -17,6 +17,7 @@ type specialTexts struct {
 	} `cmd:"" help:"Save: 'all'. More."`
 }
 
+// specialCompletion returns the completion for the command line that specialTexts defines.
 func specialCompletion(t *testing.T) completion {
 	t.Helper()
 	k, err := kong.New(&specialTexts{}, kong.NoDefaultHelp())
@@ -30,6 +31,8 @@ func specialCompletion(t *testing.T) completion {
 	return c
 }
 
+// Each shell's script quotes the help texts, so that the shell neither interprets nor runs them.
+// The table lists fragments that each script must contain.
 func TestCompletionScriptsQuote(t *testing.T) {
 	for shell, want := range map[string][]string{
 		"bash": {"--way)", `compgen -W "fast slow"`, `words="--help --way= --on"`, "save) words="},

@@ -21,7 +21,9 @@ const zshEpilogue = `	esac
 if [[ ${funcstack[1]} == _pingd ]]; then _pingd "$@"; else compdef _pingd pingd; fi
 `
 
-// writeZsh writes the completion script for zsh.
+// writeZsh writes the completion script for zsh. A first call of zsh's _arguments offers the
+// settings and sets $state. The script then offers the subcommands or, after a subcommand, that
+// subcommand's flags and arguments.
 func (c completion) writeZsh(b *strings.Builder) {
 	b.WriteString(zshPrologue)
 	for _, cmd := range c.commands {
@@ -49,7 +51,8 @@ func (c completion) writeZsh(b *strings.Builder) {
 	b.WriteString("\t\tesac ;;\n" + zshEpilogue)
 }
 
-// zshFlag returns the specification of a flag for _arguments.
+// zshFlag returns the specification of a flag for _arguments: "--name[description]" for a boolean
+// flag, and otherwise "--name=[description]:name:action", where the action completes the value.
 func zshFlag(f *kong.Flag) string {
 	text := strings.NewReplacer("[", `\[`, "]", `\]`, ":", `\:`).Replace(firstSentence(f.Help))
 	if f.IsBool() {

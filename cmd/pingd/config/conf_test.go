@@ -61,7 +61,8 @@ func exampleConf() string {
 	return b.String()
 }
 
-// docs/pingd.conf must have every setting with its default. PINGD_TEST_UPDATE=1 writes it.
+// docs/pingd.conf must have every setting with its default. PINGD_TEST_UPDATE=1 writes it. The file
+// must also load without problems or warnings, both as it is and with every setting uncommented.
 func TestExampleFile(t *testing.T) {
 	const path = "../../../docs/pingd.conf"
 	want := exampleConf()

@@ -37,7 +37,9 @@ func parseDirectBackend(text string) (netip.Addr, bool) {
 	return a.Addr(), err == nil && !a.Addr().Is4In6()
 }
 
-// checkDirectReturn validates --direct-backend and the --proxy-tcp listeners with return=direct.
+// checkDirectReturn validates --direct-backend and the --proxy-tcp listeners with return=direct. A
+// listener's Direct is the virtual address and port that it serves, and is invalid without
+// return=direct.
 func (v *validator) checkDirectReturn() {
 	o := v.options
 	for _, text := range o.DirectBackend {
@@ -68,8 +70,10 @@ func (v *validator) checkDirectReturn() {
 		for j, otherText := range o.ProxyTCP {
 			addr, other, err := router.ParseTCP(otherText)
 			listensAt, _ := netip.ParseAddrPort(addr)
-			// Two direct listeners with the same address are reported once, at the later one.
-			if err == nil && listensAt == spec.Direct && (j < i || !other.Direct.IsValid()) {
+			// Two direct listeners with the same address are reported once, at the later one. This
+			// also keeps a listener from conflicting with itself.
+			sameAddr := err == nil && listensAt == spec.Direct
+			if sameAddr && (j < i || !other.Direct.IsValid()) {
 				v.report(where, "has the same address as another --proxy-tcp, "+addr, "keep one of them")
 			}
 		}

@@ -7,7 +7,10 @@ import (
 	"testing"
 )
 
-// A setting that cannot work with direct return is refused, and the message names the cause.
+// With direct return (return=direct), the kernel forwards a client's packets unchanged from a
+// virtual address to a backend, which replies directly. A setting that cannot work that way is
+// refused, and the message names the cause. want is a part of that message, or empty if the
+// arguments are valid.
 func TestDirectReturnRules(t *testing.T) {
 	const listener = "--proxy-tcp=10.0.0.100:80="
 	const good = listener + "10.0.0.1:80 return=direct"

@@ -17,4 +17,13 @@
 //
 // Many functions here return a "rule": the text that says what is wrong with a value, such as "must
 // be host:port", or the empty string if the value is valid. A rule becomes part of a [Problem].
+//
+// The check methods of the type validator test one group of settings each, and record problems in
+// two ways. invalid(flag, value, rule, example) is for a value that is wrong in itself, and its hint
+// shows the example. report(where, rule, hint) is for everything else, such as settings that
+// conflict. format(flag, value) writes a setting the way the user has set it: as a flag, a variable
+// or a line of the file. The last argument of checkRange and checkDuration is an example too.
+//
+// The daemon is pingd without a subcommand. It starts roles (store, proxy and so on), and has
+// listeners. Options.Command is empty for the daemon.
 package config

@@ -19,8 +19,9 @@ var monitorVariables = map[string]string{"HOST_PROC": "monitor-proc", "HOST_SYS"
 // unset variable as an empty one.
 func (m *model) readEnvironment(environ []string) (values, secrets map[string]string, warnings []string) {
 	values, secrets = map[string]string{}, map[string]string{}
-	byVariable, secretOf := map[string]string{}, map[string]string{}
-	var variables []string
+	byVariable := map[string]string{} // the flag of each variable
+	secretOf := map[string]string{}   // the flag for the file of each variable that holds a secret
+	var variables []string            // all known variables, for suggestions
 	for i := range secretSettings {
 		s := &secretSettings[i]
 		secretOf[s.variable()] = s.flag
@@ -38,7 +39,7 @@ func (m *model) readEnvironment(environ []string) (values, secrets map[string]st
 		}
 		flag, known := byVariable[variable]
 		switch {
-		case !strings.HasPrefix(variable, "PINGD_") || value == "":
+		case !strings.HasPrefix(variable, "PINGD_") || value == "": // ignored
 		case secretOf[variable] != "":
 			secrets[secretOf[variable]] = value
 		case known:
@@ -46,7 +47,7 @@ func (m *model) readEnvironment(environ []string) (values, secrets map[string]st
 			m.given[flag] = Source{Kind: FromEnv, Name: variable}
 		case variable == "PINGD_PORT" && checkPort(value, 1) == "": // Kubernetes sets it to a URL
 			warnings = append(warnings, "environment variable PINGD_PORT is not a setting of pingd; to set the HTTP port, use PINGD_PROXY_ADDR=:"+value)
-		case injectedVariable.MatchString(variable) || strings.HasPrefix(variable, "PINGD_TEST_"):
+		case injectedVariable.MatchString(variable) || strings.HasPrefix(variable, "PINGD_TEST_"): // ignored without a warning
 		default:
 			w := "environment variable " + variable + " is not a setting of pingd"
 			if n := closestMatch(variable, variables); n != "" {

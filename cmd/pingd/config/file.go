@@ -135,7 +135,7 @@ func parseValue(v string) (value, rule string) {
 	if list, ok := unquoteList(v); ok {
 		return list, ""
 	}
-	if len(v) > 1 && v[0] == '\'' && strings.IndexByte(v[1:], '\'') == len(v)-2 {
+	if len(v) > 1 && v[0] == '\'' && strings.IndexByte(v[1:], '\'') == len(v)-2 { // all of v is in single quotes
 		return v[1 : len(v)-1], ""
 	}
 	if !strings.HasPrefix(v, `"`) {

@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 )
 
+// ParseFile handles a byte order mark, CRLF, comments, quotes and leading dashes, and reports the
+// invalid line 7 without giving up. Each expected Setting is a key, a value and a line number.
 func TestParseFile(t *testing.T) {
 	text := "\ufeff# comment\r\n\n role = proxy\r\nbackend=a:1 weight=2 # comment\n--name = n1\nprefix = \" # kept \" # comment\nkey#=1\nempty =\ntag = a#b\n"
 	settings, problems := ParseFile("f", text)
@@ -53,6 +55,8 @@ func TestParseFileRefuses(t *testing.T) {
 	}
 }
 
+// Whatever the text, each setting is well formed, and reads back the same after it has been written
+// with quoteForFile.
 func FuzzParseFile(f *testing.F) {
 	f.Add("role = proxy\nbackend = a:1 # x\nprefix = \" # \"\n")
 	f.Add("\ufeff\r\n=\n\"\nname = \"")

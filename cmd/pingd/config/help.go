@@ -100,7 +100,7 @@ var clientFlagHelp = map[string]string{
 // writeCommandHelp writes the help for the subcommand c.
 func writeCommandHelp(b *strings.Builder, m *model, c *kong.Node) {
 	used := settingsOf(c)
-	hasFlags := len(c.Flags) > 0 || used[0] != ""
+	hasFlags := len(c.Flags) > 0 || used[0] != "" // without a "uses" tag, used is [""]
 	synopsis := commandUsage(c)
 	switch {
 	case c.Name == runCommand:

@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// In a container that has only its image's variables, the hints must name the missing variables,
-// not flags.
+// A container image of pingd sets only the role, the bind address and the data directory, through
+// variables. If the user adds nothing, the hints must name the missing variables, not flags. The
+// table has the hints for each role.
 func TestImagesNameMissingVariables(t *testing.T) {
 	const secret = "hint: PINGD_SECRET=..., generated with: head -c 24 /dev/urandom | base64; or PINGD_INSECURE=true in a closed network"
 	for role, wants := range map[string][]string{
@@ -37,6 +38,8 @@ func TestImagesNameMissingVariables(t *testing.T) {
 	}
 }
 
+// With --data-slots, stores share a directory and take their names from their slots in it, and the
+// first starts the cluster. The flag therefore needs --join, and excludes --name and --expect.
 func TestDataSlotsExcludeNameAndExpect(t *testing.T) {
 	for _, tc := range []struct {
 		args []string

@@ -36,34 +36,34 @@ type Loaded struct {
 // field may have the tag "uses", which lists the settings that the subcommand reads, and the tag
 // "example", which is shown when an argument is missing.
 func Load(args []string, src Sources, commands any) Loaded {
-	g := newGrammar(commands)
-	m := newModel(g)
-	l := checkArgs(m, args)
-	if l.help {
-		return Loaded{Help: helpText(m, l.command)}
+	gram := newGrammar(commands)
+	m := newModel(gram)
+	cmdLine := checkArgs(m, args)
+	if cmdLine.help {
+		return Loaded{Help: helpText(m, cmdLine.command)}
 	}
 	env, secrets, warnings := m.readEnvironment(src.Environ)
-	if l.config == "" {
-		l.config = env["config"]
+	if cmdLine.config == "" {
+		cmdLine.config = env["config"]
 	}
-	m.problems = l.problems
-	file := m.readConfigFile(l.config, src.ReadFile)
-	if err := m.parse(l.validArgs, env, file); err != nil {
+	m.problems = cmdLine.problems
+	file := m.readConfigFile(cmdLine.config, src.ReadFile)
+	if err := m.parse(cmdLine.validArgs, env, file); err != nil {
 		m.problems = append(m.problems, Problem{Rule: err.Error(), Hint: "pingd --help"})
 	}
 	m.normalizeCase()
-	o := &g.Options
+	o := &gram.Options
 	o.Given = m.given
-	out := Loaded{Warnings: append(l.warnings, warnings...)}
+	out := Loaded{Warnings: append(cmdLine.warnings, warnings...)}
 	if strings.HasPrefix(o.Data, "~/") {
 		out.Warnings = append(out.Warnings, "--data="+o.Data+" refers to a directory named ~, because the shell expands ~ only at the start of a word; write --data=$HOME"+o.Data[1:])
 	}
-	o.Run, o.Program = l.isRun, l.program
+	o.Run, o.Program = cmdLine.isRun, cmdLine.program
 	if _, given := o.Given["role"]; o.Run && !given && len(o.Join) > 0 {
 		o.Role = nil // the cluster being joined already runs the other roles
 	}
-	if l.command != nil && !l.isRun {
-		o.Command, out.Command = l.command.Name, l.command.Target.Addr().Interface()
+	if cmdLine.command != nil && !cmdLine.isRun {
+		o.Command, out.Command = cmdLine.command.Name, cmdLine.command.Target.Addr().Interface()
 	}
 	if o.Name == "" && src.HostName != nil {
 		o.Name, _ = src.HostName() // if this fails, Validate asks for --name
@@ -84,7 +84,7 @@ func Load(args []string, src Sources, commands any) Loaded {
 	}
 	out.Warnings = append(out.Warnings, o.secretWarnings()...)
 	out.Problems = append(m.problems, Validate(*o)...)
-	if c, ok := out.Command.(Checker); ok && !l.incomplete {
+	if c, ok := out.Command.(Checker); ok && !cmdLine.incomplete {
 		out.Problems = append(out.Problems, c.Problems(*o)...)
 	}
 	out.Options = *o
@@ -110,8 +110,8 @@ func (m *model) readConfigFile(name string, read func(string) ([]byte, error)) m
 	settings, problems := ParseFile(name, plain)
 	if kind := conftext.KindOf(plain); kind != "" {
 		m.problems = append(m.problems, Problem{
-			"--config=" + quoteShell(name), "is a configuration file for " + string(kind),
-			"pingd import " + quoteShell(name) + " > pingd.conf converts it",
+			Where: "--config=" + quoteShell(name), Rule: "is a configuration file for " + string(kind),
+			Hint: "pingd import " + quoteShell(name) + " > pingd.conf converts it",
 		})
 		return nil
 	}
@@ -125,7 +125,7 @@ func (m *model) readConfigFile(name string, read func(string) ([]byte, error)) m
 			continue
 		}
 		if prev := values[s.Key]; len(prev) > 0 && !f.IsSlice() {
-			m.problems = append(m.problems, Problem{at.format(s.Key, s.Value), "is set twice in this file", "keep one of the two lines"})
+			m.problems = append(m.problems, Problem{Where: at.format(s.Key, s.Value), Rule: "is set twice in this file", Hint: "keep one of the two lines"})
 			continue
 		}
 		values[s.Key] = append(values[s.Key], s.Value)
@@ -137,7 +137,7 @@ func (m *model) readConfigFile(name string, read func(string) ([]byte, error)) m
 }
 
 func unknownKeyProblem(m *model, at Source, s Setting) Problem {
-	p := Problem{at.format(s.Key, s.Value), "unknown setting", "pingd --help lists the settings"}
+	p := Problem{Where: at.format(s.Key, s.Value), Rule: "unknown setting", Hint: "pingd --help lists the settings"}
 	if n := closestMatch(s.Key, m.names()); n != "" {
 		p.Hint = n + " = " + quoteForFile(s.Value)
 	}
@@ -181,6 +181,8 @@ func (m *model) parse(args []string, env map[string]string, file map[string][]st
 func (m *model) readSecret(o *Options, s *secretSetting, fromEnv string, src Sources, out *Loaded) {
 	at := m.given[s.flag]
 	file, secret := s.file(o), s.secret(o)
+	// A credential is used only without the variable, and replaces a file that is named only in the
+	// configuration file.
 	if fromEnv == "" && (*file == "" || at.Kind == FromFile) {
 		if passed := s.credentialFile(o, src); passed != "" {
 			*file, at = passed, Source{}
@@ -189,14 +191,14 @@ func (m *model) readSecret(o *Options, s *secretSetting, fromEnv string, src Sou
 	switch {
 	case *file == "" && fromEnv == "":
 		return
-	case *file == "", fromEnv != "" && at.Kind == FromFile:
+	case *file == "", fromEnv != "" && at.Kind == FromFile: // the variable applies
 		*file, *secret = "", NewSecret(fromEnv)
 		if !secret.IsSet() {
-			m.problems = append(m.problems, Problem{s.variable(), "contains only white space", "unset " + s.variable()})
+			m.problems = append(m.problems, Problem{Where: s.variable(), Rule: "contains only white space", Hint: "unset " + s.variable()})
 		}
 		return
-	case fromEnv != "" && at.Kind == FromEnv:
-		m.problems = append(m.problems, Problem{s.variable(), "conflicts with " + at.Name, "unset " + s.variable()})
+	case fromEnv != "" && at.Kind == FromEnv: // both the secret and its file are set by variables
+		m.problems = append(m.problems, Problem{Where: s.variable(), Rule: "conflicts with " + at.Name, Hint: "unset " + s.variable()})
 		return
 	}
 	text, err := src.ReadFile(*file)
@@ -208,9 +210,9 @@ func (m *model) readSecret(o *Options, s *secretSetting, fromEnv string, src Sou
 	*secret, err = parseSecret(text)
 	switch {
 	case err != nil:
-		m.problems = append(m.problems, Problem{where, err.Error(), "--" + s.flag + "=pingd.secret, created with " + createSecretCommand("pingd.secret")})
+		m.problems = append(m.problems, Problem{Where: where, Rule: err.Error(), Hint: "--" + s.flag + "=pingd.secret, created with " + createSecretCommand("pingd.secret")})
 	case !secret.IsSet():
-		m.problems = append(m.problems, Problem{where, "the file is empty", createSecretCommand(*file)})
+		m.problems = append(m.problems, Problem{Where: where, Rule: "the file is empty", Hint: createSecretCommand(*file)})
 	}
 	if info, err := src.Stat(*file); err == nil && info.Mode().Perm()&0o004 != 0 {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("secret file %s is readable by all users of this machine; chmod o-r %[1]s", *file))

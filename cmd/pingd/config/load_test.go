@@ -48,6 +48,8 @@ func TestPrecedenceOfSources(t *testing.T) {
 	}
 }
 
+// A list is given by repeating a flag or a line of the file, or with commas in a variable. Lists
+// from different sources are not merged.
 func TestLists(t *testing.T) {
 	tests := []struct {
 		name    string
@@ -78,6 +80,8 @@ func TestLists(t *testing.T) {
 	}
 }
 
+// Each mistake on the command line, in the environment or in a file yields one problem, with a
+// hint.
 func TestLoadMistakes(t *testing.T) {
 	tests := []struct {
 		name    string
@@ -176,6 +180,8 @@ func TestEnvironment(t *testing.T) {
 	}
 }
 
+// No setting's variable has the form of the variables that Kubernetes sets for a Service named
+// pingd.
 func TestNoFlagHasAnInjectedName(t *testing.T) {
 	for _, name := range allSettings().names() {
 		if injectedVariable.MatchString(envName(name)) {
@@ -184,6 +190,8 @@ func TestNoFlagHasAnInjectedName(t *testing.T) {
 	}
 }
 
+// The cluster secret is taken from the source with the highest precedence. Each source holds a text
+// that names it; "|" separates several passwords.
 func TestSecret(t *testing.T) {
 	tests := []struct {
 		name    string

@@ -9,6 +9,9 @@ import (
 
 // Manual returns the manual page pingd(1) in roff format. It is generated from the same grammar as
 // the help. commands has the same meaning as for Load.
+//
+// The macros are described in man(7): .SH and .SS begin a section and a subsection, .TP begins an
+// entry, .RS and .RE indent, and .nf and .fi enclose text that keeps its line breaks.
 func Manual(version string, commands any) string {
 	m := newModel(newGrammar(commands))
 	b := &strings.Builder{}
@@ -59,7 +62,7 @@ func escapeRoff(text string) string {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		if strings.HasPrefix(line, ".") {
-			lines[i] = `\&` + line
+			lines[i] = `\&` + line // a line that begins with a dot would be a macro
 		}
 	}
 	return strings.Join(lines, "\n")

@@ -42,7 +42,8 @@ func (v *validator) checkMemorySize(name, text string) {
 	}
 }
 
-// suggestSize returns the value that was probably meant by a size that is too small.
+// suggestSize returns the value that was probably meant by a size that is too small. A bare number
+// of up to five digits was probably meant as megabytes.
 func suggestSize(size string) string {
 	if strings.Trim(size, "0123456789") == "" && len(size) <= 5 {
 		return size + "mb"

@@ -60,7 +60,7 @@ func newModel(g *grammar) *model {
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), decode(decodeDuration)),
 		kong.KindMapper(reflect.Int, decode(decodeInt)),
 		kong.KindMapper(reflect.Bool, decode(decodeBool)),
-		kong.TypeMapper(reflect.TypeFor[[]string](), decode(nil)),
+		kong.TypeMapper(reflect.TypeFor[[]string](), decode(nil)), // m.decode splits lists itself
 	)
 	if err != nil {
 		panic(fmt.Sprintf("grammar of the command line: %v", err))
@@ -77,6 +77,7 @@ var allSettings = sync.OnceValue(func() *model { return newModel(&grammar{}) })
 // does not report it a second time.
 func (m *model) decode(ctx *kong.DecodeContext, target reflect.Value, decodeValue func(string, string, reflect.Value) (string, string)) error {
 	flag, text := ctx.Value.Name, "true"
+	// A boolean flag is true unless it has a value after "=". Every other flag has a value.
 	if t := ctx.Scan.Peek(); target.Kind() != reflect.Bool || t.Type == kong.FlagValueToken {
 		text = ctx.Scan.Pop().String()
 	}
@@ -106,10 +107,13 @@ func (m *model) decode(ctx *kong.DecodeContext, target reflect.Value, decodeValu
 		example = given
 	}
 	at := m.given[flag]
-	m.problems = append(m.problems, Problem{at.format(flag, text), rule, at.format(flag, example)})
+	m.problems = append(m.problems, Problem{Where: at.format(flag, text), Rule: rule, Hint: at.format(flag, example)})
 	return nil
 }
 
+// decodeDuration, decodeInt and decodeBool store the value of text in target. If text is invalid,
+// they return the rule that it breaks and, if they can guess it, the value that was meant: "45s"
+// for 45, or 20000 for "20k".
 func decodeDuration(_, text string, target reflect.Value) (rule, example string) {
 	d, err := time.ParseDuration(strings.TrimSpace(text))
 	if err != nil {

@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+// An invalid setting of the monitor is refused. want and hint are parts of the message and of its
+// hint.
 func TestMonitorMistakes(t *testing.T) {
 	// In args, | stands for a space within an argument.
 	for _, tt := range []struct{ args, want, hint string }{
@@ -45,6 +47,8 @@ func TestMonitorMistakes(t *testing.T) {
 	}
 }
 
+// A file can disable a built-in alert rule (oom_kill), add a rule (my_queue) and change a built-in
+// rule (10min_cpu_usage). The other built-in rules, such as no_leader, remain.
 func TestAlertRulesFromAFile(t *testing.T) {
 	file := `
 name = n1
@@ -82,6 +86,8 @@ func TestAlertRulesFromTheEnvironment(t *testing.T) {
 	}
 }
 
+// The body template of --monitor-post is optional. A template in JSON must have its placeholders
+// inside strings.
 func TestPostTemplates(t *testing.T) {
 	for value, valid := range map[string]bool{`https://h/x {"text": "{text}"}`: true, "https://h/x": true, `https://h/x {"text": {text}}`: false} {
 		if l := Load([]string{"--role=monitor", "--monitor-post=" + value}, fakeSources(nil), nil); (len(l.Problems) == 0) != valid {

@@ -32,10 +32,10 @@ func (o *Options) HTTPListeners() (all []HTTPListener) {
 		}
 	}
 	if o.Starts(Proxy) {
-		add("proxy-addr", o.ProxyAddr, false)
+		add("proxy-addr", o.ProxyAddr, false /* useTLS */)
 	}
 	if o.ServesTLS() {
-		add("proxy-tls-addr", o.ProxyTLSAddr, true)
+		add("proxy-tls-addr", o.ProxyTLSAddr, true /* useTLS */)
 	}
 	return all
 }
@@ -57,7 +57,7 @@ func (v *validator) checkHTTP3() {
 	o := v.options
 	switch {
 	case o.ProxyHTTP3 == Off:
-	case o.ProxyHTTP3 != "on" && checkPort(o.ProxyHTTP3, 1) != "":
+	case o.ProxyHTTP3 != "on" && checkPort(o.ProxyHTTP3, 1 /* lowest */) != "":
 		v.invalid("proxy-http3", o.ProxyHTTP3, "must be on, off or a port", "on")
 	case !o.ServesTLS():
 		v.report(v.format("proxy-http3", o.ProxyHTTP3), "needs a certificate", "--proxy-cert=/etc/ssl/shop.pem")
@@ -166,7 +166,8 @@ func (o *Options) hasListener(text string) bool {
 	for _, l := range o.HTTPListeners() {
 		path, _ := l.UnixPath()
 		_, port, _ := net.SplitHostPort(l.Addr)
-		if text == l.Name || text == port || text == path || (port == "0" && checkPort(text, 1) == "") {
+		mayBeAssignedPort := port == "0" && checkPort(text, 1 /* lowest */) == ""
+		if text == l.Name || text == port || text == path || mayBeAssignedPort {
 			return true
 		}
 	}

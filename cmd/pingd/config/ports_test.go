@@ -9,6 +9,8 @@ import (
 // A list of listeners is written the same way on the command line, in a variable and in a file.
 func TestHTTPListeners(t *testing.T) {
 	const value = ":80, [::1]:81 name=inner proxy-protocol=10.0.0.0/8 proxy-protocol=192.168.1.7,unix:/run/web proxy-protocol=off,/run/b proxy-protocol"
+	// For each listener: its address, its name, the networks that send a PROXY protocol header, and
+	// whether that list is nil, which leaves the decision to --proxy-protocol.
 	const want = "[127.0.0.1:80  [] true [::1]:81 inner [10.0.0.0/8 192.168.1.7/32] false unix:/run/web  [] false unix:/run/b  [0.0.0.0/0 ::/0] false]"
 	for name, l := range map[string]Loaded{
 		"flag":     Load([]string{"--role=proxy", "--name=n", "--backend=a:1", "--proxy-addr=" + value}, Sources{}, nil),
@@ -30,6 +32,7 @@ func TestHTTPListeners(t *testing.T) {
 	}
 }
 
+// An invalid listener is refused. want and hint are parts of the message and of its hint.
 func TestInvalidHTTPListeners(t *testing.T) {
 	for _, c := range []struct{ args, want, hint string }{
 		{"--proxy-addr=:80,:80", "is the same address as --proxy-addr", ""},

@@ -60,7 +60,9 @@ func (o *Options) uses(f *kong.Flag) bool {
 }
 
 // valuesOf returns a flag's values as they are written in a file. There is one value, except for a
-// list whose items may contain commas, which takes a line per item.
+// list whose items may contain commas, which takes a line per item. A flag with the tag
+// secret:"url" holds a URL that may contain a key, optionally followed by a request body; both are
+// masked.
 func valuesOf(f *kong.Flag) []string {
 	switch v := f.Target.Interface().(type) {
 	case time.Duration:

@@ -101,7 +101,7 @@ func (o *Options) TCPListeners() (all []TCPListener) {
 			s.Name = "tcp:" + addr[:strings.LastIndexByte(addr, ':')] + strings.TrimPrefix(s.Name, "tcp")
 		}
 		named[s.Name] = addr
-		all = append(all, TCPListener{addr, s})
+		all = append(all, TCPListener{Addr: addr, Spec: s})
 	}
 	return all
 }
@@ -329,10 +329,12 @@ func (v *validator) checkServices() {
 	v.checkRoutes()
 }
 
-// checkRoutes validates each route and checks that no two routes conflict.
+// checkRoutes validates each route and checks that no two routes conflict. A route sends the
+// requests that match its Pattern, and its condition If, to a service: a group of backends that are
+// either listed in the route or registered in the store under Prefix.
 func (v *validator) checkRoutes() {
 	o := v.options
-	seen := map[string]router.Spec{}
+	seen := map[string]router.Spec{}   // the latest route to each service, by the service's name
 	unconditional := map[string]bool{} // the patterns that have a route without a condition
 	for _, text := range o.Route {
 		s, err := router.ParseSpec(text)
@@ -384,7 +386,7 @@ func (v *validator) checkRouteListeners(text string, s *router.Spec) {
 			continue
 		}
 		missing := ":8081 name=" + name
-		if checkPort(name, 1) == "" {
+		if checkPort(name, 1 /* lowest */) == "" {
 			missing = ":" + name
 		}
 		v.report(v.format("route", text), "if-listener="+name+": no listener has this name or port",

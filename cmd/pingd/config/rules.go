@@ -101,7 +101,7 @@ func (o *Options) Listeners() []Listener {
 	var all []Listener
 	for _, l := range o.listenerSettings() {
 		if l.addr != Off {
-			all = append(all, Listener{l.flag, o.HostPort(l.addr), l.index})
+			all = append(all, Listener{Flag: l.flag, Addr: o.HostPort(l.addr), index: l.index})
 		}
 	}
 	return all
@@ -160,7 +160,7 @@ func (v *validator) checkListeners() {
 		}
 		if rule := check(l.addr); rule != "" {
 			example := defaultOf(l.flag)
-			if checkPort(l.addr, 0) == "" { // a bare port number lacks only the colon
+			if checkPort(l.addr, 0 /* lowest */) == "" { // a bare port number lacks only the colon
 				example = ":" + l.addr
 			}
 			v.invalid(l.flag, l.addr, rule, example)

@@ -39,6 +39,7 @@ func (o *Options) InstanceCounts() (map[string]int, error) {
 			name, number = "", name
 		}
 		n, err := strconv.Atoi(strings.TrimSpace(number))
+		// A named program may have no instances, but the number without a name must be at least 1.
 		if err != nil || n < 0 || n > maxCopies || (name == "" && n == 0) {
 			return nil, fmt.Errorf("must be a number from 1 to %d, or NAME=NUMBER for programs of a Procfile", maxCopies)
 		}

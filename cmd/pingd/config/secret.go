@@ -65,12 +65,14 @@ func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 // MarshalText hides the passwords from encoders.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// secretSetting describes one of the three secrets. Each can come from a file, or from an
-// environment variable that holds the secret itself.
+// secretSetting describes one of the three secrets: the cluster secret (--secret-file), which gives
+// all rights and lets stores join; the operators' secret (--admin-secret-file); and the
+// applications' secret (--app-secret-file), which gives the fewest rights. Each can come from a
+// file, or from an environment variable that holds the secret itself.
 type secretSetting struct {
 	flag   string
-	file   func(*Options) *string
-	secret func(*Options) *Secret
+	file   func(*Options) *string // returns the field that holds the file's name
+	secret func(*Options) *Secret // returns the field that holds the passwords
 }
 
 var secretSettings = []secretSetting{
@@ -148,19 +150,22 @@ func (v *validator) checkSecrets() {
 		if file := *s.file(o); file != "" {
 			where = v.format(s.flag, file)
 		}
+		isClusterSecret := s.flag == "secret-file"
 		for _, line := range lines {
+			guessable := len(line) < minSecretLength && len(reachable) > 0 && !o.Insecure
 			switch {
 			case strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r == 0x7f }):
 				v.report(where, "a secret must be a line of text without control characters", printSecretCommand)
-			case s.flag != "secret-file" && slices.Contains(o.Secret.lines, line):
+			case !isClusterSecret && slices.Contains(o.Secret.lines, line):
 				v.report(where, "is the same as the cluster's secret, which gives all rights", printSecretCommand)
 			case s.flag == "app-secret-file" && slices.Contains(o.AdminSecret.lines, line):
 				v.report(where, "is the same as the operators' secret, which gives all rights", printSecretCommand)
-			case s.flag != "secret-file" && len(line) < minSecretLength && len(reachable) > 0 && !o.Insecure:
+			case !isClusterSecret && guessable:
 				v.report(where, "a secret of fewer than 16 characters can be guessed by anyone who can reach "+strings.Join(reachable, ", "), printSecretCommand)
 			}
 		}
-		if s.flag != "secret-file" && len(lines) > 0 && !o.Secret.IsSet() && o.Command == "" && o.Starts(Store) {
+		storeLacksClusterSecret := o.Command == "" && o.Starts(Store) && !o.Secret.IsSet()
+		if !isClusterSecret && len(lines) > 0 && storeLacksClusterSecret {
 			v.report(where, "also needs a cluster secret, which the stores use among themselves", "--secret-file=pingd.secret, created with "+createSecretCommand("pingd.secret"))
 		}
 	}
@@ -198,7 +203,8 @@ func (o *Options) secretWarnings() (warnings []string) {
 		warnings = append(warnings, "the cluster's secret has fewer than 16 characters and can be guessed by anyone who can reach "+strings.Join(reachable, ", ")+
 			"; generate a better one with: "+printSecretCommand+", and rotate it without downtime: docs/security.md, Change a secret")
 	}
-	if len(o.ProxyACME) > 0 && o.Command == "" && o.Starts(Proxy) && !o.Secret.IsSet() && len(o.Join) > 0 {
+	sharesACMEKeys := len(o.ProxyACME) > 0 && o.Command == "" && o.Starts(Proxy) && len(o.Join) > 0
+	if sharesACMEKeys && !o.Secret.IsSet() {
 		warnings = append(warnings, "without a secret no certificate is obtained or renewed, because its private key would be stored unencrypted"+
 			"; start all processes with --secret-file=pingd.secret, created with "+createSecretCommand("pingd.secret"))
 	}

@@ -8,9 +8,10 @@ import (
 )
 
 // mayUseServiceSecret reports whether a subcommand that was given no secret may log in with
-// ServiceSecret, so that root needs no flag on a machine that runs the service. Logging in reveals
-// the secret, so every address that the subcommand uses must be on this machine or be listed in
-// ServiceConfig.
+// ServiceSecret, the secret file of pingd's systemd service, so that root needs no flag on a
+// machine that runs the service. Logging in reveals the secret, so every address that the
+// subcommand uses must be on this machine or be listed in ServiceConfig, the service's
+// configuration file.
 func (o *Options) mayUseServiceSecret(src Sources) bool {
 	_, hasAdminFile := o.Given["admin-secret-file"]
 	_, hasAppFile := o.Given["app-secret-file"]
@@ -18,13 +19,16 @@ func (o *Options) mayUseServiceSecret(src Sources) bool {
 		name, value, _ := strings.Cut(kv, "=")
 		return value != "" && (name == "PINGD_ADMIN_SECRET" || name == "PINGD_APP_SECRET")
 	})
-	if o.Command == "" || src.ReadFile == nil || o.SecretFile != "" || hasAdminFile || hasAppFile || hasVariable {
+	hasOwnSecret := o.SecretFile != "" || hasAdminFile || hasAppFile || hasVariable
+	if o.Command == "" || src.ReadFile == nil || hasOwnSecret {
 		return false
 	}
 	if o.Config == ServiceConfig {
 		return true
 	}
 	serviceNodes := serviceJoinAddrs(src)
+	// An address belongs to the service if the service joins it, or if it has the default port and
+	// is on this machine or on a machine that the service joins.
 	belongsToService := func(addr, defaultPort string) bool {
 		host, port, _ := net.SplitHostPort(addr)
 		if slices.Contains(serviceNodes, addr) {

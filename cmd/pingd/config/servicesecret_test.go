@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// On a machine that runs the service, a subcommand logs in with the service's secret, but never at a
-// server that the service does not know.
+// On a machine that runs pingd's systemd service, a subcommand logs in with the service's secret,
+// but never at a server that the service does not know. Here the service joins h1, h2 and h3:7000,
+// and this machine is host1. The table says whether each command line uses that secret.
 func TestSubcommandsUseTheServiceSecret(t *testing.T) {
 	files := map[string]string{ServiceConfig: "join = h1, h2,h3:7000\n", ServiceSecret: "the secret of the service\n", "own": "another secret\n"}
 	type commands struct {

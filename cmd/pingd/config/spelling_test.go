@@ -18,6 +18,8 @@ func TestSpellings(t *testing.T) {
 	}
 }
 
+// A flag or notation that users know from other programs is refused with a hint that shows pingd's
+// equivalent.
 func TestFlagsOfOtherPrograms(t *testing.T) {
 	for arg, want := range map[string]string{
 		"--no-insecure":     "--insecure=false",

@@ -26,6 +26,8 @@ func closestMatch(name string, candidates []string) string {
 // editDistance returns the number of insertions, deletions, replacements and swaps of adjacent
 // letters that turn a into b (the optimal string alignment distance).
 func editDistance(a, b string) int {
+	// Only three rows of the usual table are kept. next[j] is the distance between a[:i] and b[:j];
+	// row and before are the rows for i-1 and i-2.
 	before, row, next := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j

@@ -9,6 +9,7 @@ import (
 	"time"
 )
 
+// A mistyped or shortened flag leads to a suggestion, and an unrelated word to none.
 func TestClosestMatch(t *testing.T) {
 	names := allSettings().names()
 	for name, want := range map[string]string{
@@ -42,6 +43,7 @@ func TestEditDistance(t *testing.T) {
 	}
 }
 
+// A Secret hides its passwords from fmt, slog and JSON, even as a field of Options.
 func TestSecretNeverShows(t *testing.T) {
 	s := NewSecret("hush")
 	var log strings.Builder
@@ -81,6 +83,7 @@ func TestQuoteShell(t *testing.T) {
 	}
 }
 
+// The help describes every setting exactly once, and has no overlong lines or trailing spaces.
 func TestHelpNamesEverySettingOnce(t *testing.T) {
 	m := allSettings()
 	text := Load([]string{"--help"}, Sources{}, nil).Help
@@ -110,6 +113,7 @@ func TestHelpOfCommands(t *testing.T) {
 	}
 }
 
+// The table says whether each listen address is valid.
 func TestAddresses(t *testing.T) {
 	for addr, ok := range map[string]bool{
 		":0": true, ":65535": true, "127.0.0.1:80": true, "[::1]:80": true, "a-b.c_d:1": true, "[fe80::1%eth0]:1": true,

@@ -42,7 +42,8 @@ func (v *validator) checkTLS() {
 			v.invalid("tls-name", o.TLSName, rule, "pingd")
 		}
 	}
-	if o.TLSLimitClients && (o.AuthClients() != AuthYes || len(o.OperatorPasswords()) > 0) && o.Command == "" {
+	certsAloneGrantAccess := o.AuthClients() == AuthYes && len(o.OperatorPasswords()) == 0
+	if o.TLSLimitClients && !certsAloneGrantAccess && o.Command == "" {
 		v.report(v.format("tls-limit-clients", true), "applies only to clusters with client certificates and no secret; otherwise the password determines a client's rights", "--app-secret-file=FILE gives applications a password with fewer rights")
 	}
 	switch {

@@ -41,13 +41,13 @@ type validator struct {
 // invalid records that a flag's value is invalid. rule says why, and example is a valid value.
 func (v *validator) invalid(flag string, value any, rule, example string) {
 	at := v.options.Given[flag]
-	v.problems = append(v.problems, Problem{at.format(flag, fmt.Sprint(value)), rule, at.format(flag, example)})
+	v.problems = append(v.problems, Problem{Where: at.format(flag, fmt.Sprint(value)), Rule: rule, Hint: at.format(flag, example)})
 }
 
 // report records a problem with a free-form hint, for cases that another value of the same flag
 // would not fix.
 func (v *validator) report(where, rule, hint string) {
-	v.problems = append(v.problems, Problem{where, rule, hint})
+	v.problems = append(v.problems, Problem{Where: where, Rule: rule, Hint: hint})
 }
 
 // format returns a setting in the notation of the source that set it.
@@ -77,7 +77,7 @@ func OneOf(prefix, value string, allowed ...string) []Problem {
 	if slices.Contains(allowed, value) {
 		return nil
 	}
-	return []Problem{{prefix + quoteShell(value), "must be one of " + strings.Join(allowed, ", "), prefix + orFirst(closestMatch(strings.ToLower(value), allowed), allowed)}}
+	return []Problem{{Where: prefix + quoteShell(value), Rule: "must be one of " + strings.Join(allowed, ", "), Hint: prefix + orFirst(closestMatch(strings.ToLower(value), allowed), allowed)}}
 }
 
 // orFirst returns s or, if s is empty, the first element of all.
@@ -148,7 +148,7 @@ func (v *validator) checkUnusedFlags() {
 			v.report("--"+f.Name, "is not used by pingd "+v.options.Command, "leave --"+f.Name+" out; pingd "+v.options.Command+" --help lists its flags")
 			continue
 		}
-		started := v.options.Run && f.Name == "prefix"
+		started := v.options.Run && f.Name == "prefix" // the user's program registers under the prefix, like a counter
 		for _, r := range roles {
 			started = started || v.options.Starts(r)
 		}

@@ -31,6 +31,8 @@ func TestProxyWithOneKindOfBackend(t *testing.T) {
 	}
 }
 
+// Each case makes one mistake and must yield exactly one problem. A case with mutate changes valid
+// options directly, and the other cases go through the command line.
 func TestValidate(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow, and has no concurrency to test")
@@ -179,6 +181,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
+// Each case changes the default options in a way that is unusual but valid.
 func TestValidateAccepts(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -228,6 +231,8 @@ func TestValidateAccepts(t *testing.T) {
 	}
 }
 
+// --store-maxmemory takes Redis's units (G is decimal, GB is binary) as well as MiB and GiB. An
+// invalid size or policy is refused with a hint.
 func TestMemoryLimit(t *testing.T) {
 	for size, want := range map[string]int64{
 		"0": 0, "100mb": 100 << 20, "2gb": 2 << 30, "1G": 1e9, "512 MB": 512 << 20, " 512MiB ": 512 << 20, "1 GiB": 1 << 30, "1048576": 1 << 20,

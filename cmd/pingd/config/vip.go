@@ -10,7 +10,8 @@ import (
 	"pingd/proxy/vip"
 )
 
-// VirtualAddresses returns the addresses of --vip.
+// VirtualAddresses returns the addresses of --vip. A virtual address is an IP address that moves
+// between the machines of the proxies, as with keepalived.
 func (o *Options) VirtualAddresses() (list []vip.Address, err error) {
 	for _, text := range o.VIP {
 		a, err := vip.ParseAddress(text)
@@ -42,7 +43,9 @@ func (v *validator) checkVirtualAddresses() {
 	} else if len(o.VIP) > 0 && !o.Starts(Store) && len(o.Join) == 0 {
 		v.report(v.format("vip", strings.Join(o.VIP, ",")), "needs a store, through which the machines agree on who holds the address", "--join=127.0.0.1:"+DefaultRedisPort)
 	}
-	if len(o.VIP) > 0 && o.Starts(Proxy) && len(o.ProxyTCP) == 0 && !slices.ContainsFunc(o.HTTPListeners(), listensOnAllAddresses) {
+	// A listener that is bound to one address would not receive the connections to the virtual address.
+	servesOnlyHTTP := len(o.VIP) > 0 && o.Starts(Proxy) && len(o.ProxyTCP) == 0
+	if servesOnlyHTTP && !slices.ContainsFunc(o.HTTPListeners(), listensOnAllAddresses) {
 		at := o.HTTPListeners()[0]
 		_, port, _ := net.SplitHostPort(at.Addr)
 		v.report(v.format("vip", strings.Join(o.VIP, ",")), "the proxy would not serve it, because it listens at "+at.Addr+" only", v.formatLike("vip", at.Flag, "0.0.0.0:"+port))

@@ -5,7 +5,9 @@ import (
 	"testing"
 )
 
-// A virtual address that the proxy would not serve is refused, with a hint.
+// A virtual address (--vip) that the proxy would not serve is refused, as is an invalid one. The
+// proxy serves it only on a wildcard listener or with --proxy-tcp. The table maps arguments to the
+// expected hint, or to "" if they are valid.
 func TestVirtualAddressNeedsListener(t *testing.T) {
 	for args, want := range map[string]string{
 		"--vip=10.0.0.100/24": "--proxy-addr=0.0.0.0:8080",

@@ -16,6 +16,10 @@ import (
 // asProgram makes the test binary act as a daemon and report on itself.
 const asProgram = "TIMERSLACK_TEST_PROGRAM=1"
 
+// With asProgram in the environment, TestMain runs no tests. It prints the timer slack of each of
+// its threads in nanoseconds, then its PID, name and arguments, which must survive the package's
+// re-execution of the program, and then the timer slack of a child process with and without
+// WithDefault.
 func TestMain(m *testing.M) {
 	name, value, _ := strings.Cut(asProgram, "=")
 	if os.Getenv(name) != value {

@@ -2,6 +2,8 @@ package timerslack
 
 import "testing"
 
+// Only the daemon gets the larger timer slack. Subcommands other than run, the help, redis-cli and
+// test binaries do not.
 func TestStartsDaemon(t *testing.T) {
 	for _, tt := range []struct {
 		args []string

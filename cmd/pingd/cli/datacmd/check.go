@@ -23,15 +23,15 @@ func Check(path string, std Streams) error {
 		return checkFile(path, std)
 	}
 	path = dataowner.Resolve(path)
-	r, err := logstore.Check(path)
+	report, err := logstore.Check(path)
 	err = errors.Join(err, dataowner.KeepOwner(path))
-	if r.Kind != "" {
-		fmt.Fprintf(std.Out, "%s: term %d, cluster %s\n", path, r.Term, cmp.Or(r.Cluster, "-"))
-		fmt.Fprintf(std.Out, "  log        %s, entries %d to %d\n", r.Kind, r.First, r.Last)
-		if r.TornWrite {
+	if report.Kind != "" { // the kind of the log is known, so there is something to print even after an error
+		fmt.Fprintf(std.Out, "%s: term %d, cluster %s\n", path, report.Term, cmp.Or(report.Cluster, "-"))
+		fmt.Fprintf(std.Out, "  log        %s, entries %d to %d\n", report.Kind, report.First, report.Last)
+		if report.TornWrite {
 			fmt.Fprintln(std.Out, "             followed by an incomplete entry, cut short by a crash; the next start removes it")
 		}
-		for _, s := range r.Snapshots {
+		for _, s := range report.Snapshots {
 			fmt.Fprintf(std.Out, "  snapshot   up to entry %d, %d bytes%s\n", s.Index, s.Bytes, damageSuffix(s.Err))
 		}
 	}
@@ -41,7 +41,8 @@ func Check(path string, std Streams) error {
 	if err := replica.CheckRecovered(path); err != nil {
 		return err
 	}
-	suspects, err := replica.Suspects(path, r.Kind)
+	// A suspect is a log entry that the node was applying when it died.
+	suspects, err := replica.Suspects(path, report.Kind)
 	if err := errors.Join(err, dataowner.KeepOwner(path)); err != nil {
 		return err
 	}

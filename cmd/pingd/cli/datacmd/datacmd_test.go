@@ -169,7 +169,9 @@ func TestProgress(t *testing.T) {
 	}
 }
 
-// A restore ignores the process state in a backup, but not data or settings.
+// A restore ignores the process state in a backup, but not data or settings. Process state consists
+// of the keys in database 0 that running processes maintain, such as the registrations of backends.
+// expireAt is 0 for a key that does not expire.
 func TestProcessState(t *testing.T) {
 	for _, test := range []struct {
 		db       uint8

@@ -64,7 +64,7 @@ func (r *Restore) follow(ctx context.Context, c *client.Client, std Streams) err
 			return err
 		}
 		fmt.Fprintf(std.Out, "asked %s to refuse writes; the cluster takes over once it has received the last write\n", status.Source)
-	case status.Source == "" || status.Halted || r.Replace:
+	case status.Source == "" || status.Halted || r.Replace: // otherwise a copy is running, and is only displayed
 		args := []any{r.File}
 		if r.Replace {
 			args = append(args, "REPLACE")

@@ -53,33 +53,35 @@ type Recover struct {
 func (c Recover) Run(ctx context.Context, std Streams) (err error) {
 	c.Dir = dataowner.Resolve(c.Dir)
 	defer func() { err = errors.Join(err, dataowner.KeepOwner(c.Dir)) }()
-	r, err := replica.OpenRecovery(c.Dir, c.Name, c.Log)
+	recovery, err := replica.OpenRecovery(c.Dir, c.Name, c.Log)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w\nhint: pingd recover --data=DIR, the directory of the stopped node", err)
 	}
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, r.Close()) }()
+	defer func() { err = errors.Join(err, recovery.Close()) }()
 	// The replay may end this process before the deferred call runs.
 	if err := dataowner.KeepOwner(c.Dir); err != nil {
 		return err
 	}
-	if r.Decided() {
-		return c.finish(r, std)
+	if recovery.Decided() { // an interrupted run has already replaced the data
+		return c.finish(recovery, std)
 	}
 	if c.List {
-		return c.list(r, std)
+		return c.list(recovery, std)
 	}
-	c.printNode(r, std.Out)
-	c.Drop, err = r.Plan(c.Drop)
+	c.printNode(recovery, std.Out)
+	c.Drop, err = recovery.Plan(c.Drop)
 	if err != nil {
 		return err
 	}
-	if err := printDropped(std.Out, r, c.Drop); err != nil {
+	if err := printDropped(std.Out, recovery, c.Drop); err != nil {
 		return err
 	}
-	if likely := likelySuspects(r.Suspects, c.Drop); len(likely) > 0 && !c.Confirmed {
+	// A suspect is an entry that the node was applying when it died. A dry run does not risk
+	// replaying it.
+	if likely := likelySuspects(recovery.Suspects, c.Drop); len(likely) > 0 && !c.Confirmed {
 		withSkips := c.Drop
 		withSkips.Skip = slices.Concat(withSkips.Skip, likely)
 		return fmt.Errorf("nothing was changed, and the log was not replayed, because entry %d may crash or hang this command too\n"+
@@ -87,16 +89,16 @@ func (c Recover) Run(ctx context.Context, std Streams) (err error) {
 			"hint: to apply it anyway, for example with more memory, add --confirm=%s in place of that --skip",
 			likely[0].Index, c.command(withSkips), replica.ShellWord(c.Name))
 	}
-	if err := c.replay(ctx, r, std); err != nil {
+	if err := c.replay(ctx, recovery, std); err != nil {
 		return err
 	}
 	if !c.Confirmed {
-		return c.endDryRun(r, std.Out)
+		return c.endDryRun(recovery, std.Out)
 	}
-	if err := r.Commit(); err != nil {
+	if err := recovery.Commit(); err != nil {
 		return fmt.Errorf("%w\nhint: fix the cause, then run the same command again", err)
 	}
-	c.printDone(r, std.Out)
+	c.printDone(recovery, std.Out)
 	return nil
 }
 

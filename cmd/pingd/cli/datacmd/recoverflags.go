@@ -28,8 +28,9 @@ func ParseSkip(text string) (ref replica.CommandRef, err error) {
 
 var errUntil = errors.New("is neither the index of a log entry nor a time")
 
-// ParseUntil parses a value of --until, which is either an index or a time. now supplies the
-// date and the time zone if the value has none.
+// ParseUntil parses a value of --until, which is either an index or a time. A time is "@" and Unix
+// seconds, a duration before now, or a date and time of day. now supplies the date and the time
+// zone if the value has none.
 func ParseUntil(text string, now time.Time) (index uint64, t time.Time, err error) {
 	text = strings.TrimSpace(text)
 	if index, err := strconv.ParseUint(text, 10, 64); err == nil {
@@ -112,6 +113,8 @@ func wallTime(text string, loc *time.Location) (time.Time, error) {
 		return time.Time{}, errors.New("is not a valid date or time of day")
 	}
 	var found time.Time
+	// Try the UTC offsets of the day before and the day after, which differ around a change. An
+	// offset fits if it is in force at the resulting moment.
 	for _, near := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
 		_, offset := reading.Add(near).In(loc).Zone()
 		t := reading.Add(-time.Duration(offset) * time.Second).In(loc)

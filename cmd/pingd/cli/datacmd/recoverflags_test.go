@@ -8,6 +8,8 @@ import (
 	_ "time/tzdata" // the machine may have none
 )
 
+// --until takes the index of a log entry or a time. The table has the result, with times in UTC, or
+// the start of the error. Berlin's clocks went back on 2025-10-26 and forward on 2026-03-29.
 func TestParseUntil(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
@@ -53,6 +55,8 @@ func TestParseUntil(t *testing.T) {
 	}
 }
 
+// --skip takes the index of a log entry, optionally with the number of a command in it. Both start
+// at 1.
 func TestParseSkip(t *testing.T) {
 	for text, valid := range map[string]bool{"7": true, "7:2": true, "": false, "0": false, "7:": false, "7:0": false, "-7": false, "7-9": false} {
 		if ref, err := ParseSkip(text); (err == nil) != valid || (valid && ref.String() != text) {

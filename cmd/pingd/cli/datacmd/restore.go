@@ -355,7 +355,7 @@ func (l *loader) load(meter *progress, in io.Reader, plan restorePlan, replace b
 		}
 		var p loadfmt.Payload
 		p.Flush(keep)
-		if err := l.send(p.Bytes(), true); err != nil {
+		if err := l.send(p.Bytes(), true /* ordered */); err != nil {
 			return err
 		}
 		l.wg.Wait()

@@ -87,7 +87,7 @@ func (c *Client) Fetch(ctx context.Context) (*Snapshot, error) {
 		{"alerts", "", &s.Alerts},
 		{"events", "limit=30", &s.Events},
 		{"now", "name=cpu.*,mem.*,psi.*,load.*,disk.*,net.rx,net.tx,tcp.retrans,requests.*,latency.*,raft.*,backend.*,proxy.*,store.*,swap.*", &s.Now},
-		{"series", "from=-119&step=2&name=" + chartedSeries, &s.Past},
+		{"series", "from=-119&step=2&name=" + chartedSeries, &s.Past}, // two minutes, in steps of two seconds
 	} {
 		if err := c.get(ctx, q.path, q.query, q.to); err != nil {
 			return nil, err
@@ -109,7 +109,7 @@ func (c *Client) Summary(ctx context.Context, now time.Time) ([]Line, error) {
 	if err := c.get(ctx, "alerts", "", &s.Alerts); err != nil {
 		return nil, err
 	}
-	return append(verdictLines(s, now), alertLines(s, now, false)...), nil
+	return append(verdictLines(s, now), alertLines(s, now, false /* all */)...), nil
 }
 
 // Cluster returns the state of the cluster as the monitor last saw it.
@@ -142,7 +142,7 @@ func (c *Client) get(ctx context.Context, path, query string, to any) error {
 		return fmt.Errorf("node %s has no monitor\nhint: pingd top --once, without a name, lists the hosts", termtext.Sanitize(c.Node))
 	case resp.StatusCode != http.StatusOK:
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // an incomplete text is enough
-		return &statusError{fmt.Sprintf("query %s: %s: ", c.Base, resp.Status), termtext.Sanitize(strings.TrimSpace(string(text)))}
+		return &statusError{prefix: fmt.Sprintf("query %s: %s: ", c.Base, resp.Status), text: termtext.Sanitize(strings.TrimSpace(string(text)))}
 	}
 	if err := json.NewDecoder(body).Decode(to); err != nil {
 		return fmt.Errorf("read the response from %s: %w", c.Base, err)

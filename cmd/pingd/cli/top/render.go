@@ -30,7 +30,7 @@ func overview(s *Snapshot, l layout) []Line {
 		mark, style := severityMark(e.Severity)
 		out = append(out, Line{{"  latest event  ", Dim}, {mark + " ", style}, {termtext.Sanitize(e.Text), Normal}, {"  " + api.FormatDuration(now.Sub(e.Time)) + " ago", Dim}})
 	}
-	out = append(out, alertLines(s, now, false)...)
+	out = append(out, alertLines(s, now, false /* all */)...)
 	out = append(append(out, Line{}), keyFigureLines(s, l.width)...)
 	out = append(append(out, Line{}), l.tables(nodeTable(s, now), storeTable(s, now), backendTable(s, now), hostTable(s), processTable(s), pastAlertTable(s, now))...)
 	out = append(out, eventLines(s)...)
@@ -142,18 +142,18 @@ func alertLines(s *Snapshot, now time.Time, all bool) []Line {
 
 // keyFigureLines returns the most important figures, with charts of the last two minutes.
 func keyFigureLines(s *Snapshot, screenWidth int) []Line {
-	v := s.value
+	value := s.value
 	cells := []struct {
 		title, text, series string
 		top                 float64 // the value of a full bar; 0 scales to the maximum
 		style               Style
 	}{
-		{"requests", formatRate(v("requests.rate")) + "/s", "requests.rate", 0, Info},
-		{"errors", formatPercent(v("requests.error_share")), "requests.error_share", 5, thresholdStyle(v("requests.error_share"), 0.1, 1)},
-		{"p99", formatMillis(v("latency.p99")) + "  p50 " + formatMillis(v("latency.p50")), "latency.p99", 0, Info},
-		{"commits", formatRate(v("raft.commits")) + "/s  sync " + formatMillis(v("raft.fsync.p99")), "raft.commits", 0, Good},
-		{"cpu", formatPercent(v("cpu.busy")) + "  waiting " + formatPercent(v("psi.cpu")), "cpu.busy", 100, thresholdStyle(v("cpu.busy"), 85, 95)},
-		{"memory", formatBytes(v("mem.used")) + " of " + formatBytes(v("mem.total")), "mem.used", v("mem.total"), Info},
+		{"requests", formatRate(value("requests.rate")) + "/s", "requests.rate", 0, Info},
+		{"errors", formatPercent(value("requests.error_share")), "requests.error_share", 5, thresholdStyle(value("requests.error_share"), 0.1, 1)},
+		{"p99", formatMillis(value("latency.p99")) + "  p50 " + formatMillis(value("latency.p50")), "latency.p99", 0, Info},
+		{"commits", formatRate(value("raft.commits")) + "/s  sync " + formatMillis(value("raft.fsync.p99")), "raft.commits", 0, Good},
+		{"cpu", formatPercent(value("cpu.busy")) + "  waiting " + formatPercent(value("psi.cpu")), "cpu.busy", 100, thresholdStyle(value("cpu.busy"), 85, 95)},
+		{"memory", formatBytes(value("mem.used")) + " of " + formatBytes(value("mem.total")), "mem.used", value("mem.total"), Info},
 	}
 	cellWidth := 46
 	if screenWidth < 2*cellWidth {
@@ -162,7 +162,7 @@ func keyFigureLines(s *Snapshot, screenWidth int) []Line {
 	perLine := max(screenWidth/cellWidth, 1)
 	var out []Line
 	for _, c := range cells {
-		if math.IsNaN(v(c.series)) {
+		if math.IsNaN(value(c.series)) {
 			continue
 		}
 		// A cell consists of three spans.
@@ -324,7 +324,7 @@ func backendTable(s *Snapshot, now time.Time) *table {
 // pressure stall information of Linux for CPU, memory and I/O, in percent.
 func hostTable(s *Snapshot) *table {
 	t := &table{header: []string{"HOST ", "CPU", "IOWAIT", "STEAL", "LOAD", "MEMORY", "PSI C/M/I", "DISK", "SPACE", "IN", "OUT"}}
-	v := s.value
+	value := s.value
 	add := func(host string, cpu, iowait, steal, load, mem, psiCPU, psiMemory, psiIO, disk, space, rx, tx float64) {
 		t.add(
 			sanitizedSpan(host), cpuSpan(cpu), textSpan(formatPercent(iowait)), textSpan(formatPercent(steal)),
@@ -338,7 +338,7 @@ func hostTable(s *Snapshot) *table {
 	for i := range s.Details.Spaces {
 		space = max(space, 100*s.Details.Spaces[i].Used())
 	}
-	add(s.Details.Name, v("cpu.busy"), v("cpu.iowait"), v("cpu.steal"), v("load.1"), v("mem.used"), v("psi.cpu"), v("psi.memory"), v("psi.io"), v("disk.util"), space, v("net.rx"), v("net.tx"))
+	add(s.Details.Name, value("cpu.busy"), value("cpu.iowait"), value("cpu.steal"), value("load.1"), value("mem.used"), value("psi.cpu"), value("psi.memory"), value("psi.io"), value("disk.util"), space, value("net.rx"), value("net.tx"))
 	for _, h := range s.Cluster.Hosts {
 		switch {
 		case h.Name == s.Details.Name:

@@ -16,7 +16,10 @@ const (
 	pollInterval = time.Second
 	fetchTimeout = 3 * time.Second
 	// lostAfter is the age at which the last snapshot counts as out of date.
-	lostAfter = 3 * time.Second
+	lostAfter   = 3 * time.Second
+	onceWidth   = 160 // the number of columns that Once assumes
+	overviewTab = 0   // the index of the tab that is open at first
+	fixedLines  = 3   // the verdict, the tab bar and the footer, which do not scroll
 )
 
 // Once writes a snapshot as text, for an output that is not a terminal.
@@ -25,7 +28,7 @@ func Once(ctx context.Context, c *Client, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	for _, l := range Lines(s, 160, "", time.Now()) {
+	for _, l := range Lines(s, onceWidth, "" /* sortColumn */, time.Now()) {
 		if _, err := fmt.Fprintln(w, l); err != nil {
 			return err
 		}
@@ -56,7 +59,7 @@ type view struct {
 // presses q, Escape or Ctrl-C. It restores the terminal at the end. It returns an error if the
 // first request fails; after later failures the screen shows the last state, marked as such.
 func Follow(ctx context.Context, c *Client, screen tcell.Screen) error {
-	first, err := fetch(ctx, c, 0)
+	first, err := fetch(ctx, c, overviewTab)
 	if err != nil {
 		return err
 	}
@@ -180,9 +183,9 @@ func (v *view) handleEvent(e tcell.Event) (quit bool) {
 		case tcell.KeyUp:
 			v.scroll--
 		case tcell.KeyPgDn:
-			v.scroll += height - 3
+			v.scroll += height - fixedLines
 		case tcell.KeyPgUp:
-			v.scroll -= height - 3
+			v.scroll -= height - fixedLines
 		case tcell.KeyHome:
 			v.scroll = 0
 		case tcell.KeyTab, tcell.KeyRight:
@@ -276,7 +279,7 @@ func (v *view) draw() {
 	switch {
 	case v.help:
 		lines = helpLines
-	case v.tab == 0:
+	case v.tab == overviewTab: // it begins with the second line of the verdict, the cause
 		lines = append(verdict[1:len(verdict):len(verdict)], lines...)
 	}
 	lines = v.filterLines(lines)

@@ -57,16 +57,16 @@ var tabs = [...]tab{
 	},
 	{name: "hosts", lines: func(s *Snapshot, l layout) []Line {
 		all := processTable(s)
-		all.maxRows = 0
+		all.maxRows = 0 // no limit
 		return l.tables(nodeTable(s, l.now), hostTable(s), fileSystemTable(s), all)
 	}},
 	{name: "alerts", lines: func(s *Snapshot, l layout) []Line {
-		raised := alertLines(s, l.now, true)
+		raised := alertLines(s, l.now, true /* all */)
 		if len(raised) == 0 {
 			raised = []Line{{{"nothing is wrong", Dim}}}
 		}
 		past := pastAlertTable(s, l.now)
-		past.maxRows = 0
+		past.maxRows = 0 // no limit
 		return append(raised, l.tables(past)...)
 	}},
 	{name: "events", lines: allEvents, truncates: true, fetchExtra: func(ctx context.Context, c *Client, s *Snapshot) error {
@@ -130,6 +130,7 @@ func (s *Snapshot) emptyListLines(tab, noneText string) []Line {
 	return []Line{{{noneText, Dim}}}
 }
 
+// formatTime returns the time of day for a recent time, and adds the date for an older one.
 func formatTime(t, now time.Time) string {
 	if now.Sub(t) < 18*time.Hour {
 		return t.Local().Format(time.TimeOnly)
@@ -137,6 +138,8 @@ func formatTime(t, now time.Time) string {
 	return t.Local().Format("2 Jan 15:04")
 }
 
+// failedRequests renders the requests tab: the recent requests that failed or were slow and, if the
+// layout is expanded, what happened to each.
 func failedRequests(s *Snapshot, l layout) []Line {
 	list := s.tabData.requests
 	if len(list) == 0 {
@@ -155,7 +158,7 @@ func failedRequests(s *Snapshot, l layout) []Line {
 	if !l.expanded {
 		return append(rows, Line{}, Line{{"Enter shows what happened to each", Dim}})
 	}
-	out := rows[:1:1]
+	out := rows[:1:1] // the header
 	for i := range list {
 		out = append(out, rows[i+1], Line{{"    pingd explain " + termtext.Sanitize(list[i].ID), Dim}})
 		for _, step := range list[i].Steps {
@@ -165,6 +168,7 @@ func failedRequests(s *Snapshot, l layout) []Line {
 	return out
 }
 
+// slowCommands renders the slow log of the stores, without pingd's own commands.
 func slowCommands(s *Snapshot, l layout) []Line {
 	t := &table{header: []string{"SLOW COMMAND ", "TOOK", "STORE ", "TIME "}}
 	for i := range s.tabData.slow {

@@ -179,6 +179,7 @@ func (t *table) lines(screenWidth int) []Line {
 	for i, h := range t.header {
 		widths[i] = width(strings.TrimSpace(h))
 	}
+	// A column is as wide as its widest cell, but takes at most half of the screen.
 	for _, row := range t.rows {
 		for i, c := range row {
 			widths[i] = min(max(widths[i], width(c.Text)), max(screenWidth/2, 8))
@@ -193,12 +194,13 @@ func (t *table) lines(screenWidth int) []Line {
 		line, used := Line{}, 0
 		for i, c := range row {
 			cell := widths[i]
-			if rest := screenWidth - used; cell > rest && rest >= minTruncatedWidth && strings.HasSuffix(t.header[i], " ") {
+			leftAligned := strings.HasSuffix(t.header[i], " ")
+			if rest := screenWidth - used; cell > rest && rest >= minTruncatedWidth && leftAligned {
 				cell = rest // part of a text is better than none
 			}
 			text := truncate(c.Text, cell)
 			gap := strings.Repeat(" ", cell-width(text))
-			if !strings.HasSuffix(t.header[i], " ") {
+			if !leftAligned {
 				text, gap = gap+text, ""
 			}
 			if used+cell > screenWidth && i > 0 {

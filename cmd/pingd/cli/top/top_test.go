@@ -98,6 +98,7 @@ func startMonitor(t *testing.T) (*Client, *demo.Cluster) {
 	return client, c
 }
 
+// The text output has the verdict and every section, for a real monitor of a simulated cluster.
 func TestOnce(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c, _ := startMonitor(t)
@@ -306,6 +307,8 @@ func TestHostileNames(t *testing.T) {
 	}
 }
 
+// A table fits the width of the screen, and aligns its columns even with characters that take two
+// cells.
 func TestTableFits(t *testing.T) {
 	tab := &table{header: []string{"NAME ", "N", "TEXT "}}
 	tab.add(textSpan("日本語"), textSpan("5"), textSpan(strings.Repeat("long ", 50)))
@@ -333,6 +336,8 @@ func TestSort(t *testing.T) {
 		tab.add(textSpan(row[0]), textSpan(row[1]), textSpan(row[2]))
 	}
 	tab.add(textSpan("dead"))
+	// Each case is a column and the expected order of the rows. The table has no CPU column, so
+	// that order stays.
 	for _, tc := range [][2]string{{"MEMORY", "bdcea"}, {"P99", "bdeac"}, {"CPU", "bdeac"}} {
 		tab.sort(tc[0])
 		got := ""
@@ -348,6 +353,8 @@ func TestSort(t *testing.T) {
 	}
 }
 
+// A chart shows the last n values as bars. top is the value of a full bar, or 0 to scale to the
+// largest value. NaN is a gap.
 func TestChart(t *testing.T) {
 	nan := recentSeries{Avg: map[string][]*float64{"a": {nil}}}.values("a")[0]
 	for _, tc := range []struct {
@@ -386,7 +393,7 @@ func TestHugeNumbers(t *testing.T) {
 	}
 }
 
-// A line that is too long is wrapped, and no character is lost.
+// A line that is too long is wrapped, and no character is lost. In want, "|" separates the lines.
 func TestWrap(t *testing.T) {
 	for _, tc := range []struct {
 		line Line
