@@ -49,7 +49,7 @@ var libraryConstants = map[string]map[string]value{
 	"redis": {
 		"LOG_DEBUG": 0.0, "LOG_VERBOSE": 1.0, "LOG_NOTICE": 2.0, "LOG_WARNING": 3.0,
 		"REPL_NONE": 0.0, "REPL_AOF": 1.0, "REPL_SLAVE": 2.0, "REPL_REPLICA": 2.0, "REPL_ALL": 3.0,
-		"REDIS_VERSION": "7.0.15", "REDIS_VERSION_NUM": float64(0x07000f),
+		"REDIS_VERSION": "7.0.15", "REDIS_VERSION_NUM": float64(0x07000f), // a byte for each part of the version
 	},
 }
 
@@ -76,11 +76,12 @@ func parseNumber(s string) (float64, bool) {
 	}
 	s = strings.ToLower(strings.Trim(cString(s), whitespace))
 	digits := strings.TrimLeft(s, "+-")
-	if s == "" || len(s)-len(digits) > 1 || strings.Contains(s, "_") {
+	hasSeveralSigns := len(s)-len(digits) > 1
+	if s == "" || hasSeveralSigns || strings.Contains(s, "_") { // Go would accept underscores
 		return 0, false
 	}
 	if strings.HasPrefix(digits, "0x") && !strings.Contains(s, "p") {
-		s += "p0"
+		s += "p0" // Go requires an exponent in a hexadecimal float
 	}
 	f, err := strconv.ParseFloat(s, 64)
 	overflowed := math.IsInf(f, 0) && digits != "" && digits[0] < 'a' // digits, not the word "inf"
@@ -135,6 +136,8 @@ func rawToString(v value) string {
 	return typeName(v) + ": 0x000000000000"
 }
 
+// baseLibrary returns the global functions. collectgarbage and gcinfo always return 0, because real
+// memory use differs between replicas.
 func (r *Runtime) baseLibrary() library {
 	zero := func(*nativeCall) []value { return valueList(0.0) }
 	next := &function{native: next}
@@ -160,7 +163,7 @@ func (r *Runtime) baseLibrary() library {
 		"rawequal":       func(l *nativeCall) []value { return valueList(l.checkAny(1) == l.checkAny(2)) },
 		"rawget":         func(l *nativeCall) []value { return valueList(l.checkTable(1).get(l.checkAny(2))) },
 		"rawset": func(l *nativeCall) []value {
-			l.runtime.rawSet(0, l.checkTable(1), l.checkAny(2), l.checkAny(3))
+			l.runtime.rawSet(noLine, l.checkTable(1), l.checkAny(2), l.checkAny(3))
 			return valueList(l.arg(1))
 		},
 		"select":       selectValues,
@@ -176,7 +179,7 @@ func (r *Runtime) baseLibrary() library {
 func next(l *nativeCall) []value {
 	key, v, passed, ok := l.checkTable(1).next(l.arg(2))
 	if !ok {
-		l.runtime.fail(0, "invalid key to 'next'")
+		l.runtime.fail(noLine, "invalid key to 'next'")
 	}
 	l.charge(passed / 8)
 	if key == nil {
@@ -202,7 +205,7 @@ func (r *Runtime) raise(l *nativeCall) []value {
 	if s, ok := toText(v); ok && level > 0 {
 		v = r.where(l.at, level) + s
 	}
-	panic(&luaError{v, r.top.currentLine()})
+	panic(&luaError{v: v, line: r.top.currentLine()})
 }
 
 // where returns the position prefix of an error message, like luaL_where. at is the call site of
@@ -231,7 +234,7 @@ func protectedCall(l *nativeCall) []value {
 		return append([]value{true}, list...)
 	}
 	if t, ok := failure.v.(*table); ok {
-		err := l.runtime.index(0, t, "err", "")
+		err := l.runtime.index(noLine, t, "err", "")
 		if _, ok := toText(err); ok {
 			return valueList(false, err)
 		}
@@ -282,14 +285,14 @@ func getMetatable(l *nativeCall) []value {
 func setMetatable(l *nativeCall) []value {
 	t := l.checkTable(1)
 	meta, ok := l.arg(2).(*table)
-	if !ok && (l.arg(2) != nil || l.argCount() < 2) {
+	if !ok && (l.arg(2) != nil || l.argCount() < 2) { // an explicit nil removes the metatable, but a missing argument is an error
 		l.argError(2, "nil or table expected")
 	}
 	if l.runtime.metafield(t, "__metatable") != nil {
 		l.fail("cannot change a protected metatable")
 	}
 	if l.runtime.checkReadOnly(t) {
-		l.runtime.fail(0, "Attempt to modify a readonly table")
+		l.runtime.fail(noLine, "Attempt to modify a readonly table")
 	}
 	t.meta = meta
 	return valueList(t)

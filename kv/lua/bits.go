@@ -6,7 +6,8 @@ import (
 	"math/bits"
 )
 
-// bitFunctions is the library bit, which operates on the low 32 bits of numbers as in LuaJIT.
+// bitFunctions is the library bit, which operates on the low 32 bits of numbers as in LuaJIT. A
+// shift or rotation uses only the low five bits of its count.
 var bitFunctions = library{
 	"tobit":   func(l *nativeCall) []value { return bitResult(bitArg(l, 1)) },
 	"bnot":    func(l *nativeCall) []value { return bitResult(^bitArg(l, 1)) },
@@ -30,13 +31,15 @@ func bitArg(l *nativeCall, i int) uint32 { return uint32(floatBits(l.checkNumber
 // between CPUs.
 func floatBits(f float64) uint64 {
 	if math.IsNaN(f) {
-		return 0xfff8 << 48
+		return 0xfff8 << 48 // the default NaN of x86
 	}
 	return math.Float64bits(f)
 }
 
+// bitResult returns n as a signed 32-bit number, like all results of this library.
 func bitResult(n uint32) []value { return valueList(float64(int32(n))) }
 
+// foldBits combines all arguments with join.
 func foldBits(l *nativeCall, join func(a, b uint32) uint32) []value {
 	n := bitArg(l, 1)
 	for i := 2; i <= l.argCount(); i++ {

@@ -66,7 +66,7 @@ func (r *Runtime) begin(budget Cost, maxSteps int) {
 }
 
 // Spent returns the cost of the script that is running, or of the last one.
-func (r *Runtime) Spent() Cost { return Cost{r.steps, r.bytes} }
+func (r *Runtime) Spent() Cost { return Cost{Steps: r.steps, Bytes: r.bytes} }
 
 // Exceeded returns ErrSteps or ErrMemory if the last script ended for that reason, and otherwise nil.
 func (r *Runtime) Exceeded() error { return r.exceeded }
@@ -176,7 +176,8 @@ func (r *Runtime) chargeArguments(fn *function, args []value) {
 		return
 	}
 	for i, arg := range args {
-		if s, ok := arg.(string); ok && len(s) > bytesPerStep && fn.unscanned&(1<<min(i, 7)) == 0 {
+		isScanned := fn.unscanned&(1<<min(i, 7)) == 0 // bit 7 stands for all remaining arguments
+		if s, ok := arg.(string); ok && len(s) > bytesPerStep && isScanned {
 			r.charge(len(s) / bytesPerStep)
 		}
 	}

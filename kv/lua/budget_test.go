@@ -16,7 +16,8 @@ import (
 	"pingd/kv/resp"
 )
 
-// hookHost is a host that calls a function for each command.
+// hookHost is a host that calls a function for each command, and then gives the fixed reply.
+// Scripts use redis.call to mark the points at which a test takes a measurement.
 type hookHost struct {
 	fixedHost
 	called func(args [][]byte)
@@ -27,6 +28,8 @@ func (h hookHost) Command(args [][]byte, proto uint8) ([]byte, Cost) {
 	return h.fixedHost.Command(args, proto)
 }
 
+// runWithBudget returns the RESP reply of a script. A limit of 1<<40 in the budget is never
+// reached.
 func runWithBudget(r *Runtime, source string, budget Cost, host Host) string {
 	out := resp.Writer{Proto: resp.RESP2}
 	r.Run(Call{Source: []byte(source), Sum: Sum([]byte(source)), Host: host, Budget: budget}, &out)
@@ -94,6 +97,7 @@ func TestCountedMemoryCoversWhatAScriptKeeps(t *testing.T) {
 	}
 }
 
+// Each script exceeds a budget of 4 MiB, and must be aborted even if it tries to catch the error.
 func TestScriptCannotCatchMemoryLimit(t *testing.T) {
 	r := New()
 	for _, source := range []string{
@@ -140,6 +144,9 @@ local keyed, watched, holes = {}, setmetatable({}, {__newindex = type}), {}
 for i = 1, 20 do keyed[i .. ''] = 1 end keyed[long] = 1
 for i = 1, 1e6 do holes[i] = 1 end for i = 1, 1e6 - 1 do holes[i] = nil end `
 
+// Each of slowOperations must be charged in proportion to the size of its operand. Otherwise a
+// script could run far longer than its budget suggests. The script calls a command before and after
+// each operation, at which the host notes the steps spent.
 func TestLongOperandsAreCharged(t *testing.T) {
 	r := New()
 	size := testkit.Cases(100_000, 1_000_000)

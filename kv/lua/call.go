@@ -79,6 +79,7 @@ func (r *Runtime) call(fn value, args ...value) []value { return r.callFromGo(fn
 // caller may be deep in the recursive pattern matcher.
 const stackPerCallback = 250
 
+// callFromGo calls a function from Go code, which stays on the Go stack until the function returns.
 func (r *Runtime) callFromGo(fn value, args []value, at *callSite) []value {
 	r.stack += stackPerCallback
 	if r.stack > maxStack {
@@ -99,7 +100,7 @@ func (r *Runtime) invoke(v value, args []value, at *callSite) []value {
 	if !ok {
 		h, isFunction := r.metafield(v, "__call").(*function)
 		if !isFunction {
-			line, name := 0, ""
+			line, name := noLine, ""
 			if at != nil {
 				line, name = at.line, at.name
 			}
@@ -137,6 +138,7 @@ func (r *Runtime) invoke(v value, args []value, at *callSite) []value {
 		if f.tailSite == nil {
 			return f.result
 		}
+		// The body has ended in a tail call.
 		next, isFunction := f.tail.(*function)
 		v, args, at = f.tail, f.result, f.tailSite
 		f.tail, f.tailSite = nil, nil
@@ -199,15 +201,17 @@ var (
 	errFunctionKilled = errors.New("Script killed by user with FUNCTION KILL.")
 )
 
-// fail raises a Lua error at the given line. Line 0 stands for a library function, and adds no
-// position to the message.
+// noLine is the line of an operation that a library function performs, as opposed to the script.
+const noLine = 0
+
+// fail raises a Lua error at the given line. With noLine, it adds no position to the message.
 func (r *Runtime) fail(line int, message string) {
 	if line > 0 {
 		message = fmt.Sprintf("%s:%d: %s", r.chunk, line, message)
 	} else {
 		line = r.top.currentLine()
 	}
-	panic(&luaError{message, line})
+	panic(&luaError{v: message, line: line})
 }
 
 // catch runs fn and returns the error that it raised, if any.

@@ -182,7 +182,7 @@ func (c *compiler) statements(list []ast.Stmt) []statement {
 		c.enter(s)
 		c.steps = 1
 		run := c.statement(s)
-		code = append(code, statement{run, c.steps})
+		code = append(code, statement{run: run, steps: c.steps})
 		c.depth--
 	}
 	c.steps = outer
@@ -200,6 +200,8 @@ func runBlock(f *frame, code []statement) outcome {
 	return continues
 }
 
+// statement compiles a statement. The syntax tree uses the node types of gopher-lua's package ast,
+// in which Comma3Expr is "..." and AdjustRet marks an expression that parentheses cut to one value.
 func (c *compiler) statement(s ast.Stmt) execute {
 	switch s := s.(type) {
 	case *ast.AssignStmt:
@@ -207,7 +209,7 @@ func (c *compiler) statement(s ast.Stmt) execute {
 	case *ast.LocalAssignStmt:
 		return c.localAssignment(s)
 	case *ast.FuncCallStmt:
-		_, all := c.call(s.Expr.(*ast.FuncCallExpr), true)
+		_, all := c.call(s.Expr.(*ast.FuncCallExpr), true /* discards */)
 		return func(f *frame) outcome {
 			all(f)
 			return continues
@@ -336,7 +338,7 @@ func (c *compiler) genericFor(s *ast.GenericForStmt) execute {
 	c.locals = c.locals[:scope]
 	at := &callSite{line: s.Line(), fromGo: true}
 	return func(f *frame) outcome {
-		start := append(source(f, nil), nil, nil, nil)
+		start := append(source(f, nil), nil, nil, nil) // missing values are nil
 		next, state, key := start[0], start[1], start[2]
 		for {
 			f.runtime.charge(1)
@@ -482,6 +484,8 @@ func (c *compiler) assignment(s *ast.AssignStmt) execute {
 	}
 	all := c.exprList(s.Rhs)
 	return func(f *frame) outcome {
+		// As in Lua, evaluate the tables and keys of all targets first, then the values, and assign
+		// from right to left. places holds a table and a key for each target.
 		places := make([]value, 0, 2*len(targets))
 		for i := range targets {
 			if t := &targets[i]; t.store == nil {

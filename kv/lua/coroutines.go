@@ -88,8 +88,10 @@ func (r *Runtime) coroutineLibrary() library {
 // arguments of the next resume.
 func (r *Runtime) yield(l *nativeCall) []value {
 	t := r.thread
-	if t == nil || l.at == nil || (r.top != nil && r.top.cannotYield) {
-		r.fail(0, "attempt to yield across metamethod/C-call boundary")
+	// Lua 5.1 cannot yield while a library function or a metamethod waits for a call to return.
+	calledFromGo := l.at == nil || (r.top != nil && r.top.cannotYield)
+	if t == nil || calledFromGo {
+		r.fail(noLine, "attempt to yield across metamethod/C-call boundary")
 	}
 	top := r.top
 	if !t.yield(l.args) {

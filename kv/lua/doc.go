@@ -17,10 +17,21 @@
 // limit and counted less work, and entries below version 4 used another parser. Both are still
 // replayed exactly as they first ran.
 //
+// Code counts its own cost with these methods of Runtime, before it does the work. charge counts
+// steps and allocate counts bytes. chargeRead counts the steps for reading some bytes, and
+// chargeBytes also counts their memory. chargeExtra counts steps that entries below version 6 did
+// not count. The amounts, such as len(s)/8, approximate the work, and cannot change within a
+// version.
+//
 // # Design
 //
 // The parser builds a syntax tree, and the compiler turns each node into a Go closure. Running a
 // script means calling these closures. A Lua error is a panic with a *luaError, which pcall
 // recovers. Exceeding the budget is a panic that a script cannot catch. Error messages are those of
 // Redis's interpreter, because scripts and clients can see them.
+//
+// A library function is a Go function that takes a *nativeCall, named l, and returns a list of
+// values. Its methods resemble Lua's C API: l.checkString(1) returns the first argument or raises an
+// error, and l.optInteger(2, 10) returns the second argument or the default 10. Methods that raise
+// an error, such as fail and argError, do not return.
 package lua

@@ -6,6 +6,9 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
+// This file compiles expressions into Go closures that take the frame of the running function.
+// c.steps collects the cost of the current statement. In the syntax tree, Comma3Expr is "...", and
+// AdjustRet marks a call or "..." that parentheses cut to one value.
 // exprList compiles a list of expressions. The last expression may yield any number of values.
 func (c *compiler) exprList(exprs []ast.Expr) evaluateAll {
 	n := len(exprs)
@@ -39,7 +42,7 @@ func (c *compiler) multiValueExpr(e ast.Expr) evaluateAll {
 	case *ast.FuncCallExpr:
 		if !e.AdjustRet {
 			c.enter(e)
-			_, all := c.call(e, false)
+			_, all := c.call(e, false /* discards */)
 			c.depth--
 			return func(f *frame, list []value) []value {
 				results := all(f)
@@ -94,7 +97,7 @@ func (c *compiler) expr(e ast.Expr) evaluate {
 	case *ast.FunctionExpr:
 		return c.function(e, "")
 	case *ast.FuncCallExpr:
-		one, _ := c.call(e, false)
+		one, _ := c.call(e, false /* discards */)
 		return one
 	}
 	c.steps++
@@ -113,6 +116,8 @@ func argTable(f *frame) value {
 
 func constant(v value) evaluate { return func(*frame) value { return v } }
 
+// variable compiles the read of a variable, which is a local variable, an upvalue (a captured
+// variable of an enclosing function) or a global variable.
 func (c *compiler) variable(e *ast.IdentExpr) evaluate {
 	v, up := c.resolve(e.Value)
 	switch {
@@ -358,6 +363,8 @@ func (c *compiler) constructor(e *ast.TableExpr) evaluate {
 	}
 }
 
+// concatenation compiles a chain a .. b .. c as one operation, which creates no intermediate
+// strings.
 func (c *compiler) concatenation(e *ast.StringConcatOpExpr) evaluate {
 	var operands []evaluate
 	var names []string

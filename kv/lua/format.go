@@ -9,8 +9,8 @@ import (
 // directive is one conversion specification of string.format, which follows C's printf without %p
 // and length modifiers.
 type directive struct {
-	minus, plus, space, alternate, zero bool
-	width, precision                    int // precision is -1 if absent
+	minus, plus, space, alternate, zero bool // the flags "-", "+", " ", "#" and "0"
+	width, precision                    int  // precision is -1 if absent
 }
 
 const (
@@ -191,13 +191,13 @@ func (d *directive) writeInteger(b *strings.Builder, prefix, digits string) {
 }
 
 func (d *directive) writeFloat(b *strings.Builder, verb byte, f float64) {
-	sign := d.sign(math.Signbit(f) || math.IsNaN(f)) // see formatG
+	sign := d.sign(math.Signbit(f) || math.IsNaN(f)) // NaN prints as "-nan", as with C on x86
 	precision := d.precision
 	if precision < 0 {
 		precision = 6
 	}
 	var s string
-	lowerVerb := verb | 0x20
+	lowerVerb := verb | 0x20 // this bit makes an ASCII letter lower case
 	f = math.Abs(f)
 	switch {
 	case math.IsNaN(f):
@@ -213,7 +213,7 @@ func (d *directive) writeFloat(b *strings.Builder, verb byte, f float64) {
 	if d.alternate && s != "nan" && s != "inf" {
 		s = withPoint(s, lowerVerb == 'g', precision)
 	}
-	if verb < 'a' {
+	if verb < 'a' { // %E or %G
 		s = strings.ToUpper(s)
 	}
 	d.pad(b, sign, s)

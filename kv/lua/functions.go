@@ -82,7 +82,7 @@ func ParseLibrary(source []byte) (*Library, error) {
 	for _, word := range words[1:] {
 		key, name, _ := strings.Cut(word, "=")
 		switch {
-		case !strings.EqualFold(key, "name") || len(key) == len(word):
+		case !strings.EqualFold(key, "name") || len(key) == len(word): // another key, or no "="
 			return nil, errors.New("ERR Invalid metadata value given: " + word)
 		case named:
 			return nil, errors.New("ERR Invalid metadata value, name argument was given multiple times")
@@ -145,7 +145,7 @@ func (r *Runtime) compileLibrary(lib *Library) (*loadedLibrary, error) {
 		return state, nil
 	}
 	_, body, _ := strings.Cut(lib.Source, "\n")
-	p, err := compile([]byte("\n"+body), functionChunk, false)
+	p, err := compile([]byte("\n"+body), functionChunk, false /* old */)
 	if err != nil {
 		return nil, fmt.Errorf("ERR Error compiling function: %w", err)
 	}
@@ -197,6 +197,8 @@ var reloadBudget = Cost{Steps: 100 * maxLoadSteps, Bytes: math.MaxInt}
 func (r *Runtime) RunFunction(lib *Library, i int, call Call, out *resp.Writer) (load Cost, changed bool) {
 	budgeted := call.Budget.Steps > 0
 	state, err := r.compileLibrary(lib)
+	// The top-level code runs again if its state has changed or is missing, or if its cost is needed
+	// and has not been counted yet.
 	if err == nil && (state.functions == nil || (budgeted && state.cost == Cost{})) {
 		reloaded := *lib // a copy, because the code registers its functions again
 		reloaded.Functions = nil

@@ -14,13 +14,17 @@ var null = &userdata{}
 // jsonSettings are the settings of cjson. A script may change them, and they are reset for each
 // run.
 type jsonSettings struct {
+	// An array is too sparse if its highest index exceeds both sparseSafe and sparseRatio times its
+	// number of elements. It is then encoded as an object if convertSparse is set, and is otherwise
+	// an error.
 	convertSparse           bool
 	sparseRatio, sparseSafe int
-	encodeDepth             int
-	decodeDepth             int
-	digits                  int
-	encodeInvalid           string // how NaN and infinity are encoded: "null", "true" (as is) or "false" (an error)
-	decodeInvalid           bool
+
+	encodeDepth   int // the maximum nesting
+	decodeDepth   int
+	digits        int    // significant digits of an encoded number
+	encodeInvalid string // how NaN and infinity are encoded: "null", "true" (as is) or "false" (an error)
+	decodeInvalid bool   // accept numbers that strict JSON forbids, such as hexadecimal numbers
 }
 
 var jsonDefaults = jsonSettings{sparseRatio: 2, sparseSafe: 10, encodeDepth: 1000, decodeDepth: 1000, digits: 14, encodeInvalid: "false", decodeInvalid: true}
@@ -84,7 +88,7 @@ func (r *Runtime) encodeJSON(l *nativeCall) []value {
 		l.argError(1, "expected 1 argument")
 	}
 	w := jsonWriter{runtime: r, call: l}
-	w.value(l.arg(1), 0)
+	w.value(l.arg(1), 0 /* depth */)
 	return valueList(w.b.String())
 }
 
@@ -248,7 +252,7 @@ func (r *Runtime) decodeJSON(l *nativeCall) []value {
 	if len(d.s) > 1 && (d.s[0] == 0 || d.s[1] == 0) {
 		l.fail("JSON parser does not support UTF-16 or UTF-32")
 	}
-	v := d.value(0)
+	v := d.value(0 /* depth */)
 	d.skipSpace()
 	if d.pos < len(d.s) {
 		d.expected("the end")

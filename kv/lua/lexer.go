@@ -10,7 +10,7 @@ import (
 type tokenKind int
 
 const (
-	kindEnd tokenKind = iota + 256
+	kindEnd tokenKind = iota + 256 // the end of the source; the constants begin above all characters
 	kindName
 	kindString
 	kindNumber
@@ -110,7 +110,7 @@ func (l *lexer) read() token {
 	case c == '[':
 		if level := l.bracketLevel('['); level >= 0 {
 			return l.longString(level, "string")
-		} else if level < -1 {
+		} else if level < -1 { // "[" and equals signs without the second "["; -1 is a plain "["
 			l.pos += -level
 			l.fail("invalid long string delimiter", l.source[start:l.pos])
 		}

@@ -4,7 +4,10 @@ import (
 	"math"
 )
 
-// mathLibrary returns the library math.
+// mathLibrary returns the library math. Package math serves only the functions whose results are
+// the same on every CPU. The others, such as sin and pow, come from math_exact.go and cost
+// exactSteps. A float64 conversion of a float64 is not redundant: it keeps the compiler from fusing
+// two operations into one with different rounding.
 func (r *Runtime) mathLibrary() library {
 	lib := library{
 		"frexp": func(l *nativeCall) []value {
@@ -12,6 +15,7 @@ func (r *Runtime) mathLibrary() library {
 			return valueList(m, float64(e))
 		},
 		"ldexp": func(l *nativeCall) []value {
+			// The exponent is clamped to a range that already overflows or underflows every number.
 			return valueList(float64(math.Ldexp(l.checkNumber(1), max(min(l.checkInt(2), 5000), -5000))))
 		},
 		"max": func(l *nativeCall) []value { return extreme(l, func(a, b float64) bool { return a > b }) },

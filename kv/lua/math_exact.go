@@ -56,6 +56,7 @@ var (
 
 // bigLog returns the natural logarithm of a positive x.
 func bigLog(x float64) *big.Float {
+	// With x = m·2^e and m near 1, ln x = 2·atanh((m-1)/(m+1)) + e·ln 2.
 	m, e := math.Frexp(x)
 	if m < math.Sqrt2/2 {
 		m, e = m*2, e-1
@@ -69,11 +70,12 @@ func bigLog(x float64) *big.Float {
 func bigExp(x *big.Float) float64 {
 	f, _ := x.Float64()
 	switch {
-	case f > 710:
+	case f > 710: // overflows a float64
 		return math.Inf(1)
-	case f < -746:
+	case f < -746: // underflows a float64
 		return 0
 	}
+	// With x = k·ln 2 + r, e^x = 2^k·e^r, and the Taylor series of e^r converges quickly.
 	k := math.Round(f / math.Ln2)
 	r := sub(x, mul(bigFloat(k), ln2()))
 	sum, term := bigFloat(1), bigFloat(1)
@@ -145,6 +147,8 @@ func sinCos(x float64) (sin, cos float64) {
 	if math.Abs(x) > 1<<60 {
 		return 0, 1
 	}
+	// With x = k·π/2 + r, sum the Taylor series of sin r and cos r, and then rotate by k quarter
+	// turns.
 	halfPi := quo(pi(), bigFloat(2))
 	quarterTurns, _ := quo(bigFloat(x), halfPi).Float64()
 	k := math.Round(quarterTurns)
@@ -157,10 +161,10 @@ func sinCos(x float64) (sin, cos float64) {
 			break
 		}
 		signed := term
-		if n&2 != 0 {
+		if n&2 != 0 { // the terms 2, 3, 6, 7 ... are negative
 			signed = bigZero().Neg(term)
 		}
-		if n&1 == 1 {
+		if n&1 == 1 { // odd terms belong to the sine
 			s = add(s, signed)
 		} else {
 			c = add(c, signed)
@@ -292,7 +296,7 @@ var exactFunctions = map[string]func(float64) float64{
 	"sinh": func(x float64) float64 { return (exponential(x) - exponential(-x)) / 2 },
 	"cosh": func(x float64) float64 { return (exponential(x) + exponential(-x)) / 2 },
 	"tanh": func(x float64) float64 {
-		if math.Abs(x) > 20 {
+		if math.Abs(x) > 20 { // the result rounds to ±1
 			return math.Copysign(1, x)
 		}
 		a, b := exponential(x), exponential(-x)

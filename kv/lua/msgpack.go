@@ -8,13 +8,45 @@ import (
 // maxPackDepth limits the nesting of packed tables. A deeper table is packed as nil.
 const maxPackDepth = 16
 
-// msgpackLibrary returns the library cmsgpack. The hexadecimal numbers in this file are the type
-// codes of the MessagePack specification.
+// The type codes of the MessagePack specification. A "fix" code has a small size or value in its
+// low bits. A code with a number is followed by a size or value of that many bits, and the codes of
+// one type are consecutive.
+const (
+	mpFixMap      = 0x80 // below this, a byte is a positive integer
+	mpFixArray    = 0x90
+	mpFixStr      = 0xa0
+	mpNil         = 0xc0
+	mpFalse       = 0xc2
+	mpTrue        = 0xc3
+	mpBin8        = 0xc4
+	mpBin16       = 0xc5
+	mpBin32       = 0xc6
+	mpFloat32     = 0xca
+	mpFloat64     = 0xcb
+	mpUint8       = 0xcc
+	mpUint16      = 0xcd
+	mpUint32      = 0xce
+	mpUint64      = 0xcf
+	mpInt8        = 0xd0
+	mpInt16       = 0xd1
+	mpInt32       = 0xd2
+	mpInt64       = 0xd3
+	mpStr8        = 0xd9
+	mpStr16       = 0xda
+	mpStr32       = 0xdb
+	mpArray16     = 0xdc
+	mpArray32     = 0xdd
+	mpMap16       = 0xde
+	mpMap32       = 0xdf
+	mpNegativeFix = 0xe0 // from here on, a byte is an integer from -32 to -1
+)
+
+// msgpackLibrary returns the library cmsgpack.
 func (r *Runtime) msgpackLibrary() library {
 	return library{
 		"pack":         r.packMessage,
-		"unpack":       func(l *nativeCall) []value { return r.unpackMessage(l, -1, 0) },
-		"unpack_one":   func(l *nativeCall) []value { return r.unpackMessage(l, 1, l.optInteger(2, 0)) },
+		"unpack":       func(l *nativeCall) []value { return r.unpackMessage(l, -1 /* limit */, 0 /* offset */) },
+		"unpack_one":   func(l *nativeCall) []value { return r.unpackMessage(l, 1 /* limit */, l.optInteger(2, 0)) },
 		"unpack_limit": func(l *nativeCall) []value { return r.unpackMessage(l, l.checkInt(2), l.optInteger(3, 0)) },
 	}
 }
@@ -25,7 +57,7 @@ func (r *Runtime) packMessage(l *nativeCall) []value {
 	}
 	var b []byte
 	for i := 1; i <= l.argCount(); i++ {
-		b = r.appendMessage(l, b, l.arg(i), 0)
+		b = r.appendMessage(l, b, l.arg(i), 0 /* depth */)
 	}
 	return valueList(string(b))
 }
@@ -36,21 +68,21 @@ func (r *Runtime) appendMessage(l *nativeCall, b []byte, v value, depth int) []b
 	switch v := v.(type) {
 	case string:
 		r.chargeBytes(len(v))
-		return append(appendSize(b, len(v), 0xa0, 32, 0xd9, 0xda, 0xdb), v...)
+		return append(appendSize(b, len(v), mpFixStr, 32 /* fixLimit */, mpStr8, mpStr16, mpStr32), v...)
 	case float64:
 		return appendNumber(b, v)
 	case bool:
 		if v {
-			return append(b, 0xc3)
+			return append(b, mpTrue)
 		}
-		return append(b, 0xc2)
+		return append(b, mpFalse)
 	case *table:
 		if depth == maxPackDepth {
 			break
 		}
 		return r.appendTable(l, b, v, depth+1)
 	}
-	return append(b, 0xc0)
+	return append(b, mpNil)
 }
 
 // appendSize appends the header of a string, array or map of size n. A size below fixLimit is
@@ -68,33 +100,34 @@ func appendSize(b []byte, n int, fix byte, fixLimit int, code8, code16, code32 b
 	return binary.BigEndian.AppendUint32(append(b, code32), uint32(n))
 }
 
+// appendNumber appends f in the shortest encoding that keeps its value.
 func appendNumber(b []byte, f float64) []byte {
 	if math.Trunc(f) != f || f >= 1<<63 || f < -1<<63 {
 		if f32 := float32(f); float64(f32) == f {
-			return binary.BigEndian.AppendUint32(append(b, 0xca), math.Float32bits(f32))
+			return binary.BigEndian.AppendUint32(append(b, mpFloat32), math.Float32bits(f32))
 		}
-		return binary.BigEndian.AppendUint64(append(b, 0xcb), floatBits(f))
+		return binary.BigEndian.AppendUint64(append(b, mpFloat64), floatBits(f))
 	}
 	n := int64(f)
 	switch {
 	case n >= 0 && n < 1<<7, n < 0 && n >= -32:
 		return append(b, byte(n))
 	case n >= 0 && n < 1<<8:
-		return append(b, 0xcc, byte(n))
+		return append(b, mpUint8, byte(n))
 	case n >= 0 && n < 1<<16:
-		return binary.BigEndian.AppendUint16(append(b, 0xcd), uint16(n))
+		return binary.BigEndian.AppendUint16(append(b, mpUint16), uint16(n))
 	case n >= 0 && n < 1<<32:
-		return binary.BigEndian.AppendUint32(append(b, 0xce), uint32(n))
+		return binary.BigEndian.AppendUint32(append(b, mpUint32), uint32(n))
 	case n >= 0:
-		return binary.BigEndian.AppendUint64(append(b, 0xcf), uint64(n))
+		return binary.BigEndian.AppendUint64(append(b, mpUint64), uint64(n))
 	case n >= math.MinInt8:
-		return append(b, 0xd0, byte(n))
+		return append(b, mpInt8, byte(n))
 	case n >= math.MinInt16:
-		return binary.BigEndian.AppendUint16(append(b, 0xd1), uint16(n))
+		return binary.BigEndian.AppendUint16(append(b, mpInt16), uint16(n))
 	case n >= math.MinInt32:
-		return binary.BigEndian.AppendUint32(append(b, 0xd2), uint32(n))
+		return binary.BigEndian.AppendUint32(append(b, mpInt32), uint32(n))
 	}
-	return binary.BigEndian.AppendUint64(append(b, 0xd3), uint64(n))
+	return binary.BigEndian.AppendUint64(append(b, mpInt64), uint64(n))
 }
 
 // appendTable writes an array if the keys are 1 to n, else a map.
@@ -109,13 +142,13 @@ func (r *Runtime) appendTable(l *nativeCall, b []byte, t *table, depth int) []by
 		return true
 	})
 	if isList && len(t.list) == n {
-		b = appendSize(b, n, 0x90, 16, 0, 0xdc, 0xdd)
+		b = appendSize(b, n, mpFixArray, 16 /* fixLimit */, 0 /* no code8 */, mpArray16, mpArray32)
 		for i := 1; i <= n; i++ {
 			b = r.appendMessage(l, b, t.at(i), depth)
 		}
 		return b
 	}
-	b = appendSize(b, n, 0x80, 16, 0, 0xde, 0xdf)
+	b = appendSize(b, n, mpFixMap, 16 /* fixLimit */, 0 /* no code8 */, mpMap16, mpMap32)
 	t.each(func(key, v value) bool {
 		b = r.appendMessage(l, r.appendMessage(l, b, key, depth), v, depth)
 		return true
@@ -153,7 +186,7 @@ func (r *Runtime) unpackMessage(l *nativeCall, limit, offset int) []value {
 type msgpackReader struct {
 	runtime *Runtime
 	call    *nativeCall
-	b       string
+	b       string // the unread input
 }
 
 func (m *msgpackReader) take(n uint64) string {
@@ -180,39 +213,40 @@ func (m *msgpackReader) value(depth int) value {
 	}
 	c := byte(m.uint(1))
 	switch {
-	case c < 0x80:
+	case c < mpFixMap:
 		return float64(c)
-	case c < 0x90:
+	case c < mpFixArray:
 		return m.mapping(uint64(c&15), depth)
-	case c < 0xa0:
+	case c < mpFixStr:
 		return m.array(uint64(c&15), depth)
-	case c < 0xc0:
+	case c < mpNil:
 		return m.take(uint64(c & 31))
-	case c >= 0xe0:
+	case c >= mpNegativeFix:
 		return float64(int8(c))
 	}
+	// Within a type, each code doubles the width of the size or value that follows.
 	switch c {
-	case 0xc0:
+	case mpNil:
 		return nil
-	case 0xc2, 0xc3:
-		return c == 0xc3
-	case 0xc4, 0xc5, 0xc6: // binary
-		return m.take(m.uint(1 << (c - 0xc4)))
-	case 0xca:
+	case mpFalse, mpTrue:
+		return c == mpTrue
+	case mpBin8, mpBin16, mpBin32:
+		return m.take(m.uint(1 << (c - mpBin8)))
+	case mpFloat32:
 		return float64(math.Float32frombits(uint32(m.uint(4))))
-	case 0xcb:
+	case mpFloat64:
 		return float64(math.Float64frombits(m.uint(8)))
-	case 0xcc, 0xcd, 0xce, 0xcf:
-		return float64(m.uint(1 << (c - 0xcc)))
-	case 0xd0, 0xd1, 0xd2, 0xd3:
-		size := uint64(1) << (c - 0xd0)
-		return float64(int64(m.uint(size)<<(64-8*size)) >> (64 - 8*size))
-	case 0xd9, 0xda, 0xdb:
-		return m.take(m.uint(1 << (c - 0xd9)))
-	case 0xdc, 0xdd:
-		return m.array(m.uint(2<<(c-0xdc)), depth)
-	case 0xde, 0xdf:
-		return m.mapping(m.uint(2<<(c-0xde)), depth)
+	case mpUint8, mpUint16, mpUint32, mpUint64:
+		return float64(m.uint(1 << (c - mpUint8)))
+	case mpInt8, mpInt16, mpInt32, mpInt64:
+		size := uint64(1) << (c - mpInt8)
+		return float64(int64(m.uint(size)<<(64-8*size)) >> (64 - 8*size)) // the shifts extend the sign
+	case mpStr8, mpStr16, mpStr32:
+		return m.take(m.uint(1 << (c - mpStr8)))
+	case mpArray16, mpArray32:
+		return m.array(m.uint(2<<(c-mpArray16)), depth)
+	case mpMap16, mpMap32:
+		return m.mapping(m.uint(2<<(c-mpMap16)), depth)
 	}
 	m.call.fail("Bad data format in input.")
 	return nil

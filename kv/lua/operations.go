@@ -17,7 +17,7 @@ var operators = map[string]*operator{
 	"-":       {event: "__sub", apply: func(a, b float64) float64 { return a - b }},
 	"*":       {event: "__mul", apply: func(a, b float64) float64 { return a * b }},
 	"/":       {event: "__div", apply: func(a, b float64) float64 { return a / b }},
-	"%":       {event: "__mod", apply: func(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) }},
+	"%":       {event: "__mod", apply: func(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) }}, // the conversion prevents a fused multiply-add
 	"^":       {event: "__pow", apply: power, steps: exactSteps},
 	"unary -": {event: "__unm", apply: func(a, _ float64) float64 { return -a }},
 }
@@ -55,11 +55,11 @@ func (r *Runtime) arithmetic(line int, op *operator, a, b value, nameA, nameB st
 		return number(op.apply(x, y))
 	}
 	for _, v := range []value{a, b} {
-		if h := r.metafield(v, op.event); h != nil {
-			return valueAt(r.callMetamethod(line, h, []value{a, b}), 0)
+		if handler := r.metafield(v, op.event); handler != nil {
+			return valueAt(r.callMetamethod(line, handler, []value{a, b}), 0)
 		}
 	}
-	if ok {
+	if ok { // blame the operand that is not a number
 		a, nameA = b, nameB
 	}
 	r.wrongType(line, "perform arithmetic on", a, nameA)
@@ -100,17 +100,17 @@ func (r *Runtime) concatPairs(line int, list []value, names []string) value {
 			result, name = a+b, ""
 			continue
 		}
-		h := r.metafield(list[i], "__concat")
-		if h == nil {
-			h = r.metafield(result, "__concat")
+		handler := r.metafield(list[i], "__concat")
+		if handler == nil {
+			handler = r.metafield(result, "__concat")
 		}
-		if h == nil {
+		if handler == nil {
 			if !ok {
 				result, name = list[i], names[i]
 			}
 			r.wrongType(line, "concatenate", result, name)
 		}
-		result, name = valueAt(r.call(h, list[i], result), 0), ""
+		result, name = valueAt(r.call(handler, list[i], result), 0), ""
 	}
 	return result
 }
@@ -122,6 +122,8 @@ func (r *Runtime) chargeCompare(n int) {
 	}
 }
 
+// equal reports whether a == b. Two different tables are equal only if both have the same __eq
+// metamethod and it says so.
 func (r *Runtime) equal(a, b value) bool {
 	if s, ok := a.(string); ok {
 		r.chargeCompare(len(s))
@@ -212,18 +214,18 @@ func (r *Runtime) index(line int, object, key value, name string) value {
 				return v
 			}
 		}
-		h := r.metafield(object, "__index")
-		if h == nil {
+		handler := r.metafield(object, "__index")
+		if handler == nil {
 			if !isTable {
 				r.wrongType(line, "index", object, name)
 			}
 			return nil
 		}
-		if fn, ok := h.(*function); ok {
+		if fn, ok := handler.(*function); ok {
 			return valueAt(r.callMetamethod(line, fn, []value{object, key}), 0)
 		}
 		r.charge(1)
-		object, name = h, ""
+		object, name = handler, ""
 	}
 	r.fail(line, "loop in gettable")
 	return nil
@@ -233,34 +235,35 @@ func (r *Runtime) index(line int, object, key value, name string) value {
 func (r *Runtime) setIndex(line int, object, key, v value, name string) {
 	for range maxMetaChain {
 		t, isTable := object.(*table)
-		var h value
+		var handler value
 		if isTable {
 			if t.meta != nil {
 				r.chargeKey(key)
 			}
 			if t.meta != nil && t.get(key) == nil {
-				h = t.meta.get("__newindex")
+				handler = t.meta.get("__newindex")
 			}
-			if h == nil {
+			if handler == nil {
 				r.rawSet(line, t, key, v)
 				return
 			}
 		} else {
-			h = r.metafield(object, "__newindex")
-			if h == nil {
+			handler = r.metafield(object, "__newindex")
+			if handler == nil {
 				r.wrongType(line, "index", object, name)
 			}
 		}
-		if fn, ok := h.(*function); ok {
+		if fn, ok := handler.(*function); ok {
 			r.callMetamethod(line, fn, []value{object, key, v})
 			return
 		}
 		r.charge(1)
-		object, name = h, ""
+		object, name = handler, ""
 	}
 	r.fail(line, "loop in settable")
 }
 
+// rawSet performs t[key] = v without metamethods, and charges for the growth of t.
 func (r *Runtime) rawSet(line int, t *table, key, v value) {
 	if r.checkReadOnly(t) {
 		r.fail(line, "Attempt to modify a readonly table")

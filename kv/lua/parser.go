@@ -33,8 +33,8 @@ type functionState struct {
 // number as the field n.
 type argExpr struct{ ast.ExprBase }
 
-// parse returns the statements of a script, and whether the script is isolated (see Host.Stop). It
-// reports errors by panicking with a syntaxError.
+// parse returns the statements of a script, and whether the script is isolated, which means that it
+// can neither read nor change data. It reports errors by panicking with a syntaxError.
 func parse(source []byte, chunk string) (list []ast.Stmt, isolated bool) {
 	p := &parser{lexer: lexer{source: string(source), chunk: chunk, line: 1}, lastLine: 1, fn: &functionState{variadic: true}}
 	p.token = p.next()
@@ -323,8 +323,9 @@ func (p *parser) expressions() []ast.Expr {
 
 func (p *parser) expression() ast.Expr { return p.operation(0) }
 
-// priorities holds the left and right binding power of each binary operator.
-var priorities = map[string][2]int{
+// priorities holds the left and right binding power of each binary operator. An operator whose left
+// power is higher than its right power associates to the right.
+var priorities = map[string]struct{ left, right int }{
 	"or": {1, 1}, "and": {2, 2}, "<": {3, 3}, ">": {3, 3}, "<=": {3, 3}, ">=": {3, 3}, "~=": {3, 3}, "==": {3, 3},
 	"..": {5, 4}, "+": {6, 6}, "-": {6, 6}, "*": {7, 7}, "/": {7, 7}, "%": {7, 7}, "^": {10, 9},
 }
@@ -351,11 +352,11 @@ func (p *parser) operation(limit int) ast.Expr {
 	for {
 		operator := p.token.text
 		priority, ok := priorities[operator]
-		if !ok || !p.token.is(operator) || priority[0] <= limit {
+		if !ok || !p.token.is(operator) || priority.left <= limit {
 			return e
 		}
 		p.advance()
-		b := p.operation(priority[1])
+		b := p.operation(priority.right)
 		e = atLine(operatorOf(operator, e, b), p.lastLine)
 	}
 }
@@ -486,7 +487,7 @@ func (p *parser) call(e *ast.FuncCallExpr) ast.Expr {
 		p.failAtToken("function arguments expected")
 	}
 	if isHarmlessCall(e) {
-		p.dataAccesses--
+		p.dataAccesses-- // variable has counted the name redis
 	}
 	return atLine(e, line)
 }

@@ -17,6 +17,7 @@ const (
 	capturePosition = -2
 )
 
+// capture is a part of the subject that parentheses in the pattern have matched.
 type capture struct{ start, length int }
 
 // matcher matches a Lua pattern against a subject string. In its methods, the parameter s is an
@@ -141,6 +142,7 @@ func (m *matcher) classEnd(p int) int {
 		if p < len(m.pattern) && m.pattern[p] == '^' {
 			p++
 		}
+		// Find the closing bracket. The first character of a set never closes it.
 		for first := true; first || p >= len(m.pattern) || m.pattern[p] != ']'; first = false {
 			if p >= len(m.pattern) {
 				m.fail("malformed pattern (missing ']')")
@@ -213,7 +215,7 @@ func (m *matcher) inSet(c byte, p, end int) bool {
 // inClass reports whether c belongs to a class such as %a. If class is not the letter of a class,
 // it matches only itself.
 func inClass(c, class byte) bool {
-	letter := func(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }
+	letter := func(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' } // |0x20 converts a letter to lower case
 	digit := func(c byte) bool { return '0' <= c && c <= '9' }
 	var in bool
 	switch class | 0x20 {
@@ -278,7 +280,7 @@ func (m *matcher) openCapture(s, p, length int) int {
 		m.fail("too many captures")
 	}
 	n := len(m.captures)
-	m.captures = append(m.captures, capture{s, length})
+	m.captures = append(m.captures, capture{start: s, length: length})
 	end := m.match(s, p)
 	if end < 0 {
 		m.captures = m.captures[:n]

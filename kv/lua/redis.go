@@ -11,8 +11,8 @@ func (r *Runtime) redisLibrary() library {
 	nothing := func(*nativeCall) []value { return nil }
 	always := func(*nativeCall) []value { return valueList(true) }
 	return library{
-		"call":  func(l *nativeCall) []value { return r.command(l, true) },
-		"pcall": func(l *nativeCall) []value { return r.command(l, false) },
+		"call":  func(l *nativeCall) []value { return r.command(l, true /* raise */) },
+		"pcall": func(l *nativeCall) []value { return r.command(l, false /* raise */) },
 		"error_reply": func(l *nativeCall) []value {
 			text, ok := oneString(l)
 			if !ok {
@@ -62,7 +62,7 @@ func (r *Runtime) aclCheck(l *nativeCall) []value {
 		}
 	}
 	if problem != "" {
-		panic(&luaError{singleField("err", problem), r.top.currentLine()})
+		panic(&luaError{v: singleField("err", problem), line: r.top.currentLine()})
 	}
 	return valueList(yes)
 }
@@ -85,7 +85,7 @@ func oneString(l *nativeCall) (string, bool) {
 // raiseRedisError raises an error in the style of the redis library: a table with the field err,
 // and no position in the message.
 func (r *Runtime) raiseRedisError(problem string) {
-	panic(&luaError{singleField("err", "ERR "+problem), r.top.currentLine()})
+	panic(&luaError{v: singleField("err", "ERR "+problem), line: r.top.currentLine()})
 }
 
 // fieldBytes is the memory of a table that singleField returns.
@@ -125,9 +125,9 @@ func (r *Runtime) command(l *nativeCall, raise bool) []value {
 		v = p.value()
 	}
 	if t, ok := v.(*table); ok && raise && t.get("err") != nil {
-		panic(&luaError{t, r.top.currentLine()})
+		panic(&luaError{v: t, line: r.top.currentLine()})
 	}
-	if l.at != nil && l.at.discards {
+	if l.at != nil && l.at.discards { // the script ignores the reply, so its memory does not count
 		r.release(held)
 	}
 	return l.returnOne(v)
@@ -149,7 +149,7 @@ func (r *Runtime) commandArgs(l *nativeCall) (args [][]byte, problem string) {
 			args[i] = r.argArena.text(v)
 		case float64:
 			r.chargeText(v)
-			args[i] = []byte(formatG(v, 17))
+			args[i] = []byte(formatG(v, 17)) // 17 digits preserve every float64
 		default:
 			return nil, "ERR Lua redis lib command arguments must be strings or integers"
 		}
@@ -234,7 +234,7 @@ func (r *Runtime) reply(v value, depth int) {
 func (r *Runtime) replyTable(t *table, depth int) {
 	out := r.out
 	if err, ok := t.get("err").(string); ok {
-		if r.old {
+		if r.old { // a log entry below format version 4
 			err = strings.TrimPrefix(err, "-")
 		}
 		r.chargeLine(err)

@@ -22,16 +22,16 @@ func (p *replyReader) value() value {
 		return nil
 	}
 	p.b = rest
-	switch e.Kind {
-	case ':':
+	switch e.Kind { // the RESP type byte
+	case ':': // integer
 		i, _ := strconv.ParseInt(string(e.Text), 10, 64)
 		return number(float64(i))
-	case '_':
+	case '_': // null
 		return nil
-	case '#':
+	case '#': // boolean
 		return string(e.Text) == "t"
-	case '$', '*':
-		if e.Len < 0 {
+	case '$', '*': // bulk string, array
+		if e.Len < 0 { // the null of RESP2 becomes false
 			return false
 		}
 		if e.Kind == '$' {

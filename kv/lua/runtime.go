@@ -36,8 +36,10 @@ type Runtime struct {
 	globals    *table // the environment of the running code
 	stringMeta *table
 
+	// The environments of scripts, of functions, and of the top-level code of a library.
 	scriptGlobals, functionGlobals, loadGlobals *table
-	chunk                                       string // the name of the running code in error messages
+
+	chunk string // the name of the running code in error messages
 
 	libraries      map[*Library]*loadedLibrary
 	loading        *Library    // the library whose top-level code is running
@@ -48,7 +50,7 @@ type Runtime struct {
 	budgeted         bool // the script has a budget
 	stepLimit, steps int
 	byteLimit        int
-	bytes            int
+	bytes            int     // the memory counted so far
 	exceeded         error   // see Exceeded
 	nextCheck        int     // the step at which charge next calls checkLimits
 	isolated         bool    // the script can neither read nor change data
@@ -65,8 +67,8 @@ type Runtime struct {
 	host         Host
 	spareCall    *nativeCall // reused from call to call
 	argArena     arena       // allocates the arguments of commands
-	keys, args   inputTable
-	respVersion  uint8 // the RESP version of the replies that the script sees
+	keys, args   inputTable  // KEYS and ARGV
+	respVersion  uint8       // the RESP version of the replies that the script sees
 	out          *resp.Writer
 }
 
@@ -120,7 +122,7 @@ func (r *Runtime) Run(call Call, out *resp.Writer) {
 		out.Fail(err.Error())
 		return
 	}
-	main := r.compiled[scriptKey{call.Sum, call.Old}]
+	main := r.compiled[scriptKey{sum: call.Sum, old: call.Old}]
 	r.globals, r.chunk = r.scriptGlobals, scriptChunk
 	r.globals.set("KEYS", r.keys.fill(call.Keys))
 	r.globals.set("ARGV", r.args.fill(call.Args))
@@ -142,11 +144,11 @@ func (r *Runtime) run(call Call, isolated bool, out *resp.Writer, code func() []
 	if failure == "" {
 		start := len(out.Out)
 		_, failure = r.protected(func() []value {
-			r.reply(valueAt(result, 0), 0)
+			r.reply(valueAt(result, 0), 0 /* depth */)
 			return nil
 		})
 		if failure != "" {
-			out.Out = out.Out[:start]
+			out.Out = out.Out[:start] // drop the partial reply
 		}
 	}
 	if failure != "" {
@@ -223,7 +225,7 @@ func (t *inputTable) empty() {
 
 // Load compiles a script unless it is cached. A syntax error has Redis's text.
 func (r *Runtime) Load(sum string, source []byte, old bool) error {
-	key := scriptKey{sum, old}
+	key := scriptKey{sum: sum, old: old}
 	if r.compiled[key] != nil {
 		return nil
 	}

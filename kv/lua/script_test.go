@@ -23,7 +23,8 @@ func (f fixedHost) Command([][]byte, uint8) ([]byte, Cost) { return []byte(f), C
 func (f fixedHost) Permits([][]byte) (yes, known bool) { return true, true }
 func (f fixedHost) Stop(bool) bool                     { return false }
 
-// run returns the reply of a script.
+// run returns the RESP reply of a script that has no budget, only the runtime's default step limit.
+// args become ARGV, and every command replies "x".
 func run(r *Runtime, source string, args ...string) string {
 	out := resp.Writer{Proto: resp.RESP2}
 	call := Call{Source: []byte(source), Sum: Sum([]byte(source)), Host: fixedHost("$1\r\nx\r\n")}
@@ -314,7 +315,7 @@ func TestCompiledCodeIsBounded(t *testing.T) {
 	const size = 300_000
 	text := strings.Repeat(" ", size)
 	for i := range 20 {
-		if err := r.Load(fmt.Sprint(i), []byte("return 1"+text), false); err != nil {
+		if err := r.Load(fmt.Sprint(i), []byte("return 1"+text), false /* old */); err != nil {
 			t.Fatal(err)
 		}
 		lib, err := ParseLibrary([]byte("#!lua name=l\nredis.register_function('f', function() end)" + text))

@@ -4,19 +4,20 @@ import (
 	"strings"
 )
 
+// stringLibrary returns the library string.
 func (r *Runtime) stringLibrary() library {
 	return library{
 		"byte":    byteValues,
 		"char":    char,
 		"dump":    dump,
-		"find":    func(l *nativeCall) []value { return find(l, true) },
+		"find":    func(l *nativeCall) []value { return find(l, true /* positions */) },
 		"format":  format,
 		"gfind":   gmatch,
 		"gmatch":  gmatch,
 		"gsub":    gsub,
 		"len":     func(l *nativeCall) []value { return valueList(float64(len(l.checkString(1)))) },
 		"lower":   transformBytes(lowerBytes),
-		"match":   func(l *nativeCall) []value { return find(l, false) },
+		"match":   func(l *nativeCall) []value { return find(l, false /* positions */) },
 		"rep":     rep,
 		"reverse": transformBytes(reverseBytes),
 		"sub":     substring,
@@ -75,12 +76,14 @@ func byteRange(from, to, n int) (int, int) {
 	return from - 1, to
 }
 
+// substring implements string.sub(s, i [, j]).
 func substring(l *nativeCall) []value {
 	s := l.checkString(1)
 	from, to := byteRange(l.checkInteger(2), l.optInteger(3, -1), len(s))
 	return valueList(s[from:to])
 }
 
+// byteValues implements string.byte(s [, i [, j]]).
 func byteValues(l *nativeCall) []value {
 	s := l.checkString(1)
 	from := l.optInteger(2, 1)
@@ -114,6 +117,8 @@ func rep(l *nativeCall) []value {
 	if n <= 0 || s == "" {
 		return valueList("")
 	}
+	// A result that the step limit cannot cover aborts the script here, before n*len(s) can
+	// overflow.
 	if n > l.runtime.stepLimit*bytesPerStep/len(s) {
 		l.charge(l.runtime.stepLimit)
 	}
@@ -135,6 +140,8 @@ func find(l *nativeCall, positions bool) []value {
 	if init > len(s) {
 		init = len(s)
 	}
+	// string.find searches for plain text if its fourth argument says so, or if the pattern has no
+	// special character.
 	if positions && (isTruthy(l.arg(4)) || !strings.ContainsAny(cString(p), "^$*+?.([%-")) {
 		l.chargeRead(len(s) - init)
 		if len(p) > longNeedle {
@@ -157,6 +164,7 @@ func find(l *nativeCall, positions bool) []value {
 	return m.captureValues(max(len(m.captures), 1), start, end)
 }
 
+// gmatch implements string.gmatch(s, pattern). It returns an iterator over the matches.
 func gmatch(l *nativeCall) []value {
 	s, p := l.checkString(1), l.checkString(2)
 	at, p := 0, cString(p)
@@ -180,6 +188,7 @@ func gmatch(l *nativeCall) []value {
 	}})
 }
 
+// gsub implements string.gsub(s, pattern, replacement [, limit]).
 func gsub(l *nativeCall) []value {
 	s, p, replacement := l.checkString(1), l.checkString(2), l.arg(3)
 	if n, ok := replacement.(float64); ok {
@@ -196,7 +205,7 @@ func gsub(l *nativeCall) []value {
 	m := matcher{call: l, subject: s, pattern: cString(p)}
 	patternStart := 0
 	if strings.HasPrefix(p, "^") {
-		patternStart = 1
+		patternStart = 1 // an anchored pattern is tried only at the start
 	}
 	at, n := 0, 0
 	for n < limit {
@@ -209,7 +218,7 @@ func gsub(l *nativeCall) []value {
 		switch {
 		case end > at:
 			at = end
-		case at < len(s):
+		case at < len(s): // no match, or an empty one: keep a character
 			b.WriteByte(s[at])
 			at++
 		default:
@@ -235,7 +244,7 @@ func writeReplacement(m *matcher, b *strings.Builder, replacement value, start, 
 		expandReplacement(m, b, with, start, end)
 		return
 	case *table:
-		v = l.runtime.index(0, with, m.capture(0, start, end), "")
+		v = l.runtime.index(noLine, with, m.capture(0, start, end), "")
 	case *function:
 		v = valueAt(l.runtime.call(with, m.captureValues(max(len(m.captures), 1), start, end)...), 0)
 	}

@@ -10,7 +10,13 @@ import (
 var structLibrary = library{"pack": packStruct, "unpack": unpackStruct, "size": structSize}
 
 // structFormat is a reader of a format string. The characters <, > and = set the byte order, !n
-// sets the alignment, and each letter is a field.
+// sets the alignment, and each letter is a field:
+//
+//	b h l in   signed integers of 1, 2, 8 and n bytes; B H L In and T are unsigned
+//	f d        floating-point numbers of 4 and 8 bytes
+//	cn         a string of n bytes; c0 has a variable length
+//	s          a string that ends with a zero byte
+//	x          a byte of padding
 type structFormat struct {
 	call      *nativeCall
 	format    string // the unread rest of the format
@@ -59,23 +65,23 @@ func (f *structFormat) next() (structField, bool) {
 				f.call.fail("alignment is not a power of 2")
 			}
 		case 'b', 'B', 'x':
-			return structField{c, 1}, true
+			return structField{kind: c, size: 1}, true
 		case 'h', 'H':
-			return structField{c, 2}, true
+			return structField{kind: c, size: 2}, true
 		case 'l', 'L', 'T', 'd':
-			return structField{c, 8}, true
+			return structField{kind: c, size: 8}, true
 		case 'f':
-			return structField{c, 4}, true
+			return structField{kind: c, size: 4}, true
 		case 'i', 'I':
 			n := f.readSize(4)
 			if n > 32 {
 				f.call.fail("integral size %d is larger than limit of %d", n, 32)
 			}
-			return structField{c, n}, true
+			return structField{kind: c, size: n}, true
 		case 'c':
-			return structField{c, f.readSize(1)}, true
+			return structField{kind: c, size: f.readSize(1)}, true
 		case 's':
-			return structField{c, 0}, true
+			return structField{kind: c}, true
 		default:
 			f.call.argError(1, fmt.Sprintf("invalid format option '%c'", c))
 		}
@@ -100,17 +106,17 @@ func packStruct(l *nativeCall) []value {
 	f := structFormat{call: l, format: l.checkString(1), align: 1}
 	var b []byte
 	arg := 2
-	for fd, ok := f.next(); ok; fd, ok = f.next() {
-		l.runtime.allocate(f.padding(fd, len(b)) + 1)
-		b = append(b, make([]byte, f.padding(fd, len(b)))...)
-		l.chargeBytes(fd.size)
-		switch fd.kind {
+	for field, ok := f.next(); ok; field, ok = f.next() {
+		l.runtime.allocate(f.padding(field, len(b)) + 1)
+		b = append(b, make([]byte, f.padding(field, len(b)))...)
+		l.chargeBytes(field.size)
+		switch field.kind {
 		case 'x':
 			b = append(b, 0)
 			continue
 		case 's', 'c':
 			s := l.checkString(arg)
-			size := fd.size
+			size := field.size
 			if size == 0 {
 				size = len(s)
 			}
@@ -119,26 +125,27 @@ func packStruct(l *nativeCall) []value {
 			}
 			l.chargeBytes(size)
 			b = append(b, s[:size]...)
-			if fd.kind == 's' {
+			if field.kind == 's' {
 				b = append(b, 0)
 			}
 		case 'f':
 			n := math.Float32bits(float32(l.checkNumber(arg)))
 			if math.IsNaN(l.checkNumber(arg)) {
-				n = 0xffc0 << 16 // see floatBits
+				n = 0xffc0 << 16 // the NaN of x86, because the bits differ between CPUs
 			}
-			b = f.appendInt(b, uint64(n), 4, false)
+			b = f.appendInt(b, uint64(n), 4, false /* negative */)
 		case 'd':
-			b = f.appendInt(b, floatBits(l.checkNumber(arg)), 8, false)
+			b = f.appendInt(b, floatBits(l.checkNumber(arg)), 8, false /* negative */)
 		default:
 			n := l.checkNumber(arg)
-			b = f.appendInt(b, toUint(n), fd.size, n < 0)
+			b = f.appendInt(b, toUint(n), field.size, n < 0)
 		}
 		arg++
 	}
 	return valueList(string(b))
 }
 
+// appendInt appends n in size bytes. Bytes beyond the eighth extend the sign.
 func (f *structFormat) appendInt(b []byte, n uint64, size int, negative bool) []byte {
 	start := len(b)
 	for i := range size {
@@ -181,10 +188,10 @@ func unpackStruct(l *nativeCall) []value {
 		l.argError(2, "data string too short")
 	}
 	var list []value
-	for fd, ok := f.next(); ok; fd, ok = f.next() {
-		at += f.padding(fd, at)
-		size := fd.size
-		if fd.kind == 's' {
+	for field, ok := f.next(); ok; field, ok = f.next() {
+		at += f.padding(field, at)
+		size := field.size
+		if field.kind == 's' {
 			size = 0
 			for at+size < len(data) && data[at+size] != 0 {
 				size++
@@ -193,7 +200,7 @@ func unpackStruct(l *nativeCall) []value {
 			if at+size >= len(data) {
 				l.fail("unfinished string in data")
 			}
-		} else if fd.kind == 'c' && size == 0 { // the previous field holds the length
+		} else if field.kind == 'c' && size == 0 { // the previous field holds the length
 			if len(list) == 0 || typeName(list[len(list)-1]) != "number" {
 				l.fail("format 'c0' needs a previous size")
 			}
@@ -204,11 +211,11 @@ func unpackStruct(l *nativeCall) []value {
 			l.argError(2, "data string too short")
 		}
 		l.chargeRead(size)
-		if fd.kind != 'x' {
-			list = append(list, f.decodeField(fd, data[at:at+size]))
+		if field.kind != 'x' {
+			list = append(list, f.decodeField(field, data[at:at+size]))
 		}
 		at += size
-		if fd.kind == 's' {
+		if field.kind == 's' {
 			at++
 		}
 		if len(list) > maxValues {
@@ -227,7 +234,7 @@ func (f *structFormat) decodeField(fd structField, s string) value {
 	case 'd':
 		return float64(math.Float64frombits(f.decodeUint(s)))
 	case 'b', 'h', 'l', 'i':
-		shift := 64 - 8*min(fd.size, 8)
+		shift := 64 - 8*min(fd.size, 8) // shifting left and back extends the sign
 		return float64(int64(f.decodeUint(s)<<shift) >> shift)
 	}
 	return float64(f.decodeUint(s))

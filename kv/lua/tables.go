@@ -4,6 +4,8 @@ import (
 	"strings"
 )
 
+// tableLibrary returns the library table. Its functions work on a table's list part, t.list, which
+// holds the values of the keys 1 to n.
 func (r *Runtime) tableLibrary() library {
 	return library{
 		"concat":   tableConcat,
@@ -18,6 +20,7 @@ func (r *Runtime) tableLibrary() library {
 	}
 }
 
+// tableConcat implements table.concat(t [, separator [, from [, to]]]).
 func tableConcat(l *nativeCall) []value {
 	separator := ""
 	if l.arg(2) != nil {
@@ -44,6 +47,7 @@ func tableConcat(l *nativeCall) []value {
 // movesPerStep is the number of list values that are shifted for one step.
 const movesPerStep = 16
 
+// tableInsert implements table.insert(t, [position,] value).
 func tableInsert(l *nativeCall) []value {
 	t := l.checkTable(1)
 	n := len(t.list)
@@ -54,12 +58,13 @@ func tableInsert(l *nativeCall) []value {
 	if l.argCount() == 3 {
 		at = l.checkInt(2)
 	}
-	if at < 1 || at > n || v == nil || l.runtime.checkReadOnly(t) { // the general case; rawSet rejects a read-only table
+	withinList := at >= 1 && at <= n && v != nil
+	if !withinList || l.runtime.checkReadOnly(t) { // the general case; rawSet rejects a read-only table
 		for i := n + 1; i > at; i-- {
 			l.charge(1)
-			l.runtime.rawSet(0, t, float64(i), t.at(i-1))
+			l.runtime.rawSet(noLine, t, float64(i), t.at(i-1))
 		}
-		l.runtime.rawSet(0, t, float64(at), v)
+		l.runtime.rawSet(noLine, t, float64(at), v)
 		return nil
 	}
 	l.charge((n - at) / movesPerStep) // the following values shift up
@@ -71,6 +76,7 @@ func tableInsert(l *nativeCall) []value {
 	return nil
 }
 
+// tableRemove implements table.remove(t [, position]).
 func tableRemove(l *nativeCall) []value {
 	t := l.checkTable(1)
 	n := len(t.list)
@@ -80,7 +86,7 @@ func tableRemove(l *nativeCall) []value {
 	}
 	v := t.list[at-1]
 	if l.runtime.checkReadOnly(t) {
-		l.runtime.rawSet(0, t, float64(at), nil) // raises the error for a read-only table
+		l.runtime.rawSet(noLine, t, float64(at), nil) // raises the error for a read-only table
 	}
 	l.charge((n - at) / movesPerStep)
 	copy(t.list[at-1:], t.list[at:])
@@ -89,6 +95,7 @@ func tableRemove(l *nativeCall) []value {
 	return valueList(v)
 }
 
+// maxN implements table.maxn, which returns the largest positive numeric key, or 0.
 func maxN(l *nativeCall) []value {
 	largest := 0.0
 	l.runtime.chargeTraversal(l.checkTable(1))
@@ -132,7 +139,7 @@ func forEachInList(l *nativeCall) []value {
 type sorter struct {
 	call *nativeCall
 	list []value
-	less value
+	less value // the script's comparison function; nil for the operator <
 }
 
 func sortTable(l *nativeCall) []value {
@@ -142,7 +149,7 @@ func sortTable(l *nativeCall) []value {
 		s.less = l.checkFunction(2)
 	}
 	if l.runtime.checkReadOnly(t) {
-		l.runtime.rawSet(0, t, 1.0, nil) // raises the error for a read-only table
+		l.runtime.rawSet(noLine, t, 1.0, nil) // raises the error for a read-only table
 	}
 	s.sort(0, len(t.list)-1)
 	t.trim() // the comparison function may have changed the table
@@ -152,7 +159,7 @@ func sortTable(l *nativeCall) []value {
 func (s *sorter) sortsBefore(a, b value) bool {
 	s.call.charge(1)
 	if s.less == nil {
-		return s.call.runtime.less(0, a, b)
+		return s.call.runtime.less(noLine, a, b)
 	}
 	return isTruthy(valueAt(s.call.runtime.call(s.less, a, b), 0))
 }

@@ -17,7 +17,7 @@ type function struct {
 	proto    *proto
 	upvalues []*cell
 
-	unscanned argumentSet // for a library function; see the variable unscanned
+	unscanned argumentSet // the string arguments that are not charged by length when a library function is called
 }
 
 // cell holds a local variable that closures capture.
@@ -37,7 +37,7 @@ type table struct {
 	first        int             // all items before this position are removed
 	meta         *table
 	readOnly     bool
-	libraryState bool // readOnly is set only to detect changes; see loadedLibrary
+	libraryState bool // a library's functions share it; readOnly is then set only to detect changes
 }
 
 // item is a key and its value. A removed key stays with a nil value, because a traversal may
@@ -124,9 +124,9 @@ func (t *table) set(key, v value) {
 	}
 	n := len(t.list)
 	switch i := listIndex(f, n+1); {
-	case i == 0 || (i > n && v == nil):
+	case i == 0 || (i > n && v == nil): // not a key of the list part, or the removal of the key after it
 		t.setItem(key, v)
-	case i > n:
+	case i > n: // the key extends the list part
 		t.takeItem(key)
 		t.list = append(t.list, v)
 		t.extendList()
@@ -210,7 +210,7 @@ func (t *table) addItem(key, v value) {
 			}
 		}
 	}
-	t.items = append(t.items, item{key, v})
+	t.items = append(t.items, item{key: key, v: v})
 	t.live++
 	switch n := len(t.items); {
 	case t.index != nil:

@@ -5,8 +5,9 @@ package timerslack
 // strings, because that import would delay the initialization of this package.
 func startsDaemon(args []string) bool {
 	const cli = "redis-cli" // pingd invoked through a symlink with this name is a subcommand
+	invokedAsCLI := len(args) > 0 && len(args[0]) >= len(cli) && args[0][len(args[0])-len(cli):] == cli
 	switch {
-	case len(args) == 0 || (len(args[0]) >= len(cli) && args[0][len(args[0])-len(cli):] == cli):
+	case len(args) == 0 || invokedAsCLI:
 		return false
 	case len(args) == 1:
 		return true
