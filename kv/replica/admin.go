@@ -82,9 +82,9 @@ func (r *Replica) removeAsLeader(ctx context.Context, name string) error {
 	if !r.route().Self {
 		return ErrNoLeader
 	}
-	s, ok := r.members.Server(name)
-	_, announced := r.fsm.Member(name)
-	if !ok && !announced {
+	s, inConfiguration := r.members.Server(name)
+	_, hasRecord := r.fsm.Member(name)
+	if !inConfiguration && !hasRecord {
 		return fmt.Errorf("remove %q: %w", name, ErrUnknown)
 	}
 	if name == r.cfg.Name {
@@ -93,8 +93,8 @@ func (r *Replica) removeAsLeader(ctx context.Context, name string) error {
 		}
 		return errors.Join(errLeaderTransferring, r.transferAsLeader(ctx, ""))
 	}
-	if ok {
-		if err := membership.Await(ctx, "remove member", r.raftNode().RemoveServer(s.ID, 0, membership.ChangeWait)); err != nil {
+	if inConfiguration {
+		if err := membership.Await(ctx, "remove member", r.raftNode().RemoveServer(s.ID, 0 /* prevIndex: any */, membership.ChangeWait)); err != nil {
 			return err
 		}
 	}

@@ -90,6 +90,8 @@ const deleteRoom = 8 << 20
 // checkDiskAndMemory is the leader's part of admitWrite. level is the log format version of cmds.
 func (r *Replica) checkDiskAndMemory(cmds []engine.Command, level uint8) (engine.Admission, error) {
 	level = max(level, r.fsm.Level()) // an entry never has a lower version than the log
+	// diskRefusal is set while disks are nearly full. The less space is left, the fewer commands
+	// the policy admits.
 	why := r.diskRefusal.Load()
 	if why == nil {
 		return r.engine.Admit(cmds, level), nil
@@ -114,9 +116,11 @@ func (r *Replica) checkDiskAndMemory(cmds []engine.Command, level uint8) (engine
 	return a, nil
 }
 
-// refusesBlockedClient reports whether a lack of disk space has refused a blocking command that
-// carries a token. An earlier attempt with that token may have popped an element. The client's node
-// retries after a refusal of the complete group, but would treat an error reply as the final outcome.
+// refusesBlockedClient reports whether a lack of disk space has refused a blocking command, such as
+// BLPOP, that carries a ONCE token. The token lets a retry receive the reply of an earlier attempt,
+// which may have popped an element. The client's node retries after a refusal of the complete
+// group, but would treat an error reply as the final outcome. In a.Cmds, a refused command is
+// replaced by a Literal reply.
 func refusesBlockedClient(cmds []engine.Command, a engine.Admission) bool {
 	if a.NoSpace == 0 {
 		return false

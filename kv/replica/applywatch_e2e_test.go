@@ -14,7 +14,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// exitInEntry terminates the process while it applies entry 7. how selects the kind of exit.
+// exitInEntry terminates the process while it applies entry 7 and records that in the marker file
+// at path. how selects the kind of exit: SIGKILL, a panic or a stack overflow in the entry, or a
+// panic in another goroutine.
 func exitInEntry(t *testing.T, how, path string) {
 	var recurse func()
 	recurse = func() { recurse(); recurse() }

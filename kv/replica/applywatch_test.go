@@ -43,8 +43,12 @@ func newTestWatch(t testing.TB, path string, apply func()) *applyWatch {
 	}
 }
 
+// isLikelyCause reports whether a node would blame the interrupted entry for its exit.
 func isLikelyCause(i Interruption) bool { return (&Suspect{Interruption: i}).Likely() }
 
+// An applyWatch records the entry that is being applied in a marker file, and reports an entry that
+// takes longer than stuckAfter. Many slow entries in a row must not be reported. One entry of 100 s
+// is logged twice: when it becomes stuck, and a minute later.
 func TestApplyWatchNoticesOnlyLongEntries(t *testing.T) {
 	for _, waiting := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -83,6 +87,8 @@ func TestApplyWatchNoticesOnlyLongEntries(t *testing.T) {
 	}
 }
 
+// The marker file names the entry in which earlier processes exited. Replaying the entries before
+// it must not erase that record.
 func TestMarkerKeepsInterruptionUntilEntryIsApplied(t *testing.T) {
 	path := filepath.Join(t.TempDir(), NodeMarkerFile)
 	earlier := Interruption{Index: 7, Term: 2, Attempts: 3, Longest: time.Minute, Crashed: true}
@@ -98,7 +104,8 @@ func TestMarkerKeepsInterruptionUntilEntryIsApplied(t *testing.T) {
 	}
 }
 
-// Truncating the file causes the same SIGBUS as a full or failed file system.
+// A node keeps applying entries when its memory-mapped marker file fails. Truncating the file
+// causes the same SIGBUS as a full or failed file system.
 func TestMarkerSurvivesFault(t *testing.T) {
 	path := filepath.Join(t.TempDir(), NodeMarkerFile)
 	applied := 0
@@ -131,8 +138,9 @@ func (b *logBuffer) String() string {
 	return b.text.String()
 }
 
-// The node names the entry before it applies it again, and advises dropping it only if it is
-// the likely cause.
+// The last process has exited while it applied an entry. The node logs the entry before it applies
+// it again, and advises dropping it only if it is the likely cause, which it is from the second
+// attempt on.
 func TestStartNamesInterruptedEntry(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -42,7 +42,8 @@ func (r *Replica) Backup(ctx context.Context, stale bool) (Point, io.ReadCloser,
 		}
 	}
 	// A newer snapshot may replace the one that is about to be opened.
-	for range 3 {
+	const attempts = 3
+	for range attempts {
 		p, rc, err := r.openSnapshot(ctx)
 		if !errors.Is(err, errSuperseded) {
 			return p, rc, err
@@ -61,7 +62,7 @@ func (r *Replica) catchUpWithLeader(ctx context.Context) error {
 	for {
 		index, err := r.leaderIndex(ctx)
 		if err == nil {
-			return r.fsm.Wait(ctx, index, 0)
+			return r.fsm.Wait(ctx, index, 0 /* any term */)
 		}
 		if !backoff.Sleep(ctx, retryInterval) {
 			return ErrNoLeader

@@ -18,7 +18,8 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// backup reads a complete backup and returns its keys with their string values.
+// backup reads a complete backup and returns its keys with their string values. If stale is set,
+// the node uses its own data without asking the leader.
 func (nd *node) backup(stale bool) (map[string]string, Point, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -70,7 +71,7 @@ func TestBackupIsOnePoint(t *testing.T) {
 			time.Sleep(10 * latency) // a few transfers
 			nd := c.nodes[round%3]
 			before := acked.Load()
-			got, point, err := nd.backup(false)
+			got, point, err := nd.backup(false /* stale */)
 			if err != nil {
 				t.Fatalf("backup of %s: %v", nd.name, err)
 			}
@@ -97,15 +98,15 @@ func TestBackupNeedsALeader(t *testing.T) {
 		leader.mustDo("SET", "k", "v")
 		follower := c.others(leader)[0]
 		testkit.Eventually(t, "the follower to have the key", func() bool {
-			got, _, err := follower.backup(true)
+			got, _, err := follower.backup(true /* stale */)
 			return err == nil && got["k"] == "v"
 		})
 		follower.isolate()
 		testkit.Eventually(t, "the node to lose its leader", func() bool { return follower.replica().route().Addr == "" })
-		if _, _, err := follower.backup(false); !errors.Is(err, ErrNoLeader) {
+		if _, _, err := follower.backup(false /* stale */); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("backup without a leader: %v", err)
 		}
-		got, _, err := follower.backup(true)
+		got, _, err := follower.backup(true /* stale */)
 		if err != nil || got["k"] != "v" {
 			t.Errorf("stale backup: %v, %v", got, err)
 		}
@@ -121,7 +122,7 @@ func TestBackupKeepsTheLog(t *testing.T) {
 		leader := c.form()
 		leader.mustDo("SET", "k", "first")
 		ctx := t.Context()
-		_, slowBackup, err := leader.replica().Backup(ctx, false)
+		_, slowBackup, err := leader.replica().Backup(ctx, false /* stale */)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +130,7 @@ func TestBackupKeepsTheLog(t *testing.T) {
 		for i := range testkit.Cases(4*minTrailing, 2*nearlyCaughtUp) {
 			leader.mustDo("SET", "k", fmt.Sprint(i))
 			if i%(2*minTrailing) == 0 {
-				if _, _, err := leader.backup(false); err != nil {
+				if _, _, err := leader.backup(false /* stale */); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -154,11 +155,11 @@ func TestBackupReusesUnchangedSnapshot(t *testing.T) {
 		leader := c.form()
 		testkit.Eventually(t, "the node to write its own member record", func() bool { _, ok := leader.replica().fsm.Member(leader.name); return ok })
 		leader.mustDo("SET", "k", "v")
-		_, first, err := leader.backup(false)
+		_, first, err := leader.backup(false /* stale */)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, second, err := leader.backup(false)
+		_, second, err := leader.backup(false /* stale */)
 		if err != nil || second.Index != first.Index {
 			t.Errorf("first backup at index %d, second at %d, %v; want the same index", first.Index, second.Index, err)
 		}
@@ -176,7 +177,7 @@ func TestBackupCanceled(t *testing.T) {
 		leader := c.form()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, rc, err := leader.replica().Backup(ctx, false); err == nil {
+		if _, rc, err := leader.replica().Backup(ctx, false /* stale */); err == nil {
 			_, _ = io.Copy(io.Discard, rc)
 			_ = rc.Close()
 			t.Error("Backup succeeded with a canceled context")

@@ -33,9 +33,9 @@ func BenchmarkDo(b *testing.B) {
 		follower := c.others(leader)[0]
 		for _, bench := range []struct {
 			name     string
-			at       *node
+			at       *node // receives the commands
 			clients  int
-			pipeline int
+			pipeline int // commands per call of Do
 			words    []string
 		}{
 			{"incr", leader, 1, 1, []string{"INCR", "k"}},
@@ -64,6 +64,8 @@ func BenchmarkDo(b *testing.B) {
 				for range bench.clients {
 					wg.Go(func() {
 						var out engine.Replies
+						// The clients share b.N commands. Each takes one pipeline at a time while
+						// any commands are left.
 						for left.Add(-int64(bench.pipeline)) > -int64(bench.pipeline) {
 							out.Reset()
 							if err := bench.at.replica().Do(context.Background(), cmds, &out); err != nil {

@@ -8,6 +8,8 @@ import (
 	"pingd/integration/testkit"
 )
 
+// A node without join addresses forms a cluster of one, and keeps its data and cluster ID across a
+// restart with either log store.
 func TestSingleNodeCluster(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"wal", "bolt"} {
@@ -35,6 +37,8 @@ func TestSingleNodeCluster(t *testing.T) {
 	}
 }
 
+// Three nodes that expect each other form one cluster in whatever order they start. Every node then
+// serves writes and reads, and knows the Redis address of every member.
 func TestThreeNodesFormOneClusterInAnyOrder(t *testing.T) {
 	for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}, {1, 2, 0}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {

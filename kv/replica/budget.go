@@ -12,10 +12,12 @@ import (
 // capacityInterval is how often a leader looks for the member with the least memory.
 const capacityInterval = time.Second
 
-// entryBudget returns the execution budget of the next entry, which has size bytes of commands.
-// required is set if the entry may fill the memory. It then needs a budget even if none of its
-// commands does, because memory has to be checked before each command. Only the proposer's
-// goroutine calls entryBudget.
+// entryBudget returns the execution budget of the next entry, which has size bytes of commands. The
+// budget is stored in the entry, so every node postpones the same commands when it is used up.
+//
+// required is set if the entry may fill the memory, no keys are evicted to make room, and every
+// member supports budgets. The entry then needs a budget even if none of its commands does, because
+// memory has to be checked before each command. Only the proposer's goroutine calls entryBudget.
 func (r *Replica) entryBudget(size int) (budget engine.Budget, required bool) {
 	if now := r.cfg.Clock(); now >= r.nextCapacityUpdate {
 		r.nextCapacityUpdate = now + capacityInterval
@@ -47,7 +49,9 @@ func (r *Replica) doPostponed(ctx context.Context, cmds []engine.Command, from i
 	switch {
 	case err == nil || from == 0:
 		return err
-	case errors.Is(err, ErrUncertain) || slices.ContainsFunc(rest, blocksWithToken): // see refusesBlockedClient
+	case errors.Is(err, ErrUncertain) || slices.ContainsFunc(rest, blocksWithToken):
+		// A blocking command with a ONCE token must be retried, because an earlier attempt may
+		// have popped an element. An error reply would count as its final outcome.
 		return ErrUncertain
 	}
 	for range rest {

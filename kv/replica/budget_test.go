@@ -59,7 +59,7 @@ func TestPostponedCommandsRunOnceAndInOrder(t *testing.T) {
 				key := fmt.Sprint("n", client)
 				cmds := slices.Repeat([]engine.Command{command("EVAL", "for i = 1, 60000 do end return redis.call('incr', KEYS[1])", "1", key)}, commands)
 				cmds[endlessAt] = command("EVAL", "while true do redis.call('incr', KEYS[1]) end", "1", key)
-				replies, err := nodes[client%3].pipeline(t, client%2 == 1, cmds)
+				replies, err := nodes[client%3].pipeline(t, client%2 == 1 /* byStart */, cmds)
 				if err != nil || len(replies) != commands {
 					t.Errorf("client %d: %q, %v", client, replies, err)
 					return
@@ -89,6 +89,8 @@ func TestMemoryIsCheckedBeforeEachCommand(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newBudgetCluster(t, engine.Limit{Bytes: 1 << 20})
 		const oom = "-" + engine.OutOfMemory
+		// Two values of this size exceed the limit, and so does one bitmap of 10,000,000 bits. Each
+		// pipeline below continues with the data that the one before has left.
 		half := strings.Repeat("x", 600_000)
 		for _, nd := range c.nodes {
 			for _, byStart := range []bool{false, true} {
@@ -119,7 +121,8 @@ func TestMemoryIsCheckedBeforeEachCommand(t *testing.T) {
 	})
 }
 
-// A command that the leader could afford must not kill a smaller follower.
+// A command that the leader could afford must not kill a follower with less memory. The follower
+// has 100 MiB, so a SETRANGE that allocates 50 MB has to be refused.
 func TestSmallestMemberDecidesTheBudget(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"pingd/integration/testkit"
 )
 
+// WAIT on a follower must not count a node that is cut off and lacks the last write, even though
+// the follower's own commit index does not include that write yet.
 func TestWaitCountsOnlyNodesThatHaveTheWrite(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -38,7 +40,7 @@ func TestNewLeadersIndexCoversAcknowledgedWrites(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *Config) { cfg.CommitTimeout, cfg.RouteWait = 3*time.Second, time.Second })
-		disks := withDisks(c)
+		disks := withDisks(c) // lets the test make each node's disk hang
 		old := c.form()
 		c.awaitVoters(3)
 		old.mustDo("SET", "k", "1")

@@ -16,6 +16,7 @@ const clockTolerance = time.Minute
 // once, and then no key until real time has caught up with log time.
 func (r *Replica) now() time.Time { return r.cfg.Now().Add(time.Duration(r.clockError.Load())) }
 
+// clockHint is the command that the log suggests for fixing a wrong clock.
 const clockHint = "timedatectl set-ntp true   (without systemd: chronyd -q)"
 
 // compareClocks updates the correction that now adds to this node's clock.

@@ -322,6 +322,7 @@ func (nd *node) start() {
 	}
 }
 
+// replica returns the running Replica, or nil while the node is down.
 func (nd *node) replica() *Replica {
 	nd.mu.Lock()
 	defer nd.mu.Unlock()
@@ -374,6 +375,7 @@ func (nd *node) kill() {
 	nd.cancel()
 }
 
+// machine returns the name of the node's machine on the simulated network.
 func (nd *node) machine() string {
 	machine, _, _ := net.SplitHostPort(nd.addr)
 	return machine
@@ -427,6 +429,7 @@ func (nd *node) mustDo(words ...string) string {
 	return reply
 }
 
+// command builds a command of a RESP2 client from its name and arguments.
 func command(words ...string) engine.Command {
 	c := engine.Command{Proto: 2}
 	for _, w := range words {

@@ -7,8 +7,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// A new node whose configuration was copied from a member is refused, and both it and the leader name
-// that member. It joins once its address is corrected.
+// A new node advertises the bus address of a member, as if its configuration had been copied from
+// that member. It is refused, and both it and the leader name the member. It joins once its address
+// is corrected.
 func TestAdvertisedAddressOfAMember(t *testing.T) {
 	for _, owner := range []string{"leader", "follower", "dead follower"} {
 		t.Run(owner, func(t *testing.T) {

@@ -43,8 +43,12 @@ func (r *Replica) loadInstance() (string, error) {
 		return "", err
 	}
 	var storedIdentity string
-	if _, err := r.store.Fact(dirIdentityFact, &storedIdentity); err != nil || r.store.DirIdentity == storedIdentity || r.store.DirIdentity == "" {
+	if _, err := r.store.Fact(dirIdentityFact, &storedIdentity); err != nil {
 		return instance, err
+	}
+	// The directory is the original, or the file system cannot identify directories.
+	if r.store.DirIdentity == storedIdentity || r.store.DirIdentity == "" {
+		return instance, nil
 	}
 	r.formerMembers, err = lastMembers(r.store)
 	if err != nil {
@@ -57,6 +61,8 @@ func (r *Replica) loadInstance() (string, error) {
 	if _, err := r.store.Fact(pendingInstanceFact, &next); err != nil {
 		return "", err
 	}
+	// The new instance is stored, so that it stays the same if the copy restarts before it is
+	// readmitted.
 	if next.Place != r.store.DirIdentity {
 		next = pendingInstance{Place: r.store.DirIdentity, Instance: logstore.NewInstance()}
 		if err := r.store.SetFact(pendingInstanceFact, next); err != nil {
@@ -131,7 +137,9 @@ func (r *Replica) saveHistories(ctx context.Context) {
 	}
 }
 
-// clearanceRequest describes this process to the members that may have seen the node before.
+// clearanceRequest describes this process to the members that may have seen the node before. They
+// compare its term and log with what they have seen, and clear it to take part in Raft only if it
+// has forgotten nothing.
 func (r *Replica) clearanceRequest() (q membership.ClearanceRequest, err error) {
 	q = membership.ClearanceRequest{Name: r.cfg.Name, Instance: r.cfg.Self.Instance, Former: r.formerInstance, Incarnation: r.incarnation}
 	if q.Term, err = r.store.Stable().GetUint64([]byte("CurrentTerm")); err != nil && err.Error() != "not found" { // Raft's own key

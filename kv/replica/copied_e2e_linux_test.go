@@ -8,8 +8,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// The other tests of copies do not ask the file system whether a directory is a copy. This test
-// needs TMPDIR on a file system that can detect copies, such as ext4, XFS or tmpfs.
+// A node that starts on a copy of a running node's data directory must exit. The other tests of
+// copies fake the identity of a directory, whereas this test asks the file system (realIdentities).
+// It needs TMPDIR on a file system that can detect copies, such as ext4, XFS or tmpfs.
 func TestFileSystemDetectsCopy(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

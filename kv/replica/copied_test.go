@@ -16,6 +16,11 @@ import (
 	"pingd/kv/replica/membership"
 )
 
+// These tests start nodes on copies and old images of data directories. Such a directory may lack
+// writes that its node has acknowledged, so it must never vote as that node. A copy is recognized by
+// its new files and rejoins as a new member. An image is recognized by the other nodes, which
+// remember how far they have seen each node get (its history).
+
 // restoreImage overwrites the files in dir with the files in image. The files keep their inodes, as
 // they do when a disk image is restored.
 func (c *cluster) restoreImage(image, dir string) {
@@ -111,6 +116,8 @@ func TestCopyReplacesItsOriginal(t *testing.T) {
 	})
 }
 
+// A cluster that is moved to new machines by copying all its directories starts again with its
+// data.
 func TestAllDirectoriesAreCopied(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

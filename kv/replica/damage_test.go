@@ -15,7 +15,7 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
-// flipBit flips one bit of a file.
+// flipBit flips one bit of a file. at is the offset of the byte, and bit is a mask.
 func flipBit(t *testing.T, path string, at int, bit byte) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -51,7 +51,7 @@ func TestFlippedBitNeverSpreads(t *testing.T) {
 					leader.mustDo("SET", fmt.Sprint("key", i), strings.Repeat("v", 10*i))
 				}
 				testkit.Eventually(t, "the follower to have all keys", func() bool {
-					got, _, err := victim.backup(true) // this takes a snapshot
+					got, _, err := victim.backup(true /* stale */) // this takes a snapshot
 					return err == nil && len(got) == keys
 				})
 				leader.mustDo("SET", "after", "the snapshot")
@@ -71,6 +71,7 @@ func TestFlippedBitNeverSpreads(t *testing.T) {
 						if err != nil {
 							t.Fatal(err)
 						}
+						// The zeros at the end of a file are preallocated space, not data.
 						at, bit := r.IntN(len(bytes.TrimRight(b, "\x00"))), byte(1)<<r.IntN(8)
 						flipBit(t, path, at, bit)
 						t.Logf("%s: bit %#x of byte %d", filepath.Base(path), bit, at)

@@ -71,6 +71,8 @@ func (p *watchedPeer) countElections(duration time.Duration) (n int) {
 
 func neverAsleep() time.Duration { return 0 }
 
+// Without delays, a live peer never counts as failed, and a dead peer does after the minimum
+// timeout of 150 ms plus jitter.
 func TestDetectorOnCalmMachine(t *testing.T) {
 	for seed := range uint64(50) {
 		p := newWatchedPeer(seed)
@@ -84,6 +86,7 @@ func TestDetectorOnCalmMachine(t *testing.T) {
 	}
 }
 
+// Silence during which this node was not scheduled must not count against the peer.
 func TestDetectorIgnoresTimeWithoutCPU(t *testing.T) {
 	for seed := range uint64(50) {
 		p := newWatchedPeer(seed)
@@ -96,6 +99,8 @@ func TestDetectorIgnoresTimeWithoutCPU(t *testing.T) {
 	}
 }
 
+// Late heartbeats lengthen the timeout, so that they cause few elections. The timeout returns to
+// its minimum after a calm minute.
 func TestDetectorLearnsDelays(t *testing.T) {
 	if testing.Short() {
 		t.Skip("computes for long in one goroutine")
@@ -141,6 +146,8 @@ func TestDetectorOnStarvedMachine(t *testing.T) {
 	}
 }
 
+// The next heartbeat is at the next multiple of the 50 ms interval, unless that is less than a
+// quarter of an interval away.
 func TestHeartbeatsAreAligned(t *testing.T) {
 	beat := time.Unix(1000, 0)
 	for _, tt := range []struct{ after, wait time.Duration }{{0, 50 * ms}, {ms, 49 * ms}, {37 * ms, 13 * ms}, {38 * ms, 62 * ms}, {49 * ms, 51 * ms}} {

@@ -69,6 +69,8 @@ func (w *writeTimer) elapsed(now time.Time, busy time.Duration) time.Duration {
 	if busy < w.busy { // a new write has begun
 		w.descheduled = 0
 	}
+	// Checks come every watchInterval. A gap of more than two intervals means that the process did
+	// not run.
 	if late := now.Sub(w.lastCheck) - 2*watchInterval; late > 0 && !w.lastCheck.IsZero() {
 		w.descheduled += late
 	}
@@ -105,7 +107,8 @@ func (r *Replica) updateDiskRefusal(diskLow bool) {
 			unfit++
 		}
 	}
-	if lowDiskNames != "" && voters-unfit < voters/2+1 && why == "" {
+	fitMajority := voters-unfit >= voters/2+1
+	if lowDiskNames != "" && !fitMajority && why == "" {
 		why = "the disks of too many nodes are nearly full:" + lowDiskNames
 	}
 	before := r.diskRefusal.Load()

@@ -45,6 +45,7 @@ func (d *disk) StoreLogs(entries []*raft.Log) error {
 // StoreLog is required by the interface, but Raft's cache calls only StoreLogs.
 func (d *disk) StoreLog(e *raft.Log) error { return d.StoreLogs([]*raft.Log{e}) }
 
+// hang makes writes block until thaw.
 func (d *disk) hang() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -62,13 +63,16 @@ func (d *disk) thaw() {
 	}
 }
 
+// fail makes writes return err; nil ends the failure.
 func (d *disk) fail(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.err = err
 }
 
-// withDisks gives every node of c a disk of its own.
+// withDisks gives every node of c a faulty disk of its own, and returns the disks by node. With the
+// default reserve, a disk counts as nearly full below 192 MiB of free space, and as full below 80
+// MiB.
 func withDisks(c *cluster) map[*node]*disk {
 	disks := map[*node]*disk{}
 	for _, nd := range c.nodes {
@@ -91,6 +95,8 @@ func withDisks(c *cluster) map[*node]*disk {
 	return disks
 }
 
+// A leader whose disk hangs is replaced, keeps serving by forwarding, and becomes a follower when
+// the disk responds again.
 func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		// The default RouteWait covers DiskSlow and one election, but not a split vote.
@@ -157,6 +163,7 @@ func TestLeaderWithHungAndFullDiskIsReplaced(t *testing.T) {
 	})
 }
 
+// A node exits with ErrStalled when a write hangs for longer than Config.DiskStall.
 func TestStalledDiskStopsNode(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -184,6 +191,8 @@ func TestStalledDiskStopsNode(t *testing.T) {
 	})
 }
 
+// A leader exits after a write error. Clients keep incrementing a counter meanwhile (startLoad),
+// and no acknowledged increment may be lost.
 func TestFailedWriteEndsNodeAndLosesNothing(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -191,7 +200,7 @@ func TestFailedWriteEndsNodeAndLosesNothing(t *testing.T) {
 		disks := withDisks(c)
 		leader := c.form()
 		c.awaitVoters(3)
-		l := startLoad(c, 6)
+		l := startLoad(c, 6 /* clients */)
 		testkit.Eventually(t, "progress", func() bool { return l.count() > 30 })
 		broken := errors.New("input/output error")
 		disks[leader].fail(broken)
@@ -254,6 +263,8 @@ func TestNoWriteIsRefusedWhileLeaderWithFullDiskTransfers(t *testing.T) {
 	})
 }
 
+// While all disks are nearly full, writes that may grow the data fail with MISCONF on every node.
+// The error is ErrNoSpace on the leader and ErrRefused on a follower.
 func TestWritesAreRefusedWhileDisksAreNearlyFull(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -292,6 +303,8 @@ func TestWritesAreRefusedWhileDisksAreNearlyFull(t *testing.T) {
 	})
 }
 
+// A follower with a full disk stops appending entries and cannot become the leader. It catches up
+// when there is space again.
 func TestFollowerWithFullDiskCatchesUpLater(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

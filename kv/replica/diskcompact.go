@@ -2,9 +2,10 @@ package replica
 
 import "time"
 
-// lowDiskCompactor takes the snapshots of a node whose disk is nearly full. Backends keep renewing
-// their registrations, which grows the log, so old segments have to be freed. A snapshot needs
-// space itself, however, and an attempt that does not fit would fill the disk completely.
+// lowDiskCompactor takes the snapshots of a node whose disk is nearly full. The log grows even
+// while most writes are refused, because backends keep renewing the keys with which they register.
+// Old segments (the files of the log) therefore have to be freed. A snapshot needs space itself,
+// however, and an attempt that does not fit would fill the disk completely.
 type lowDiskCompactor struct {
 	r         *Replica
 	notBefore time.Time // earliest time of the next attempt
@@ -21,7 +22,7 @@ const (
 )
 
 // compact takes a snapshot if that frees disk space or the log has become long, provided that the
-// snapshot fits. keepSnapshots calls it regularly.
+// snapshot fits. Replica.keepSnapshots calls it regularly while the disk is nearly full.
 func (c *lowDiskCompactor) compact() {
 	r := c.r
 	if time.Now().Before(c.notBefore) {
@@ -62,7 +63,7 @@ func (c *lowDiskCompactor) compact() {
 	}
 	c.warned = false
 	r.snapshotRequested.Store(false)
-	if err := c.snapshot(trailing, needed > free, shrunk); err != nil {
+	if err := c.snapshot(trailing, needed > free /* dropBefore */, shrunk /* dropAfter */); err != nil {
 		c.notBefore = time.Now().Add(snapshotRetry)
 		r.log.Warn("could not take a snapshot", "err", err)
 		return
@@ -71,7 +72,9 @@ func (c *lowDiskCompactor) compact() {
 	c.notBefore = time.Now().Add(2 * diskSpaceInterval) // until freeBytes is current again
 }
 
-// snapshot takes a snapshot. It removes the older snapshots before that, after that, or both.
+// snapshot takes a snapshot and keeps the last trailing entries of the log. dropBefore removes the
+// older snapshots first, to make room for the new one. dropAfter removes them afterwards, which
+// frees space if the data has shrunk.
 func (c *lowDiskCompactor) snapshot(trailing uint64, dropBefore, dropAfter bool) error {
 	if dropBefore {
 		if err := c.dropOlderSnapshots(); err != nil {

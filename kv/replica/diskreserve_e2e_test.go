@@ -52,8 +52,9 @@ func smallDisk(nd *node, size *atomic.Int64, segmentBytes int) (used func() int6
 	return used
 }
 
-// Renewals fill one segment after another while the disk stays below the reserve. Each new segment
-// takes the disk below the floor until a snapshot has freed the previous segment.
+// Writes to pingd's own keys, such as renewals of registrations, are accepted even when less than
+// the reserve is free. Here they fill one log segment after another. Each new segment leaves too
+// little space for a further one (diskFloor), until a snapshot has freed the previous segment.
 func TestLowDiskKeepsUpWithRenewals(t *testing.T) {
 	if testing.Short() {
 		t.Skip("reads and writes large files")
@@ -85,7 +86,8 @@ func TestLowDiskKeepsUpWithRenewals(t *testing.T) {
 	})
 }
 
-// The disk has no space for a snapshot until the older snapshot is removed.
+// On a completely full disk, DEL must lead to free space. That takes a new snapshot, for which
+// there is no room until the older snapshot is removed.
 func TestDeletingDataFreesAFullDisk(t *testing.T) {
 	if testing.Short() {
 		t.Skip("reads and writes large files")

@@ -13,7 +13,7 @@ import (
 
 // A follower forwards the commands of many clients as one group. On nearly full disks the leader
 // refuses the ordinary write in such a group, but must accept the renewal of a backend's
-// registration.
+// registration, which is a key under /app/servers/.
 func TestRenewalIsNotRefusedWithItsGroup(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -22,7 +22,7 @@ func TestRenewalIsNotRefusedWithItsGroup(t *testing.T) {
 		c.form()
 		c.awaitVoters(3)
 		for _, d := range disks {
-			d.free.Store(100 << 20)
+			d.free.Store(100 << 20) // below the default reserve, so the disk is nearly full
 		}
 		group := []engine.Command{command("SET", "k", "v"), command("SET", "/app/servers/a", "127.0.0.1:80"), command("DEL", "absent")}
 		time.Sleep(time.Second) // all nodes check their disks; the leader may change
@@ -46,7 +46,7 @@ func TestRegistrationsOutlastAnUnwritableLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testkit.Simulate(t, func(t *testing.T) {
-				var ahead atomic.Int64
+				var ahead atomic.Int64 // how far the clocks of all nodes are moved forward
 				c := newCluster(t, 3, func(cfg *Config) {
 					cfg.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 				})

@@ -8,6 +8,8 @@ import (
 	"time"
 )
 
+// The disk is low below 200 free bytes and full below 80. Each step sets the free space, waits for
+// one check, and gives the expected state and the total number of changes reported so far.
 func TestDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
@@ -26,16 +28,16 @@ func TestDiskSpace(t *testing.T) {
 			low, full bool
 			changes   int32
 		}{
-			{500, false, false, 0},
-			{200, false, false, 0},
-			{199, true, false, 1},
-			{205, true, false, 1}, // the state does not flap at the limit
-			{79, true, true, 2},
-			{-1, true, true, 2}, // an error leaves the state unchanged
-			{84, true, true, 2},
-			{150, true, false, 3},
-			{10, true, true, 4},
-			{1000, false, false, 5},
+			{free: 500},
+			{free: 200},
+			{free: 199, low: true, changes: 1},
+			{free: 205, low: true, changes: 1}, // the state does not flap at the limit
+			{free: 79, low: true, full: true, changes: 2},
+			{free: -1, low: true, full: true, changes: 2}, // an error leaves the state unchanged
+			{free: 84, low: true, full: true, changes: 2},
+			{free: 150, low: true, changes: 3},
+			{free: 10, low: true, full: true, changes: 4},
+			{free: 1000, changes: 5},
 		} {
 			free.Store(step.free)
 			time.Sleep(diskSpaceInterval)
@@ -50,6 +52,7 @@ func TestDiskSpace(t *testing.T) {
 	})
 }
 
+// A negative reserve disables the checks.
 func TestDiskSpaceWithoutReserve(t *testing.T) {
 	w := newDiskSpace(diskSpaceConfig{reserve: -1, floor: 80, free: func() (int64, error) { return 1, nil }, onChange: func() { t.Error("changed") }})
 	if w.isLow() || w.isFull() || w.freeBytes() != -1 {

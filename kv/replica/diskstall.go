@@ -11,8 +11,9 @@ import (
 
 // logStall tracks periods in which full disks keep the cluster from writing its log.
 //
-// No backend can renew its registration during a stall. If the first entry after the stall moved
-// log time to the present, all registrations would expire at once, and the proxies would have no
+// Backends register with the proxies through keys that expire unless they are renewed; such a key
+// is a lease. No backend can renew its lease during a stall. If the first entry after the stall
+// moved log time to the present, all leases would expire at once, and the proxies would have no
 // backends until the next renewals. So every node notes a stall, and the node that is the leader
 // when the stall ends first commits an entry that extends all leases. That entry carries the old
 // log time and ordinary commands, so nodes of every version apply it alike.
@@ -86,17 +87,18 @@ func (r *Replica) applyEntry(data []byte) (any, error) {
 func (r *Replica) extendLeases() error {
 	stamp := engine.Stamp{UnixMilli: r.engine.Now(), Level: 1}
 	if r.isNewTerm() { // the engine may lack entries of earlier terms
-		if _, err := r.commitEntry(fsm.AppendBatch(nil, stamp, 0)); err != nil {
+		if _, err := r.commitEntry(fsm.AppendBatch(nil, stamp, 0 /* groups */)); err != nil {
 			return err
 		}
 		stamp.UnixMilli = r.engine.Now()
 	}
 	cmds := r.engine.LeaseExtensions(r.now().UnixMilli())
 	for part := range slices.Chunk(cmds, extensionsPerEntry) {
-		// The proposer numbers the groups of r.incarnation, so these groups need a session of their own.
+		// The state machine detects repeated groups by incarnation and number. The proposer numbers
+		// the groups of r.incarnation, so these groups use its complement and their own numbers.
 		r.stall.extensions++
 		origin := fsm.Origin{Node: r.cfg.Name, Incarnation: ^r.incarnation, Number: r.stall.extensions, Oldest: r.stall.extensions}
-		data := fsm.AppendGroup(fsm.AppendBatch(nil, stamp, 1), origin, len(part))
+		data := fsm.AppendGroup(fsm.AppendBatch(nil, stamp, 1 /* groups */), origin, len(part))
 		for i := range part {
 			data = fsm.AppendCommand(data, &part[i])
 		}

@@ -52,25 +52,26 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	// round trip for each change between reading and writing. On the leader, reads after the last
 	// write stay out of the log and run locally, because committing the entry has just confirmed
 	// the leadership.
-	end := last + 1
-	if !a.isLeader || len(cmds) < len(original) {
+	end := last + 1 // cmds[first:end] go through the log
+	admissionPostponed := len(cmds) < len(original)
+	if !a.isLeader || admissionPostponed {
 		end = len(cmds)
 	}
 	if level > 1 {
 		level = min(level, r.wantedLevel(cmds[first:end])) // the reads that stay out of the log do not count
 	}
 	before := out.Len()
-	local, err := r.proposer.Write(ctx, cmds[first:end], level, out)
+	committedAsLeader, err := r.proposer.Write(ctx, cmds[first:end], level, out)
 	if err != nil {
 		return err
 	}
 	switch firstPostponed := first + out.Len() - before; {
-	case firstPostponed < end || len(cmds) < len(original): // the entry's budget or the admission has postponed commands
+	case firstPostponed < end || admissionPostponed: // commands without a reply were postponed by the entry's budget
 		return r.doPostponed(ctx, original, firstPostponed, out)
 	case end == len(cmds):
 		return nil
 	}
-	if local {
+	if committedAsLeader {
 		r.engine.ReadSettled(r.now().UnixMilli(), cmds[end:], out)
 		return nil
 	}

@@ -47,6 +47,17 @@
 //   - The bus is the listener and the connections through which nodes talk to each other.
 //   - Log time is the timestamp of the last applied entry. Keys expire by log time, so that they
 //     expire at the same entry on every node.
+//   - The prober (membership.Prober) regularly asks every other member for its state, such as its
+//     log position and free disk space, and remembers the last response and its time.
+//   - A control connection carries the short requests between two nodes that are neither Raft's
+//     own nor forwarded commands. Replica.control is the pool of these connections.
+//   - The route (Replica.route) is the leader as this node knows it. Its field Self is set if this
+//     node is the leader.
+//   - The budget of an entry limits the work and memory that its commands may use. Commands that no
+//     longer fit are postponed: they have no effect in that entry, and their node submits them again.
+//   - A node has diverged if a comparison has found that its data differs from the majority's.
+//   - Replica.spawn starts a goroutine that the node waits for when it stops. It starts nothing and
+//     returns false once the node is stopping.
 //
 // # Subpackages
 //
@@ -57,4 +68,13 @@
 //   - transport implements the bus.
 //   - logstore keeps the log, term, vote and snapshots on disk.
 //   - sim tests all of this on simulated networks, disks and clocks.
+//
+// # Tests
+//
+// Most tests of this package run real nodes in fake time on a simulated network (testkit.Simulate).
+// newCluster(t, n, tune) creates n nodes that are down, where tune may change the Config of all
+// nodes and a node's field cfg changes its own. The cluster's form starts the nodes and returns the
+// leader, and others(x) returns all nodes but x. A node's do and mustDo run one command and return
+// the RESP reply without its last CRLF. A node can be stopped gracefully (stop), killed (kill), or
+// cut off from the network (isolate) until heal.
 package replica

@@ -9,6 +9,7 @@ import (
 	"pingd/kv/engine"
 )
 
+// A follower that was cut off must not depose the leader or raise the term when it returns.
 func TestReturningNodeKeepsLeader(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -29,12 +30,15 @@ func TestReturningNodeKeepsLeader(t *testing.T) {
 	})
 }
 
+// readLocal runs a read on the node's own data, as for a READONLY client, and returns the RESP
+// reply.
 func (nd *node) readLocal(words ...string) (string, error) {
 	var out engine.Replies
 	err := nd.replica().ReadLocal([]engine.Command{command(words...)}, &out)
 	return string(out.Buf), err
 }
 
+// Local reads never return data that is older than Config.StaleBound.
 func TestLocalReadsKeepTheirBound(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -64,6 +68,7 @@ func TestLocalReadsKeepTheirBound(t *testing.T) {
 	})
 }
 
+// Contact with the leader is not enough for local reads: the node must also have its entries.
 func TestLocalReadsNeedCaughtUpNode(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -88,12 +93,14 @@ func TestLocalReadsNeedCaughtUpNode(t *testing.T) {
 	})
 }
 
+// Leadership transfers succeed while clients keep incrementing a counter (startLoad), and lose no
+// increment.
 func TestTransfersUnderLoadSucceed(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.form()
 		c.awaitVoters(3)
-		l := startLoad(c, 12)
+		l := startLoad(c, 12 /* clients */)
 		for i := range 6 {
 			before := l.count()
 			testkit.Eventually(t, "progress", func() bool { return l.count() > before+30 })
@@ -110,6 +117,7 @@ func TestTransfersUnderLoadSucceed(t *testing.T) {
 	})
 }
 
+// Failed transfers must leave nothing behind that blocks writes when the node is the leader again.
 func TestLeaderCommitsAfterFailedTransfers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -135,6 +143,8 @@ func TestLeaderCommitsAfterFailedTransfers(t *testing.T) {
 	})
 }
 
+// When the leader's process exits, its closed connections trigger an election long before the
+// election timeout.
 func TestCrashedLeaderIsReplacedWithoutTimeout(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

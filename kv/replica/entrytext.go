@@ -155,14 +155,16 @@ func summarizeArgs(args [][]byte) string {
 		}
 	})
 	words := []string{name}
-	rest := args[1+strings.Count(name, " "):]
+	rest := args[1+strings.Count(name, " "):] // the arguments after the command and its subcommand
 	for i, arg := range rest[:min(len(rest), maxShownArgs)] {
+		isScript := i == 0 && (name == "EVAL" || name == "SCRIPT LOAD")
+		isScriptName := i == 0 && (name == "EVALSHA" || name == "FCALL")
+		isKeyCount := i == 1 && (name == "EVAL" || name == "EVALSHA" || name == "FCALL")
+		isKey := len(arg) > 0 && keys[&arg[0]]
 		switch {
-		case i == 0 && (name == "EVAL" || name == "SCRIPT LOAD"):
+		case isScript:
 			words = append(words, quoteBounded(maskLuaStrings(arg), maxShownScript))
-		case i == 0 && (name == "EVALSHA" || name == "FCALL"), len(arg) > 0 && keys[&arg[0]]:
-			words = append(words, quoteBounded(arg, maxShownKey))
-		case i == 1 && (name == "EVAL" || name == "EVALSHA" || name == "FCALL"): // the number of keys
+		case isScriptName, isKeyCount, isKey:
 			words = append(words, quoteBounded(arg, maxShownKey))
 		default:
 			words = append(words, fmt.Sprintf("<%d B>", len(arg)))

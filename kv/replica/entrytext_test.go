@@ -12,6 +12,8 @@ import (
 	"pingd/kv/spec"
 )
 
+// The summary of a command goes into logs, so it shows keys and code but never a value. The table
+// maps each expected summary to its command, in which hunter2 stands for a secret.
 func TestSummarizeCommand(t *testing.T) {
 	for want, words := range map[string][]string{
 		`SET "a\x0a\x1b[m" <7 B>`:                         {"set", "a\n\x1b[m", "hunter2"},
@@ -32,8 +34,9 @@ func TestSummarizeCommand(t *testing.T) {
 	}
 }
 
-// A full store puts PINGD.FULL before a script, even if the client has wrapped it in ONCE. The
-// summary shows the script's command and hides the token.
+// A store whose memory is full wraps a script in the internal command PINGD.FULL, even if the
+// client has already wrapped it in ONCE. The summary shows the script's command and hides the ONCE
+// token.
 func TestSummaryLooksThroughNestedWrappers(t *testing.T) {
 	c := command("PINGD.FULL", "ONCE", "hunter2", "1000", "FCALL", "f", "1", "k")
 	if got, want := commandName(&c), "FCALL"; got != want {
@@ -63,6 +66,8 @@ func TestSummaryOfEveryCommandIsBounded(t *testing.T) {
 	}
 }
 
+// The summary of a large entry shows the first command of each name, so that one FLUSHALL among
+// many INCRs is seen.
 func TestSummaryShowsRareCommandOfLargeEntry(t *testing.T) {
 	cmds := slices.Repeat([]engine.Command{command("INCR", "n")}, 1000)
 	cmds[700] = command("FLUSHALL")

@@ -13,15 +13,16 @@ import (
 var (
 	// ErrUncertain means that the commands may have been applied, or may be applied later.
 	ErrUncertain  = proposer.ErrUncertain
-	ErrNoLeader   = proposer.ErrNoLeader
-	ErrTooLarge   = proposer.ErrTooLarge
-	ErrLargeReply = proposer.ErrLargeReply
-	ErrOverload   = proposer.ErrOverload
-	ErrClosed     = proposer.ErrClosed
-	ErrCanceled   = proposer.ErrCanceled
+	ErrNoLeader   = proposer.ErrNoLeader   // no leader could be reached in time
+	ErrTooLarge   = proposer.ErrTooLarge   // a command is too large for the log
+	ErrLargeReply = proposer.ErrLargeReply // a reply is too large to be passed between nodes
+	ErrOverload   = proposer.ErrOverload   // too many commands are waiting
+	ErrClosed     = proposer.ErrClosed     // the node is stopping
+	ErrCanceled   = proposer.ErrCanceled   // the caller's context is done
 	// ErrRefused means that the leader has refused forwarded commands. The text of the error gives
 	// the reason, for example the text of ErrNoSpace.
 	ErrRefused = proposer.ErrRefused
+	// ErrNoSpace means that disks are nearly full.
 	ErrNoSpace = errors.New("MISCONF writes that may grow the data are refused")
 	// ErrLevel means that a command needs a newer version of pingd on every node.
 	ErrLevel = errors.New("ERR command is not known to every node of the cluster yet")

@@ -31,6 +31,7 @@ type load struct {
 // loadPause is the time between two commands of a client.
 const loadPause = 10 * time.Millisecond
 
+// startLoad starts the given number of clients, spread over all nodes.
 func startLoad(c *cluster, clients int) *load {
 	l := &load{}
 	c.t.Cleanup(l.halt)
@@ -71,7 +72,9 @@ func (l *load) halt() {
 	l.wg.Wait()
 }
 
-// stopAndVerify stops the clients and compares their results with the final value of the counter, which it reads on nd.
+// stopAndVerify stops the clients and reads the counter on nd. No number may have been returned
+// twice, and the counter must include every acknowledged INCR and at most the uncertain ones in
+// addition.
 func (l *load) stopAndVerify(t *testing.T, nd *node) {
 	t.Helper()
 	l.halt()
@@ -176,6 +179,7 @@ func TestNoAcknowledgedWriteIsLostOrAppliedTwice(t *testing.T) {
 	}
 }
 
+// No acknowledged write is lost when all nodes are killed at once.
 func TestRestartOfAllKeepsEverything(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"wal", "bolt"} {
@@ -200,6 +204,8 @@ func TestRestartOfAllKeepsEverything(t *testing.T) {
 	}
 }
 
+// A node that has missed entries which are no longer in the log catches up from a snapshot, and has
+// the right data after a failover.
 func TestSnapshotRestoreAndFailover(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -219,7 +225,7 @@ func TestSnapshotRestoreAndFailover(t *testing.T) {
 		}
 		for _, nd := range c.nodes {
 			if r := nd.replica(); r != nil {
-				if err := r.takeSnapshot(1); err != nil {
+				if err := r.takeSnapshot(1 /* trailing entries */); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -245,6 +251,8 @@ func TestSnapshotRestoreAndFailover(t *testing.T) {
 	})
 }
 
+// The median pause in writes after kill -9 of the leader is at most 500 ms. Acknowledgements in the
+// first 20 ms do not count, because they may have been on their way already.
 func TestFailoverIsFast(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

@@ -32,6 +32,7 @@ func (r *Replica) fillRequest(name string, req *raft.AppendEntriesRequest) {
 		}
 		entries, size = append(entries, e), size+len(e.Data)+entryOverhead
 	}
+	// The entries are added only if this node is still the leader of the request's term.
 	if r.replicates(name, req.Term) { // otherwise the added entries may be the next leader's
 		req.Entries = entries
 	}

@@ -9,6 +9,9 @@ import (
 	"pingd/integration/testkit"
 )
 
+// Raft puts at most requestEntries entries into an AppendEntries request. fillRequest adds later
+// entries up to requestBytes, but only to a request of the current term that has reached Raft's
+// limit.
 func TestFillRequest(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

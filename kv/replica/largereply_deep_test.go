@@ -13,12 +13,13 @@ import (
 	"pingd/integration/testkit"
 )
 
-// The writes are applied although their replies do not fit into a frame.
+// A follower forwards writes whose replies exceed the largest frame that nodes can exchange. The
+// writes are applied, so the error must be ErrUncertain.
 func TestLargeRepliesToWrites(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.form()
-		leader.mustDo("SETRANGE", "large", "31457279", "x") // three of them do not fit into a frame
+		leader.mustDo("SETRANGE", "large", "31457279", "x") // a value of 30 MiB; three do not fit into a frame
 		writes := slices.Repeat([]engine.Command{command("GETEX", "large")}, 3)
 		if err := c.others(leader)[0].replica().Do(t.Context(), writes, &engine.Replies{}); !errors.Is(err, ErrUncertain) {
 			t.Errorf("three writes with large replies: %v", err)
@@ -31,7 +32,7 @@ func TestLargeRepliesToConcurrentReads(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.form()
-		leader.mustDo("SETRANGE", "large", "31457279", "x") // three of them do not fit into a frame
+		leader.mustDo("SETRANGE", "large", "31457279", "x") // a value of 30 MiB; three do not fit into a frame
 		leader.mustDo("SET", "small", "1")
 		f := c.others(leader)[0]
 		var wg sync.WaitGroup

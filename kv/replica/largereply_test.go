@@ -10,6 +10,8 @@ import (
 	"pingd/kv/replica/transport"
 )
 
+// A follower forwards reads whose replies exceed the largest frame that nodes can exchange. They
+// fail with ErrLargeReply.
 func TestLargeReplies(t *testing.T) {
 	if testing.Short() {
 		t.Skip("copies many megabytes")
@@ -18,7 +20,7 @@ func TestLargeReplies(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)
 		leader := c.form()
-		leader.mustDo("SETRANGE", "large", "31457279", "x") // three of them do not fit into a frame
+		leader.mustDo("SETRANGE", "large", "31457279", "x") // a value of 30 MiB; three do not fit into a frame
 		f := c.others(leader)[0]
 		reads := slices.Repeat([]engine.Command{command("GET", "large")}, 3)
 		if err := f.replica().Do(t.Context(), reads, &engine.Replies{}); !errors.Is(err, ErrLargeReply) {
@@ -41,7 +43,7 @@ func TestLargeMessages(t *testing.T) {
 		r := c.nodes[0].replica()
 		r.OnPublish(func(_, _ []byte) int64 { return 1 })
 		payload := make([]byte, transport.MaxFrame)
-		if n, err := r.Publish(t.Context(), []byte("c"), payload[10:]); n != 1 || err != nil {
+		if n, err := r.Publish(t.Context(), []byte("c"), payload[10:]); n != 1 || err != nil { // leaves room for the channel
 			t.Errorf("a message that just fits: %d, %v", n, err)
 		}
 		if _, err := r.Publish(t.Context(), []byte("c"), payload); !errors.Is(err, ErrLargeMessage) {

@@ -212,6 +212,8 @@ var (
 	errLeaderAlive    = errors.New("the leader does not refuse this node")
 )
 
+// appendRefusalQuery encodes the question whether l refuses connections: the term as a uvarint,
+// followed by the leader's name.
 func appendRefusalQuery(dst []byte, l followedLeader) []byte {
 	return append(binary.AppendUvarint(dst, l.term), l.name...)
 }
@@ -224,6 +226,8 @@ func parseRefusalQuery(b []byte) (l followedLeader, ok bool) {
 	return followedLeader{term: term, name: string(b[n:])}, true
 }
 
+// parseLogEnd decodes the named node's response to that question: the term and the index of its
+// last entry, as uvarints. It returns nil if b is malformed.
 func parseLogEnd(name string, b []byte) *logEnd {
 	term, n := binary.Uvarint(b)
 	if n <= 0 {
@@ -315,7 +319,7 @@ var errNotFollowing = errors.New("this node follows another leader, or its disk 
 // does it when it receives TimeoutNow, the request that a leader sends to its successor. So the
 // node sends that request to itself over the bus.
 func (r *Replica) startElection(l followedLeader) error {
-	if current, ok := r.followedLeader(); !ok || current != l || r.diskHangs.Load() || r.avoidsElection(false) {
+	if current, ok := r.followedLeader(); !ok || current != l || r.diskHangs.Load() || r.avoidsElection(false /* isTransfer */) {
 		return errNotFollowing
 	}
 	self := transport.Target(r.cfg.Name, r.cfg.Self.Raft)

@@ -21,7 +21,9 @@ func init() {
 	_ = flag.Set("rapid.seed", "1") // each run draws the same cases, unless the flag is given
 }
 
-// watchingFollowers is a set of followers that each watch the leader "l".
+// watchingFollowers is a set of fake followers that each run a leaderWatch on the leader "l". A
+// leaderWatch starts an election when the leader refuses connections from a majority and its node
+// has the longest log. The maps are by follower name. At first all logs end at index 10 in term 3.
 type watchingFollowers struct {
 	followers []string
 
@@ -153,25 +155,27 @@ func (c *watchingFollowers) awaitElections() []string {
 	return c.elections
 }
 
+// Each case changes the followers, closes their connections to the leader, and checks which
+// followers start an election.
 func TestLeaderWatch(t *testing.T) {
 	for name, c := range map[string]struct {
 		followers []string
 		change    func(w *watchingFollowers)
-		refuses   bool
-		want      string
+		refuses   bool   // the leader refuses new connections, as after its exit
+		want      string // the followers that start an election
 	}{
-		"equal logs: the lowest name wins":       {[]string{"a", "b"}, func(*watchingFollowers) {}, true, "[a]"},
-		"one log is longer":                      {[]string{"a", "b"}, func(w *watchingFollowers) { w.logs["b"] = logEnd{"b", 3, 11} }, true, "[b]"},
-		"one log ends in a later term":           {[]string{"a", "b"}, func(w *watchingFollowers) { w.logs["a"] = logEnd{"a", 2, 99} }, true, "[b]"},
-		"the leader only closed its connections": {[]string{"a", "b"}, func(*watchingFollowers) {}, false, "[]"},
-		"one node follows another leader":        {[]string{"a", "b"}, func(w *watchingFollowers) { w.leader["b"] = followedLeader{"x", "x:1", 3} }, true, "[]"},
-		"one node is in another term":            {[]string{"a", "b"}, func(w *watchingFollowers) { w.leader["b"] = followedLeader{"l", "l:1", 4} }, true, "[]"},
-		"one node does not respond":              {[]string{"a", "b"}, func(w *watchingFollowers) { w.mute["b"] = true }, true, "[]"},
-		"the leader is still exiting":            {[]string{"a", "b"}, func(w *watchingFollowers) { w.resets = 3 }, true, "[a]"},
-		"both logs grow during the query":        {[]string{"a", "b"}, func(w *watchingFollowers) { w.growing["a"], w.growing["b"] = true, true }, true, "[a]"},
-		"three of five are enough":               {[]string{"a", "b", "c", "d"}, func(w *watchingFollowers) { w.mute["d"] = true }, true, "[a]"},
-		"two of five are too few":                {[]string{"a", "b", "c", "d"}, func(w *watchingFollowers) { w.mute["c"], w.mute["d"] = true, true }, true, "[]"},
-		"one of two is too few":                  {[]string{"a"}, func(*watchingFollowers) {}, true, "[]"},
+		"equal logs: the lowest name wins":       {followers: []string{"a", "b"}, change: func(*watchingFollowers) {}, refuses: true, want: "[a]"},
+		"one log is longer":                      {followers: []string{"a", "b"}, change: func(w *watchingFollowers) { w.logs["b"] = logEnd{node: "b", term: 3, index: 11} }, refuses: true, want: "[b]"},
+		"one log ends in a later term":           {followers: []string{"a", "b"}, change: func(w *watchingFollowers) { w.logs["a"] = logEnd{node: "a", term: 2, index: 99} }, refuses: true, want: "[b]"},
+		"the leader only closed its connections": {followers: []string{"a", "b"}, change: func(*watchingFollowers) {}, refuses: false, want: "[]"},
+		"one node follows another leader":        {followers: []string{"a", "b"}, change: func(w *watchingFollowers) { w.leader["b"] = followedLeader{name: "x", addr: "x:1", term: 3} }, refuses: true, want: "[]"},
+		"one node is in another term":            {followers: []string{"a", "b"}, change: func(w *watchingFollowers) { w.leader["b"] = followedLeader{name: "l", addr: "l:1", term: 4} }, refuses: true, want: "[]"},
+		"one node does not respond":              {followers: []string{"a", "b"}, change: func(w *watchingFollowers) { w.mute["b"] = true }, refuses: true, want: "[]"},
+		"the leader is still exiting":            {followers: []string{"a", "b"}, change: func(w *watchingFollowers) { w.resets = 3 }, refuses: true, want: "[a]"},
+		"both logs grow during the query":        {followers: []string{"a", "b"}, change: func(w *watchingFollowers) { w.growing["a"], w.growing["b"] = true, true }, refuses: true, want: "[a]"},
+		"three of five are enough":               {followers: []string{"a", "b", "c", "d"}, change: func(w *watchingFollowers) { w.mute["d"] = true }, refuses: true, want: "[a]"},
+		"two of five are too few":                {followers: []string{"a", "b", "c", "d"}, change: func(w *watchingFollowers) { w.mute["c"], w.mute["d"] = true, true }, refuses: true, want: "[]"},
+		"one of two is too few":                  {followers: []string{"a"}, change: func(*watchingFollowers) {}, refuses: true, want: "[]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -193,7 +197,7 @@ func TestLeaderThatAcceptsOneVoterStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatchingFollowers(t, "a", "b")
 		synctest.Wait()
-		w.disconnect(true)
+		w.disconnect(true /* refuses */)
 		w.mu.Lock()
 		w.accepted["b"] = true // a firewall between a and the leader
 		w.mu.Unlock()
@@ -203,12 +207,13 @@ func TestLeaderThatAcceptsOneVoterStays(t *testing.T) {
 	})
 }
 
+// A node starts at most one election per electionPause, however often its connection closes.
 func TestElectionsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatchingFollowers(t, "a", "b")
 		for range 10 {
 			synctest.Wait()
-			w.disconnect(true)
+			w.disconnect(true /* refuses */)
 			time.Sleep(refusalTimeout)
 		}
 		if got := w.awaitElections(); len(got) != 1 {
@@ -219,7 +224,7 @@ func TestElectionsAreRateLimited(t *testing.T) {
 		}
 		time.Sleep(electionPause)
 		synctest.Wait()
-		w.disconnect(true)
+		w.disconnect(true /* refuses */)
 		if got := w.awaitElections(); len(got) != 2 {
 			t.Errorf("%v started elections", got)
 		}
@@ -237,20 +242,22 @@ func TestNextLeaderIsWatched(t *testing.T) {
 		synctest.Wait()
 		w.mu.Lock()
 		for name := range w.leader {
-			w.leader[name] = followedLeader{"m", "m:1", 4}
+			w.leader[name] = followedLeader{name: "m", addr: "m:1", term: 4}
 		}
-		w.leader["a"] = followedLeader{"m", "m:1", 4}
+		w.leader["a"] = followedLeader{name: "m", addr: "m:1", term: 4}
 		w.mu.Unlock()
 		w.changes["a"] <- struct{}{}
 		w.changes["b"] <- struct{}{}
 		synctest.Wait()
-		w.disconnect(true)
+		w.disconnect(true /* refuses */)
 		if got := fmt.Sprint(w.awaitElections()); got != "[a]" {
 			t.Errorf("%v started elections", got)
 		}
 	})
 }
 
+// The query between two leaderWatches survives encoding, and truncated messages are rejected. 0x80
+// is an incomplete uvarint.
 func TestRefusalQuery(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := followedLeader{name: rapid.String().Draw(t, "name"), term: rapid.Uint64().Draw(t, "term")}

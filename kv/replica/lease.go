@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// This file implements the read lease of readIndex. A voter that has accepted a heartbeat votes for
+// no other node for an election timeout. So for a part of that time (readIndex.lease) after a
+// majority has accepted heartbeats, the leader can serve reads without asking the voters.
+
 // heartbeatTimes records, for each voter, when the leader sent the last heartbeat that the voter
 // accepted.
 type heartbeatTimes struct {
@@ -46,6 +50,7 @@ func (r *readIndex) quorumAge() (age time.Duration, ok bool) {
 	return r.quorumAgeOf(&s)
 }
 
+// quorumAgeOf is quorumAge for a state that the caller has already read.
 func (r *readIndex) quorumAgeOf(s *leaderState) (time.Duration, bool) {
 	if !s.isLeader {
 		return 0, false
@@ -69,13 +74,14 @@ func (r *readIndex) quorumAgeOf(s *leaderState) (time.Duration, bool) {
 	if len(sentTimes) < needed {
 		return 0, false
 	}
+	// The newest heartbeats that complete a majority count, and the oldest of them gives the age.
 	slices.Sort(sentTimes)
 	return r.clock() - sentTimes[len(sentTimes)-needed], true
 }
 
-// indexFromLease returns the result of get if the lease is valid. It reads the commit index before
-// the clock. Anything that another leader acknowledges comes after the lease has run out, and
-// therefore after this call.
+// indexFromLease returns the commit index and term at which reads may be served, if the lease is
+// valid. It reads the commit index before the clock. Anything that another leader acknowledges
+// comes after the lease has run out, and therefore after this call.
 func (r *readIndex) indexFromLease() (index, term uint64, ok bool) {
 	if r.lease <= 0 {
 		return 0, 0, false

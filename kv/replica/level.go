@@ -59,6 +59,8 @@ func (r *Replica) levelFor(cmds []engine.Command) (uint8, error) {
 	switch {
 	case supported < r.cfg.levelOf(cmds):
 		return 0, fmt.Errorf("%w: node %s runs an older version of pingd; upgrade it, or remove it", ErrLevel, common.olderNode)
+	// A member may support more than is certain, but a command has already waited for it in vain,
+	// and the commands can do with the level that is certain.
 	case supported > common.atLeast && common.atLeast >= r.cfg.levelOf(cmds) && r.stoppedWaitingFor(common.unknownNode):
 		return common.atLeast, nil
 	case supported > common.atLeast:
@@ -150,11 +152,11 @@ func (r *Replica) memberLevel(name string, useRecord bool) levelRange {
 	switch {
 	case running && state.Level > 0:
 		return levelRange{atLeast: state.Level, atMost: max(state.Level, recorded)}
-	case recorded == 0 && running:
+	case recorded == 0 && running: // it runs 0.2 or older, and has no usable record
 		return levelRange{atLeast: 1, atMost: lastUnreportedLevel}
-	case recorded == 0:
+	case recorded == 0: // nothing is known
 		return levelRange{atLeast: 1, atMost: math.MaxUint8}
-	case running:
+	case running: // it runs 0.2 or older, whatever its record says
 		return levelRange{atLeast: min(recorded, lastUnreportedLevel), atMost: recorded}
 	}
 	return levelRange{atLeast: recorded, atMost: recorded}

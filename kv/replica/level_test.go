@@ -25,6 +25,8 @@ func levelWithNewGetSet(cmds []engine.Command) uint8 {
 	return 1
 }
 
+// A command of log format version 2 is refused while one node supports only version 1, and works
+// once that node is upgraded. cfg.level sets the version that a node supports.
 func TestCommandNeedsVersionOnEveryNode(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -33,6 +35,8 @@ func TestCommandNeedsVersionOnEveryNode(t *testing.T) {
 		old.cfg = func(cfg *Config) { cfg.level = 1 }
 		c.form()
 		c.awaitVoters(3)
+		// announced returns a condition: every node knows that old has the given level and the
+		// others have level 2.
 		announced := func(level uint8) func() bool {
 			return func() bool {
 				for _, nd := range c.nodes {
@@ -176,7 +180,9 @@ func TestReplayingFollowerAssumesNoOlderMember(t *testing.T) {
 				resume := make(chan struct{})
 				defer close(resume)
 				replaying.cfg = func(cfg *Config) {
-					cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine { return stalledReplay{m, replayed, resume} }
+					cfg.Observe = func(m fsm.StateMachine) fsm.StateMachine {
+						return stalledReplay{StateMachine: m, after: replayed, resume: resume}
+					}
 				}
 				replaying.start()
 				r := replaying.replica()
@@ -205,9 +211,12 @@ func TestReplayingFollowerAssumesNoOlderMember(t *testing.T) {
 	}
 }
 
+// scriptCommands want the highest level that all members support, but can run at a lower one.
 var scriptCommands = []engine.Command{command("EVAL", "return 1", "0")}
 
-// A member has been added, but has neither announced itself nor responded to a probe.
+// A member has been added, but has neither announced itself nor responded to a probe. Commands that
+// the log already allows run at once, a script waits and then runs at the log's level, and a
+// command that needs a higher level fails with an error that clients retry.
 func TestMemberOfUnknownVersion(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

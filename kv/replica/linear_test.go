@@ -131,6 +131,7 @@ func checkLinearizable(t *testing.T, c *cluster) {
 	}
 }
 
+// runCounterOp runs o on the node and returns the counter's value. A missing key counts as 0.
 func (nd *node) runCounterOp(o counterOp) (int64, error) {
 	key := fmt.Sprintf("c%d", o.key)
 	if o.incr {
@@ -162,6 +163,8 @@ func TestIsolatedLeaderServesNoRead(t *testing.T) {
 	}
 }
 
+// checkIsolatedLeader cuts the leader off and writes a new value through its successor. The old
+// leader must not return the old value or acknowledge a write.
 func checkIsolatedLeader(t *testing.T, c *cluster) {
 	old := c.form()
 	old.mustDo("SET", "k", "old")

@@ -8,7 +8,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// A request to take over the leadership starts no election if its sender is not the leader.
+// TimeoutNow asks a node to start an election at once. It is refused unless its sender is the
+// leader, so that a delayed request of a former leader cannot depose the current one.
 func TestLateTransferRequestIsRefused(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -9,6 +9,9 @@ import (
 	"pingd/kv/replica/transport"
 )
 
+// A leader transfers its leadership only if it keeps losing TCP segments to both of its followers,
+// a and b. Each case gives the segment counts per sample for two minutes. The pause between
+// transfers starts at 30 s and doubles.
 func TestLossWatch(t *testing.T) {
 	clean, lossy := transport.Segments{Sent: 10}, transport.Segments{Sent: 10, Lost: 1}
 	always := func(s transport.Segments) func(int) transport.Segments {
@@ -24,7 +27,7 @@ func TestLossWatch(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		a, b func(sample int) transport.Segments
-		live []string
+		live []string        // the followers that respond
 		want []time.Duration // times of the transfers
 	}{
 		{"no loss", always(clean), always(clean), []string{"a", "b"}, nil},
@@ -40,7 +43,7 @@ func TestLossWatch(t *testing.T) {
 			began := time.Now()
 			for i := range 2 * time.Minute / watchInterval {
 				time.Sleep(watchInterval)
-				if watch.observe(map[string]transport.Segments{"a": tc.a(int(i)), "b": tc.b(int(i))}, tc.live, 3) {
+				if watch.observe(map[string]transport.Segments{"a": tc.a(int(i)), "b": tc.b(int(i))}, tc.live, 3 /* voters */) {
 					got = append(got, time.Since(began))
 				}
 			}

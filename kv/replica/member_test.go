@@ -36,6 +36,8 @@ func newJoiningCluster(t *testing.T, n int) *cluster {
 	return c
 }
 
+// Nodes that have joined a cluster of one become voters, and keep serving when its founder is
+// killed.
 func TestJoinedNodesSurviveTheFirstNode(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -76,6 +78,8 @@ func (c *cluster) awaitFirstLeader() {
 	testkit.Eventually(c.t, "the first node to lead", func() bool { return c.nodes[0].replica().IsLeader() })
 }
 
+// A node that has lost its disk rejoins under its name. A removed node exits, whether it was a
+// follower or the leader, and the last voter cannot be removed.
 func TestRemovedAndWipedNodes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -149,6 +153,7 @@ func TestLeaderRemovesItself(t *testing.T) {
 	})
 }
 
+// A follower that restarts at a new address stays a member, and the leader learns the address.
 func TestNodeChangesItsAddress(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -207,7 +212,7 @@ func TestPublishReachesEveryNode(t *testing.T) {
 		for _, nd := range c.nodes {
 			nd.replica().OnPublish(func(channel, payload []byte) int64 {
 				got.Store(nd.name+" "+string(channel)+" "+string(payload), true)
-				return 2
+				return 2 // subscribers on each of the three nodes
 			})
 		}
 		if n, err := c.nodes[1].replica().Publish(t.Context(), []byte("news"), []byte("hello")); err != nil || n != 6 {
@@ -239,6 +244,8 @@ func TestKeysExpireOnEveryNode(t *testing.T) {
 	})
 }
 
+// On every node, each read of a pipeline sees the writes before it, and Do appends to the replies
+// that out already holds.
 func TestPipelinesMixReadsAndWrites(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -267,6 +274,7 @@ func TestPipelinesMixReadsAndWrites(t *testing.T) {
 	})
 }
 
+// Config.MaxCommand limits each command, not the sum of a pipeline.
 func TestLargeCommands(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -287,6 +295,8 @@ func TestLargeCommands(t *testing.T) {
 	})
 }
 
+// A cluster recovers when all nodes restart at other addresses, even at each other's. Each case
+// returns the new address of node i.
 func TestAllNodesChangeTheirAddresses(t *testing.T) {
 	t.Parallel()
 	for name, newAddr := range map[string]func(c *cluster, i int) string{
@@ -398,6 +408,7 @@ func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 	})
 }
 
+// Config.RemoveDead removes a silent member, but never leaves fewer than three voters.
 func TestDeadMemberIsRemovedWhileEnoughRemain(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -112,6 +112,8 @@ func (r *Replica) Members() []Member {
 // RunID returns this node's Member.RunID.
 func (r *Replica) RunID() string { return runID(r.cfg.Name, r.incarnation) }
 
+// runID derives a Member.RunID from a node's name and incarnation. It returns "" if the incarnation
+// is unknown.
 func runID(name string, incarnation uint64) string {
 	if incarnation == 0 {
 		return ""

@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// A run ID has Redis's format and differs for each node name and incarnation. Incarnation 0 means
+// that the process is unknown.
 func TestRunID(t *testing.T) {
 	if id := runID("s1", 0); id != "" {
 		t.Errorf("run ID of an unknown process = %q, want none", id)

@@ -14,8 +14,9 @@ import (
 	"pingd/kv/engine"
 )
 
-// Writes continue beyond the memory limit, at the leader and at a follower, while the leader
-// changes.
+// Clients write several times the memory limit, at the leader and at the followers, while the
+// leader changes. The data must stay within the limit and be equal on all nodes, and neither a
+// backend's registration nor a key in constant use may be evicted.
 func TestEvictionOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -28,7 +29,7 @@ func TestEvictionOnThreeNodes(t *testing.T) {
 		c.awaitReady()
 		leader.mustDo("SET", "/app/servers/a", "x")
 
-		var written, largest, increments atomic.Int64
+		var written, largest, increments atomic.Int64 // bytes written, peak memory on any node, acknowledged INCRs
 		ctx, stop := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		defer wg.Wait()
@@ -56,6 +57,7 @@ func TestEvictionOnThreeNodes(t *testing.T) {
 					}
 					for _, other := range c.nodes {
 						used := other.replica().Engine().Stats().Bytes
+						// This raises largest to used atomically.
 						for old := largest.Load(); used > old && !largest.CompareAndSwap(old, used); old = largest.Load() {
 						}
 					}
@@ -88,6 +90,8 @@ func TestEvictionOnThreeNodes(t *testing.T) {
 	})
 }
 
+// Without an eviction policy, a store over its limit refuses the commands that need memory, without
+// writing them to the log.
 func TestNoEviction(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		const oom = "-OOM command not allowed when used memory > 'maxmemory'.\r\n"

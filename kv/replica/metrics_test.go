@@ -8,6 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 )
 
+// Sync durations are counted in the right buckets: two up to 0.1 ms (bucket 0), one up to 3.2 ms
+// (bucket 5), and one beyond the last bound.
 func TestSyncTimes(t *testing.T) {
 	m, err := newMetrics(nil, func() Status { return Status{} })
 	if err != nil {
@@ -31,6 +33,7 @@ func TestSyncTimes(t *testing.T) {
 	}
 }
 
+// The metrics are exported from a node's status, and can be registered only once.
 func TestMetrics(t *testing.T) {
 	registry := prometheus.NewPedanticRegistry()
 	m, err := newMetrics(registry, func() Status {

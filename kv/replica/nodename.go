@@ -25,6 +25,8 @@ const nameFact = "name"
 // NodeName returns the name of the node that a data directory belongs to. It returns "" if no node
 // has used the directory, or if the directory cannot be read, in which case New reports the reason.
 func NodeName(dir string, log *slog.Logger) string {
+	// A node that is rebuilding itself has moved its store aside, so the record of the rebuild has
+	// the name.
 	if d, _ := readDivergence(dir); d.Step == stepMoving || d.Step == stepJoining {
 		return d.Name
 	}
@@ -32,10 +34,11 @@ func NodeName(dir string, log *slog.Logger) string {
 		return ""
 	}
 	var name string
-	kind, err := logstore.ReadFact(dir, nameFact, &name)
+	kind, err := logstore.ReadFact(dir, nameFact, &name) // kind is the kind of log store, or "" if there is none
 	if err != nil || name != "" || kind == "" {
 		return name
 	}
+	// An older version has written the directory, and has not stored the name.
 	store, err := logstore.Open(dir, kind, newRaftLogger(log))
 	if err != nil {
 		return ""
@@ -72,8 +75,8 @@ func (r *Replica) checkAndSaveName() error {
 }
 
 // inferName returns the node name of a directory that was written by an older version, which did
-// not store the name. It searches the founders, the newest snapshot and the log for a member with
-// the directory's instance, and returns "" if there is none.
+// not store the name. It searches the founders (the nodes that formed the cluster), the newest
+// snapshot and the log for a member with the directory's instance, and returns "" if there is none.
 func inferName(s *logstore.Store) (name string, err error) {
 	var instance string
 	if found, err := s.Fact(instanceFact, &instance); err != nil || !found {
@@ -130,8 +133,12 @@ func nameInLog(s *logstore.Store, instance string) (string, error) {
 		if l.Type != raft.LogCommand {
 			continue
 		}
+		e, err := dec.Entry(l.Data)
+		if err != nil || e.Kind != fsm.KindMember {
+			continue
+		}
 		var n fsm.NodeInfo
-		if e, err := dec.Entry(l.Data); err != nil || e.Kind != fsm.KindMember || json.Unmarshal(e.Payload, &n) != nil {
+		if json.Unmarshal(e.Payload, &n) != nil {
 			continue
 		}
 		if n.Instance == instance {

@@ -27,8 +27,8 @@ func TestDirectoryKeepsTheNameOfItsNode(t *testing.T) {
 				_, ok := nd.replica().fsm.Member(nd.name)
 				return ok
 			})
-			if i == 1 {
-				if err := nd.replica().takeSnapshot(1); err != nil {
+			if i == 1 { // one node has its record in a snapshot, the others only in the log
+				if err := nd.replica().takeSnapshot(1 /* trailing entries */); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -17,6 +17,7 @@ func notified(c chan struct{}) bool {
 	}
 }
 
+// A notifier signals each current listener, merges changes into one signal, and never blocks.
 func TestNotifier(t *testing.T) {
 	var h notifier
 	h.notify() // without listeners

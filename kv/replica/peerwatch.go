@@ -47,6 +47,8 @@ func newPeerWatch(r *Replica) *peerWatch {
 func (w *peerWatch) run(ctx context.Context) {
 	for last := time.Now(); ; {
 		planned := w.detector.nextCheckIn()
+		// A leader wakes for each heartbeat. A follower does too, unless its detector wants an
+		// earlier check.
 		if interval := w.detector.minTimeout / heartbeatsPerTimeout; w.sendsHeartbeats || planned >= interval {
 			planned = untilNextHeartbeat(time.Now(), interval)
 		}
@@ -91,7 +93,8 @@ func (w *peerWatch) check(took, planned time.Duration) {
 	case target.leader != "":
 		silence = time.Since(node.LastContact())
 	}
-	failed := w.detector.check(took, max(took-planned, w.r.store.WriteDuration()), silence)
+	asleep := max(took-planned, w.r.store.WriteDuration()) // Raft receives nothing during a write either
+	failed := w.detector.check(took, asleep, silence)
 	w.setTimeout(w.detector.timeout())
 	switch {
 	case !failed:
@@ -101,9 +104,10 @@ func (w *peerWatch) check(took, planned time.Duration) {
 		w.r.raftTransport.Resign(target.term)
 		node.VerifyLeader() // fails after Resign, so Raft steps down
 		w.detector.reset()
-	case w.silentTerm.Swap(target.term) != target.term:
+	case w.silentTerm.Swap(target.term) != target.term: // the first check that finds this leader silent
 		w.r.log.Info("the leader is silent: starting an election", "leader", target.leader, "term", target.term, "silent_for", silence.Round(time.Millisecond))
 	}
+	// If silentTerm is set, this shortens Raft's timeouts, which makes Raft start the election.
 	w.r.updateRaftTimeouts()
 	w.sendsHeartbeats = isLeader && len(w.r.members.Servers()) > 1
 	if w.sendsHeartbeats && w.r.store.WriteDuration() < w.detector.minTimeout {

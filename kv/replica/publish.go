@@ -24,6 +24,7 @@ func (r *Replica) publishLocally(channel, payload []byte) int64 {
 // down misses them, as in Redis. An unresponsive node is sent the message but is not waited for
 // (see overdueAfter). After ErrLargeMessage, no subscriber has received the message.
 func (r *Replica) Publish(ctx context.Context, channel, payload []byte) (int64, error) {
+	// The message is the length of the channel as a uvarint, the channel and the payload.
 	msg := binary.AppendUvarint(make([]byte, 0, len(channel)+len(payload)+8), uint64(len(channel)))
 	msg = append(append(msg, channel...), payload...)
 	if len(msg) > transport.MaxFrame {
@@ -31,7 +32,7 @@ func (r *Replica) Publish(ctx context.Context, channel, payload []byte) (int64, 
 	}
 	type delivery struct {
 		subscribers chan int64 // receives once
-		overdue     time.Time
+		overdue     time.Time  // when to stop waiting for the response
 	}
 	var deliveries []delivery
 	for _, s := range r.members.Others() {
@@ -48,7 +49,7 @@ func (r *Replica) Publish(ctx context.Context, channel, payload []byte) (int64, 
 			subscribers <- int64(n)
 		})
 		if wait := remainingWait(conn); err == nil && wait > 0 {
-			deliveries = append(deliveries, delivery{subscribers, time.Now().Add(wait)})
+			deliveries = append(deliveries, delivery{subscribers: subscribers, overdue: time.Now().Add(wait)})
 		}
 	}
 	total := r.publishLocally(channel, payload)
@@ -70,6 +71,8 @@ func (r *Replica) Publish(ctx context.Context, channel, payload []byte) (int64, 
 	return total, nil
 }
 
+// handlePublish delivers a message from another node's Publish, and responds with the number of
+// subscribers as a uvarint.
 func (r *Replica) handlePublish(payload []byte, reply func(byte, []byte)) {
 	size, n := binary.Uvarint(payload)
 	if n <= 0 || size > uint64(len(payload)-n) {

@@ -34,7 +34,8 @@ func (r *Replica) updateRaftTimeouts() {
 	err := r.reloadRaft(func(c *raft.ReloadableConfig) {
 		node := r.raftNode()
 		_, leader := node.LeaderWithID()
-		if node.State() == raft.Follower && leader != "" && node.CurrentTerm() != r.peerWatch.silentTerm.Load() {
+		hasLiveLeader := node.State() == raft.Follower && leader != "" && node.CurrentTerm() != r.peerWatch.silentTerm.Load()
+		if hasLiveLeader {
 			c.HeartbeatTimeout = backstopFactor * r.peerWatch.detector.maxTimeout
 			c.ElectionTimeout = c.HeartbeatTimeout
 			return
@@ -63,7 +64,7 @@ func (r *Replica) reloadRaft(change func(*raft.ReloadableConfig)) error {
 	if r.raftConfig == (appliedRaftConfig{}) {
 		r.raftConfig.ReloadableConfig = node.ReloadableConfig()
 	}
-	after := appliedRaftConfig{r.raftConfig.ReloadableConfig, node.State() == raft.Leader}
+	after := appliedRaftConfig{ReloadableConfig: r.raftConfig.ReloadableConfig, isLeader: node.State() == raft.Leader}
 	change(&after.ReloadableConfig)
 	if after == r.raftConfig {
 		return nil

@@ -37,6 +37,8 @@ func (s raftLogSink) Accept(_ string, level hclog.Level, msg string, args ...any
 	if !s.log.Enabled(ctx, to) {
 		return
 	}
+	// An hclog.Format is a format string followed by its arguments, which slog would print as a
+	// list.
 	for i, a := range args {
 		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
 			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)

@@ -14,7 +14,10 @@ import (
 	"pingd/integration/testkit"
 )
 
-// testQuorum is a leader with its voters and its clock.
+// testQuorum is a fake leader with its voters b and c and its clock. The tests check when a
+// readIndex confirms the leadership for a read: after a round in which a majority says yes, or
+// within a lease after a majority has accepted heartbeats. Most tests use term 7 and commit index
+// 42.
 type testQuorum struct {
 	mu    sync.Mutex
 	state leaderState
@@ -33,6 +36,7 @@ func newTestQuorum(term, commit uint64) *testQuorum {
 	}
 }
 
+// readIndex returns a readIndex for the fake leader. A lease of 0 makes every read ask the voters.
 func (q *testQuorum) readIndex(t *testing.T, lease time.Duration) *readIndex {
 	t.Cleanup(q.spawns.Wait)
 	return newReadIndex(q, func() time.Duration { q.mu.Lock(); defer q.mu.Unlock(); return q.now }, lease)
@@ -59,7 +63,7 @@ func (q *testQuorum) askTerm(ctx context.Context, v raft.Server, _ uint64, vote 
 
 func TestMajorityConfirmsLeader(t *testing.T) {
 	for name, c := range map[string]struct {
-		b, c string
+		b, c string // the responses of the two voters
 		want error
 	}{
 		"both":               {"yes", "yes", nil},
@@ -166,6 +170,8 @@ func (q *testQuorum) accept(r *readIndex, id string, term uint64, ago time.Durat
 	r.heartbeatAccepted(id, term, q.now-ago)
 }
 
+// Each case records heartbeats with accept(r, voter, term, age) for a leader in term 7. The voters
+// would say no in a round, so a read succeeds only if the lease is valid.
 func TestLease(t *testing.T) {
 	for name, c := range map[string]struct {
 		do   func(q *testQuorum, r *readIndex)
@@ -202,6 +208,7 @@ func TestLease(t *testing.T) {
 	}
 }
 
+// With five voters, the leader needs two others, so the second newest heartbeat gives the age.
 func TestQuorumAgeOfFive(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		q := newTestQuorum(7, 42)
@@ -217,6 +224,7 @@ func TestQuorumAgeOfFive(t *testing.T) {
 	})
 }
 
+// Without a lease, even a fresh heartbeat does not replace a round.
 func TestNoLease(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		q := newTestQuorum(7, 42)

@@ -46,7 +46,9 @@ func (r *Replica) confirmRead(ctx context.Context) (read func([]engine.Command, 
 	return r.readFunc(byClock), nil
 }
 
-// readFunc returns the function that reads after a confirmation. byClock comes from awaitExpiry.
+// readFunc returns the function that reads after a confirmation. Normally a key is visible until a
+// log entry has removed it. If byClock is set, the log cannot be written, so the function also
+// hides the keys that expired more than fullDiskGrace ago.
 func (r *Replica) readFunc(byClock bool) func([]engine.Command, *engine.Replies) {
 	now := r.now()
 	if byClock {
@@ -74,6 +76,8 @@ const fullDiskGrace = 2*lowDiskInterval + time.Second
 func (r *Replica) awaitExpiry(ctx context.Context) (byClock bool, err error) {
 	for !r.logStalled() {
 		late := r.engine.Overdue(r.now().UnixMilli())
+		// On a nearly full disk, entries that expire keys are written only once per
+		// lowDiskInterval.
 		if late <= expiryGrace || (late <= 2*lowDiskInterval && r.space.isLow()) {
 			return false, nil
 		}
@@ -99,6 +103,8 @@ func (r *Replica) ReadLocal(cmds []engine.Command, out *engine.Replies) error {
 	if !ok || age > r.cfg.StaleBound {
 		return ErrStale
 	}
+	// Full disks have stalled the log, so backends could not renew their registrations. ReadStalled
+	// keeps those keys visible.
 	if r.stall.extensionNeeded.Load() {
 		r.engine.ReadStalled(r.now().UnixMilli(), cmds, out)
 		return nil
@@ -115,6 +121,7 @@ func (r *Replica) hasAppliedOwnTerm() bool {
 	return node != nil && term == node.CurrentTerm()
 }
 
+// leaderState implements readIndexNode.
 func (r *Replica) leaderState() leaderState {
 	node := r.raftNode()
 	if node == nil {
@@ -156,7 +163,9 @@ func (r *Replica) askTerm(ctx context.Context, voter raft.Server, term uint64, v
 	}
 }
 
-// handleTerm handles transport.KindTerm, the request of askTerm.
+// handleTerm handles transport.KindTerm, the request of askTerm. It confirms the term only if the
+// other members have cleared this process to vote, because a restored copy of a node may have
+// forgotten a later term.
 func (r *Replica) handleTerm(payload []byte, reply func(byte, []byte)) {
 	term, n := binary.Uvarint(payload)
 	node := r.raftNode()

@@ -31,7 +31,7 @@ func TestNodeIsReadyOnceItHasReplayedItsLog(t *testing.T) {
 		leader := c.form()
 		nd := c.others(leader)[0]
 		testkit.Eventually(t, "the node to be ready", func() bool { return nd.replica().Status().Ready })
-		if err := nd.replica().takeSnapshot(1); err != nil {
+		if err := nd.replica().takeSnapshot(1 /* trailing entries */); err != nil {
 			t.Fatal(err)
 		}
 		nd.stop()

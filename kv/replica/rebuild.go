@@ -235,6 +235,7 @@ func (b *rebuilder) recordRebuild(verdict *consistency.Report) (err error) {
 	}
 	now := b.r.cfg.Now().UTC()
 	record.Kept = now.Format(divergedDirLayout)
+	// Only the times of the last maxRebuilds rebuilds, including this one, are kept.
 	record.Rebuilds = append(slices.Clone(record.Rebuilds[max(0, len(record.Rebuilds)-maxRebuilds+1):]), now)
 	record.Peers = nil
 	for _, s := range b.r.members.Others() {
@@ -272,7 +273,7 @@ func (b *rebuilder) obstacle(verdict *consistency.Report) error {
 	for _, s := range r.members.Others() {
 		name := string(s.ID)
 		switch {
-		case !r.isReachable(name):
+		case !r.isReachable(name): // counts neither for nor against
 		case s.Suffrage != raft.Voter:
 			return fmt.Errorf("node %s is catching up, so too few voters would remain", name)
 		case slices.Contains(agreeing, name):

@@ -47,6 +47,7 @@ func (nd *node) compare(subject *node, want consistency.State) {
 
 func (nd *node) dataStatus() consistency.Status { return nd.replica().Status().Consistency }
 
+// awaitObstacle waits until the node reports a reason for not rebuilding itself that contains text.
 func (nd *node) awaitObstacle(text string) {
 	nd.c.t.Helper()
 	testkit.Eventually(nd.c.t, "the obstacle "+text, func() bool { return strings.Contains(nd.dataStatus().Waiting, text) })
@@ -77,8 +78,9 @@ func (nd *node) withFreeSpace() *atomic.Int64 {
 	return free
 }
 
-// The node founded the cluster and has no join addresses, so with an empty directory its flags
-// would make it form a cluster of its own.
+// A leader whose data differs from the majority's exits with ErrRebuild, and after its restart gets
+// the data from the next leader as a new instance. The node founded the cluster and has no join
+// addresses, so with an empty directory its flags would make it form a cluster of its own.
 func TestDivergedLeaderRebuildsItself(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -116,6 +118,8 @@ func TestDivergedLeaderRebuildsItself(t *testing.T) {
 	})
 }
 
+// A diverged node that cannot rebuild itself yet, first for lack of disk space and then of a
+// majority, serves no client and does not lead, but still votes.
 func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -134,15 +138,15 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 		checkOutOfService := func() {
 			t.Helper()
 			r, get := bad.replica(), []engine.Command{command("GET", "balance")}
-			_, _, backupErr := r.Backup(t.Context(), true)
+			_, _, backupErr := r.Backup(t.Context(), true /* stale */)
 			_, writeErr := bad.do("SET", "k", "v")
-			_, startErr := r.classifyRequest(t.Context(), &Request{Cmds: get}, false)
+			_, startErr := r.classifyRequest(t.Context(), &Request{Cmds: get}, false /* isLeader */)
 			for i, err := range []error{backupErr, writeErr, startErr, r.Do(t.Context(), get, &engine.Replies{}), r.ReadLocal(get, &engine.Replies{})} {
 				if !errors.Is(err, ErrDiverged) {
 					t.Errorf("call %d of a diverged node returns %v", i, err)
 				}
 			}
-			if r.Status().Ready || !r.avoidsElection(true) || good.replica().Transfer(t.Context(), bad.name) == nil {
+			if r.Status().Ready || !r.avoidsElection(true /* isTransfer */) || good.replica().Transfer(t.Context(), bad.name) == nil {
 				t.Error("a diverged node is ready, or may lead")
 			}
 		}
@@ -182,6 +186,8 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 	})
 }
 
+// A node does not rebuild itself a fourth time within an hour, or while a node with the majority's
+// data is unreachable.
 func TestObstaclesToRebuild(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -191,6 +197,8 @@ func TestObstaclesToRebuild(t *testing.T) {
 		c.transferTo(c.nodes[1])
 		nd.replica().Yield(true)
 		verdict := &consistency.Report{Nodes: []consistency.NodeResult{{Name: "n2", Finding: consistency.Agrees}, {Name: "n3", Finding: consistency.Agrees}}}
+		// awaitObstacle waits until a node with the given earlier rebuilds reports want, or no
+		// obstacle if want is empty.
 		awaitObstacle := func(want string, rebuilds ...time.Time) {
 			t.Helper()
 			b := &rebuilder{r: nd.replica(), record: divergence{Rebuilds: rebuilds}}

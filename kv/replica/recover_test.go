@@ -21,7 +21,8 @@ type recovered struct {
 	Saved string
 }
 
-// recoverDir runs the steps of a Recovery.
+// recoverDir runs the steps of a Recovery, as pingd recover does for the node called name. Unless
+// commit is set, it is a dry run.
 func recoverDir(t *testing.T, dir, name string, drop Drop, commit bool) (result recovered, err error) {
 	t.Helper()
 	r, err := OpenRecovery(dir, name, slog.New(slog.DiscardHandler))
@@ -68,7 +69,7 @@ func TestRecoverLostQuorum(t *testing.T) {
 				for i := range keys {
 					leader.mustDo("SET", fmt.Sprint("key", i), fmt.Sprint(i))
 				}
-				if _, _, err := survivor.backup(false); err != nil { // takes a snapshot
+				if _, _, err := survivor.backup(false /* stale */); err != nil { // takes a snapshot
 					t.Fatal(err)
 				}
 				for i := range keys {
@@ -82,17 +83,17 @@ func TestRecoverLostQuorum(t *testing.T) {
 				dir := survivor.config().Dir
 
 				// A dry run changes nothing.
-				described, err := recoverDir(t, dir, "n1", Drop{}, false)
+				described, err := recoverDir(t, dir, "n1", Drop{}, false /* commit */)
 				if err != nil || described.Keys != keys || described.Cluster != old || fmt.Sprint(described.Members) != "[n1 n2 n3]" || described.Written.IsZero() || described.Index < 2*keys {
 					t.Fatalf("dry run: %+v, %v", described, err)
 				}
-				if again, err := recoverDir(t, dir, "n1", Drop{}, false); err != nil || again.Index != described.Index || again.Keys != described.Keys {
+				if again, err := recoverDir(t, dir, "n1", Drop{}, false /* commit */); err != nil || again.Index != described.Index || again.Keys != described.Keys {
 					t.Fatalf("second dry run: %+v, %v", again, err)
 				}
-				if _, err := recoverDir(t, dir, "other", Drop{}, true); !errors.Is(err, ErrNotMember) {
+				if _, err := recoverDir(t, dir, "other", Drop{}, true /* commit */); !errors.Is(err, ErrNotMember) {
 					t.Fatalf("another name: %v", err)
 				}
-				done, err := recoverDir(t, dir, "n1", Drop{}, true)
+				done, err := recoverDir(t, dir, "n1", Drop{}, true /* commit */)
 				if err != nil || done.Index != described.Index || done.Keys != described.Keys {
 					t.Fatalf("recovery: %+v, %v", done, err)
 				}
@@ -146,12 +147,12 @@ func TestRecoverLostQuorum(t *testing.T) {
 // A Recovery refuses directories that do not belong to a stopped node.
 func TestRecoverRefuses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		if _, err := recoverDir(t, t.TempDir(), "n1", Drop{}, true); err == nil || !strings.Contains(err.Error(), "no node has stored anything") {
+		if _, err := recoverDir(t, t.TempDir(), "n1", Drop{}, true /* commit */); err == nil || !strings.Contains(err.Error(), "no node has stored anything") {
 			t.Errorf("an empty directory: %v", err)
 		}
 		c := newClusterOnDisk(t, 1, nil)
 		leader := c.form()
-		if _, err := recoverDir(t, leader.config().Dir, "n1", Drop{}, true); !errors.Is(err, ErrInUse) {
+		if _, err := recoverDir(t, leader.config().Dir, "n1", Drop{}, true /* commit */); !errors.Is(err, ErrInUse) {
 			t.Errorf("the directory of a running node: %v", err)
 		}
 	})

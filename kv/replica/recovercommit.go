@@ -12,6 +12,9 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
+// This file is the last step of a Recovery (the command pingd recover). Recovery.Replay has built
+// the data in memory, and Commit stores it as the only snapshot of a new cluster of one.
+
 // ErrRecoveryInterrupted means that a Recovery has begun to change the data directory and has not
 // finished.
 var ErrRecoveryInterrupted = errors.New("pingd recover was interrupted")
@@ -91,6 +94,7 @@ func (r *Recovery) Finish() error {
 	return r.clearPending()
 }
 
+// markPending records that a Commit has begun, which keeps the node from starting.
 func (r *Recovery) markPending() error {
 	// The snapshot takes an index of its own. So it is newer than every old snapshot, and
 	// no old snapshot can stand in for it if it is damaged.
@@ -103,6 +107,7 @@ func (r *Recovery) renameCluster() error {
 	return r.store.SetFact("cluster", map[string]string{"id": rand.Text()})
 }
 
+// writeSnapshot stores the replayed data with this node as the only member.
 func (r *Recovery) writeSnapshot() error {
 	index := r.pending.Index
 	alone := raft.Configuration{Servers: []raft.Server{{ID: r.self.ID, Address: r.self.Address}}}
@@ -132,6 +137,8 @@ func (r *Recovery) removeLog() error {
 	return logs.DeleteRange(first, last)
 }
 
+// clearPending removes the marker files, which name entries of the old log, and lets the node start
+// again.
 func (r *Recovery) clearPending() error {
 	for _, name := range []string{NodeMarkerFile, RecoverMarkerFile} {
 		_ = os.Remove(filepath.Join(r.dir, name)) // a leftover names an entry that is gone, and is ignored

@@ -22,6 +22,10 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
+// These tests write a log by hand and recover it without some of its commands.
+// recoverDir(t, dir, name, drop, commit) runs pingd recover, as a dry run unless commit is set.
+// "4:3" names the third command of entry 4, and the numbers in comments are log indexes.
+
 // logEpoch is the time of entry 0 of a logWriter. Each entry is one second later.
 var logEpoch = time.Date(2026, 3, 1, 14, 0, 0, 0, time.UTC)
 
@@ -35,8 +39,8 @@ type logWriter struct {
 	state   *fsm.FSM
 	data    *engine.Engine
 	members raft.Configuration
-	last    uint64
-	groups  uint64
+	last    uint64 // index of the last entry
+	groups  uint64 // number of the last group
 }
 
 // recoveryStore returns the kind of log store for case i of n. Recovering a write-ahead log reads
@@ -153,8 +157,10 @@ func valuesIn(t *testing.T, dir string, keys ...string) string {
 	return strings.Join(values, " ")
 }
 
-// skipDrop returns the Drop of --skip=index:number.
-func skipDrop(index uint64, number int) Drop { return Drop{Skip: []CommandRef{{index, number}}} }
+// skipDrop returns the Drop of --skip=index:number. Number 0 skips the complete entry.
+func skipDrop(index uint64, number int) Drop {
+	return Drop{Skip: []CommandRef{{Index: index, Number: number}}}
+}
 
 // writeMistake writes a log with a FLUSHALL among the commands of other clients, in entry 4.
 func writeMistake(w *logWriter) {
@@ -166,6 +172,7 @@ func writeMistake(w *logWriter) {
 	w.writeEach("SET c 1")                    // 7
 }
 
+// Each case drops a part of the log of writeMistake, first in a dry run and then for real.
 func TestRecoveryDrops(t *testing.T) {
 	if testing.Short() {
 		t.Skip("reads many files, which is slow")
@@ -181,7 +188,7 @@ func TestRecoveryDrops(t *testing.T) {
 		{"command", skipDrop(4, 3), "1 1 1 3", "4:3 FLUSHALL"},
 		{"until index", Drop{Until: 4}, "1 - - 1", "4:1 INCR, 4:2 SET, 4:3 FLUSHALL, 6:3 INCR, 7:1 SET"},
 		{"until time", Drop{UntilTime: timeOfEntry(4)}, "1 - - 1", "4:1 INCR, 4:2 SET, 4:3 FLUSHALL, 6:3 INCR, 7:1 SET"},
-		{"both", Drop{Until: 7, Skip: []CommandRef{{4, 3}, {2, 0}}}, "- 1 - 3", "2:1 SET, 4:3 FLUSHALL, 7:1 SET"},
+		{"both", Drop{Until: 7, Skip: []CommandRef{{Index: 4, Number: 3}, {Index: 2}}}, "- 1 - 3", "2:1 SET, 4:3 FLUSHALL, 7:1 SET"},
 	}
 	for i, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -211,6 +218,8 @@ func TestRecoveryDrops(t *testing.T) {
 	}
 }
 
+// A drop that names nothing in the log is refused and changes nothing. The keys are parts of the
+// errors.
 func TestRecoveryRefusesDrops(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -236,7 +245,8 @@ func TestRecoveryRefusesDrops(t *testing.T) {
 	})
 }
 
-// The entry to drop is part of the newest snapshot.
+// The entry to drop is part of the newest snapshot, so the recovery needs the older snapshot and
+// the log after it. Each case first removes the entries up to trimTo.
 func TestRecoveryStartsFromOlderSnapshot(t *testing.T) {
 	if testing.Short() {
 		t.Skip("reads many files, which is slow")
@@ -307,7 +317,7 @@ func TestRecoverySkipsEntryThatCannotBeDecoded(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newLogWriter(t, logstore.Bolt)
-		w.append(raft.LogCommand, []byte{1, 99})
+		w.append(raft.LogCommand, []byte{1, 99}) // not a valid entry
 		w.writeEach("SET a 1")
 		dir := w.close()
 		if _, err := recoverDir(t, dir, "n1", Drop{}, true); !errors.Is(err, fsm.ErrFormat) || !strings.Contains(err.Error(), "--skip=2") {

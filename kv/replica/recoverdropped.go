@@ -13,6 +13,10 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
+// This file lists the commands that a Recovery (the command pingd recover) loses, so that the
+// operator can review them or run them again. r.drop selects them: all entries from drop.Until on,
+// and the single entries or commands in drop.Skip.
+
 // LoggedCommand is a command in the log. It is valid only during the call that receives it.
 type LoggedCommand struct {
 	Ref  CommandRef // Number is 0 for a skipped entry that has no commands
@@ -51,7 +55,7 @@ func (r *Recovery) commandsOf(l *raft.Log, e *fsm.Entry) iter.Seq[*LoggedCommand
 			for position := range g.Cmds {
 				c.Ref.Number++
 				c.cmd, c.group, c.position = &g.Cmds[position], group, position
-				if !r.duplicates[groupRef{l.Index, group}] && !yield(&c) {
+				if !r.duplicates[groupRef{index: l.Index, group: group}] && !yield(&c) {
 					return
 				}
 			}
@@ -68,6 +72,8 @@ func (r *Recovery) EachLost(visit func(*LoggedCommand)) error {
 	return r.eachEntry(r.drop.firstIndex(), func(l *raft.Log, e *fsm.Entry) error {
 		if e == nil || len(e.Groups) == 0 {
 			undecodable := e == nil && l.Type == raft.LogCommand
+			// An entry without commands is listed if it is skipped by name, or if it cannot be
+			// decoded and may therefore hold commands.
 			if r.drop.Touches(l.Index) && (undecodable || !r.drop.isPastUntil(l.Index)) {
 				visit(&LoggedCommand{Ref: CommandRef{Index: l.Index}, Time: summarizeEntry(l).Time, entry: l})
 			}

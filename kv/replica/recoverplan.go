@@ -12,6 +12,9 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
+// This file plans a Recovery (the command pingd recover). It checks which entries the operator wants
+// to drop, and finds the snapshot from which the log can be replayed without them.
+
 // CommandRef names one command of a log entry, or the complete entry if Number is 0. The
 // commands of an entry are numbered from 1; a transaction is one command.
 type CommandRef struct {
@@ -142,7 +145,7 @@ func (r *Recovery) findDuplicates() error {
 		for i, g := range e.Groups {
 			id := fsm.Origin{Node: g.Origin.Node, Incarnation: g.Origin.Incarnation, Number: g.Origin.Number}
 			if seen[id] {
-				r.duplicates[groupRef{l.Index, i}] = true
+				r.duplicates[groupRef{index: l.Index, group: i}] = true
 			}
 			seen[id] = true
 		}

@@ -32,6 +32,8 @@ func (r *Recovery) Replay(ctx context.Context, onStuck func(EntrySummary, StuckE
 		return 0, err
 	}
 
+	// As on a running node, a marker file records each entry while it is applied, in case it
+	// crashes the process. earlier is the entry in which the last Recovery exited.
 	markerPath := filepath.Join(r.dir, RecoverMarkerFile)
 	earlier := readInterruption(markerPath)
 	marker, err := openApplyMarker(markerPath, earlier)
@@ -146,7 +148,8 @@ func startApplying(ctx context.Context, watch *applyWatch) (apply func(*raft.Log
 	}
 }
 
-// withoutDropped returns the entry to apply in place of l, or nil if there is none.
+// withoutDropped returns the entry to apply in place of l, or nil if there is none. e is l decoded,
+// or nil if l cannot be decoded.
 func (r *Recovery) withoutDropped(l *raft.Log, e *fsm.Entry) *raft.Log {
 	if l.Type != raft.LogCommand {
 		return nil
@@ -155,13 +158,13 @@ func (r *Recovery) withoutDropped(l *raft.Log, e *fsm.Entry) *raft.Log {
 		return l
 	}
 	kept := &raft.Log{Index: l.Index, Term: l.Term, Type: l.Type}
-	cut := r.drop.isPastUntil(l.Index)
+	pastUntil := r.drop.isPastUntil(l.Index)
 	switch {
-	case e != nil && e.Kind != fsm.KindBatch && cut:
+	case e != nil && e.Kind != fsm.KindBatch && pastUntil:
 		// Only the data goes back in time. The node may have joined after the cut, and
 		// needs its current record. The empty stamp keeps log time from advancing.
 		kept.Data = fsm.AppendPayload(nil, e.Kind, engine.Stamp{}, e.Payload)
-	case e == nil || len(e.Groups) == 0 || cut:
+	case e == nil || len(e.Groups) == 0 || pastUntil:
 		return nil
 	default:
 		// The groups stay, with an error reply in place of each skipped command. The state
@@ -194,6 +197,7 @@ func (r *Recovery) noteFailures(l *raft.Log, e *fsm.Entry, outcomes []fsm.Outcom
 			r.skipped = true
 			continue
 		}
+		// Only commands that ran after the first skipped command are of interest.
 		if !r.skipped || replies == nil || c.position >= replies.Len() || c.cmd.Literal != nil {
 			continue
 		}
@@ -202,7 +206,7 @@ func (r *Recovery) noteFailures(l *raft.Log, e *fsm.Entry, outcomes []fsm.Outcom
 		switch {
 		case len(reply) == 0:
 			r.failing[c.Ref] = "its entry has used up its budget; a later entry may repeat it"
-		case c.cmd.Txn != nil && (bytes.HasPrefix(reply, []byte("*-1")) || bytes.HasPrefix(reply, []byte("_"))):
+		case c.cmd.Txn != nil && (bytes.HasPrefix(reply, []byte("*-1")) || bytes.HasPrefix(reply, []byte("_"))): // EXEC's null reply in RESP2 or RESP3
 			r.failing[c.Ref] = "a watched key has another version"
 		case bytes.HasPrefix(reply, []byte("-")):
 			// The rest of the message may quote a value.

@@ -8,12 +8,17 @@ import (
 	"pingd/kv/replica/logstore"
 )
 
+// pingd recover can drop an entry only if it can replay the log from the older of the two
+// snapshots. So retainingLog removes fewer entries than Raft asks for. The numbers in comments are
+// log indexes.
 func TestCompactionKeepsEntriesAfterOlderSnapshot(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newLogWriter(t, logstore.Bolt)
 		defer w.close()
-		log := retainingLog{w.store.Logs, w.store.Snapshots, new(atomic.Bool)}
+		log := retainingLog{Log: w.store.Logs, snapshots: w.store.Snapshots, retain: new(atomic.Bool)}
 		log.retain.Store(true)
+		// remove asks to delete the entries from..to, and checks where the log begins afterwards; 0
+		// means that it is empty.
 		remove := func(from, to, wantFirst uint64) {
 			t.Helper()
 			w.check(log.DeleteRange(from, to))

@@ -17,12 +17,14 @@ const (
 	LostFile = "dropped.txt"
 )
 
-// saveOldFiles keeps what is about to be dropped: the files of the store, and a list of the
-// commands.
+// saveOldFiles is the first step of Recovery.Commit. It keeps what the recovery is about to drop: a
+// copy of the store's files, and a list of the dropped commands.
 func (r *Recovery) saveOldFiles() error {
 	// After an interrupted Commit the first copy stays, because only it has the old cluster ID.
 	// That copy is outdated if 0.2, which ignores a pending Commit, has extended the log since.
-	if _, err := os.Stat(r.Saved()); err != nil || r.pending.Index != r.Index+1 {
+	_, err := os.Stat(r.Saved())
+	hasCurrentCopy := err == nil && r.pending.Index == r.Index+1
+	if !hasCurrentCopy {
 		r.pending.Saved = ""
 		if !r.drop.Any() {
 			return nil

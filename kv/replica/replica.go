@@ -30,7 +30,7 @@ type Replica struct {
 	engine             *engine.Engine
 	fsm                *fsm.FSM
 	bus                *transport.Bus
-	control            *transport.Pool
+	control            *transport.Pool // control connections to the other nodes
 	questions          *transport.Pool // connections to the leader for AskLeader
 	bootstrapper       *membership.Bootstrapper
 	prober             *membership.Prober
@@ -41,8 +41,8 @@ type Replica struct {
 	peerWatch          *peerWatch
 	checker            *consistency.Checker
 	rebuilder          *rebuilder
-	space              *diskSpace
-	stall              logStall
+	space              *diskSpace // free space on this node's disk
+	stall              logStall   // whether full disks keep the log from being written
 	metrics            *metrics
 	changes            notifier // signals changes of the leader, the term and the members
 	incarnation        uint64
@@ -53,12 +53,12 @@ type Replica struct {
 	failed             chan error    // why the node has to exit; has capacity 1
 	onPublish          atomic.Pointer[func(channel, payload []byte) int64]
 	serverHooks        atomic.Pointer[ServerHooks]
-	syncs              syncWindow
+	syncs              syncWindow    // durations of the last durable writes
 	snapshotMu         sync.Mutex    // held while a snapshot is taken
 	reloadMu           sync.Mutex    // held while Raft's configuration changes; guards raftConfig
 	transferring       chan struct{} // semaphore, held during a leadership transfer
 	raftConfig         appliedRaftConfig
-	nextCapacityUpdate time.Duration // see entryBudget
+	nextCapacityUpdate time.Duration // Config.Clock at which the members' memory is next compared
 
 	raft          atomic.Pointer[raft.Raft] // nil before the node belongs to a cluster
 	raftTransport *transport.RaftTransport  // set before raft
@@ -68,14 +68,14 @@ type Replica struct {
 	diskRefusal       atomic.Pointer[string] // why writes that may grow the data are refused; nil if they are not
 	clockError        atomic.Int64           // correction for this node's clock, in nanoseconds
 	diskHangs         atomic.Bool            // a write to this node's disk is hanging
-	yields            atomic.Bool            // see Yield
-	stopping          atomic.Bool            // see PrepareStop
-	stranded          atomic.Bool            // see AwaitStranded
-	snapshotRequested atomic.Bool            // see ShortenLog
-	retainLog         atomic.Bool            // see retainingLog
+	yields            atomic.Bool            // this node prefers not to be the leader
+	stopping          atomic.Bool            // PrepareStop has been called
+	stranded          atomic.Bool            // this node is stopping, and no command can be committed any more
+	snapshotRequested atomic.Bool            // ShortenLog has asked for a snapshot
+	retainLog         atomic.Bool            // compaction must keep the entries after the older snapshot
 
-	transferTerm   atomic.Uint64          // see Status.TransferTerm
-	timedOutMember atomic.Pointer[string] // see stoppedWaitingFor
+	transferTerm   atomic.Uint64          // the term that began with the last leadership transfer
+	timedOutMember atomic.Pointer[string] // the member whose level a command has last waited for in vain
 
 	// Set by Run. ctx is canceled when the node stops working. That is later than Run's own
 	// context, because the node first transfers its leadership.

@@ -53,8 +53,9 @@ func (r *Replica) commitEntry(data []byte) (any, error) {
 	return nil, fsm.ErrStopped
 }
 
-// failOnShutdown makes future fail once raftEnded is closed. If Raft stops after committing an entry
-// but before applying it, Raft itself never completes the future.
+// failOnShutdown makes future fail once raftEnded is closed. If Raft stops after committing an
+// entry but before applying it, Raft itself never completes the future. The future's unexported
+// type has a ShutdownCh field for this purpose, which only reflection can reach.
 func failOnShutdown(future raft.ApplyFuture, raftEnded chan struct{}) {
 	if v := reflect.ValueOf(future); v.Kind() == reflect.Pointer {
 		if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() && field.Type() == reflect.TypeOf(raftEnded) {

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	maxDuration   = time.Duration(math.MaxInt64 / 4)
-	raftTimeout   = 2 * time.Second // timeout for one Raft request
-	responseWait  = 7 * time.Second // timeout for the leader's response to a command
-	transferWait  = 2 * time.Second // timeout for a leadership transfer, including one retry
-	drainWait     = 2 * time.Second // how long a stopping node waits for commands in flight
-	shutdownWait  = 5 * time.Second // how long it waits for Raft to stop
-	watchInterval = 250 * time.Millisecond
+	maxDuration   = time.Duration(math.MaxInt64 / 4) // stands for never, and leaves room for Raft to add jitter
+	raftTimeout   = 2 * time.Second                  // timeout for one Raft request
+	responseWait  = 7 * time.Second                  // timeout for the leader's response to a command
+	transferWait  = 2 * time.Second                  // timeout for a leadership transfer, including one retry
+	drainWait     = 2 * time.Second                  // how long a stopping node waits for commands in flight
+	shutdownWait  = 5 * time.Second                  // how long it waits for Raft to stop
+	watchInterval = 250 * time.Millisecond           // time between checks of the disk, the log's size and packet loss
 )
 
 // Run forms, joins or rejoins the cluster, and serves until ctx is done. It then transfers its
@@ -49,7 +49,7 @@ func (r *Replica) Run(ctx context.Context) error {
 		r.PrepareStop(ctx)
 		r.drain(ctx)
 	}
-	return errors.Join(err, r.stop(ctx, func() { stopBus(); <-busDone }, err != nil))
+	return errors.Join(err, r.stop(ctx, func() { stopBus(); <-busDone }, err != nil /* failed */))
 }
 
 // serve joins the cluster and then waits. It returns nil when ctx is done, or an error when the

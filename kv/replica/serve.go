@@ -66,6 +66,8 @@ func (r *Replica) inBackground(ctx context.Context, reply func(byte, []byte), f 
 func (r *Replica) handleWrite(ctx context.Context, from transport.Sender, payload []byte, reply func(byte, []byte)) {
 	var d fsm.Decoder
 	g, err := d.Group(payload)
+	// A node may forward only its own groups, and only on a forwarding connection. The oldest group
+	// that it still waits for cannot be newer than this one.
 	if err != nil || g.Origin.Node != from.Name || from.Purpose != transport.Forward || g.Origin.Oldest > g.Origin.Number {
 		reply(proposer.StatusMalformed, nil)
 		return

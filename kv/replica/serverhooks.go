@@ -63,6 +63,7 @@ func (r *Replica) AskLeader(question []byte, then func(answer []byte, err error)
 	})
 }
 
+// handleQuestion passes a question from another node's AskLeader to this node's Redis server.
 func (r *Replica) handleQuestion(ctx context.Context, from transport.Sender, payload []byte, reply func(byte, []byte)) {
 	h := r.serverHooks.Load()
 	if h == nil || from.Purpose != transport.Forward {

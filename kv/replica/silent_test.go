@@ -19,6 +19,8 @@ func TestPublishDoesNotWaitForSilentNode(t *testing.T) {
 			nd.replica().OnPublish(func(_, _ []byte) int64 { return 1 })
 		}
 		follower, silent := c.others(leader)[0], c.others(leader)[1]
+		// publish publishes on from, checks that want subscribers are counted, and returns how long
+		// it took.
 		publish := func(from *node, want int64) time.Duration {
 			t.Helper()
 			began := time.Now()
@@ -93,13 +95,14 @@ func TestForwardingAbandonsDialToSilentLeader(t *testing.T) {
 func TestOneWayCuts(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
-		name           string
-		leader, output bool
+		name   string
+		leader bool // the leader's cable is cut, not a follower's
+		output bool // the outgoing direction is cut, not the incoming one
 	}{
-		{"leader cannot send", true, true},
-		{"leader cannot receive", true, false},
-		{"follower cannot send", false, true},
-		{"follower cannot receive", false, false},
+		{name: "leader cannot send", leader: true, output: true},
+		{name: "leader cannot receive", leader: true},
+		{name: "follower cannot send", output: true},
+		{name: "follower cannot receive"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {

@@ -29,6 +29,8 @@ func dirSize(t *testing.T, dir string) (total int64) {
 	return total
 }
 
+// A burst of writes to one key must not leave the data directory large. Snapshots free the segments
+// of the write-ahead log, and bbolt reuses its pages for a second burst.
 func TestFilesShrinkAfterManyWrites(t *testing.T) {
 	if testing.Short() {
 		t.Skip("reads and writes large files")
@@ -36,8 +38,8 @@ func TestFilesShrinkAfterManyWrites(t *testing.T) {
 	t.Parallel()
 	const (
 		segment = testSegmentBytes // also the log bytes between snapshots
-		spike   = 4 << 20
-		value   = 50_000
+		spike   = 4 << 20          // bytes of one burst
+		value   = 50_000           // bytes of one write
 	)
 	for _, kind := range []string{logstore.WAL, logstore.Bolt} {
 		t.Run(kind, func(t *testing.T) {

@@ -24,6 +24,7 @@ type syncWindow struct {
 	slowFor time.Duration // total time in syncs since the median has reached slowSync
 }
 
+// observe adds the duration of a durable write.
 func (w *syncWindow) observe(took time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -53,7 +54,9 @@ func (w *syncWindow) typical() (took time.Duration, slow bool) {
 func (r *Replica) fasterVoter(own time.Duration) (name string, ok bool) {
 	faster := 0
 	for _, s := range r.members.Others() {
-		if state, live := r.liveVoter(s); live && !state.LowDisk && state.Sync > 0 && state.Sync <= own/fasterFactor {
+		state, live := r.liveVoter(s)
+		muchFaster := state.Sync > 0 && state.Sync <= own/fasterFactor // Sync is its median, or 0 if unknown
+		if live && !state.LowDisk && muchFaster {
 			faster++
 			if r.isFitToLead(state) {
 				name = string(s.ID)

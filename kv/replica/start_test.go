@@ -38,6 +38,8 @@ func runTogether(r *Replica, requests ...[]string) []string {
 	return replies
 }
 
+// Start batches some requests and runs others separately. Every request must get its own replies,
+// on the leader and on a follower. want has one element per request.
 func TestStart(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -51,20 +51,22 @@ func (r *Replica) startRaft() error {
 		return errors.Join(err, trans.Close())
 	}
 	r.store.Logs.SyncInBackground = r.syncsWhileReplicating
-	recent, err := raft.NewLogCache(recentEntries, retainingLog{r.store.Logs, r.store.Snapshots, &r.retainLog})
+	// Raft's log is wrapped three times: retainingLog keeps entries for pingd recover, the cache
+	// keeps the newest entries in memory, and peerAddressLog avoids a data race in Raft.
+	recent, err := raft.NewLogCache(recentEntries, retainingLog{Log: r.store.Logs, snapshots: r.store.Snapshots, retain: &r.retainLog})
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
 	r.applyWatch = r.watchApply(r.cfg.Observe(r.fsm))
-	node, err := raft.NewRaft(conf, fsm.AfterSync(r.applyWatch, r.store.Logs.Await), peerAddressLog{recent, r}, r.store.Stable(), r.store.Snapshots, trans)
+	node, err := raft.NewRaft(conf, fsm.AfterSync(r.applyWatch, r.store.Logs.Await), peerAddressLog{LogCache: recent, r: r}, r.store.Stable(), r.store.Snapshots, trans)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), trans.Close())
 	}
 	r.store.Logs.MarkStarted()
 	r.engine.RecentStats() // if the replay hangs, the status shows the data of the snapshot
 	events := make(chan raft.Observation, 64)
-	node.RegisterObserver(raft.NewObserver(events, false, nil))
-	if err := r.relaxRaftTimeouts(node, false); err != nil {
+	node.RegisterObserver(raft.NewObserver(events, false /* blocking */, nil /* filter */))
+	if err := r.relaxRaftTimeouts(node, false /* isLeader */); err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), node.Shutdown().Error(), trans.Close())
 	}
 	r.raft.Store(node)

@@ -97,6 +97,8 @@ func (r *Replica) Status() Status {
 	s.Leader = leader.Name
 	s.Ready = (leader.Self || leader.Addr != "") && r.caughtUp() && !r.checker.Diverged()
 	s.Stuck = r.Stuck()
+	// A node is not ready before it has applied an entry that has crashed or hung an earlier
+	// process.
 	if s.Stuck != nil || s.Applied < r.applyWatch.suspect {
 		s.Ready = false
 	}
@@ -136,7 +138,8 @@ func (r *Replica) caughtUp() bool {
 	})
 }
 
-// state returns what this node reports to the probers of the other nodes.
+// state returns what this node reports to the probers of the other nodes. In it, Yields means that
+// the node prefers not to be the leader, and Stops that it must not become the leader.
 func (r *Replica) state() membership.NodeState {
 	node := r.raftNode()
 	if node == nil {

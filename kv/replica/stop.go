@@ -88,7 +88,7 @@ func (r *Replica) awaitUnlessStranded(ctx context.Context, done func() bool) {
 }
 
 // stop stops all components of the node. It waits for Raft only for a limited time, because Raft
-// may be stuck in a write to a failed disk.
+// may be stuck in a write to a failed disk. failed is set if the node stops because of an error.
 func (r *Replica) stop(ctx context.Context, stopBus func(), failed bool) error {
 	r.cancel()
 	node := r.raftNode()

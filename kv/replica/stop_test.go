@@ -35,8 +35,10 @@ func TestStopBeforeAnEntryIsApplied(t *testing.T) {
 				nd := c.form()
 				nd.mustDo("SET", "k", "0")
 				r := nd.replica()
+				// The blocked snapshot keeps Raft from applying the next write, which is still
+				// committed.
 				snapshot, write := make(chan error, 1), make(chan error, 1)
-				go func() { snapshot <- r.takeSnapshot(1) }()
+				go func() { snapshot <- r.takeSnapshot(1 /* trailing entries */) }()
 				<-begun
 				before := r.commitIndex()
 				go func() { _, err := nd.do("SET", "k", "1"); write <- err }()

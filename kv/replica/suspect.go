@@ -46,8 +46,10 @@ func (s *Suspect) Cause() string {
 	return text
 }
 
-// findSuspect returns the entry that the marker file at path names. It returns nil if the
-// file names none, or if the entry will not be applied again.
+// findSuspect returns the entry that the marker file at path names. A marker file records the entry
+// that a process is applying, and outlives the process (see applyMarker). findSuspect returns nil
+// if the file names no entry, or if the entry will not be applied again because a snapshot includes
+// it or the log no longer has it.
 func findSuspect(store *logstore.Store, path string) *Suspect {
 	found := readInterruption(path)
 	if found.Index == 0 {
@@ -73,7 +75,7 @@ func findSuspects(store *logstore.Store, dir string) []Suspect {
 		case s == nil:
 		case len(suspects) == 0 || suspects[0].Index != s.Index:
 			suspects = append(suspects, *s)
-		case !suspects[0].Likely():
+		case !suspects[0].Likely(): // both files name the same entry, and the second may have better evidence
 			suspects[0] = *s
 		}
 	}

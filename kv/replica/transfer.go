@@ -84,7 +84,7 @@ func (r *Replica) transferTo(ctx context.Context, node *raft.Raft, to raft.Serve
 	release := r.proposer.Hold(appended)
 	defer release()
 	defer context.AfterFunc(ctx, release)() // TimeoutNow may take longer
-	if err := r.awaitFollowerLog(ctx, node, to, 0); err != nil {
+	if err := r.awaitFollowerLog(ctx, node, to, 0 /* missing */); err != nil {
 		return err
 	}
 	term := node.CurrentTerm()
