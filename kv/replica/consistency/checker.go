@@ -60,10 +60,10 @@ type Checker struct {
 	// mu guards the fields below. No function of Config is called with it held.
 	mu         sync.Mutex
 	state      State
-	round      *round // the latest round that this node has prepared, or nil
-	last       *Report
-	verdict    *Report // the report in which this process was last found to differ
-	verifiedAt time.Time
+	round      *round    // the latest round that this node has prepared, or nil
+	last       *Report   // the latest report, or nil
+	verdict    *Report   // the report in which this process was last found to differ
+	verifiedAt time.Time // when the data last equaled the majority's
 	schedule   schedule
 }
 
@@ -134,6 +134,7 @@ func (c *Checker) acceptReport(report *Report) {
 		c.last = report
 		c.schedule.recordReport(report)
 	}
+	// The finding counts only if it is about the hash that this node has computed last.
 	if r := c.round; r != nil && r.number == report.Round && r.phase == hashed && finding != NotCompared {
 		c.schedule.needed = false
 		switch finding {

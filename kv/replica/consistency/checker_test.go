@@ -36,6 +36,8 @@ type node struct {
 	down   bool
 }
 
+// newCluster starts size nodes, named n1, n2 and so on, that compare their data at the given
+// interval.
 func newCluster(t *testing.T, size int, interval time.Duration) *cluster {
 	c := &cluster{t: t}
 	var goroutines sync.WaitGroup
@@ -86,6 +88,7 @@ func (c *cluster) members() (list []Member) {
 	return list
 }
 
+// mark applies the marker of a round on every node.
 func (c *cluster) mark(_ context.Context, round uint64) error {
 	c.set(func() {
 		c.index++
@@ -98,7 +101,7 @@ func (c *cluster) mark(_ context.Context, round uint64) error {
 }
 
 func (c *cluster) call(ctx context.Context, name string, request []byte) ([]byte, error) {
-	to := c.nodes[name[1]-'1']
+	to := c.nodes[name[1]-'1'] // n1 is the first node
 	if readLocked(c, &to.down) {
 		return nil, errors.New("connection refused")
 	}
@@ -120,7 +123,9 @@ func (c *cluster) write(values ...string) {
 	}
 }
 
-// expectAfter lets time pass and checks the number of markers so far and the states of the nodes.
+// expectAfter lets d pass. It then checks the number of markers so far, and the states of the nodes
+// from n1 on. Each round writes one marker, and a mismatch takes two rounds because it has to be
+// confirmed.
 func (c *cluster) expectAfter(d time.Duration, markers int, states ...State) {
 	c.t.Helper()
 	time.Sleep(d)
@@ -214,6 +219,8 @@ func TestMismatchThatIsNotConfirmedChangesNothing(t *testing.T) {
 	})
 }
 
+// A node that installs a snapshot before the report arrives must ignore it, because the report is
+// about its former data.
 func TestVerdictAboutReplacedDataIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newVerifiedCluster(t, 3)
@@ -233,6 +240,7 @@ func TestVerdictAboutReplacedDataIsIgnored(t *testing.T) {
 	})
 }
 
+// If a diverged node misses the report, the leader compares again soon.
 func TestLostVerdictIsRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newVerifiedCluster(t, 3)

@@ -21,6 +21,7 @@ const (
 	opCompare operation = "compare" // compare now, and return the report
 )
 
+// request is a message between two Checkers. A comment names the operation that uses a field.
 type request struct {
 	Op          operation  `json:"op"`
 	From        string     `json:"from"`

@@ -68,7 +68,9 @@ func TestJudgeAgainstModel(t *testing.T) {
 	})
 }
 
-// TestTransitions checks the table in the package comment.
+// TestTransitions checks the table in the package comment. Each row lists the next state after
+// these events: agrees with the majority, differs from it, differs without a majority, installs a
+// snapshot, becomes the only member.
 func TestTransitions(t *testing.T) {
 	for from, row := range map[State][5]State{
 		Unverified: {Consistent, Diverged, Disputed, Unverified, Unverified},

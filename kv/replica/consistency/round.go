@@ -38,9 +38,9 @@ type round struct {
 	stop   atomic.Bool   // tells the hashing goroutine, without the lock, that it was abandoned
 	idle   chan struct{} // closed once the round neither waits for the marker nor hashes
 
-	index uint64
+	index uint64 // log index of the marker
 	hash  keyspace.StateHash
-	work  time.Duration
+	work  time.Duration // time spent hashing, without the pauses
 }
 
 // abandon ends the round without a hash. The caller holds Checker.mu.

@@ -47,8 +47,10 @@ func newSchedule() schedule {
 	return schedule{lastAt: time.Now(), requested: map[string]bool{}, needed: true}
 }
 
+// needComparison makes this node ask the leader for a comparison, even if it has asked before.
 func (s *schedule) needComparison() { s.needed, s.askedLeader = true, "" }
 
+// recordReport starts the next period, and forgets the requests that the report has satisfied.
 func (s *schedule) recordReport(report *Report) {
 	s.lastAt, s.index = time.Now(), report.Index
 	if report.Index != 0 {
@@ -146,7 +148,7 @@ func (c *Checker) comparisonDue(members []Member) bool {
 	if len(s.requested) > 0 || mayDecide {
 		return since >= requestedFactor*s.work
 	}
-	idle := applied == s.index && !returned
+	idle := applied == s.index && !returned // the marker is still the last entry, so the data is unchanged
 	return !idle && since >= max(c.cfg.Interval, periodicFactor*s.work)
 }
 

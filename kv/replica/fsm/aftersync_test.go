@@ -20,6 +20,8 @@ func (r *recorder) StoreConfiguration(index uint64, _ raft.Configuration) {
 }
 func (r *recorder) Snapshot() (raft.FSMSnapshot, error) { return nil, nil }
 
+// Once entry 3 cannot be synced, neither it nor any later entry reaches the state machine, and no
+// snapshot is taken.
 func TestNothingIsAppliedAfterFailedSync(t *testing.T) {
 	r := &recorder{}
 	m := AfterSync(r, func(index uint64) error {

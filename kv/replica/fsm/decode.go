@@ -67,7 +67,7 @@ func (d *Decoder) Group(b []byte) (Group, error) {
 // Commands decodes the result of AppendCommands. Its errors wrap ErrFormat.
 func (d *Decoder) Commands(b []byte) ([]engine.Command, error) {
 	d.reset(b)
-	cmds := d.readCommands(0)
+	cmds := d.readCommands(0 /* depth */)
 	return cmds, d.finish()
 }
 
@@ -118,7 +118,7 @@ func (d *Decoder) readGroup() Group {
 		d.fail("node name too long")
 	}
 	g.Origin = Origin{Node: string(name), Incarnation: d.uvarint(), Number: d.uvarint(), Oldest: d.uvarint()}
-	g.Cmds = d.readCommands(0)
+	g.Cmds = d.readCommands(0 /* depth */)
 	return g
 }
 
@@ -144,6 +144,8 @@ func (d *Decoder) readCommands(depth int) []engine.Command {
 // and a count.
 const minCommandBytes = 4
 
+// readCommand reads one command into c. Its first byte is its shape, combined with the flags
+// withClient and withRights, which announce optional fields.
 func (d *Decoder) readCommand(c *engine.Command, depth int) {
 	shape := d.byte()
 	c.DB, c.Proto = d.byte(), d.byte()
@@ -215,12 +217,14 @@ func (d *Decoder) readTxn(depth int) *engine.Txn {
 	return t
 }
 
+// fail records the first problem, and discards the rest of the input.
 func (d *Decoder) fail(what string) {
 	if d.problem == "" {
 		d.problem, d.rest = what, nil
 	}
 }
 
+// take reads the next n bytes. It returns nil if there are fewer.
 func (d *Decoder) take(n int) []byte {
 	if n > len(d.rest) {
 		d.fail("unexpected end")
@@ -279,4 +283,5 @@ func (d *Decoder) readCount(limit int) int {
 	return int(v)
 }
 
+// bytes reads a string that is prefixed with its length.
 func (d *Decoder) bytes() []byte { return d.take(d.readCount(len(d.rest))) }

@@ -6,6 +6,20 @@
 // the entries, applies their commands to the engine and maintains the records of the cluster's
 // members.
 //
+// # Encoding
+//
+// Numbers are varints unless a size in bytes is given. Strings and lists are prefixed with their
+// length.
+//
+//	entry    version (1) | kind (1) | time | seed (8) | batch, or the payload of another kind
+//	batch    budget (four numbers, from engine.BudgetLevel on) | list of groups
+//	group    node | incarnation | number | oldest | list of commands
+//	command  shape and flags (1) | database (1) | protocol (1) | optional client and rights | body
+//
+// Depending on the shape, the body is a list of arguments, a transaction (its watched keys and its
+// commands), or a fixed reply that replaces the command. The version is the log format version,
+// also called level.
+//
 // # Applying a group only once
 //
 // A node that loses contact with the leader cannot know whether its group was committed, so it

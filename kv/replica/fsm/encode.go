@@ -13,8 +13,6 @@ const firstVersion = 1
 // AppendBatch appends the header of a batch entry. The caller then appends n groups. stamp.Level
 // must be at least the log format version that any of the commands needs. From version
 // engine.BudgetLevel on, the header includes the budget that limits the work of the commands.
-// AppendBatch appends the header of a batch entry. The caller then appends n groups. stamp.Level
-// must be at least the log format version that any of the commands needs.
 func AppendBatch(dst []byte, stamp engine.Stamp, n int) []byte {
 	dst = append(dst, max(firstVersion, stamp.Level), byte(KindBatch))
 	dst = appendStamp(dst, stamp)

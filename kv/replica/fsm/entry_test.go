@@ -127,6 +127,8 @@ func TestGroupAndCommandsRoundTrip(t *testing.T) {
 	}
 }
 
+// Every prefix of an entry is rejected, as are an unknown version or kind, trailing bytes and a
+// transaction within a transaction.
 func TestTruncatedEntries(t *testing.T) {
 	stamp, groups := sample()
 	complete := encode(stamp, groups)
@@ -189,6 +191,7 @@ func TestDecodingDoesNotAllocate(t *testing.T) {
 func FuzzEntry(f *testing.F) {
 	f.Add(encode(sample()))
 	f.Add(AppendPayload(nil, KindMember, engine.Stamp{}, []byte("{}")))
+	// This batch announces 65,535 groups and has none.
 	f.Add([]byte{Version, byte(KindBatch), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff, 0x03})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var d Decoder
@@ -218,6 +221,7 @@ func FuzzReplies(f *testing.F) {
 	})
 }
 
+// A script carries the ACL permissions of its client through the log, with or without a client ID.
 func TestRightsOfScripts(t *testing.T) {
 	for _, client := range []uint64{0, 300} {
 		cmd := engine.Command{DB: 1, Proto: 3, Args: args("EVAL", "return 1", "0"), Spec: spec.Named("eval"), Client: client, Rights: "on\n~a"}

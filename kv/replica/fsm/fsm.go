@@ -115,6 +115,7 @@ func (f *FSM) Apply(l *raft.Log) any {
 		return nil
 	}
 	f.raiseLevel(e.Version)
+	// An entry without commands is applied to the engine too, because its stamp advances log time.
 	var out []Outcome
 	switch e.Kind {
 	case KindBatch:
@@ -170,8 +171,8 @@ func (f *FSM) applyGroups(e *Entry, out []Outcome, apply func(engine.Stamp, []en
 		}
 		r := &engine.Replies{Ends: make([]int, 0, len(g.Cmds)), Buf: make([]byte, 0, 16*len(g.Cmds))}
 		f.clearClientIDs(g)
-		stamp := e.Stamp // each group gets its own seed, so that groups draw different random numbers
-		stamp.Seed += uint64(i) * 0x9e3779b97f4a7c15
+		stamp := e.Stamp                             // each group gets its own seed, so that groups draw different random numbers
+		stamp.Seed += uint64(i) * 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio, which spreads the seeds evenly
 		apply(stamp, g.Cmds, r)
 		out[i] = Outcome{Replies: r}
 		s.remember(g.Origin, r)
@@ -202,6 +203,8 @@ func (f *FSM) setMember(payload []byte) {
 	f.cfg.OnChange()
 }
 
+// removeMember removes a member's record at log time now. It also drops the sessions of the nodes
+// that were removed more than sessionTTL ago.
 func (f *FSM) removeMember(name string, now int64) {
 	f.mu.Lock()
 	delete(f.members, name)

@@ -60,6 +60,9 @@ func (r *testFSM) applyGroup(o Origin, words ...string) (string, error) {
 	return strings.TrimSpace(string(out[0].Replies.At(0))), nil
 }
 
+// Each step applies a group with one INCR. Its origin consists of the sender's process, the group's
+// number, and the oldest number that the sender still waits for. A repeated reply shows that the
+// group was not applied again.
 func TestGroupSentTwiceIsAppliedOnce(t *testing.T) {
 	r := newTestFSM(t)
 	origin := func(incarnation, number, oldest uint64) Origin {
@@ -94,6 +97,8 @@ func TestGroupSentTwiceIsAppliedOnce(t *testing.T) {
 	}
 }
 
+// A session keeps the replies to at most maxRemembered groups, and no reply that exceeds
+// maxReplyBytes.
 func TestSessionsAreBounded(t *testing.T) {
 	r := newTestFSM(t)
 	for n := uint64(1); n <= 2*maxRemembered; n++ {
@@ -124,6 +129,8 @@ func memberRecord(name string) []byte {
 	return b
 }
 
+// A snapshot restores the members, the applied index, the data and the sessions. A flipped bit in
+// any part of it is detected.
 func TestSnapshotContainsEverything(t *testing.T) {
 	r := newTestFSM(t)
 	r.apply(AppendPayload(nil, KindMember, engine.Stamp{}, memberRecord("n1")))
@@ -271,6 +278,8 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
+// The byte after a snapshot's magic is the highest log format version that was ever applied. A
+// version that this program does not know is refused.
 func TestSnapshotLevel(t *testing.T) {
 	r := newTestFSM(t)
 	r.apply(AppendBatch(nil, engine.Stamp{Level: 1}, 0))
@@ -293,6 +302,7 @@ func TestSnapshotLevel(t *testing.T) {
 	}
 }
 
+// Restoring the same snapshot maxRepeatedRestores times without an entry in between stops the node.
 func TestSnapshotLoop(t *testing.T) {
 	r := newTestFSM(t)
 	r.apply(AppendBatch(nil, engine.Stamp{}, 0))

@@ -9,6 +9,7 @@ import (
 	"pingd/kv/engine"
 )
 
+// removeMember applies the removal of a member at the given log time, in milliseconds.
 func removeMember(r *testFSM, name string, at int64) {
 	r.apply(AppendPayload(nil, KindRemoveMember, engine.Stamp{UnixMilli: at}, []byte(name)))
 }
@@ -39,6 +40,8 @@ func TestGroupOfRemovedNodeIsAppliedOnce(t *testing.T) {
 	}
 }
 
+// The sessions of a removed node are dropped after sessionTTL, but not if the node has joined
+// again.
 func TestRejoinedNodeKeepsItsSessions(t *testing.T) {
 	r := newTestFSM(t)
 	o := Origin{Node: "n", Incarnation: 1, Number: 1, Oldest: 1}
@@ -53,6 +56,7 @@ func TestRejoinedNodeKeepsItsSessions(t *testing.T) {
 	}
 }
 
+// A delayed snapshot must not undo entries that were applied after it was taken.
 func TestOldSnapshotIsRefused(t *testing.T) {
 	r := newTestFSM(t)
 	o := Origin{Node: "n", Incarnation: 1, Number: 1, Oldest: 1}

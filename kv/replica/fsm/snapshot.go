@@ -42,10 +42,12 @@ type snapshotMeta struct {
 	Members  []NodeInfo     `json:"members"`
 	Sessions []savedSession `json:"sessions"`
 
-	// Removed holds FSM.removed.
+	// Removed holds the log time of the removal of each node whose sessions are still kept.
 	Removed map[string]int64 `json:"left,omitempty"`
 }
 
+// savedSession is the stored form of a session: the replies to the recent groups of one process.
+// Groups below Floor count as applied.
 type savedSession struct {
 	Node        string       `json:"node"`
 	Incarnation uint64       `json:"incarnation"`
@@ -53,6 +55,8 @@ type savedSession struct {
 	Groups      []savedGroup `json:"frames"`
 }
 
+// savedGroup holds the replies to one group, as in engine.Replies. Gone is set if they were too
+// large to keep.
 type savedGroup struct {
 	Number uint64 `json:"number"`
 	Gone   bool   `json:"gone,omitempty"`

@@ -51,7 +51,7 @@ type dirContents struct {
 	unchecksummed []string          // keys of the values that had no checksum
 
 	first, last uint64 // first and last log index; both 0 if the log is empty
-	tornWrite   bool   // see Report
+	tornWrite   bool   // a crash has interrupted the last write
 	segments    int
 
 	snapshots []Snapshot // newest first
@@ -166,6 +166,8 @@ func (c *dirContents) checkLog(dir string) error {
 	return nil
 }
 
+// checkBoltLog checks that the entries of a log in bbolt are consecutive. Each key is an index of 8
+// bytes, big-endian.
 func (c *dirContents) checkBoltLog(dir string) error {
 	return walkBolt(dir, boltLogFile, []string{"logs", "conf"}, func(_, key, _ []byte) error {
 		if len(key) != 8 {
@@ -238,10 +240,13 @@ func (c *dirContents) checkSegment(dir string, s types.SegmentInfo, tail bool) e
 		want = s.MinIndex // earlier entries were removed
 	}
 	c.segments++
+	// In the index, BaseIndex is the first entry in the file, and MinIndex to MaxIndex are the
+	// entries that are still valid. Every segment but the tail must be sealed.
+	badRange := s.BaseIndex == 0 || s.MinIndex < s.BaseIndex || (!tail && s.MaxIndex+1 < s.MinIndex)
 	switch {
 	case tail != s.SealTime.IsZero():
 		return damageError(dir, index, fmt.Errorf("the seal of segment %d is wrong", s.ID))
-	case s.BaseIndex == 0, s.MinIndex < s.BaseIndex, want != c.last+1, !tail && s.MaxIndex+1 < s.MinIndex:
+	case badRange, want != c.last+1:
 		return damageError(dir, index, fmt.Errorf("segment %d, of entries %d to %d, does not follow entry %d", s.ID, s.MinIndex, s.MaxIndex, c.last))
 	}
 	f, err := os.Open(filepath.Join(dir, file))
@@ -286,7 +291,11 @@ func checkNotTruncated(f *os.File, end walfile.End, allocated uint32) error {
 	if err != nil {
 		return err
 	}
-	if size := info.Size(); size > 0 && size < int64(allocated) && (end.TornWrite || end.At >= size-8) {
+	const frameHeaderSize = 8
+	size := info.Size()
+	shortened := size > 0 && size < int64(allocated)
+	endsInEntries := end.TornWrite || end.At >= size-frameHeaderSize
+	if shortened && endsInEntries {
 		return fmt.Errorf("%w: it has %d of %d bytes; was it copied in part?", walfile.ErrDamaged, size, allocated)
 	}
 	return nil

@@ -26,7 +26,7 @@ const (
 var errChecksum = errors.New("checksum of the entry does not match")
 
 func entryChecksum(e *raft.Log) uint64 {
-	var header [17]byte
+	var header [8 + 8 + 1]byte // index, term, type
 	binary.LittleEndian.PutUint64(header[:], e.Index)
 	binary.LittleEndian.PutUint64(header[8:], e.Term)
 	header[16] = byte(e.Type)

@@ -30,8 +30,8 @@ func (s oneSnapshot) List() ([]*raft.SnapshotMeta, error) {
 func TestInstalledSnapshotKeepsLaterEntries(t *testing.T) {
 	cases := []struct {
 		name        string
-		index, term uint64
-		first, last uint64
+		index, term uint64 // the snapshot's last entry; the log has entries 1 to 9 of term 1
+		first, last uint64 // the entries that remain; 0 if there are none
 	}{
 		{"the snapshot ends within the log", 5, 1, 6, 9},
 		{"it ends where the log does", 9, 1, 0, 0},
@@ -132,7 +132,7 @@ func TestUnsyncedSegmentIsWrittenAgain(t *testing.T) {
 	before, err := os.ReadFile(list[0])
 	must(t, err)
 	name := filepath.Base(list[0])
-	f := countedFiles{fs.New(), map[string]int{}, map[string]int{}}
+	f := countedFiles{VFS: fs.New(), wrote: map[string]int{}, synced: map[string]int{}}
 	must(t, rewriteSegment(f, filepath.Join(dir, "wal"), types.SegmentInfo{BaseIndex: 1, Codec: wal.CodecBinaryV1}))
 	if n := f.synced[name]; n < 500_000 || n > 1_000_000 {
 		t.Fatalf("%d bytes were written again and synced, of 500 kB in a file of 4 MiB", n)

@@ -180,7 +180,7 @@ func listFiles(t testing.TB, dir string) []string {
 	return list
 }
 
-// flipBit flips one bit of a file.
+// flipBit flips one bit of a file. at is the offset of the byte, and bit is a mask.
 func flipBit(t testing.TB, path string, at int, bit byte) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -226,7 +226,7 @@ func TestFlippedBits(t *testing.T) {
 						at = min(at/4096*4096+r.IntN(160), used-1)
 					}
 					flipBit(t, path, at, bit)
-					_, err := inspect(dir, logger, false)
+					_, err := inspect(dir, logger, false /* all snapshots */)
 					switch {
 					case errors.Is(err, ErrDamaged):
 						found++
@@ -333,6 +333,7 @@ func TestHalfCopiedDirectory(t *testing.T) {
 func TestDamagedSnapshot(t *testing.T) {
 	dir := t.TempDir()
 	populate(t, dir, WAL)
+	// A snapshot's name begins with its term and index.
 	newest, _ := filepath.Glob(filepath.Join(dir, "snapshots/1-80-*"))
 	oldest, _ := filepath.Glob(filepath.Join(dir, "snapshots/1-40-*"))
 	flipBit(t, filepath.Join(newest[0], "state.bin"), 300, 4)
@@ -381,7 +382,7 @@ func TestDataWithoutChecksumsIsUpgraded(t *testing.T) {
 	}
 	expectEntries(t, s, 1, 3, "old")
 	must(t, s.Close())
-	found, err := inspect(dir, hclog.NewNullLogger(), true)
+	found, err := inspect(dir, hclog.NewNullLogger(), true /* all snapshots */)
 	if err != nil || len(found.unchecksummed) > 0 {
 		t.Errorf("without a checksum: %q, %v", found.unchecksummed, err)
 	}
@@ -452,6 +453,9 @@ func TestEntriesAreCheckedWhenRead(t *testing.T) {
 	}
 }
 
+// A value of the stable store is tied to its key by a checksum, which detects damage in every byte.
+// Only a damaged first byte may make it look like a value of an older version, which has no
+// checksum.
 func TestSealedValues(t *testing.T) {
 	for _, v := range [][]byte{nil, {}, []byte("v"), bytes.Repeat([]byte{1}, 40)} {
 		sealed := sealValue([]byte("key"), v)
@@ -472,6 +476,8 @@ func TestSealedValues(t *testing.T) {
 	}
 }
 
+// Check describes a stopped node's directory without changing it, and reports damage even in an
+// older snapshot.
 func TestCheck(t *testing.T) {
 	for _, kind := range []string{WAL, Bolt} {
 		dir := t.TempDir()

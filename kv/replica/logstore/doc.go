@@ -8,6 +8,10 @@
 //	<dir>/log.db       the log in bbolt (kind "bolt")
 //	<dir>/snapshots/   the newest two snapshots
 //
+// A segment is one file of raft-wal, which is allocated at its full size. Entries are appended to
+// the last segment, the tail. When the tail is full, it is sealed: it gets a table of the offsets of
+// its entries, and is never written again. The log's index is the file that lists the segments.
+//
 // # Damage
 //
 // The underlying libraries verify little of what they read, so this package verifies all data

@@ -9,12 +9,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// These tests cover a follower whose log is replaced by the leader's snapshot. The follower "f" is a
+// real Raft node on the store under test (startFollower), and the test plays its leader "l".
+
 var (
 	emptyState = []byte{0x90} // an empty list, as raft.MockFSM encodes it
 	twoVoters  = raft.Configuration{Servers: []raft.Server{{ID: "f", Address: "f"}, {ID: "l", Address: "l"}}}
 )
 
-// sendEntries sends the entries from first to last, all of one term, and reports whether the follower accepts them.
+// sendEntries sends the entries from first to last, all of one term, and reports whether the
+// follower accepts them. previousTerm is the term of the entry before first.
 func sendEntries(t *testing.T, leader *raft.InmemTransport, previousTerm, first, last, term uint64) bool {
 	t.Helper()
 	req := &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: term, PrevLogEntry: first - 1, PrevLogTerm: previousTerm}
@@ -27,6 +31,7 @@ func sendEntries(t *testing.T, leader *raft.InmemTransport, previousTerm, first,
 	return resp.Success
 }
 
+// sendSnapshot sends a snapshot that ends with the entry at index and term.
 func sendSnapshot(t *testing.T, leader *raft.InmemTransport, index, term uint64) {
 	t.Helper()
 	var resp raft.InstallSnapshotResponse
@@ -39,6 +44,7 @@ func sendSnapshot(t *testing.T, leader *raft.InmemTransport, index, term uint64)
 	}
 }
 
+// storeSnapshot puts such a snapshot into the store, without Raft's knowledge.
 func storeSnapshot(t *testing.T, s *Store, index, term uint64) {
 	t.Helper()
 	_, trans := raft.NewInmemTransport("f")
@@ -134,7 +140,7 @@ func TestUnrestoredSnapshotConfirmsNoEntry(t *testing.T) {
 	leader := startFollower(t, s)
 	sendEntries(t, leader, 0, 1, 10, 1)
 	storeSnapshot(t, s, 20, 2)
-	if sendEntries(t, leader, 2, 21, 20, 2) {
+	if sendEntries(t, leader, 2, 21, 20, 2) { // no entries, only the question whether the follower has entry 20
 		t.Error("the follower confirms entry 20")
 	}
 }

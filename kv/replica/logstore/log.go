@@ -17,8 +17,8 @@ var ErrFull = errors.New("disk is full")
 // writes. It is safe for concurrent use if the wrapped store is.
 type Log struct {
 	raft.LogStore
-	monitor *writeMonitor
-	ahead   *writeAhead
+	monitor *writeMonitor // times each write, and reports the first error
+	ahead   *writeAhead   // holds the leader's entries that are not on disk yet
 
 	// SyncInBackground reports whether StoreLogs may return before the entries are on disk. It must
 	// return true only while this node creates the entries as the leader, and the caller has to
@@ -37,11 +37,11 @@ type Log struct {
 	// newestSnapshot returns the index and term of the newest snapshot, or zeros if there is none.
 	newestSnapshot func() (index, term uint64)
 
-	replaced replacedLog
+	replaced replacedLog // hides the entries after a snapshot from the leader has replaced them
 
-	truncated    atomic.Bool // the end of the log was truncated, and nothing has been appended since
-	started      atomic.Bool
-	grownBytes   atomic.Int64
+	truncated    atomic.Bool  // the end of the log was truncated, and nothing has been appended since
+	started      atomic.Bool  // Raft has started
+	grownBytes   atomic.Int64 // since the last snapshot, as is grownEntries
 	grownEntries atomic.Int64
 }
 
@@ -204,6 +204,8 @@ func (l *Log) DeleteRange(from, to uint64) error {
 	if last == 0 {
 		return nil
 	}
+	// The range includes the last entry. If it is the complete log and a snapshot reaches into it,
+	// Raft has just installed that snapshot. Otherwise this is a truncation.
 	if from <= first && l.newestSnapshot != nil {
 		if index, term := l.newestSnapshot(); index >= first {
 			return l.clearForSnapshot(first, last, index, term)

@@ -89,6 +89,7 @@ func TestEntriesAreReadWhileOthersAreAppended(t *testing.T) {
 		}
 	}
 	var wg sync.WaitGroup
+	// There are two readers. Each receives the last index after every write, and reads up to it.
 	written := []chan uint64{make(chan uint64, last), make(chan uint64, last)}
 	for seed, grown := range written {
 		wg.Go(func() {

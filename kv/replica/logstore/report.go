@@ -35,6 +35,8 @@ func Check(dir string) (r Report, err error) {
 	} else if err != nil {
 		return r, dirError(dir, err)
 	}
+	// Without the stable store and without a log, the directory is empty. A log alone is damage,
+	// which inspect reports.
 	if _, err := os.Stat(filepath.Join(dir, stableFile)); errors.Is(err, fs.ErrNotExist) && !(&dirContents{}).hasLogFiles(dir) {
 		return r, fmt.Errorf("check %q: no node has stored anything there\nhint: use the directory that is given to --data", dir)
 	}
@@ -43,7 +45,7 @@ func Check(dir string) (r Report, err error) {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	found, err := inspect(dir, hclog.NewNullLogger(), true)
+	found, err := inspect(dir, hclog.NewNullLogger(), true /* all snapshots */)
 	if found == nil {
 		return r, dirError(dir, err)
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// startFollower starts Raft on a node whose leader is played by the test.
+// startFollower starts Raft on the node "f", and returns the transport with which the test plays
+// its leader "l".
 func startFollower(t *testing.T, s *Store) (send *raft.InmemTransport) {
 	t.Helper()
 	_, own := raft.NewInmemTransport("f")

@@ -73,6 +73,8 @@ func (l *walLog) LastSegment() LastSegment {
 	var lastID uint64
 	for _, file := range files {
 		var first, id uint64
+		// A segment's name consists of the index of its first entry and its ID. The last segment
+		// has the highest ID.
 		if _, err := fmt.Sscanf(file.Name(), "%d-%x.wal", &first, &id); err != nil {
 			continue
 		}

@@ -129,7 +129,7 @@ func (f segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &sealedSegment{r, info, walfile.Entries{File: f.reads.lastOpened}}, nil
+	return &sealedSegment{SegmentReader: r, info: info, entries: walfile.Entries{File: f.reads.lastOpened}}, nil
 }
 
 // RecoverTail opens the last segment.
@@ -152,7 +152,7 @@ func (f segmentFiler) wrapTail(w types.SegmentWriter, err error) (types.SegmentW
 	if err != nil {
 		return nil, err
 	}
-	return &tailSegment{w, walfile.Entries{File: f.reads.lastOpened}}, nil
+	return &tailSegment{SegmentWriter: w, entries: walfile.Entries{File: f.reads.lastOpened}}, nil
 }
 
 // sealedSegment is a full segment, which ends with a table of the offsets of its entries. It reads
@@ -168,7 +168,7 @@ func (s *sealedSegment) GetLog(index uint64) (*types.PooledBuffer, error) {
 	if index < s.info.MinIndex || index > s.info.MaxIndex {
 		return nil, types.ErrNotFound
 	}
-	var offset [4]byte
+	var offset [4]byte // the table at IndexStart has 4 bytes for each entry from BaseIndex on
 	if _, err := s.entries.File.ReadAt(offset[:], int64(s.info.IndexStart+4*(index-s.info.BaseIndex))); err != nil {
 		return nil, fmt.Errorf("read the offset of entry %d: %w", index, err)
 	}

@@ -53,7 +53,7 @@ func (s *smallReads) wrapWritable(f types.WritableFile, err error) (types.Writab
 type readCache struct {
 	file io.ReaderAt
 	mu   sync.Mutex
-	from int64
+	from int64 // offset of data in the file
 	data []byte
 }
 
@@ -78,6 +78,7 @@ func (b *readCache) ReadAt(p []byte, at int64) (int, error) {
 	return copy(p, b.data), err
 }
 
+// has reports whether the cache holds len(p) bytes at offset at. The caller holds b.mu.
 func (b *readCache) has(p []byte, at int64) bool {
 	return at >= b.from && at+int64(len(p)) <= b.from+int64(len(b.data))
 }

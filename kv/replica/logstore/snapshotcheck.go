@@ -16,8 +16,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// listSnapshots lists the snapshots, newest first, and verifies their metadata. It also verifies
-// their state, but only up to the first intact snapshot unless all is set.
+// listSnapshots is a step of inspecting a data directory, whose results c collects. It lists the
+// snapshots, newest first, and verifies their metadata. It also verifies their state, but only up
+// to the first intact snapshot unless all is set.
 func (c *dirContents) listSnapshots(dir string, logger hclog.Logger, all bool) error {
 	list, err := os.ReadDir(filepath.Join(dir, snapshotsDir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -69,7 +70,9 @@ func (s *Snapshot) checkMeta(dir string) error {
 	if err := json.Unmarshal(b, &meta); err != nil {
 		return fmt.Errorf("read %s: %w", metaFile, err)
 	}
-	if meta.ID != s.ID || meta.Index != s.Index || meta.Term != s.Term || meta.Version < raft.SnapshotVersionMin || meta.Version > raft.SnapshotVersionMax {
+	sameSnapshot := meta.ID == s.ID && meta.Index == s.Index && meta.Term == s.Term
+	knownVersion := meta.Version >= raft.SnapshotVersionMin && meta.Version <= raft.SnapshotVersionMax
+	if !sameSnapshot || !knownVersion {
 		return errors.New(metaFile + " belongs to another snapshot")
 	}
 	return nil

@@ -56,7 +56,7 @@ func (s snapshotHeader) encode() ([]byte, error) {
 
 // Create begins a snapshot.
 func (s checkedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration, ci uint64, t raft.Transport) (raft.SnapshotSink, error) {
-	header, err := snapshotHeader{index, term, c, ci}.encode()
+	header, err := snapshotHeader{Index: index, Term: term, Configuration: c, ConfigurationIndex: ci}.encode()
 	if err != nil {
 		return nil, err
 	}
@@ -98,22 +98,24 @@ func readHeader(r *bufio.Reader, meta *raft.SnapshotMeta, id string) (int64, err
 	if meta.ID != id {
 		return 0, errors.New("the snapshot's name does not match its metadata")
 	}
-	first, err := r.Peek(len(headerMagic) + 4)
+	const lengthBytes, checksumBytes = 4, 8
+	first, err := r.Peek(len(headerMagic) + lengthBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return 0, fmt.Errorf("read snapshot header: %w", err)
 	}
 	if !bytes.HasPrefix(first, []byte(headerMagic)) {
 		return 0, nil // written by an earlier version
 	}
+	// An absurd length is ignored. The checksum then fails, without a large allocation.
 	size := len(first)
 	if n := binary.LittleEndian.Uint32(first[len(headerMagic):]); n <= maxHeaderBytes {
-		size += int(n) + 8
+		size += int(n) + checksumBytes
 	}
 	header := make([]byte, size)
 	if _, err := io.ReadFull(r, header); err != nil {
 		return 0, fmt.Errorf("read snapshot header: %w", err)
 	}
-	body := header[:max(size-8, 0)]
+	body := header[:max(size-checksumBytes, 0)]
 	var stored snapshotHeader
 	switch {
 	case binary.LittleEndian.Uint64(header[len(body):]) != xxhash.Sum64(body):

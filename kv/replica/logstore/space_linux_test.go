@@ -6,6 +6,7 @@ import (
 	"testing"
 )
 
+// raft-wal reports a full disk as "segment is sealed". The error must name the real cause.
 func TestSpaceErrorOnFullDisk(t *testing.T) {
 	cause := errors.New("segment is sealed")
 	// The kernel reports no free blocks for /proc.

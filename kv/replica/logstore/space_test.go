@@ -7,6 +7,7 @@ import (
 	"testing"
 )
 
+// A write error gets a hint if the disk is failing, and stays unchanged if the cause is unknown.
 func TestSpaceError(t *testing.T) {
 	cause := errors.New("segment is sealed")
 	if err := explainWriteError(t.TempDir(), nil); err != nil {

@@ -16,13 +16,14 @@ type stableStore struct {
 	logs    *Log       // nil until the log is open
 	factMu  sync.Mutex // held while a fact is written
 
-	voteTerm []byte // term of the vote that Raft's main goroutine is storing; see Set
+	voteTerm []byte // term of the vote that Raft is storing; Set holds it back until the candidate is on disk
 
 	closeMu sync.RWMutex // held for reading during every write
 	closed  bool
 }
 
-// write stores a value durably.
+// write stores a value durably. A key with factPrefix is a fact. Any other key is Raft's term or
+// vote, which is written only once the log is on disk.
 func (s *stableStore) write(key, value []byte) error {
 	kind := stableWrite
 	if strings.HasPrefix(string(key), factPrefix) {

@@ -82,6 +82,8 @@ func (s *Store) attach(logs raft.LogStore, snapshots raft.SnapshotStore) error {
 	return nil
 }
 
+// newestSnapshot returns the last entry that the newest snapshot includes, or zeros if there is no
+// snapshot.
 func newestSnapshot(s raft.SnapshotStore) (index, term uint64) {
 	list, err := s.List()
 	if err != nil || len(list) == 0 {
@@ -111,7 +113,7 @@ func OpenSized(dir, kind string, logger hclog.Logger, segmentBytes int) (*Store,
 }
 
 func (s *Store) open(kind string, logger hclog.Logger, segmentBytes int) error {
-	found, err := inspect(s.dir, logger, false)
+	found, err := inspect(s.dir, logger, false /* all snapshots */)
 	if err != nil {
 		return dirError(s.dir, err)
 	}

@@ -55,6 +55,8 @@ func expectEntries(t *testing.T, s *Store, from, to uint64, data string) {
 	}
 }
 
+// A log that is truncated at both ends and extended again keeps the right entries, with a restart
+// after every step.
 func TestReopenTruncatedLog(t *testing.T) {
 	for _, kind := range []string{WAL, Bolt} {
 		t.Run(kind, func(t *testing.T) {
@@ -103,7 +105,7 @@ func TestOpenErrors(t *testing.T) {
 	must(t, open(t, bolted, Bolt).Close())
 	cases := []struct {
 		name, dir, kind string
-		want            error
+		want            error // nil accepts any error
 	}{
 		{"in use", used, WAL, ErrInUse},
 		{"a file", file, WAL, ErrNotADir},
@@ -160,6 +162,8 @@ type brokenLog struct{ raft.LogStore }
 
 func (brokenLog) StoreLogs([]*raft.Log) error { return errors.New("input/output error") }
 
+// A failed write is reported on Store.Failed, and counts neither as a sync nor as growth of the
+// log.
 func TestFailedWriteIsReported(t *testing.T) {
 	s := open(t, t.TempDir(), WAL)
 	defer s.Close()

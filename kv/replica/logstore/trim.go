@@ -45,6 +45,8 @@ func (t trimmer) CommitState(state types.PersistentState) error {
 // Errors are ignored, because they only waste space.
 func (t trimmer) trim(state types.PersistentState) {
 	for _, s := range state.Segments {
+		// Skip the tail, which has no seal, and full segments, which have a table of offsets at
+		// IndexStart.
 		if s.SealTime.IsZero() || s.IndexStart != 0 || t.trimmed[s.ID] {
 			continue
 		}

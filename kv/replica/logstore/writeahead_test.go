@@ -35,6 +35,8 @@ func aheadStore(t *testing.T) (*Store, *slowLog) {
 	return s, disk
 }
 
+// A leader's entries can be read while they are still being written. OnDisk advances with each
+// completed write: from entry 2 to entry 3, and then to entry 5.
 func TestLeaderSyncsWhileSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := aheadStore(t)

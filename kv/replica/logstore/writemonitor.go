@@ -9,11 +9,11 @@ import (
 
 // writeMonitor measures durable writes and reports the first error.
 type writeMonitor struct {
-	dir    string // the data directory
-	onSync func(time.Duration)
-	epoch  time.Time
+	dir    string              // the data directory
+	onSync func(time.Duration) // receives the duration of each successful write
+	epoch  time.Time           // in the past, so that no offset from it is 0
 	once   sync.Once
-	failed chan error
+	failed chan error // receives the first error
 
 	// started holds, for each kind of write, the start of the current write as an offset from
 	// epoch, or 0 if there is none. Only one goroutine at a time writes each kind.

@@ -50,27 +50,29 @@ func (m *Manager) applyJoinRequest(ctx context.Context, q JoinRequest) (JoinResp
 	if err := m.cfg.CatchUp(ctx); err != nil {
 		return JoinResponse{}, err
 	}
-	n := q.Member
-	if level := m.cfg.FSM.Level(); max(1, n.Level) < level {
-		return JoinResponse{}, fmt.Errorf("the log holds commands that %s does not know: run the newest version of pingd there", n.Name)
+	applicant := q.Member
+	if level := m.cfg.FSM.Level(); max(1, applicant.Level) < level {
+		return JoinResponse{}, fmt.Errorf("the log holds commands that %s does not know: run the newest version of pingd there", applicant.Name)
 	}
-	s, known := m.Server(n.Name)
-	stored, announced := m.cfg.FSM.Member(n.Name)
+	// known says that Raft's configuration has the name, and announced that the log has a record
+	// for it.
+	s, known := m.Server(applicant.Name)
+	stored, announced := m.cfg.FSM.Member(applicant.Name)
 	if !announced && q.Rejoin {
-		stored.Instance = n.Instance // a founder that the log has no record of yet
+		stored.Instance = applicant.Instance // a founder that the log has no record of yet
 	}
-	moved := known && string(s.Address) != n.Raft
+	moved := known && string(s.Address) != applicant.Raft
 	newcomer := !known && !q.Rejoin
 	if moved || newcomer {
-		if err := m.checkAddress(ctx, n); err != nil {
+		if err := m.checkAddress(ctx, applicant); err != nil {
 			return JoinResponse{}, err
 		}
 	}
 	// The leader's own instance differs from its record if it runs on a copy of its directory.
-	isSelf := n.Name == m.cfg.Self.Name && n.Instance == m.cfg.Self.Instance
-	if known && stored.Instance != n.Instance && !isSelf {
+	isSelf := applicant.Name == m.cfg.Self.Name && applicant.Instance == m.cfg.Self.Instance
+	if known && stored.Instance != applicant.Instance && !isSelf {
 		switch {
-		case m.nameInUse(ctx, n, m.Addr(s)):
+		case m.nameInUse(ctx, applicant, m.Addr(s)):
 			return JoinResponse{NameTaken: true}, nil
 		case q.Rejoin:
 			return JoinResponse{Removed: true}, nil
@@ -79,7 +81,7 @@ func (m *Manager) applyJoinRequest(ctx context.Context, q JoinRequest) (JoinResp
 		}
 		// The former member with this name is gone, and its votes are lost. Its successor starts as
 		// a non-voter, like any new node.
-		if err := m.changeConfig(ctx, func(node *raft.Raft) raft.IndexFuture { return node.RemoveServer(s.ID, 0, ChangeWait) }); err != nil {
+		if err := m.changeConfig(ctx, func(node *raft.Raft) raft.IndexFuture { return node.RemoveServer(s.ID, 0 /* prevIndex */, ChangeWait) }); err != nil {
 			return JoinResponse{}, err
 		}
 		known = false
@@ -87,21 +89,21 @@ func (m *Manager) applyJoinRequest(ctx context.Context, q JoinRequest) (JoinResp
 	if !known && q.Rejoin {
 		return JoinResponse{Removed: true}, nil
 	}
-	if announced && stored.Instance != n.Instance {
+	if announced && stored.Instance != applicant.Instance {
 		// The record must change before the node can vote, so that no node still accepts the former
 		// instance as the member.
-		if err := m.announce(ctx, n); err != nil {
+		if err := m.announce(ctx, applicant); err != nil {
 			return JoinResponse{}, err
 		}
 	}
-	if !known || string(s.Address) != n.Raft {
+	if !known || string(s.Address) != applicant.Raft {
 		voter := known && s.Suffrage == raft.Voter
-		if err := m.setAddress(ctx, n, voter); err != nil {
+		if err := m.setAddress(ctx, applicant, voter); err != nil {
 			return JoinResponse{}, err
 		}
 	}
-	if stored, announced := m.cfg.FSM.Member(n.Name); !announced || stored != n {
-		return JoinResponse{}, m.announce(ctx, n)
+	if stored, announced := m.cfg.FSM.Member(applicant.Name); !announced || stored != applicant {
+		return JoinResponse{}, m.announce(ctx, applicant)
 	}
 	return JoinResponse{}, nil
 }
@@ -136,9 +138,9 @@ func (m *Manager) setAddress(ctx context.Context, n fsm.NodeInfo, voter bool) er
 func (m *Manager) setServer(ctx context.Context, id raft.ServerID, addr string, voter bool) error {
 	return m.changeConfig(ctx, func(node *raft.Raft) raft.IndexFuture {
 		if voter {
-			return node.AddVoter(id, raft.ServerAddress(addr), 0, ChangeWait)
+			return node.AddVoter(id, raft.ServerAddress(addr), 0 /* prevIndex */, ChangeWait)
 		}
-		return node.AddNonvoter(id, raft.ServerAddress(addr), 0, ChangeWait)
+		return node.AddNonvoter(id, raft.ServerAddress(addr), 0 /* prevIndex */, ChangeWait)
 	})
 }
 

@@ -66,6 +66,7 @@ func newLeaderFor(t *testing.T, node *raft.Raft) *newLeader {
 
 func discardLogs() hclog.Logger { return hclog.New(&hclog.LoggerOptions{Output: io.Discard}) }
 
+// startNewLeader returns the Manager of n1 in a cluster whose configuration lists n1 and n2.
 func startNewLeader(t *testing.T) *newLeader {
 	t.Helper()
 	store, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
@@ -152,6 +153,8 @@ func (c *removedWhileProbed) state(context.Context, string, string) (NodeState, 
 	return NodeState{Term: c.raft.CurrentTerm(), Applied: c.raft.CommitIndex()}, nil
 }
 
+// A non-voter that is removed while the leader checks whether it has caught up must not be added
+// again as a voter.
 func TestPromoteDoesNotRestoreRemovedMember(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		store, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()

@@ -74,10 +74,10 @@ type Bootstrapper struct {
 	self     Founder
 
 	mu          sync.Mutex
-	cluster     clusterFact // ID is empty while the node has no cluster
-	promised    *Attempt
+	cluster     clusterFact     // ID is empty while the node has no cluster
+	promised    *Attempt        // the attempt that holds this node's promise, or nil
 	lastAttempt uint64          // number of this node's last attempt
-	conflict    addressConflict // found by the last call of diagnose
+	conflict    addressConflict // set if another node responds at this node's advertised address
 }
 
 // NewBootstrapper returns a Bootstrapper with the state that is stored in cfg.Facts.

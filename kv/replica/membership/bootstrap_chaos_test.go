@@ -20,7 +20,7 @@ type runner struct {
 }
 
 func (r *runner) start(t *testing.T) {
-	r.restart(3)
+	r.restart(3 /* expected nodes */)
 	ctx, cancel := context.WithCancel(context.Background())
 	r.cancel, r.done = cancel, make(chan struct{})
 	go func() {
@@ -79,11 +79,13 @@ func TestNeverTwoClusters(t *testing.T) {
 			}
 			var all []*runner
 			for i, name := range join {
-				r := &runner{testNode: w.add(name, fmt.Sprint("i", i), 3, join...)}
+				r := &runner{testNode: w.add(name, fmt.Sprint("i", i), 3 /* expected nodes */, join...)}
 				r.setDown(w, rng.IntN(2) == 0) // it starts late
 				all = append(all, r)
 				r.start(t)
 			}
+			// Each step restarts a random node, possibly with an empty disk, or changes whether it
+			// is reachable.
 			for range 20 {
 				<-time.After(time.Duration(rng.IntN(200)) * time.Millisecond)
 				r := all[rng.IntN(len(all))]

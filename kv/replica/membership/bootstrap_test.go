@@ -38,7 +38,8 @@ func newTestNodes(t *testing.T) *testNodes {
 	return &testNodes{t: t, nodes: map[string]*testNode{}}
 }
 
-// add starts a node. The same name may be added again with another instance.
+// add starts a node that expects a cluster of expect nodes and looks for them at the join
+// addresses. A node's address is its name. The same name may be added again with another instance.
 func (w *testNodes) add(name, instance string, expect int, join ...string) *testNode {
 	n := &testNode{network: w, id: Founder{Name: name, Instance: instance, Raft: name}, facts: map[string][]byte{}, joinAddrs: join}
 	n.restart(expect)
@@ -48,6 +49,7 @@ func (w *testNodes) add(name, instance string, expect int, join ...string) *test
 	return n
 }
 
+// restart gives the node a new Bootstrapper, which knows only the stored facts.
 func (m *testNode) restart(expect int) {
 	b, err := NewBootstrapper(BootstrapConfig{
 		Self: fsm.NodeInfo{Name: m.id.Name, Instance: m.id.Instance, Raft: m.id.Raft},
@@ -182,6 +184,8 @@ func TestExpectedNodesFormOneCluster(t *testing.T) {
 	})
 }
 
+// A node that has promised to form one cluster promises no other, until the initiator has given up.
+// The last argument of startAttempt is the log format version, which does not matter here.
 func TestPromiseHoldsUntilAttemptIsGivenUp(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestNodes(t)

@@ -34,7 +34,8 @@ type ClearanceRequest struct {
 	LastTerm    uint64 `json:"last_term,omitempty"` // term of that entry; older versions do not report it
 }
 
-// lacksEntry reports whether the sender's log ends before the given entry.
+// lacksEntry reports whether the sender's log ends before the given entry. As in Raft's elections,
+// the terms decide if they differ, and the indexes otherwise.
 func (q *ClearanceRequest) lacksEntry(index, term uint64) bool {
 	if q.LastTerm != 0 && q.LastTerm != term {
 		return q.LastTerm < term
@@ -207,7 +208,7 @@ func (m *Manager) askMembers(ctx context.Context, list []raft.Server, expected r
 			}
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			if a, ok := m.askMember(ctx, s, s.ID == expected); ok {
+			if a, ok := m.askMember(ctx, s, s.ID == expected /* expected */); ok {
 				mu.Lock()
 				responses[string(s.ID)] = a
 				mu.Unlock()

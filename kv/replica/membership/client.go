@@ -168,7 +168,8 @@ func (c *Client) call(ctx context.Context, addr string, kind byte, request, resp
 func askLeader(ctx context.Context, r requester, addr string, q JoinRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*ChangeWait)
 	defer cancel()
-	for range 3 {
+	const maxNodesAsked = 3
+	for range maxNodesAsked {
 		resp, err := r.join(ctx, addr, q)
 		if err != nil {
 			return fmt.Errorf("ask %s to join: %w", addr, err)

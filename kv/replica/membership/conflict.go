@@ -65,7 +65,7 @@ func (r *refusals) add(name string, conflict addressConflict) {
 	if r.byName == nil {
 		r.byName = map[string]refusal{}
 	}
-	r.byName[name] = refusal{conflict, time.Now()}
+	r.byName[name] = refusal{conflict: conflict, at: time.Now()}
 }
 
 func (r *refusals) forget(name string) {

@@ -42,8 +42,8 @@ func chooseDead(servers []memberHealth, r removalRules) (name string, ok bool) {
 		case dead:
 			voters++
 			voter = longestSilent(voter, s)
-		case !s.Voter:
-		case s.Silent > 0 || s.Lag > r.MaxLag:
+		case !s.Voter: // a live non-voter does not matter
+		case s.Silent > 0 || s.Lag > r.MaxLag: // a voter that is neither healthy nor dead
 			return "", false
 		default:
 			voters++

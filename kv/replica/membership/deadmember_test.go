@@ -35,6 +35,8 @@ func parseHealth(text string) []memberHealth {
 
 var testRules = removalRules{After: time.Hour, MinVoters: 3, MaxLag: 1000}
 
+// Each case gives the members in the notation of parseHealth, the member to remove (or none), and
+// the reason.
 func TestChooseDead(t *testing.T) {
 	for _, c := range []struct{ members, want, why string }{
 		{"1* 2 3", "", "all are healthy"},
@@ -109,12 +111,14 @@ func TestRemovalsKeepMajority(t *testing.T) {
 	})
 }
 
+// A cluster that stays at two members is warned once, and again only after it has had another size.
+// Each step comes after the grace period has passed.
 func TestTwoNodeWarningIsLoggedOnce(t *testing.T) {
 	var w twoNodeWarning
 	warnings, now := 0, time.Now()
 	for _, step := range []struct {
-		two  bool
-		want int
+		two  bool // the cluster has two members
+		want int  // warnings so far
 	}{{true, 0}, {false, 0}, {true, 0}, {true, 1}, {true, 1}, {false, 1}, {true, 1}, {true, 2}} {
 		if w.due(step.two, now) {
 			warnings++

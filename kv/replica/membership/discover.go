@@ -51,7 +51,7 @@ func (b *Bootstrapper) Discover(ctx context.Context) ([]Peer, error) {
 // joinOrForm joins or forms a cluster if the discovered nodes allow it. It returns true once this
 // node belongs to a cluster.
 func (b *Bootstrapper) joinOrForm(ctx context.Context, peers []Peer) (bool, error) {
-	cluster, via := "", Peer{}
+	cluster, via := "", Peer{} // the cluster that was found, and one of its nodes
 	var unformed []Founder
 	level := b.cfg.Self.Level // lowest log format version among the nodes without a cluster
 	for _, p := range peers {
@@ -101,14 +101,14 @@ func (b *Bootstrapper) joinCluster(ctx context.Context, cluster string, via Peer
 func (b *Bootstrapper) formCluster(ctx context.Context, unformed []Founder, level uint8) (bool, error) {
 	all := append([]Founder{b.self}, unformed...)
 	slices.SortFunc(all, func(a, b Founder) int { return cmp.Compare(a.Name, b.Name) })
-	n := b.cfg.Expect
-	if len(all) < n {
-		return false, fmt.Errorf("found %d of %d expected nodes", len(all), n)
+	expected := b.cfg.Expect
+	if len(all) < expected {
+		return false, fmt.Errorf("found %d of %d expected nodes", len(all), expected)
 	}
 	if all[0].Name != b.self.Name {
 		return false, fmt.Errorf("waiting for node %s to form the cluster", all[0].Name)
 	}
-	a, err := b.startAttempt(all[:n], level)
+	a, err := b.startAttempt(all[:expected], level)
 	if err != nil {
 		return false, err
 	}

@@ -136,7 +136,9 @@ func (m *Manager) promote(ctx context.Context, s raft.Server) {
 		if !slices.Contains(m.Servers(), s) {
 			return
 		}
-		if err := m.changeConfig(ctx, func(node *raft.Raft) raft.IndexFuture { return node.AddVoter(s.ID, s.Address, 0, ChangeWait) }); err != nil {
+		if err := m.changeConfig(ctx, func(node *raft.Raft) raft.IndexFuture {
+			return node.AddVoter(s.ID, s.Address, 0 /* prevIndex */, ChangeWait)
+		}); err != nil {
 			m.cfg.Logger.Info("could not make a member a voter, retrying", "member", string(s.ID), "err", err)
 			return
 		}

@@ -28,14 +28,17 @@ type NodeState struct {
 	Memory      int64         // bytes of memory that its process may use
 }
 
+// The boolean fields of NodeState are the low bits of one number.
 const (
 	flagLowDisk    = 1
 	flagIsLeader   = 2
 	flagLeaseReads = 4
 	flagYields     = 8
 	flagStops      = 16
-	maxText        = 512
 )
+
+// maxText is the maximum length of Leader and Addr in bytes.
+const maxText = 512
 
 // Level and CommonLevel take one byte each in the number that holds the flags.
 const (
@@ -43,7 +46,10 @@ const (
 	commonLevelShift = 16
 )
 
-// Append appends the encoding of s to dst.
+// Append appends the encoding of s to dst. Numbers are varints, and strings are prefixed with their
+// length:
+//
+//	term | last | commit | applied | flags and levels | leader | addr | incarnation | clock | sync | memory
 func (s *NodeState) Append(dst []byte) []byte {
 	for _, v := range []uint64{s.Term, s.Last, s.Commit, s.Applied} {
 		dst = binary.AppendUvarint(dst, v)

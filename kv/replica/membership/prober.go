@@ -48,7 +48,7 @@ type Prober struct {
 	seen        map[string]LastSeen
 	silentSince map[string]time.Time         // when the first probe without a response was due
 	conns       map[string]*transport.Client // the connection that carried the last probe
-	staleness   staleness
+	staleness   staleness                    // bounds the age of this node's data
 	histories   map[string]InstanceHistory
 	clocks      map[string]clockSample
 }
@@ -178,7 +178,7 @@ type clockSample struct {
 // request. It adds half of the round trip. A time of 0 is ignored. The caller holds p.mu.
 func (p *Prober) sampleClock(name string, ms int64, sent time.Time) {
 	if ms != 0 {
-		p.clocks[name] = clockSample{time.UnixMilli(ms).Add(time.Since(sent) / 2), time.Now()}
+		p.clocks[name] = clockSample{remoteTime: time.UnixMilli(ms).Add(time.Since(sent) / 2), at: time.Now()}
 	}
 }
 
@@ -219,16 +219,18 @@ func (p *Prober) recordState(name string, s NodeState, sent time.Time) {
 	now := time.Now()
 	p.mu.Lock()
 	before, ok := p.seen[name]
-	p.seen[name] = LastSeen{now, s}
+	p.seen[name] = LastSeen{At: now, State: s}
 	p.sampleClock(name, s.Clock, sent)
 	delete(p.silentSince, name)
+	// The commit index of this node's current leader shows how old this node's data may be.
 	if s.IsLeader && s.Term == self.Term && self.Leader == name {
 		p.staleness.update(s.Commit, sent, self.Applied)
 	}
 	p.mu.Unlock()
 	old := before.State
 	elected := s.Leader == name && (old.Leader != name || old.Term != s.Term || old.IsLeader != s.IsLeader)
-	if !ok || now.Sub(before.At) > AliveFor || before.State.LowDisk != s.LowDisk || elected {
+	resumed := !ok || now.Sub(before.At) > AliveFor // the first response, or the first after a silence
+	if resumed || before.State.LowDisk != s.LowDisk || elected {
 		p.cfg.OnChange()
 	}
 }
@@ -241,6 +243,8 @@ func (p *Prober) Run(ctx context.Context) {
 	}
 }
 
+// probeAll sends one probe to each member, and drops each connection that has had no response for
+// deadConnAfter. unanswered holds, by address, when the oldest probe without a response was sent.
 func (p *Prober) probeAll(ctx context.Context, unanswered map[raft.ServerAddress]time.Time) {
 	servers := p.cfg.Servers()
 	p.syncMembers(servers)

@@ -36,6 +36,8 @@ func TestNodeStateRoundTrip(t *testing.T) {
 		if longer, ok := ParseNodeState(append(b, "fields of a later version"...)); !ok || longer != s {
 			t.Fatalf("with appended fields: %+v, %v", longer, ok)
 		}
+		// The first version sent only the four numbers, without the seven zero bytes of the later
+		// fields.
 		numbers := (&NodeState{Term: s.Term, Last: s.Last, Commit: s.Commit, Applied: s.Applied}).Append(nil)
 		if got, ok := ParseNodeState(numbers[:len(numbers)-7]); !ok || got.Applied != s.Applied || got.Leader != "" {
 			t.Fatalf("from the first version: %+v, %v", got, ok)
@@ -86,6 +88,8 @@ func TestClockOfSilentMembers(t *testing.T) {
 	})
 }
 
+// The data counts as fresh at the time of a probe once the commit index from that probe is applied.
+// The arguments of update are the commit index, the time of the probe and the applied index.
 func TestStaleness(t *testing.T) {
 	at := time.Unix(1000, 0)
 	s := staleness{}
@@ -144,6 +148,8 @@ func (m *probedMember) set(f func()) {
 	f()
 }
 
+// The prober of node a follows the leader b through its life: b responds, is elected again, falls
+// silent, exits and is removed.
 func TestProber(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		self, other := startMember(t, "a"), startMember(t, "b")

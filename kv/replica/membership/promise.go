@@ -8,6 +8,10 @@ import (
 	"slices"
 )
 
+// This file implements the promises with which new nodes agree on one cluster. An initiator lists
+// the founders in an Attempt and asks each of them for a durable promise. A node holds one promise
+// at a time (Bootstrapper.promised), so two attempts that share a node cannot both succeed.
+
 // startAttempt returns this node's attempt with the given founders. It continues the current
 // attempt if that has the same founders, and starts a new one otherwise.
 func (b *Bootstrapper) startAttempt(founders []Founder, level uint8) (*Attempt, error) {
@@ -73,8 +77,8 @@ func (b *Bootstrapper) grant(a *Attempt) (bool, *Attempt, error) {
 	}
 	p := b.promised
 	switch {
-	case p == nil, p.sameAs(a):
-	case p.Initiator.Instance == a.Initiator.Instance:
+	case p == nil, p.sameAs(a): // not promised yet, or asked again
+	case p.Initiator.Instance == a.Initiator.Instance: // an initiator's later attempt replaces its earlier one
 		if p.Number > a.Number {
 			return false, nil, errors.New("attempt is out of date")
 		}
@@ -86,7 +90,8 @@ func (b *Bootstrapper) grant(a *Attempt) (bool, *Attempt, error) {
 	return true, nil, b.storePromise(a)
 }
 
-// AttemptStands reports whether this node still pursues its attempt with that number.
+// AttemptStands reports whether this node still pursues its attempt with that number. Once the node
+// has a cluster, the answer is always yes, because the attempt may have formed that cluster.
 func (b *Bootstrapper) AttemptStands(_ context.Context, number uint64) (bool, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -26,7 +26,7 @@ const leaderlessGrace = 2 * time.Second
 // If all nodes were copied, for example to new machines, there is no leader. The nodes then keep
 // their votes, as soon as all of them are running.
 func (m *Manager) Readmit(ctx context.Context, members []raft.Server) error {
-	original := ""
+	original := "" // the address of the node whose directory was copied
 	others := slices.DeleteFunc(slices.Clone(members), func(s raft.Server) bool {
 		if string(s.ID) == m.cfg.Self.Name {
 			original = string(s.Address)

@@ -35,7 +35,7 @@ func (m *Manager) ObserveEntry(l *raft.Log) {
 	}
 	before, known := m.newestRecord(n.Name)
 	m.records.mu.Lock()
-	m.records.byName[n.Name] = instanceRecord{n.Instance, l.Index, l.Term}
+	m.records.byName[n.Name] = instanceRecord{instance: n.Instance, index: l.Index, term: l.Term}
 	m.records.mu.Unlock()
 	if known && before.instance != n.Instance {
 		m.cfg.OnReplaced()
@@ -53,5 +53,5 @@ func (m *Manager) newestRecord(name string) (instanceRecord, bool) {
 		return r, true
 	}
 	n, ok := m.cfg.FSM.Member(name)
-	return instanceRecord{n.Instance, index, term}, ok
+	return instanceRecord{instance: n.Instance, index: index, term: term}, ok
 }

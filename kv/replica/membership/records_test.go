@@ -11,6 +11,9 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
+// A member's record counts as soon as it is in the log, before it is applied. OnReplaced is called
+// once when the instance changes. Each case appends a record for n2, and gives the number of
+// replacements so far.
 func TestRecordsBeforeTheyAreApplied(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		l := startNewLeader(t)
@@ -28,7 +31,7 @@ func TestRecordsBeforeTheyAreApplied(t *testing.T) {
 			}
 			index := l.index + 10 + uint64(i)
 			l.ObserveEntry(&raft.Log{Index: index, Term: 7, Data: fsm.AppendPayload(nil, fsm.KindMember, engine.Stamp{}, payload)})
-			if r, ok := l.newestRecord("n2"); !ok || r != (instanceRecord{c.instance, index, 7}) || replaced != c.replaced {
+			if r, ok := l.newestRecord("n2"); !ok || r != (instanceRecord{instance: c.instance, index: index, term: 7}) || replaced != c.replaced {
 				t.Errorf("after entry %d the record is %+v, and %d members were replaced", index, r, replaced)
 			}
 		}
@@ -40,11 +43,20 @@ func TestRecordsBeforeTheyAreApplied(t *testing.T) {
 	})
 }
 
+// Two logs are compared by the terms of their last entries, and then by their indexes. Term 0
+// stands for an older version, which reports only the index.
 func TestLogEndsBeforeEntry(t *testing.T) {
 	for _, c := range []struct {
 		last, term uint64 // in the request
 		lacks      bool   // whether it lacks entry 10 of term 5
-	}{{10, 5, false}, {9, 5, true}, {20, 4, true}, {8, 6, false}, {9, 0, true}, {10, 0, false}} {
+	}{
+		{last: 10, term: 5},
+		{last: 9, term: 5, lacks: true},
+		{last: 20, term: 4, lacks: true},
+		{last: 8, term: 6},
+		{last: 9, term: 0, lacks: true},
+		{last: 10, term: 0},
+	} {
 		q := ClearanceRequest{Last: c.last, LastTerm: c.term}
 		if got := q.lacksEntry(10, 5); got != c.lacks {
 			t.Errorf("log up to entry %d of term %d lacks entry 10 of term 5: %t", c.last, c.term, got)

@@ -30,6 +30,7 @@ func TestTicksAreAligned(t *testing.T) {
 			all++
 			times[at.Sub(began)] = true
 		}
+		// In one second the three loops tick 20, 10 and 4 times, always at multiples of 50 ms.
 		if all != 20+10+4 || len(times) != 20 {
 			t.Errorf("%d ticks at %d distinct times, want 34 at 20", all, len(times))
 		}

@@ -43,6 +43,8 @@ func (pr *Proposer) runApplier(ctx context.Context) {
 // applyEntry passes one entry to runApplier and waits for the result as long as this node is the
 // leader.
 func (pr *Proposer) applyEntry(ctx context.Context, data []byte) (any, error) {
+	// runApplier handles one entry at a time, so it must have returned from the abandoned entry
+	// first.
 	if pr.abandoned {
 		select {
 		case <-pr.results: // the commands of the abandoned entry went to the next leader

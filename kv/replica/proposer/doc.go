@@ -4,6 +4,10 @@
 // The commands of one call are a proposal. Proposals wait in a queue, and all proposals that are
 // taken from the queue together form a frame. In the log, a frame of writes is one fsm.Group.
 //
+// A level is a log format version. The route (Config.Route) is the leader as this node knows it.
+// Each entry has a budget of work and memory. Commands that no longer fit into it are postponed:
+// they have no effect in that entry, and are proposed again.
+//
 // # Batching
 //
 // The leader has one log entry in flight at a time. Everything that arrives while that entry is

@@ -113,7 +113,7 @@ func (pr *Proposer) disconnect(l *leaderConn, addr string) {
 	conn.Close()
 }
 
-// disconnectAll calls disconnect for both connections.
+// disconnectAll calls disconnect for both connections. An empty addr closes both.
 func (pr *Proposer) disconnectAll(addr string) {
 	for i := range pr.conns {
 		pr.disconnect(&pr.conns[i], addr)
@@ -132,6 +132,8 @@ func (pr *Proposer) forward(ctx context.Context, addr string) {
 			if f.read != read {
 				continue
 			}
+			// A waiting frame is sent again. Reads also need room in the read window, which limits
+			// the bytes of replies in flight.
 			if !f.inFlight && (!read || pr.readWindow.allows(pr.frames, len(f.proposals))) {
 				pr.send(conn, f)
 			}

@@ -37,6 +37,9 @@ type outcome struct {
 	err       error
 }
 
+// maxPooledBody is the capacity above which a buffer is not returned to bodyPool.
+const maxPooledBody = 64 << 10
+
 // bodyPool holds buffers for encoded commands.
 var bodyPool = sync.Pool{New: func() any { return new([]byte) }}
 
@@ -90,7 +93,7 @@ func (f *frame) encode(dst []byte, proposals []*proposal, origin fsm.Origin) []b
 	for _, p := range proposals {
 		dst = append(dst, p.body...)
 		p.size = len(p.body)
-		if buf := p.body; cap(buf) <= 64<<10 {
+		if buf := p.body; cap(buf) <= maxPooledBody {
 			bodyPool.Put(&buf) // not &p.body, which changes below
 		}
 		p.body = nil
@@ -115,7 +118,7 @@ func (f *frame) split() (halves []*frame) {
 		f.fail(ErrLargeReply)
 		return nil
 	}
-	rest := f.body[len(fsm.AppendCount(nil, countCommands(f.proposals))):]
+	rest := f.body[len(fsm.AppendCount(nil, countCommands(f.proposals))):] // the commands, without their count
 	for _, proposals := range [][]*proposal{f.proposals[:len(f.proposals)/2], f.proposals[len(f.proposals)/2:]} {
 		h := &frame{read: true, proposals: proposals, created: f.created, body: fsm.AppendCount(nil, countCommands(proposals))}
 		for _, p := range proposals {
@@ -126,7 +129,8 @@ func (f *frame) split() (halves []*frame) {
 	return halves
 }
 
-// deliverReplies finishes each proposal with its part of r.
+// deliverReplies finishes each proposal with its part of r. local is set if this node has applied
+// the frame as the leader.
 func (f *frame) deliverReplies(r *engine.Replies, local bool) {
 	from := 0
 	for _, p := range f.proposals {

@@ -8,6 +8,7 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
+// readProposal returns a proposal with one GET for each key.
 func readProposal(keys ...string) *proposal {
 	var cmds []engine.Command
 	for _, k := range keys {
@@ -16,6 +17,9 @@ func readProposal(keys ...string) *proposal {
 	return newProposal(cmds, 1)
 }
 
+// A frame of reads whose replies are too large is halved, but never within a proposal. The test
+// splits every frame until only single proposals are left, which fail with ErrLargeReply. want
+// lists the keys of each frame in the order of their creation.
 func TestSplitReadsWithLargeReplies(t *testing.T) {
 	f := &frame{read: true}
 	f.encode(nil, []*proposal{readProposal("a"), readProposal("bb", "c"), readProposal("d")}, fsm.Origin{})

@@ -110,6 +110,7 @@ func (pr *Proposer) nextBatch() *batch {
 	b, proposals, size := pr.takeQueued()
 	if len(b.own) == 0 {
 		proposals = append(pr.evictionProposal(size), proposals...)
+		// Follow-up commands serve clients that are blocked on keys which a forwarded group changes.
 	}
 	var followUps []*proposal
 	for _, g := range b.forwarded {
@@ -172,6 +173,7 @@ func (pr *Proposer) takeQueued() (b *batch, proposals []*proposal, size int) {
 		}
 	}
 	n := 0
+	// At least one forwarded group is taken, even if the entry is large already.
 	for n < len(pr.forwarded) && (n == 0 || size < EntryTarget) && n < fsm.MaxGroups/2 {
 		size += len(pr.forwarded[n].body)
 		pr.queuedBytes -= len(pr.forwarded[n].body)
@@ -219,7 +221,7 @@ func (pr *Proposer) evictionProposal(size int) []*proposal {
 	if len(cmds) == 0 {
 		return nil
 	}
-	return []*proposal{newProposal(cmds, 1)}
+	return []*proposal{newProposal(cmds, 1 /* level */)}
 }
 
 // nextStamp returns the timestamp and random seed of the next entry. The time never goes back.
@@ -323,7 +325,7 @@ func (pr *Proposer) deliverOutcomes(b *batch, outcomes []fsm.Outcome) {
 		if len(b.own) > 0 && out.Replies.Applied(0) < out.Replies.Len() {
 			pr.othersFirst = true // some of the follower's commands were postponed
 		}
-		g.reply(transport.StatusOK, fsm.AppendReplies(make([]byte, 0, len(out.Replies.Buf)+3*out.Replies.Len()+8), out.Replies))
+		g.reply(transport.StatusOK, fsm.AppendReplies(make([]byte, 0, len(out.Replies.Buf)+3*out.Replies.Len()+8), out.Replies)) // the capacity is an estimate
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 // So a client with a long pipeline of slow scripts takes turns with the other clients.
 
 // deliverWriteReplies passes each proposal of a frame of writes its replies, or queues it again.
+// local is set if this node has applied the frame as the leader.
 func (pr *Proposer) deliverWriteReplies(f *frame, replies *engine.Replies, local bool) {
 	if n := countCommands(f.proposals); replies.Len() != n || replies.Applied(0) == n {
 		f.deliverReplies(replies, local)
@@ -24,6 +25,8 @@ func (pr *Proposer) deliverWriteReplies(f *frame, replies *engine.Replies, local
 	// If memory has become full, the commands have to go back to the caller and pass admission
 	// again.
 	mayRequeue := !local || !pr.cfg.Engine.RefusesGrowth()
+	// The first applied commands of the frame have run. from is the index of the first command of
+	// p.
 	applied, from := replies.Applied(0), 0
 	bodies := f.encodedCommands()
 	var postponed []*proposal

@@ -32,13 +32,16 @@ func startWithBudgets(t *testing.T) (leader, follower *node, gate chan struct{})
 	return leader, follower, gate
 }
 
+// A script that uses up the budget of its entry postpones the commands after it. The other clients,
+// including a follower's, must get their turn before the second script of a pipeline. Every command
+// increments k, so the replies show the order.
 func TestClientsTakeTurnsWithSlowScripts(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		leader, follower, gate := startWithBudgets(t)
 		slow := countingLoop(engine.DefaultSteps / 8) // more than the share of an entry
 		submit := func(n *node, cmds ...engine.Command) *call {
 			defer synctest.Wait()
-			return n.do(t.Context(), false, cmds...)
+			return n.do(t.Context(), false /* read */, cmds...)
 		}
 		submit(leader, incr("other")) // blocks the proposer, so that the following commands share the next entry
 		pipeline, second, third := submit(leader, slow, slow), submit(leader, slow), submit(leader, slow)
@@ -55,6 +58,8 @@ func TestClientsTakeTurnsWithSlowScripts(t *testing.T) {
 	})
 }
 
+// The timeout of a write, on the leader or forwarded, does not run while a script makes progress.
+// It runs again once the progress stops.
 func TestClientWaitsForItsLongScript(t *testing.T) {
 	for _, forwards := range []bool{false, true} {
 		inFakeTime(t, func(t *testing.T) {
@@ -63,7 +68,7 @@ func TestClientWaitsForItsLongScript(t *testing.T) {
 				n = follower
 			}
 			defer close(gate)
-			c := n.do(t.Context(), false, incr("k"))
+			c := n.do(t.Context(), false /* read */, incr("k"))
 			for range 5 { // as if the entry ran for 40 s
 				stamp := engine.Stamp{Budget: n.log.engine.Budget()}
 				n.log.engine.Apply(stamp, []engine.Command{countingLoop(11_000_000)}, &engine.Replies{})

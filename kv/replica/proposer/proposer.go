@@ -40,15 +40,15 @@ type Proposer struct {
 	held    atomic.Int32 // number of active calls to Hold
 
 	// Only the goroutine of Run uses these fields.
-	lastNumber  uint64   // number of the last frame of writes
-	frames      []*frame // unfinished frames, oldest first
-	lastStamp   int64    // timestamp of the last entry, in Unix milliseconds
-	pausedUntil time.Time
-	lastEntry   time.Time
-	abandoned   bool // runApplier is still blocked in an abandoned entry
-	othersFirst bool // a follower's commands were postponed; see takeQueued
-	leaderCheck *time.Timer
-	readWindow  readWindow
+	lastNumber  uint64      // number of the last frame of writes
+	frames      []*frame    // unfinished frames, oldest first
+	lastStamp   int64       // timestamp of the last entry, in Unix milliseconds
+	pausedUntil time.Time   // nothing is sent or committed before this time, after a failed attempt
+	lastEntry   time.Time   // when the last batch was proposed
+	abandoned   bool        // runApplier is still blocked in an abandoned entry
+	othersFirst bool        // a follower's commands were postponed; see takeQueued
+	leaderCheck *time.Timer // makes applyEntry check that this node is still the leader
+	readWindow  readWindow  // limits the bytes of read replies in flight
 
 	scriptProgress uint64    // the last value of engine.Engine.ScriptProgress
 	scriptSeen     time.Time // when it last changed
@@ -79,7 +79,7 @@ type response struct {
 	f       *frame
 	replies *engine.Replies
 	err     error // nil, errRetry, ErrRefused, transport.ErrLost, fsm.ErrRepliesGone ...
-	local   bool
+	local   bool  // this node has applied the frame as the leader
 }
 
 // New returns a Proposer. Run starts it.

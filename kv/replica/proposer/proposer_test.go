@@ -158,6 +158,7 @@ func startNode(t *testing.T, l *sharedLog, name string) *node {
 	return n
 }
 
+// handle serves the requests of other nodes, and records the number of each group.
 func (n *node) handle(_ context.Context, _ transport.Sender, _ byte, body []byte, reply func(byte, []byte)) {
 	var d fsm.Decoder
 	if g, err := d.Group(body); err == nil {
@@ -248,6 +249,7 @@ func (c *call) reply() string {
 	return strings.TrimSpace(string(c.out.Buf))
 }
 
+// want fails the test unless reply() returns the given text.
 func (c *call) want(t *testing.T, reply string) {
 	t.Helper()
 	if got := c.reply(); got != reply {
@@ -273,11 +275,11 @@ func TestQueuedCommandsShareNextEntry(t *testing.T) {
 			n.route, n.termApplied = Route{Self: true, Name: "a"}, true
 			n.apply = func(data []byte) (any, error) { <-gate; return l.apply(data), nil }
 		})
-		first := n.do(t.Context(), false, incr("k"))
+		first := n.do(t.Context(), false /* read */, incr("k"))
 		synctest.Wait()
 		var rest []*call
 		for range 20 {
-			rest = append(rest, n.do(t.Context(), false, incr("k")))
+			rest = append(rest, n.do(t.Context(), false /* read */, incr("k")))
 		}
 		synctest.Wait()
 		gate <- struct{}{}
@@ -302,10 +304,10 @@ func TestNoLeader(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		n := startNode(t, newLog(), "a")
 		began := time.Now()
-		w, r := n.do(t.Context(), false, incr("k")), n.do(t.Context(), true, get("k"))
+		w, r := n.do(t.Context(), false /* read */, incr("k")), n.do(t.Context(), true /* read */, get("k"))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		impatient := n.do(ctx, false, incr("k"))
+		impatient := n.do(ctx, false /* read */, incr("k"))
 		advance(4 * time.Second)
 		w.want(t, ErrNoLeader.Error())
 		r.want(t, ErrNoLeader.Error())
@@ -316,6 +318,8 @@ func TestNoLeader(t *testing.T) {
 	})
 }
 
+// A write whose every attempt fails reports ErrUncertain, unless Raft's error proves that the entry
+// never entered the log.
 func TestRaftErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		err  error
@@ -334,7 +338,7 @@ func TestRaftErrors(t *testing.T) {
 					n.route, n.termApplied = Route{Self: true, Name: "a"}, true
 					n.apply = func([]byte) (any, error) { tries++; return nil, c.err }
 				})
-				w := n.do(t.Context(), false, incr("k"))
+				w := n.do(t.Context(), false /* read */, incr("k"))
 				advance(4 * time.Second)
 				w.want(t, c.want)
 				if tries < 100 {
@@ -361,9 +365,9 @@ func TestLostEntryIsRetriedAndAppliedOnce(t *testing.T) {
 				return out, nil
 			}
 		})
-		n.do(t.Context(), false, incr("k"))
+		n.do(t.Context(), false /* read */, incr("k"))
 		advance(time.Second)
-		again := n.do(t.Context(), false, incr("k"))
+		again := n.do(t.Context(), false /* read */, incr("k"))
 		advance(time.Second)
 		again.want(t, ":2")
 		if tries != 3 {
@@ -372,16 +376,18 @@ func TestLostEntryIsRetriedAndAppliedOnce(t *testing.T) {
 	})
 }
 
+// Hold keeps entries out of the log until every holder has released it. A second call of the same
+// release has no effect.
 func TestHold(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		n := startNode(t, newLog(), "a")
 		n.update(func() { n.route, n.termApplied = Route{Self: true, Name: "a"}, true })
-		first := n.do(t.Context(), false, incr("k"))
+		first := n.do(t.Context(), false /* read */, incr("k"))
 		advance(time.Second)
 		first.want(t, ":1")
 		release := n.proposer.Hold(t.Context())
 		releaseSecond := n.proposer.Hold(t.Context())
-		w := n.do(t.Context(), false, incr("k"))
+		w := n.do(t.Context(), false /* read */, incr("k"))
 		advance(time.Second)
 		release()
 		release()
@@ -431,18 +437,20 @@ func TestFollowerForwards(t *testing.T) {
 			reply(transport.StatusOK, fsm.AppendReplies(nil, out))
 			return true
 		}
-		w := follower.do(t.Context(), false, incr("k"))
+		w := follower.do(t.Context(), false /* read */, incr("k"))
 		synctest.Wait()
 		w.want(t, ":1")
 		if w.local {
 			t.Error("the write is reported as applied by the follower")
 		}
-		r := follower.do(t.Context(), true, get("k"))
+		r := follower.do(t.Context(), true /* read */, get("k"))
 		synctest.Wait()
 		r.want(t, "$1\r\n1")
 	})
 }
 
+// A frame keeps its number through every retry, so that the state machine can recognize a
+// duplicate.
 func TestFrameKeepsItsNumber(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		l, leader, follower := leaderAndFollower(t)
@@ -457,7 +465,7 @@ func TestFrameKeepsItsNumber(t *testing.T) {
 				return true
 			}
 		})
-		w := follower.do(t.Context(), false, incr("k"))
+		w := follower.do(t.Context(), false /* read */, incr("k"))
 		advance(time.Second)
 		w.want(t, ":1")
 		if fmt.Sprint(leader.received) != "[1 1 1]" || fmt.Sprint(l.commandsPerEntry(t)) != "[1]" {
@@ -475,7 +483,7 @@ func TestRefusalReachesClient(t *testing.T) {
 				return true
 			}
 		})
-		w := follower.do(t.Context(), false, incr("k"))
+		w := follower.do(t.Context(), false /* read */, incr("k"))
 		synctest.Wait()
 		w.want(t, "MISCONF no room")
 		if !errors.Is(w.err, ErrRefused) {
@@ -498,8 +506,8 @@ func TestLeaderWithHungDiskForwardsToNextLeader(t *testing.T) {
 				return nil, raft.ErrLeadershipLost
 			}
 		})
-		w := old.do(t.Context(), false, incr("k"))
-		waiting := old.do(t.Context(), false, incr("k"))
+		w := old.do(t.Context(), false /* read */, incr("k"))
+		waiting := old.do(t.Context(), false /* read */, incr("k"))
 		synctest.Wait()
 		w.want(t, "(pending)")
 		// Another node is elected while Raft on this one still waits for the disk.
@@ -514,12 +522,12 @@ func TestLeaderWithHungDiskForwardsToNextLeader(t *testing.T) {
 		}
 		close(hang) // the disk finally responds; nothing may be applied twice
 		advance(time.Second)
-		last := old.do(t.Context(), false, incr("k"))
+		last := old.do(t.Context(), false /* read */, incr("k"))
 		synctest.Wait()
 		last.want(t, ":3")
 		// The node becomes the leader again, and commits entries again.
 		old.update(func() { old.route, old.apply = Route{Self: true, Name: "b"}, nil })
-		last = old.do(t.Context(), false, incr("k"))
+		last = old.do(t.Context(), false /* read */, incr("k"))
 		advance(time.Second)
 		last.want(t, ":4")
 	})
@@ -534,9 +542,9 @@ func TestStopFinishesAllCommands(t *testing.T) {
 		n.route, n.termApplied = Route{Self: true, Name: "a"}, true
 		n.apply = func([]byte) (any, error) { <-hang; return nil, raft.ErrRaftShutdown }
 		n.wg.Go(func() { n.proposer.Run(ctx) })
-		inFlight := n.do(t.Context(), false, incr("k"))
+		inFlight := n.do(t.Context(), false /* read */, incr("k"))
 		synctest.Wait()
-		waiting := n.do(t.Context(), false, incr("k"))
+		waiting := n.do(t.Context(), false /* read */, incr("k"))
 		synctest.Wait()
 		if n.proposer.Idle() {
 			t.Error("idle while an entry is being applied")
@@ -570,6 +578,8 @@ func TestOnlyLeaderProposesMeta(t *testing.T) {
 	})
 }
 
+// A pipeline that exceeds Config.MaxCommand is split over several entries. A single command that
+// exceeds it is refused.
 func TestLargeGroupsAndCommands(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
@@ -580,13 +590,13 @@ func TestLargeGroupsAndCommands(t *testing.T) {
 		set := func(v string) engine.Command {
 			return engine.Command{Proto: 2, Args: [][]byte{[]byte("SET"), []byte("k"), []byte(v)}}
 		}
-		many := n.do(t.Context(), false, set(big), set(big), set(big))
+		many := n.do(t.Context(), false /* read */, set(big), set(big), set(big))
 		synctest.Wait()
 		many.want(t, "+OK\r\n+OK\r\n+OK")
 		if len(l.commandsPerEntry(t)) < 2 {
 			t.Errorf("commands per entry: %v, want at least two entries", l.commandsPerEntry(t))
 		}
-		huge := n.do(t.Context(), false, set(strings.Repeat("x", 10_001)))
+		huge := n.do(t.Context(), false /* read */, set(strings.Repeat("x", 10_001)))
 		synctest.Wait()
 		huge.want(t, ErrTooLarge.Error())
 	})
@@ -604,10 +614,10 @@ func TestMissingResponseTimesOut(t *testing.T) {
 			leader.apply = func(data []byte) (any, error) { <-hang; return l.apply(data), nil }
 		})
 		follower.update(func() { follower.dial, follower.route = leader.dial, Route{Name: "a", Addr: "a:1"} })
-		sent := leader.do(t.Context(), false, incr("k"))
+		sent := leader.do(t.Context(), false /* read */, incr("k"))
 		synctest.Wait()
-		queued := leader.do(t.Context(), false, incr("k"))
-		forwarded := follower.do(t.Context(), false, incr("k"))
+		queued := leader.do(t.Context(), false /* read */, incr("k"))
+		forwarded := follower.do(t.Context(), false /* read */, incr("k"))
 		began := time.Now()
 		advance(11 * time.Second)
 		for _, c := range []struct {
@@ -622,7 +632,7 @@ func TestMissingResponseTimesOut(t *testing.T) {
 		leader.update(func() { leader.apply = nil })
 		close(hang)
 		advance(time.Second)
-		last := follower.do(t.Context(), false, incr("k"))
+		last := follower.do(t.Context(), false /* read */, incr("k"))
 		synctest.Wait()
 		last.want(t, ":3")
 		if !leader.proposer.Idle() || !follower.proposer.Idle() {
@@ -644,6 +654,7 @@ func (d lossyConn) Write(b []byte) (int, error) {
 	return d.Conn.Write(b)
 }
 
+// A connection that swallows requests without closing is replaced after Config.ResponseWait.
 func TestDeadConnectionIsReplaced(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
@@ -661,13 +672,13 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 				return c, err
 			}
 		})
-		first := follower.do(t.Context(), false, incr("k"))
+		first := follower.do(t.Context(), false /* read */, incr("k"))
 		advance(time.Second)
 		first.want(t, ":1")
 		lost.Store(true)
-		second := follower.do(t.Context(), false, incr("k"))
+		second := follower.do(t.Context(), false /* read */, incr("k"))
 		advance(9 * time.Second)
-		third := follower.do(t.Context(), false, incr("k"))
+		third := follower.do(t.Context(), false /* read */, incr("k"))
 		advance(2 * time.Second)
 		second.want(t, ErrUncertain.Error())
 		third.want(t, ":2") // retried on a new connection
@@ -698,6 +709,7 @@ func TestFollowUpRunsAfterForwardedGroup(t *testing.T) {
 			t.Errorf("a follower responds with %s, and the follow-up gets %s", response, followUp)
 		}
 		n.update(func() { n.route, n.termApplied = Route{Self: true, Name: "a"}, true })
+		// The response is StatusOK with one reply of four bytes.
 		if response, followUp := accept(); response != `0 "\x01\x04:1\r\n"` || followUp != `":2\r\n:3\r\n" <nil>` {
 			t.Errorf("the leader responds with %s, and the follow-up gets %s", response, followUp)
 		}

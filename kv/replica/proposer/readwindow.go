@@ -16,7 +16,7 @@ type readWindow struct {
 // with each frame of smaller replies.
 func (w *readWindow) update(proposals []*proposal, r *engine.Replies) {
 	w.largest /= 2
-	n, from := 0, 0
+	n, from := 0, 0 // replies so far, and the offset at which the replies of p begin
 	for _, p := range proposals {
 		n += p.numCmds
 		if n > r.Len() {
@@ -32,7 +32,8 @@ func (w *readWindow) update(proposals []*proposal, r *engine.Replies) {
 // shrink raises the estimate after the replies to n proposals have turned out to be too large.
 func (w *readWindow) shrink(n int) { w.largest = max(w.largest, readWindowBytes/n) }
 
-// maxProposals returns how many proposals a frame of reads may have.
+// maxProposals returns how many proposals a frame of reads may have. Their replies may fill half of
+// the window.
 func (w *readWindow) maxProposals() int { return max(1, readWindowBytes/2/max(1, w.largest)) }
 
 // allows reports whether n more proposals of reads may be sent.

@@ -64,16 +64,16 @@ func TestLargeRepliesOverSlowNetwork(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		const n, size, rate = 10, 16 << 20, 32 << 20
 		follower, largeReplies := slowLeader(t, size, rate)
-		small := follower.do(t.Context(), true, get("small"))
+		small := follower.do(t.Context(), true /* read */, get("small"))
 		advance(time.Second) // once connected, reads are sent as they come
 		small.want(t, "+small")
 		began := time.Now()
 		var calls [n]*call
 		for i := range calls {
-			calls[i] = follower.do(t.Context(), true, get("large"))
+			calls[i] = follower.do(t.Context(), true /* read */, get("large"))
 			synctest.Wait()
 		}
-		write := follower.do(t.Context(), false, incr("k"))
+		write := follower.do(t.Context(), false /* read */, incr("k"))
 		advance(8 * time.Second)
 		for i, c := range calls {
 			if !c.done.Load() || c.err != nil || len(c.out.Buf) != size {
@@ -98,9 +98,9 @@ func TestLargeRepliesOverSlowNetwork(t *testing.T) {
 func TestSlowReadsTimeOut(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		follower, _ := slowLeader(t, 16<<20, 1<<20)
-		large := follower.do(t.Context(), true, get("large"))
+		large := follower.do(t.Context(), true /* read */, get("large"))
 		synctest.Wait()
-		waits := follower.do(t.Context(), true, get("large"))
+		waits := follower.do(t.Context(), true /* read */, get("large"))
 		advance(12 * time.Second)
 		for _, c := range []*call{large, waits} {
 			if !errors.Is(c.err, ErrNoLeader) || len(c.out.Buf) != 0 {
@@ -108,7 +108,7 @@ func TestSlowReadsTimeOut(t *testing.T) {
 			}
 		}
 		advance(30 * time.Second)
-		small := follower.do(t.Context(), true, get("small"))
+		small := follower.do(t.Context(), true /* read */, get("small"))
 		advance(time.Second)
 		small.want(t, "+small")
 		if !follower.proposer.Idle() {
@@ -123,6 +123,8 @@ func TestReadWindow(t *testing.T) {
 	if w.maxProposals() < 1<<20 || !w.allows(nil, 1<<20) {
 		t.Errorf("at first: maxProposals = %d", w.maxProposals())
 	}
+	// The replies end at these offsets, so the second proposal has about 4 MiB of replies. The
+	// window of 32 MiB then holds eight proposals, and one frame half of them.
 	proposals := []*proposal{{numCmds: 1}, {numCmds: 2}}
 	w.update(proposals, &engine.Replies{Ends: []int{5, 10, 4 << 20}})
 	inFlight := &frame{read: true, inFlight: true, proposals: make([]*proposal, 4)}

@@ -59,10 +59,10 @@ func (e *PanicError) Error() string { return fmt.Sprint(e.Value) }
 
 // StartWrites is an asynchronous Write for several clients at once. The commands of each request
 // must fit into one log entry.
-func (pr *Proposer) StartWrites(list []*Request) { pr.startRequests(list, false) }
+func (pr *Proposer) StartWrites(list []*Request) { pr.startRequests(list, false /* read */) }
 
 // StartReads is an asynchronous Read for several clients at once, with the same limit.
-func (pr *Proposer) StartReads(list []*Request) { pr.startRequests(list, true) }
+func (pr *Proposer) StartReads(list []*Request) { pr.startRequests(list, true /* read */) }
 
 // startRequests implements StartWrites, or StartReads if read is set.
 func (pr *Proposer) startRequests(list []*Request, read bool) {

@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// There are two timeouts. The shorter Config.RouteWait applies while a proposal waits for a leader.
+// The longer Config.ResponseWait applies once a leader is working on it.
+
 // failOverdue fails the proposals that have waited too long for a leader or for the leader's
 // response. It returns the time of the next timeout, or zero if nothing is waiting.
 func (pr *Proposer) failOverdue(now time.Time) time.Time {

@@ -5,6 +5,8 @@ import (
 	"time"
 )
 
+// Entries that only expire keys are at least expiryInterval apart, unless a key is more than
+// expiryOverdue late. A negative time is in the past.
 func TestExpiryDue(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	for _, c := range []struct {

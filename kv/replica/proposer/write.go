@@ -19,7 +19,7 @@ func (pr *Proposer) Write(ctx context.Context, cmds []engine.Command, level uint
 	if len(p.body) > pr.cfg.MaxCommand && len(cmds) > 1 {
 		return pr.writeHalves(ctx, cmds, level, out)
 	}
-	return pr.submitAndWait(ctx, p, false, out)
+	return pr.submitAndWait(ctx, p, false /* read */, out)
 }
 
 // writeHalves writes the two halves of cmds one after the other.
@@ -38,7 +38,7 @@ func (pr *Proposer) writeHalves(ctx context.Context, cmds []engine.Command, leve
 // Read executes read-only commands on the leader and appends their replies to out. After an error,
 // out is unchanged.
 func (pr *Proposer) Read(ctx context.Context, cmds []engine.Command, out *engine.Replies) error {
-	_, err := pr.submitAndWait(ctx, newProposal(cmds, 1), true, out)
+	_, err := pr.submitAndWait(ctx, newProposal(cmds, 1 /* level */), true /* read */, out)
 	if errors.Is(err, ErrUncertain) {
 		return ErrNoLeader // a read has no effect, so its outcome is never uncertain
 	}

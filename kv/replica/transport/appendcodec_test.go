@@ -42,7 +42,9 @@ func sampleRequest() *raft.AppendEntriesRequest {
 }
 
 // The encoding of a request and a response must not change, because nodes of different releases
-// exchange these bytes. Spaces separate the fields.
+// exchange these bytes. Spaces separate the fields. The request has three parts: its numbers, its
+// names (ID, address and leader), and one entry. The response has the term, the last index and the
+// flags.
 func TestBytesOfReplication(t *testing.T) {
 	var response bytes.Buffer
 	if err := new(encodedResponse).write(&response, &raft.AppendEntriesResponse{Term: 7, LastLog: 301, Success: true}); err != nil {

@@ -44,7 +44,7 @@ const maxHandshakes = 256
 // concurrent use.
 type Bus struct {
 	cfg  Config
-	raft *raftStream
+	raft *raftStream // receives the connections that carry Raft's requests
 
 	handshakes socket.Limiter // connections in a handshake
 
@@ -99,7 +99,8 @@ func (b *Bus) Serve(ctx context.Context) {
 			return
 		}
 		if b.track(c) {
-			slot, _ := b.handshakes.Add(maxHandshakes, true, func() { _ = socket.BelowTLS(c).Close() })
+			closeEvicted := func() { _ = socket.BelowTLS(c).Close() }
+			slot, _ := b.handshakes.Add(maxHandshakes, true /* replaceable */, closeEvicted)
 			b.wg.Go(func() { b.serveConn(ctx, c, slot) })
 		}
 	}
@@ -249,7 +250,7 @@ func (b *Bus) dial(ctx context.Context, addr, secret string, p Purpose) (net.Con
 		return nil, Identity{}, fmt.Errorf("dial %s: %w", addr, net.ErrClosed)
 	}
 	deadline, _ := ctx.Deadline()
-	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
+	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) }) // a past deadline interrupts the handshake
 	peer, err := dialHandshake(c, secret, b.cfg.Secrets, b.cfg.Self(), p, deadline)
 	if !stop() && err == nil {
 		err = ctx.Err()

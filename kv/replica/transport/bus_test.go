@@ -59,11 +59,13 @@ func startBus(t testing.TB, id Identity, secret string, change ...func(*Config))
 	return b, ln.Addr().String()
 }
 
+// A handshake needs a shared secret. Only Control connections may cross clusters, and Raft's
+// connections are refused until Raft runs.
 func TestHandshake(t *testing.T) {
 	cases := []struct {
 		name             string
-		secret1, secret2 string
-		cluster1         string
+		secret1, secret2 string // of the dialer and of the listener
+		cluster1         string // of the dialer; the listener belongs to "c"
 		purpose          Purpose
 		want             error
 	}{
@@ -83,8 +85,8 @@ func TestHandshake(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
-				b1, _ := startBus(t, Identity{c.cluster1, "one", "i1"}, c.secret1)
-				_, addr := startBus(t, Identity{"c", "two", "i2"}, c.secret2)
+				b1, _ := startBus(t, Identity{Cluster: c.cluster1, Name: "one", Instance: "i1"}, c.secret1)
+				_, addr := startBus(t, Identity{Cluster: "c", Name: "two", Instance: "i2"}, c.secret2)
 				cl, err := b1.Connect(testkit.Context(t), addr, c.purpose)
 				if !errors.Is(err, c.want) {
 					t.Fatalf("error %v, want %v", err, c.want)
@@ -93,7 +95,7 @@ func TestHandshake(t *testing.T) {
 					return
 				}
 				defer cl.Close()
-				if cl.Peer != (Identity{"c", "two", "i2"}) {
+				if cl.Peer != (Identity{Cluster: "c", Name: "two", Instance: "i2"}) {
 					t.Fatalf("peer %+v", cl.Peer)
 				}
 				got, err := cl.Call(testkit.Context(t), 1, []byte("hello"))
@@ -108,13 +110,13 @@ func TestHandshake(t *testing.T) {
 func TestProofsCannotBeReflected(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		// A peer that sends back the proof it received does not know the secret.
-		_, addr := startBus(t, Identity{"c", "n", "i"}, "secret")
+		_, addr := startBus(t, Identity{Cluster: "c", Name: "n", Instance: "i"}, "secret")
 		c := testkit.Dial(t, addr)
 		_ = c.SetDeadline(time.Now().Add(testTimeout))
 		hello := append([]byte(magic), version, byte(Control))
-		hello = appendRandom(appendIdentity(hello, Identity{"c", "x", "y"}), nonceLen)
+		hello = appendRandom(appendIdentity(hello, Identity{Cluster: "c", Name: "x", Instance: "y"}), nonceLen)
 		_, _ = c.Write(hello)
-		response := make([]byte, 1+3+len("cni")+nonceLen+32)
+		response := make([]byte, 1+3+len("cni")+nonceLen+32) // status, three fields with their lengths, nonce, proof
 		if _, err := io.ReadFull(c, response); err != nil {
 			t.Fatal(err)
 		}
@@ -139,14 +141,14 @@ func TestGarbageClosesConnection(t *testing.T) {
 		"later version": append([]byte(magic), 200, 1),
 		"no purpose":    append([]byte(magic), version, 77),
 		"half a hello":  append(bytes.Clone(hello), 3, 'a', 'b'),
-		"no proof":      appendRandom(appendIdentity(bytes.Clone(hello), Identity{"c", "n", "i"}), nonceLen),
+		"no proof":      appendRandom(appendIdentity(bytes.Clone(hello), Identity{Cluster: "c", Name: "n", Instance: "i"}), nonceLen),
 		"noise as proof": append(
-			appendRandom(appendIdentity(bytes.Clone(hello), Identity{"c", "n", "i"}), nonceLen), noise...),
+			appendRandom(appendIdentity(bytes.Clone(hello), Identity{Cluster: "c", Name: "n", Instance: "i"}), nonceLen), noise...),
 	}
 	for name, garbage := range cases {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
-				b, addr := startBus(t, Identity{"c", "n", "i"}, "secret")
+				b, addr := startBus(t, Identity{Cluster: "c", Name: "n", Instance: "i"}, "secret")
 				c := testkit.Dial(t, addr)
 				// The bus closes the connection, at the latest when the handshake times out.
 				_ = c.SetDeadline(time.Now().Add(handshakeTimeout + time.Nanosecond))
@@ -164,6 +166,7 @@ func TestGarbageClosesConnection(t *testing.T) {
 	}
 }
 
+// A frame that announces more bytes than arrive, or more than the limit, is rejected.
 func TestFalseFrameLength(t *testing.T) {
 	header := appendFrameHeader(nil, MaxFrame, 1, 1)
 	n := testing.AllocsPerRun(10, func() {
@@ -182,8 +185,8 @@ func TestFalseFrameLength(t *testing.T) {
 
 func TestManyCallsShareOneConnection(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := startBus(t, Identity{"c", "one", "1"}, "s")
-		_, addr := startBus(t, Identity{"c", "two", "2"}, "s")
+		b, _ := startBus(t, Identity{Cluster: "c", Name: "one", Instance: "1"}, "s")
+		_, addr := startBus(t, Identity{Cluster: "c", Name: "two", Instance: "2"}, "s")
 		pool := b.NewPool(Control)
 		defer pool.Close()
 		var wg sync.WaitGroup
@@ -223,8 +226,8 @@ func TestManyCallsShareOneConnection(t *testing.T) {
 // not wait again and again for a node that does not respond.
 func TestFirstConnectionIsAwaited(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := startBus(t, Identity{"c", "one", "1"}, "s")
-		_, addr := startBus(t, Identity{"c", "two", "2"}, "s")
+		b, _ := startBus(t, Identity{Cluster: "c", Name: "one", Instance: "1"}, "s")
+		_, addr := startBus(t, Identity{Cluster: "c", Name: "two", Instance: "2"}, "s")
 		pool := b.NewPool(Control)
 		defer pool.Close()
 		cl := pool.TryGetFirst(testkit.Context(t), "two", addr, testkit.Patience)
@@ -251,10 +254,11 @@ func TestFirstConnectionIsAwaited(t *testing.T) {
 	})
 }
 
+// A dial for a named node fails if another node is at its address, both in a Pool and for Raft.
 func TestOtherNodeAtAddress(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := startBus(t, Identity{"c", "one", "1"}, "s")
-		other, addr := startBus(t, Identity{"c", "two", "2"}, "s")
+		b, _ := startBus(t, Identity{Cluster: "c", Name: "one", Instance: "1"}, "s")
+		other, addr := startBus(t, Identity{Cluster: "c", Name: "two", Instance: "2"}, "s")
 		pool := b.NewPool(Control)
 		defer pool.Close()
 		if _, err := pool.Get(testkit.Context(t), "three", addr); !errors.Is(err, ErrOtherNode) {
@@ -290,10 +294,12 @@ func TestOtherNodeAtAddress(t *testing.T) {
 	})
 }
 
+// A connection accepts maxCalls requests without a reply, and fails them with ErrLost when it
+// closes. The peer ignores requests of kind 3.
 func TestLostConnectionFailsCalls(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, _ := startBus(t, Identity{"c", "one", "1"}, "s")
-		peer, addr := startBus(t, Identity{"c", "two", "2"}, "s")
+		b, _ := startBus(t, Identity{Cluster: "c", Name: "one", Instance: "1"}, "s")
+		peer, addr := startBus(t, Identity{Cluster: "c", Name: "two", Instance: "2"}, "s")
 		cl, err := b.Connect(testkit.Context(t), addr, Control)
 		if err != nil {
 			t.Fatal(err)
@@ -319,8 +325,8 @@ func TestLostConnectionFailsCalls(t *testing.T) {
 
 func TestRaftStreams(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b1, _ := startBus(t, Identity{"c", "one", "1"}, "s")
-		b2, addr := startBus(t, Identity{"c", "two", "2"}, "s")
+		b1, _ := startBus(t, Identity{Cluster: "c", Name: "one", Instance: "1"}, "s")
+		b2, addr := startBus(t, Identity{Cluster: "c", Name: "two", Instance: "2"}, "s")
 		s1, s2 := b1.newRaftStream("one:1", 0, &testRaft{}), b2.newRaftStream("two:2", 0, &testRaft{})
 		if s2.Addr().String() != "two:2" || s2.Addr().Network() != "tcp" {
 			t.Fatal(s2.Addr())
@@ -352,10 +358,11 @@ func TestRaftStreams(t *testing.T) {
 	})
 }
 
+// A node refuses Raft connections for exactly the given delay after its start.
 func TestRaftStreamDelay(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b1, _ := startBus(t, Identity{"c", "one", "1"}, "s")
-		b2, addr := startBus(t, Identity{"c", "two", "2"}, "s")
+		b1, _ := startBus(t, Identity{Cluster: "c", Name: "one", Instance: "1"}, "s")
+		b2, addr := startBus(t, Identity{Cluster: "c", Name: "two", Instance: "2"}, "s")
 		const wait = 300 * time.Millisecond
 		s1, s2 := b1.newRaftStream("one:1", 0, &testRaft{}), b2.newRaftStream("two:2", wait, &testRaft{})
 		accepted := make(chan error, 1)

@@ -21,6 +21,8 @@ func appendEntry(req *raft.AppendEntriesRequest) {
 	req.Entries = append(req.Entries, &raft.Log{Index: req.PrevLogEntry + uint64(len(req.Entries)) + 1, Term: 7})
 }
 
+// commitCases show that a request may not commit beyond its own last entry. Each has the given
+// number of entries after previous, and want is the commit index that must reach Raft.
 var commitCases = []struct {
 	name         string
 	previous     uint64

@@ -17,7 +17,7 @@ func appendFrameHeader(dst []byte, size int, number uint64, kind byte) []byte {
 	return append(dst, kind)
 }
 
-// readFrame reads one frame.
+// readFrame reads one frame whose payload has at most limit bytes.
 func readFrame(r io.Reader, limit int) (number uint64, kind byte, payload []byte, err error) {
 	var header [frameHeaderLen]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {

@@ -48,9 +48,9 @@ const (
 	magic        = "PINGDBUS"
 	version      = 1
 	nonceLen     = 32
-	randomLen    = 16 // random part of a dialer's nonce; the rest is its first proof
-	maxField     = 255
-	helloMinimum = len(magic) + 2
+	randomLen    = 16             // random part of a dialer's nonce; the rest is its first proof
+	maxField     = 255            // bytes of one field of an Identity
+	helloMinimum = len(magic) + 2 // magic, version and purpose
 )
 
 // Status bytes of the listener in a handshake.
@@ -67,7 +67,8 @@ const (
 // holds a proof. 32 hexadecimal digits are 128 bits.
 const safeSecretLength = 32
 
-// WantsTLS is the response of a listener that requires TLS to a dialer that does not use it.
+// WantsTLS is the response of a listener that requires TLS to a dialer that does not use it. It is
+// the byte statusTLS.
 const WantsTLS = "\x04"
 
 func statusError(s byte) error {
@@ -269,6 +270,7 @@ func appendRandom(dst []byte, n int) []byte {
 	return dst
 }
 
+// appendIdentity appends the three fields of id, each after one byte with its length.
 func appendIdentity(dst []byte, id Identity) []byte {
 	for _, s := range []string{id.Cluster, id.Name, id.Instance} {
 		s = s[:min(len(s), maxField)]

@@ -39,6 +39,7 @@ func (t *RaftTransport) sendHeartbeat(id raft.ServerID, target raft.ServerAddres
 		} else {
 			t.heartbeatWaiters.notify(id)
 		}
+		// An accepted heartbeat extends the time in which this node is certain to be the leader.
 		if res.err == nil && res.Success && res.Term == req.Term {
 			t.cfg.OnHeartbeat(string(id), req.Term, sent)
 		}

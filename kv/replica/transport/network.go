@@ -43,7 +43,8 @@ type busNetwork struct {
 // Consumer returns the requests that arrive on Raft and Replication connections.
 func (n *busNetwork) Consumer() <-chan raft.RPC { return n.stream.receiver.requests }
 
-// DecodePeer returns the address in a request, without the name that nameCandidate may have added.
+// DecodePeer returns the address in a request. The receiver puts "name@" before the address of a
+// candidate (see nameCandidate), which DecodePeer removes.
 func (n *busNetwork) DecodePeer(encoded []byte) raft.ServerAddress {
 	_, addr := splitTarget(string(encoded))
 	return raft.ServerAddress(addr)

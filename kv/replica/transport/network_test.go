@@ -20,7 +20,7 @@ import (
 // startNetwork returns the Network of a running bus, and its address for others.
 func startNetwork(t *testing.T, name string, timeout time.Duration, change ...func(*Config)) (Network, raft.ServerAddress) {
 	t.Helper()
-	b, addr := startBus(t, Identity{"c", name, name}, "secret", change...)
+	b, addr := startBus(t, Identity{Cluster: "c", Name: name, Instance: name}, "secret", change...)
 	n := b.Network(addr, 0, timeout, &testRaft{store: raft.NewInmemStore()}, hclog.NewNullLogger())
 	t.Cleanup(func() { _ = n.Close() })
 	return n, Target(name, addr)

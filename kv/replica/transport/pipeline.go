@@ -41,7 +41,7 @@ type pipeline struct {
 	raft.AppendPipeline
 	t         *RaftTransport
 	id        raft.ServerID // the follower
-	stop      func() bool
+	stop      func() bool   // cancels the call of shutdown when the node stops
 	responses chan raft.AppendFuture
 	once      sync.Once
 	done      chan struct{} // closed by Close
@@ -105,7 +105,8 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	if err := p.t.prepareRequest(p.id, args); err != nil {
 		return nil, err
 	}
-	p.t.idle.observe(len(args.Entries) > 0 || args.LeaderCommitIndex != p.lastCommit, p.t.cfg.OnIdle)
+	hasNews := len(args.Entries) > 0 || args.LeaderCommitIndex != p.lastCommit
+	p.t.idle.observe(hasNews, p.t.cfg.OnIdle)
 	if p.isRedundant(args) {
 		runtime.Gosched() // Raft may create such requests in a tight loop until the last response has been read
 		return nil, nil   //nolint:nilnil // Raft reads responses from Consumer only

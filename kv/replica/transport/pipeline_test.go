@@ -177,19 +177,21 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 			}
 		}
 		for _, step := range []struct {
-			name                   string
-			commit                 uint64
-			entries, times, expect int
-			answered               bool
+			name     string
+			commit   uint64 // commit index of the requests
+			entries  int    // entries per request
+			times    int    // requests that Raft makes
+			expect   int    // requests that are sent
+			answered bool   // the follower responds before the next step
 		}{
-			{"the first", 0, 0, 1, 1, true},
-			{"nothing new", 0, 0, 99, 0, true},
-			{"the commit index is resent after a while", 0, 0, 1, 1, true},
-			{"entries", 0, 2, 3, 3, true},
-			{"a new commit index", 2, 0, 1, 1, true},
-			{"entries without a response", 2, 1, 1, 1, false},
-			{"nothing new, but a response is outstanding", 2, 0, 3, 3, true},
-			{"nothing new after the responses", 2, 0, 3, 0, true},
+			{name: "the first", times: 1, expect: 1, answered: true},
+			{name: "nothing new", times: 99, expect: 0, answered: true},
+			{name: "the commit index is resent after a while", times: 1, expect: 1, answered: true},
+			{name: "entries", entries: 2, times: 3, expect: 3, answered: true},
+			{name: "a new commit index", commit: 2, times: 1, expect: 1, answered: true},
+			{name: "entries without a response", commit: 2, entries: 1, times: 1, expect: 1},
+			{name: "nothing new, but a response is outstanding", commit: 2, times: 3, expect: 3, answered: true},
+			{name: "nothing new after the responses", commit: 2, times: 3, expect: 0, answered: true},
 		} {
 			if sent := send(step.commit, step.entries, step.times); sent != step.expect {
 				t.Errorf("%s: %d of %d requests sent, expected %d", step.name, sent, step.times, step.expect)

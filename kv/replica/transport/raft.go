@@ -74,13 +74,15 @@ type RaftConfig struct {
 type RaftTransport struct {
 	Network
 	cfg               RaftConfig
-	snapshots         atomic.Int32
-	resignation       resignation
-	idle              idleDetector
-	heartbeatFailures atomic.Int64
-	heartbeatWaiters  heartbeatWaiters
+	snapshots         atomic.Int32     // snapshots that are being sent
+	resignation       resignation      // the last term in which this node has given up its leadership
+	idle              idleDetector     // notices when there is nothing new to replicate
+	heartbeatFailures atomic.Int64     // counts failed heartbeats, which may mean that a follower has restarted
+	heartbeatWaiters  heartbeatWaiters // senders that wait for a follower to come back
 
-	snapshotHolds sync.Map // raft.ServerID to time.Duration, see firstSnapshotHold
+	// by raft.ServerID, the time.Duration to wait before a follower with a full disk gets a
+	// snapshot again
+	snapshotHolds sync.Map
 }
 
 // NewRaftTransport returns a RaftTransport over cfg.Network.
@@ -112,6 +114,7 @@ func isConnClosed(err error) bool {
 		func(cause error) bool { return errors.Is(err, cause) })
 }
 
+// target returns the name and the current address of a node, in the form that Network dials.
 func (t *RaftTransport) target(id raft.ServerID, addr raft.ServerAddress) raft.ServerAddress {
 	return Target(string(id), t.cfg.Resolve(string(id), string(addr)))
 }
@@ -124,7 +127,7 @@ func (t *RaftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	if err := t.prepareRequest(id, args); err != nil {
 		return err
 	}
-	t.idle.observe(true, t.cfg.OnIdle) // covers the time before a pipeline exists
+	t.idle.observe(true /* active */, t.cfg.OnIdle) // covers the time before a pipeline exists
 	if err := t.sendEntries(id, target, args, resp); err != nil || !couldNotStore(args, resp) {
 		return err
 	}
@@ -165,7 +168,7 @@ func (t *RaftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
 // RequestPreVote asks whether a node would vote for this node, unless this node must not become the
 // leader now.
 func (t *RaftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if t.cfg.DiskHangs() || t.cfg.AvoidsElection(false) {
+	if t.cfg.DiskHangs() || t.cfg.AvoidsElection(false /* isTransfer */) {
 		return ErrCannotLead
 	}
 	return retryOnClosedConn(func() error { return t.Network.RequestPreVote(id, t.target(id, target), args, resp) })

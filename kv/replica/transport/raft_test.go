@@ -154,6 +154,8 @@ func slowFollowerAt(t *testing.T, disk *diskState, ln net.Listener) (leader *Raf
 	return leader, follower.LocalAddr(), release, received
 }
 
+// After Resign, the heartbeats of that term appear to be rejected, including one that is in flight.
+// Later terms are not affected.
 func TestResignation(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		leader, target, release, received := slowFollower(t, &diskState{})
@@ -183,6 +185,8 @@ func TestResignation(t *testing.T) {
 // diskState is the state of a node's disk.
 type diskState struct{ hangs, full atomic.Bool }
 
+// A node whose disk hangs sends nothing. A node whose disk is full still replicates, but asks for
+// no votes.
 func TestUnfitDisk(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		disk := &diskState{}
@@ -245,6 +249,8 @@ func TestUnfitDisk(t *testing.T) {
 	})
 }
 
+// OnHeartbeat is called with the time of sending, and only for a heartbeat that the follower
+// accepts in the same term.
 func TestOnHeartbeat(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		leader, target, release, _ := slowFollower(t, &diskState{})

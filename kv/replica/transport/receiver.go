@@ -88,6 +88,7 @@ func (r *receiver) skipCompactedEntries(req *raft.AppendEntriesRequest) {
 	if req.PrevLogEntry >= applied || isHeartbeat(req) {
 		return
 	}
+	// If the log still has the previous entry, Raft can check the request itself.
 	if first := r.local.First(); first != 0 && first <= max(req.PrevLogEntry, 1) {
 		return
 	}

@@ -64,7 +64,7 @@ func startFollower(t *testing.T) *testFollower {
 	t.Helper()
 	f := &testFollower{t: t, testRaft: testRaft{store: raft.NewInmemStore()}}
 	f.from, _ = startNetwork(t, "leader", testTimeout)
-	bus, addr := startBus(t, Identity{"c", "f", "f"}, "secret")
+	bus, addr := startBus(t, Identity{Cluster: "c", Name: "f", Instance: "f"}, "secret")
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.Logger = "f", hclog.NewNullLogger()
 	conf.HeartbeatTimeout, conf.ElectionTimeout, conf.TrailingLogs = time.Hour, time.Hour, 1
@@ -113,7 +113,8 @@ func (f *testFollower) fill(commit uint64) {
 	}
 }
 
-// sendSnapshot sends a snapshot that ends with an entry of term 7.
+// sendSnapshot sends, as the leader of term, a snapshot that ends with the entry at index, whose
+// term is 7.
 func (f *testFollower) sendSnapshot(term, index uint64) raft.InstallSnapshotResponse {
 	f.t.Helper()
 	state := []byte{0x90} // an empty list, as raft.MockFSM encodes it
@@ -127,6 +128,8 @@ func (f *testFollower) sendSnapshot(term, index uint64) raft.InstallSnapshotResp
 	return resp
 }
 
+// A snapshot of entries that the follower already has is acknowledged but not installed, because it
+// would undo a later change of members.
 func TestSnapshotOfKnownEntriesChangesNothing(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := startFollower(t)
@@ -149,6 +152,8 @@ func TestSnapshotOfKnownEntriesChangesNothing(t *testing.T) {
 	})
 }
 
+// A follower accepts entries that it has already compacted, unless they come from a former term or
+// another log. entriesRequest takes the previous index, the number of entries and the commit index.
 func TestCompactedEntriesMayArriveAgain(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := startFollower(t)
@@ -196,6 +201,8 @@ func TestTwoCandidatesAtOneAddressGetOneVote(t *testing.T) {
 	})
 }
 
+// A candidate that the follower does not know as a voter gets a vote only if its log is longer. It
+// may then have become a voter in an entry that the follower lacks.
 func TestUnknownCandidateNeedsLongerLog(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := startFollower(t)
@@ -211,6 +218,7 @@ func TestUnknownCandidateNeedsLongerLog(t *testing.T) {
 	})
 }
 
+// A follower disconnects a leader whose snapshot stops arriving, but not one that is merely slow.
 func TestStalledSnapshotEndsItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		data, connection := io.Pipe()

@@ -21,9 +21,9 @@ const replicationBuffer = 64 << 10
 type replicationConn struct {
 	conn      net.Conn
 	out       *bufio.Writer
-	timeout   time.Duration // timeout for sending a request, and for its response
-	sent      chan *appendFuture
-	completed chan raft.AppendFuture
+	timeout   time.Duration          // timeout for sending a request, and for its response
+	sent      chan *appendFuture     // passes each request to readResponses
+	completed chan raft.AppendFuture // passes each response to Raft
 	once      sync.Once
 	done      chan struct{} // closed by Close
 }

@@ -57,16 +57,16 @@ func (e RemoteError) Error() string { return string(e) }
 // frameWriter sends frames in order from one goroutine, and combines all queued frames into one
 // write. Its callers never wait for the network.
 type frameWriter struct {
-	c net.Conn
+	conn net.Conn
 
 	mu     sync.Mutex
-	buf    []byte
-	err    error
+	buf    []byte // the queued frames
+	err    error  // why no more frames are sent
 	wakeup chan struct{}
 }
 
 func newFrameWriter(c net.Conn) *frameWriter {
-	return &frameWriter{c: c, wakeup: make(chan struct{}, 1)}
+	return &frameWriter{conn: c, wakeup: make(chan struct{}, 1)}
 }
 
 // send queues one frame. After an error the frame will not be sent.
@@ -94,7 +94,7 @@ func (w *frameWriter) reply(number uint64, status byte, payload []byte) {
 func (w *frameWriter) queue(number uint64, kind byte, payload []byte, limit int) error {
 	if w.err == nil && len(w.buf)+len(payload) > limit {
 		w.err = errors.New("peer reads too slowly")
-		_ = w.c.Close()
+		_ = w.conn.Close()
 	}
 	if w.err != nil {
 		return w.err
@@ -123,7 +123,7 @@ func (w *frameWriter) fail(err error) {
 
 // run writes the queued frames until fail is called or a write fails.
 func (w *frameWriter) run() {
-	var spare []byte
+	var spare []byte // the buffer of the previous write, which is reused unless it is large
 	for range w.wakeup {
 		w.mu.Lock()
 		out, err := w.buf, w.err
@@ -136,9 +136,9 @@ func (w *frameWriter) run() {
 			spare = out
 			continue // the previous write included this frame
 		}
-		if _, err := w.c.Write(out); err != nil {
+		if _, err := w.conn.Write(out); err != nil {
 			w.fail(err)
-			_ = w.c.Close()
+			_ = w.conn.Close()
 			return
 		}
 		spare = out
@@ -176,12 +176,12 @@ func serveRequests(ctx context.Context, c net.Conn, peer Identity, p Purpose, h 
 type Client struct {
 	Peer Identity
 
-	c net.Conn
-	w *frameWriter
+	conn   net.Conn
+	writer *frameWriter
 
 	mu         sync.Mutex
 	lastNumber uint64
-	calls      map[uint64]func(status byte, payload []byte, err error)
+	calls      map[uint64]func(status byte, payload []byte, err error) // callbacks by request number
 	err        error
 	// unansweredSince is when the first request since the last reply was sent; zero if there is none.
 	unansweredSince time.Time
@@ -196,14 +196,14 @@ func (b *Bus) Connect(ctx context.Context, addr string, p Purpose) (*Client, err
 		return nil, err
 	}
 	cl := &Client{
-		Peer: peer, c: c, w: newFrameWriter(c),
+		Peer: peer, conn: c, writer: newFrameWriter(c),
 		calls: map[uint64]func(byte, []byte, error){},
 		done:  make(chan struct{}),
 	}
 	// One spawn covers both goroutines, because the writer stops only when the reader does.
 	if !b.spawn(func() {
 		var wg sync.WaitGroup
-		wg.Go(cl.w.run)
+		wg.Go(cl.writer.run)
 		cl.readReplies()
 		wg.Wait()
 	}) {
@@ -228,7 +228,7 @@ func (cl *Client) UnansweredFor() time.Duration {
 }
 
 // Close closes the connection. Calls in flight fail with ErrLost.
-func (cl *Client) Close() { _ = cl.c.Close() }
+func (cl *Client) Close() { _ = cl.conn.Close() }
 
 // Start sends a request without waiting. The callback then is called once, with the reply or with
 // ErrLost, on the goroutine that reads the connection. If Start returns an error, the request was
@@ -250,7 +250,7 @@ func (cl *Client) Start(kind byte, payload []byte, then func(status byte, payloa
 		cl.unansweredSince = time.Now()
 	}
 	cl.mu.Unlock()
-	if err := cl.w.send(n, kind, payload); err != nil {
+	if err := cl.writer.send(n, kind, payload); err != nil {
 		cl.mu.Lock()
 		_, stillPending := cl.calls[n]
 		delete(cl.calls, n)
@@ -288,7 +288,7 @@ func (cl *Client) Call(ctx context.Context, kind byte, payload []byte) ([]byte, 
 }
 
 func (cl *Client) readReplies() {
-	r := bufio.NewReaderSize(cl.c, 64<<10)
+	r := bufio.NewReaderSize(cl.conn, 64<<10)
 	for {
 		number, status, payload, err := readFrame(r, MaxFrame)
 		if err != nil {
@@ -307,8 +307,8 @@ func (cl *Client) readReplies() {
 }
 
 func (cl *Client) failAll(err error) {
-	_ = cl.c.Close()
-	cl.w.fail(err)
+	_ = cl.conn.Close()
+	cl.writer.fail(err)
 	cl.mu.Lock()
 	cl.err = err
 	calls := cl.calls

@@ -29,7 +29,7 @@ func TestSnapshotEndsWhenFollowerIsSilent(t *testing.T) {
 			LowDisk:    func(string) bool { return false },
 		})
 		go func() {
-			heartbeat := <-follower.Consumer() // see skipSnapshot
+			heartbeat := <-follower.Consumer() // the receiver checks the term with a heartbeat first
 			heartbeat.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
 			_, _ = io.Copy(io.Discard, (<-follower.Consumer()).Reader)
 		}()

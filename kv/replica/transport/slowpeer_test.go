@@ -13,14 +13,15 @@ import (
 func TestTooManyRepliesKeepConnection(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		const (
-			size = 16 << 20
-			n    = 2*maxReplies/size + 4
+			size = 16 << 20              // bytes of one reply
+			n    = 2*maxReplies/size + 4 // more replies than the queue and the write in progress can hold
 		)
 		var asked sync.WaitGroup
 		asked.Add(n)
 		large := make([]byte, size)
-		_, addr := startBus(t, Identity{"c", "n1", "i"}, "", func(c *Config) {
+		_, addr := startBus(t, Identity{Cluster: "c", Name: "n1", Instance: "i"}, "", func(c *Config) {
 			c.Handler = func(_ context.Context, _ Sender, kind byte, payload []byte, reply func(byte, []byte)) {
+				// Requests of kind 1 are echoed. All others get a large reply.
 				if kind == 1 {
 					reply(StatusOK, payload)
 					return
@@ -29,7 +30,7 @@ func TestTooManyRepliesKeepConnection(t *testing.T) {
 				asked.Done()
 			}
 		})
-		b, _ := startBus(t, Identity{"c", "n2", "j"}, "")
+		b, _ := startBus(t, Identity{Cluster: "c", Name: "n2", Instance: "j"}, "")
 		cl, err := b.Connect(testkit.Context(t), addr, Forward)
 		if err != nil {
 			t.Fatal(err)

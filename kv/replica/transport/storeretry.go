@@ -19,7 +19,7 @@ const (
 )
 
 // couldNotStore reports whether a follower has refused entries for a reason other than their term
-// or position.
+// or position. Raft sets NoRetryBackoff if the position does not match.
 func couldNotStore(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
 	return !resp.Success && !resp.NoRetryBackoff && resp.Term == req.Term && len(req.Entries) > 0
 }
@@ -47,6 +47,7 @@ func (t *RaftTransport) retryUntilStored(id raft.ServerID, target raft.ServerAdd
 			return err
 		}
 	}
+	// Give up. Raft now goes back in the log, and this flag keeps it from waiting first.
 	resp.NoRetryBackoff = true
 	return nil
 }

@@ -54,10 +54,10 @@ func (b *Bus) passToRaft(c net.Conn, p Purpose) (kept bool) {
 }
 
 // closeRaftFrom closes the Raft connections that a node has opened to this one.
-func (b *Bus) closeRaftFrom(peer string) { b.closeRaftConns(peer, false) }
+func (b *Bus) closeRaftFrom(peer string) { b.closeRaftConns(peer, false /* dialed */) }
 
 // CloseRaftTo closes the Raft connections that this node has opened to another node.
-func (b *Bus) CloseRaftTo(peer string) { b.closeRaftConns(peer, true) }
+func (b *Bus) CloseRaftTo(peer string) { b.closeRaftConns(peer, true /* dialed */) }
 
 func (b *Bus) closeRaftConns(name string, dialed bool) {
 	var conns []net.Conn
@@ -73,11 +73,12 @@ func (b *Bus) closeRaftConns(name string, dialed bool) {
 	}
 }
 
-// raftStream implements raft.StreamLayer.
+// raftStream implements raft.StreamLayer, through which the library accepts and dials its
+// connections on the bus.
 type raftStream struct {
 	bus      *Bus
 	addr     advertisedAddr
-	in       chan net.Conn
+	in       chan net.Conn // accepted connections, for Accept
 	receiver receiver
 	once     sync.Once
 	done     chan struct{}

@@ -62,8 +62,8 @@ func startTLS(t *testing.T, id Identity, secret string) (*Bus, string) {
 
 func TestHandshakeOverTLS(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		a, _ := startTLS(t, Identity{"c", "a", "1"}, "s")
-		_, addr := startTLS(t, Identity{"c", "b", "2"}, "s")
+		a, _ := startTLS(t, Identity{Cluster: "c", Name: "a", Instance: "1"}, "s")
+		_, addr := startTLS(t, Identity{Cluster: "c", Name: "b", Instance: "2"}, "s")
 		cl, err := a.Connect(testkit.Context(t), addr, Forward)
 		if err != nil || cl.Peer.Name != "b" {
 			t.Fatal(err)
@@ -72,7 +72,7 @@ func TestHandshakeOverTLS(t *testing.T) {
 		if reply, err := cl.Call(testkit.Context(t), 1, []byte("hello")); err != nil || string(reply) != "a:hello" {
 			t.Errorf("%q %v", reply, err)
 		}
-		wrong, _ := startTLS(t, Identity{"c", "w", "3"}, "S")
+		wrong, _ := startTLS(t, Identity{Cluster: "c", Name: "w", Instance: "3"}, "S")
 		if _, _, err := wrong.Dial(testkit.Context(t), addr, Forward); !errors.Is(err, ErrSecret) {
 			t.Errorf("another secret: %v", err)
 		}
@@ -83,8 +83,8 @@ func TestHandshakeOverTLS(t *testing.T) {
 // secret, the relayed handshake must fail.
 func TestProofsCannotBeRelayed(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		a, _ := startTLS(t, Identity{"c", "a", "1"}, "s")
-		_, addr := startTLS(t, Identity{"c", "b", "2"}, "s")
+		a, _ := startTLS(t, Identity{Cluster: "c", Name: "a", Instance: "1"}, "s")
+		_, addr := startTLS(t, Identity{Cluster: "c", Name: "b", Instance: "2"}, "s")
 		cfg := certificate(t)
 		plain := testkit.Listen(t)
 		out := tls.Client(testkit.Dial(t, addr), cfg)
@@ -127,10 +127,10 @@ func (l lineWriter) Write(b []byte) (int, error) {
 func TestOneSideWithoutTLS(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		logged := make(chan string, 10)
-		without, addr := startBus(t, Identity{"c", "a", "1"}, "s", func(c *Config) {
+		without, addr := startBus(t, Identity{Cluster: "c", Name: "a", Instance: "1"}, "s", func(c *Config) {
 			c.Logger = slog.New(slog.NewTextHandler(lineWriter(logged), nil))
 		})
-		with, _ := startTLS(t, Identity{"c", "b", "2"}, "s")
+		with, _ := startTLS(t, Identity{Cluster: "c", Name: "b", Instance: "2"}, "s")
 		if _, _, err := with.Dial(testkit.Context(t), addr, Control); err == nil {
 			t.Error("a node with TLS reached one without")
 		}

@@ -19,7 +19,7 @@ import (
 // Connections that stay in their handshakes do not lock nodes out.
 func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		_, addr := startBus(t, Identity{"c", "n1", "i"}, "secret", func(c *Config) { c.HandshakeTimeout = time.Minute })
+		_, addr := startBus(t, Identity{Cluster: "c", Name: "n1", Instance: "i"}, "secret", func(c *Config) { c.HandshakeTimeout = time.Minute })
 		var first net.Conn
 		for i := range 2 * maxHandshakes {
 			c := testkit.Dial(t, addr)
@@ -30,7 +30,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 				_, _ = c.Write([]byte(magic))
 			}
 		}
-		b, _ := startBus(t, Identity{"c", "n2", "j"}, "secret")
+		b, _ := startBus(t, Identity{Cluster: "c", Name: "n2", Instance: "j"}, "secret")
 		cl, err := b.Connect(testkit.Context(t), addr, Forward)
 		if err != nil {
 			t.Fatal(err)
@@ -50,7 +50,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 // values. That must allocate little memory, and other nodes must still be served.
 func TestFalseLengthsInRaftRequests(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		b, addr := startBus(t, Identity{"c", "n1", "i"}, "secret")
+		b, addr := startBus(t, Identity{Cluster: "c", Name: "n1", Instance: "i"}, "secret")
 		tr := raft.NewNetworkTransport(b.newRaftStream(addr, 0, &testRaft{}), 3, time.Second, io.Discard)
 		defer tr.Close()
 		responderDone := make(chan struct{})
@@ -68,7 +68,7 @@ func TestFalseLengthsInRaftRequests(t *testing.T) {
 				}
 			}
 		}()
-		peer, _ := startBus(t, Identity{"c", "n2", "j"}, "secret")
+		peer, _ := startBus(t, Identity{Cluster: "c", Name: "n2", Instance: "j"}, "secret")
 		for name, text := range falseLengths() {
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
@@ -92,7 +92,10 @@ func TestFalseLengthsInRaftRequests(t *testing.T) {
 	})
 }
 
-// falseLengths returns beginnings of Raft's requests, in msgpack.
+// falseLengths returns beginnings of Raft's requests: one byte for the kind of request, and then
+// msgpack. There, 0x81 begins a map of one field, 0x91 an array of one element and 0xa0|n a string
+// of n bytes. 0xdf, 0xdd, 0xdb and 0xc6 begin a map, an array, a string and binary data with a
+// 32-bit length.
 func falseLengths() map[string][]byte {
 	field := func(name string) []byte { return append([]byte{0x81, 0xa0 | byte(len(name))}, name...) }
 	huge := func(kind byte) []byte { return binary.BigEndian.AppendUint32([]byte{kind}, 0xfffffff0) }
@@ -140,13 +143,13 @@ const maxHelloLen = helloMinimum + 3*(1+maxField) + nonceLen + sha256.Size
 // read than a handshake has.
 func FuzzHandshake(f *testing.F) {
 	hello := append([]byte(magic), version, byte(Control))
-	hello = appendRandom(appendIdentity(hello, Identity{"c", "n", strings.Repeat("i", maxField)}), nonceLen)
+	hello = appendRandom(appendIdentity(hello, Identity{Cluster: "c", Name: "n", Instance: strings.Repeat("i", maxField)}), nonceLen)
 	f.Add(hello)
 	f.Add(append(hello, make([]byte, sha256.Size)...))
 	f.Add([]byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"))
 	f.Add([]byte(magic))
 	f.Add([]byte("*1\r\n$4\r\nPING\r\n"))
-	self := Identity{"c", "n1", "x"}
+	self := Identity{Cluster: "c", Name: "n1", Instance: "x"}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c := &scriptedConn{in: bytes.NewReader(b)}
 		_, _, err := acceptHandshake(c, []string{"secret"}, self, time.Time{}, func(Identity, Purpose) byte {
@@ -198,11 +201,11 @@ func TestListenerProvesNothingToStrangers(t *testing.T) {
 			{"member", "secret", "c", true},
 			{"joins with a long secret", long, "", true},
 		} {
-			_, addr := startBus(t, Identity{"c", "n", "i"}, c.secret)
+			_, addr := startBus(t, Identity{Cluster: "c", Name: "n", Instance: "i"}, c.secret)
 			conn := testkit.Dial(t, addr)
 			_ = conn.SetDeadline(time.Now().Add(testTimeout))
 			hello := append([]byte(magic), version, byte(Control))
-			hello = appendRandom(appendIdentity(hello, Identity{c.cluster, "x", "y"}), nonceLen)
+			hello = appendRandom(appendIdentity(hello, Identity{Cluster: c.cluster, Name: "x", Instance: "y"}), nonceLen)
 			_, _ = conn.Write(hello)
 			_ = testkit.CloseWrite(conn)
 			got, _ := io.ReadAll(conn)
@@ -224,8 +227,8 @@ func TestNodesShareOneOfSeveralSecrets(t *testing.T) {
 			for i, mine := range steps {
 				for k, theirs := range steps {
 					several := func(secrets []string) func(*Config) { return func(c *Config) { c.Secrets = secrets } }
-					b, _ := startBus(t, Identity{cluster, "one", "1"}, "", several(mine))
-					_, addr := startBus(t, Identity{"c", "two", "2"}, "", several(theirs))
+					b, _ := startBus(t, Identity{Cluster: cluster, Name: "one", Instance: "1"}, "", several(mine))
+					_, addr := startBus(t, Identity{Cluster: "c", Name: "two", Instance: "2"}, "", several(theirs))
 					c, _, err := b.Dial(testkit.Context(t), addr, Control)
 					disjoint := (i == 0 && k == 3) || (i == 3 && k == 0) // only "old" and only "new"
 					if (err != nil) != disjoint {

@@ -45,7 +45,10 @@ func damaged(at int64, format string, args ...any) error {
 	return fmt.Errorf("%w at byte %d: %s", ErrDamaged, at, fmt.Sprintf(format, args...))
 }
 
-// readMetaPage reads and verifies the meta page with the given id, which begins at byte at.
+// readMetaPage reads and verifies the meta page with the given id, which begins at byte at. The
+// page header is followed by these fields, at these offsets:
+//
+//	0 magic | 4 version | 8 page size | 16 root page | 32 freelist page | 40 pages | 48 transaction | 56 checksum
 func readMetaPage(r io.ReaderAt, at int64, id uint64) (metaPage, error) {
 	var b [pageHeaderSize + metaSize]byte
 	if _, err := r.ReadAt(b[:], at); err != nil {
@@ -70,7 +73,7 @@ func readMetaPage(r io.ReaderAt, at int64, id uint64) (metaPage, error) {
 		return h, damaged(at, "format %d of bbolt is unknown", binary.LittleEndian.Uint32(m[4:]))
 	case binary.LittleEndian.Uint64(b[:]) != id || binary.LittleEndian.Uint16(b[8:]) != flagMeta:
 		return h, damaged(at, "the meta page is marked as another page")
-	case h.pageSize < minPage || h.pageSize > maxPage || h.pageSize&(h.pageSize-1) != 0:
+	case h.pageSize < minPage || h.pageSize > maxPage || h.pageSize&(h.pageSize-1) != 0: // the last term: not a power of two
 		return h, damaged(at, "pages of %d bytes", h.pageSize)
 	}
 	return h, nil
@@ -80,11 +83,11 @@ func readMetaPage(r io.ReaderAt, at int64, id uint64) (metaPage, error) {
 // alternately, each within one disk sector, so both must be intact and exactly one transaction
 // apart. Falling back to the older page would undo the last commit, which was acknowledged.
 func readNewestMetaPage(r io.ReaderAt, size int64) (metaPage, error) {
-	first, err := readMetaPage(r, 0, 0)
+	first, err := readMetaPage(r, 0 /* at */, 0 /* id */)
 	if err != nil {
 		return metaPage{}, err
 	}
-	second, err := readMetaPage(r, first.pageSize, 1)
+	second, err := readMetaPage(r, first.pageSize, 1 /* id */)
 	if err != nil {
 		return metaPage{}, err
 	}
@@ -95,6 +98,7 @@ func readNewestMetaPage(r io.ReaderAt, size int64) (metaPage, error) {
 	if first.txid+1 != second.txid && second.txid+1 != first.txid {
 		return metaPage{}, damaged(0, "the meta pages are of transactions %d and %d", first.txid, second.txid)
 	}
+	// Even a new file has two meta pages, a freelist and a root page.
 	if newest.pages < 4 || newest.pages > uint64(size/newest.pageSize) {
 		return metaPage{}, damaged(size, "the file has %d bytes, its meta page counts %d pages of %d", size, newest.pages, newest.pageSize)
 	}

@@ -6,6 +6,15 @@ import (
 	"io"
 )
 
+// A bbolt file is a B+tree of pages. Pages 0 and 1 are the meta pages. Every other page of the tree
+// has a header, an array of elements, and then the keys and values of those elements. The fields are
+// little-endian, and their sizes in bytes are:
+//
+//	page header     id (8) | flags (2) | count (2) | overflow pages (4)
+//	branch element  offset of the key (4) | key size (4) | child page (8)
+//	leaf element    flags (4) | offset of the key (4) | key size (4) | value size (4)
+//	bucket value    root page, or 0 if a leaf page follows inline (8) | sequence (8)
+
 // Visit is called for each key and value, in order. bucket is the name of the top-level bucket that
 // contains them. The arguments are valid only during the call.
 type Visit func(bucket, key, value []byte) error
@@ -23,7 +32,7 @@ func Walk(r io.ReaderAt, size int64, visit Visit) error {
 	}
 	w := &walker{r: r, meta: h, visit: visit, used: make([]bool, h.pages)}
 	w.used[0], w.used[1] = true, true
-	if err := w.walkTree(h.root, nil, nil, nil, 0); err != nil {
+	if err := w.walkTree(h.root, nil /* bucket */, nil /* low */, nil /* high */, 0 /* depth */); err != nil {
 		return err
 	}
 	return w.checkFreelist()

@@ -189,6 +189,8 @@ func TestFlips(t *testing.T) {
 	}
 }
 
+// A truncated file and a file of another format are damaged, but an empty file is valid. Errors of
+// the visitor and of the disk are not reported as damage.
 func TestCutAndEmpty(t *testing.T) {
 	b, err := os.ReadFile(build(t, options["with a list of free pages"]))
 	if err != nil {

@@ -5,7 +5,9 @@ import (
 	"math/bits"
 )
 
-// provesDamage reports whether the bytes after the last valid batch cannot be a torn write.
+// provesDamage reports whether the bytes after the last valid batch cannot be a torn write. These
+// are the bytes of r.data from r.nextBatchAt to r.end(), which excludes the zeros at the end of the
+// file.
 func (r *reader) provesDamage() bool {
 	return r.hasLaterValidBatch() || r.fixableByOneBit() || r.looksComplete()
 }
@@ -95,6 +97,7 @@ func (r *reader) oneBitExplainsChecksum(b batch) bool {
 	if bits.OnesCount32(diff) == 1 { // the bit is in the checksum itself
 		return true
 	}
+	// The CRC table's value for a byte with one bit set is the effect of that bit in the last byte.
 	var effect [8]uint32 // the change of the CRC for each bit of the current byte, going backward
 	for bit := range effect {
 		effect[bit] = castagnoli[1<<bit]

@@ -13,5 +13,9 @@
 // complete sectors, which still contain the zeros of the new file. A wrong checksum therefore means
 // damage if a valid batch follows, if one flipped bit explains it, or if no sector is missing.
 //
+// The tail is the segment to which entries are appended. A full segment is sealed: its index frame
+// holds a table of the offsets of its entries. The log's index is a separate file that lists the
+// segments.
+//
 // The package opens no files. It reads from an io.ReaderAt.
 package walfile

@@ -34,6 +34,7 @@ func (e *Entries) Read(index uint64, at int64, last uint64) ([]byte, error) {
 	if b, ok := e.find(index, at); ok {
 		return b, nil
 	}
+	// Either the entry is larger than the block, or the file is damaged.
 	if len(e.block) < frameHeaderSize {
 		return nil, damaged(at, "entry %d is cut short", index)
 	}
@@ -68,6 +69,8 @@ func (e *Entries) find(index uint64, at int64) ([]byte, bool) {
 	return e.block[from+frameHeaderSize : end : end], true
 }
 
+// load replaces the cached block with up to size bytes from offset at. last is the last entry that
+// is complete in the file.
 func (e *Entries) load(at, size int64, last uint64) error {
 	b := make([]byte, size)
 	n, err := e.File.ReadAt(b, at)

@@ -43,6 +43,8 @@ type frameHeader struct {
 }
 
 // parseFrame decodes a frame header. ok is false if it is malformed.
+//
+//	kind (1) | zeros (3) | size or checksum (4, little-endian)
 func parseFrame(b []byte) (f frameHeader, ok bool) {
 	value := binary.LittleEndian.Uint32(b[4:])
 	f.kind = b[0]
@@ -57,7 +59,7 @@ func parseFrame(b []byte) (f frameHeader, ok bool) {
 	return f, b[1] == 0 && b[2] == 0 && b[3] == 0
 }
 
-// length returns the size of the frame, including its header and padding.
+// length returns the size of the frame, including its header and the padding to a multiple of 8.
 func (f frameHeader) length() int64 { return frameHeaderSize + (int64(f.size)+7)&^7 }
 
 func damaged(at int64, format string, args ...any) error {
@@ -73,6 +75,8 @@ func readError(at int64, err error) error {
 }
 
 // checkFileHeader compares the header of a segment file with the log's index.
+//
+//	magic (8) | index of the first entry (8) | segment ID (8) | codec (8)
 func checkFileHeader(b []byte, s Segment) error {
 	switch {
 	case binary.LittleEndian.Uint64(b) != magic:

@@ -42,5 +42,6 @@ func (p *Progress) Advance(file io.ReaderAt, size int64) error {
 // offsets.
 func (p *Progress) Bytes() int64 {
 	const indexBytesPerEntry = 4
-	return p.end + p.entries*indexBytesPerEntry + 3*frameHeaderSize
+	const sealBytes = 3 * frameHeaderSize // the index frame's header, its padding, and a commit frame
+	return p.end + p.entries*indexBytesPerEntry + sealBytes
 }

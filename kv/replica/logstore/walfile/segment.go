@@ -40,7 +40,7 @@ func loadSegment(r io.ReaderAt, size int64) (*reader, error) {
 	for n > 0 && b[n-1] == 0 {
 		n--
 	}
-	return &reader{data: b[:(n+7)&^7]}, nil
+	return &reader{data: b[:(n+7)&^7]}, nil // rounded up to a multiple of 8, at which frames end
 }
 
 func allZero(b []byte) bool {
@@ -162,6 +162,7 @@ func VerifySealed(r io.ReaderAt, size int64, s Segment) error {
 	case s.Base+uint64(len(in.offsets)) <= s.Max:
 		return damaged(in.offsetTable, "it has %d entries from %d on, the index says up to %d", len(in.offsets), s.Base, s.Max)
 	default:
+		// The table has 4 bytes for each entry.
 		for i, want := range in.offsets {
 			if len(list) < 4*i+4 || binary.LittleEndian.Uint32(list[4*i:]) != want {
 				return damaged(in.offsetTable, "the list of offsets does not match the entries")

@@ -74,7 +74,7 @@ func build(t testing.TB, segmentSize int, write func(*wal.WAL)) []file {
 	return files
 }
 
-// appendBatches appends n batches of up to three entries of random bytes.
+// appendBatches appends n batches of up to three entries, each with fewer than size random bytes.
 func appendBatches(t testing.TB, w *wal.WAL, r *rand.Rand, n, size int) {
 	t.Helper()
 	for range n {
@@ -114,6 +114,7 @@ func mixedSegments(t testing.TB) []file {
 	})
 }
 
+// Segments as raft-wal writes them are accepted, including an empty one.
 func TestIntact(t *testing.T) {
 	files := mixedSegments(t)
 	if len(files) < 4 {
@@ -147,7 +148,7 @@ func TestFlips(t *testing.T) {
 	stride := testkit.Cases(5, 1) // coprime with the alignment of frames, so that it reaches every byte of a header
 	for i, f := range mixedSegments(t) {
 		used := bytes.TrimRight(f.b, "\x00")
-		end := (len(used) + 7) &^ 7
+		end := (len(used) + 7) &^ 7 // frames end at multiples of 8
 		bad := slices.Clone(f.b)
 		for at := 0; at < end; at += stride {
 			// The padding after the last nonzero byte is part of a frame too.
