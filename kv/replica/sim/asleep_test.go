@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// freezeNodes runs three nodes and freezes some of them for d, as if they were not scheduled. It
-// returns the term before and after, and how long no write succeeded.
+// freezeNodes runs three nodes and freezes some of them for d, as if they were not scheduled.
+// frozen gets the indexes of the leader and of a node, and reports whether to freeze that node.
+// freezeNodes returns the term before and after, and how long no write succeeded.
 func freezeNodes(t *testing.T, seed uint64, d time.Duration, frozen func(leader int, node int) bool) (before, after uint64, gap time.Duration) {
 	t.Helper()
 	p := calmPlan()
@@ -29,7 +30,7 @@ func freezeNodes(t *testing.T, seed uint64, d time.Duration, frozen func(leader 
 			return
 		}
 		before = w.nodes[leader].proc.replica.Status().Term
-		awake := -1
+		awake := -1 // the first node that is not frozen, through which writes are tried
 		for i, n := range w.nodes {
 			if frozen(leader, i) {
 				w.net.Freeze(n.name)

@@ -10,6 +10,9 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
+// This file checks the recorded operations after a run. Each op has logical times (call, end), times
+// by the fake clock (begun, ended), and an outcome: replied, refused without effect, or unknown.
+
 // keyState is the state of a key: absent, or a value that may expire.
 type keyState struct {
 	value                  string
@@ -40,6 +43,8 @@ func stepKey(s keyState, o *op, skew time.Duration) (bool, any) {
 		if got != "" {
 			return got == s.value && (s.expiresBy.IsZero() || !o.begun.After(s.expiresBy)), s
 		}
+		// The reply is null. That is possible for a key with a value once that value may have
+		// expired.
 		if s.value != "" && !s.expiresFrom.IsZero() && !o.ended.Before(s.expiresFrom) {
 			s = keyState{}
 		}
@@ -126,6 +131,7 @@ func (w *world) check() {
 	}
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		skew := w.maxSkew()
+		// Only the keys that start with e expire, so only they depend on the clocks.
 		if key[0] != 'e' {
 			skew = 0
 		} else if skew > time.Second && w.plan.hasFault("disk full") {
@@ -166,6 +172,8 @@ func (w *world) shortestViolation(list []porcupine.Operation, skew time.Duration
 		}
 	}
 	slices.Sort(ends)
+	// prefixUntil returns the history as it was at logical time end. Reads that had not returned
+	// are left out, and such writes have an unknown outcome.
 	prefixUntil := func(end int64) (part []porcupine.Operation) {
 		for _, o := range list {
 			if o.Call <= end && (o.Return <= end || o.Input.(*op).kind != opGet) {
@@ -205,9 +213,9 @@ func (w *world) maxSkew() time.Duration {
 // checkNumbers verifies that INCR returned no number twice, and that no number is missing.
 func (w *world) checkNumbers() {
 	type counterRecord struct {
-		seen    map[string]string
-		unknown int // increments with an unknown outcome
-		top     int // the highest number that a client received
+		seen    map[string]string // by number, the operation that received it
+		unknown int               // increments with an unknown outcome
+		top     int               // the highest number that a client received
 	}
 	counters := map[string]*counterRecord{}
 	for _, o := range w.hist.all() {
@@ -268,7 +276,9 @@ func (w *world) checkLocalReads() {
 		}
 		newest[s] = max(newest[s], n)
 		for _, o := range incrs {
-			if v, _ := strconv.Atoi(numberText(o.reply)); o.key == l.key && v > n && o.ended.Before(l.begun.Add(-w.plan.staleBound)) {
+			v, _ := strconv.Atoi(numberText(o.reply))
+			missedByRead := o.key == l.key && v > n
+			if missedByRead && o.ended.Before(l.begun.Add(-w.plan.staleBound)) {
 				w.fail("READONLY read of %s on %s at %s returns %d, but %d was acknowledged %s before",
 					l.key, l.process.node.name, l.begun.Sub(w.start), n, v, l.begun.Sub(o.ended))
 				break

@@ -39,6 +39,8 @@ type client struct {
 // Scripts and the final checks also use the counter "f".
 const keysPerKind = 3
 
+// run sends random operations until ctx is done. Each operation calls hist.begin before it sends
+// its command, and the returned function with the outcome and the reply.
 func (c *client) run(ctx context.Context) {
 	for testkit.Sleep(ctx, c.pause()) {
 		p := c.w.process(pick(c.rng, c.w.nodes...))
@@ -164,7 +166,9 @@ func (c *client) pipeline(p *process) {
 	}
 }
 
-// compareAndSwap sends WATCH, GET, MULTI, SET, EXEC.
+// compareAndSwap does what the Redis server does for WATCH, GET, MULTI, SET, EXEC. The internal
+// commands PINGD.VERSION and PINGD.REMOVED take the place of WATCH. They return the key's version,
+// which is 0 for an absent key, and a value that changes when the key is deleted.
 func (c *client) compareAndSwap(p *process) {
 	key, v := c.key("r"), c.value()
 	watched, o := c.send(p, command("PINGD.VERSION", key), command("PINGD.REMOVED", key))
@@ -196,7 +200,8 @@ func (c *client) compareAndSwap(p *process) {
 	done(o, firstReply(replies))
 }
 
-// once sends an INCR with a token until it gets a reply, and sometimes again after that.
+// once sends an INCR with a ONCE token until it gets a reply, and sometimes again after that.
+// However often it is sent, it must count once and return the same number.
 func (c *client) once(p *process) {
 	c.valueCount++
 	key, token := c.key("o"), fmt.Sprintf("t%d.%d", c.id, c.valueCount)
@@ -242,12 +247,12 @@ func (c *client) onceIncr(p *process) {
 		words = append(words, t)
 		c.tokens = append(c.tokens, t)
 	}
-	tokens := words[3:]
+	tokens := words[3:] // after the command, the key and the lifetime
 	c.w.hist.beginTokens(key, tokens)
 	replies, o := c.send(p, command(words...))
 	var numbers []string
 	if o == replied {
-		numbers = strings.Split(strings.TrimSuffix(firstReply(replies), "\r\n"), "\r\n")[1:]
+		numbers = strings.Split(strings.TrimSuffix(firstReply(replies), "\r\n"), "\r\n")[1:] // after the header of the array
 		if len(numbers) != len(tokens) {
 			c.w.fail("ONCEINCR of %d tokens returns %q", len(tokens), replies[0])
 			return

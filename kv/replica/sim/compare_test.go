@@ -17,8 +17,9 @@ func (p *plan) compareInterval() time.Duration {
 	return time.Second
 }
 
-// mismatchWatcher is a log handler that fails the run when a round of a comparison finds different
-// hashes. It also sees the first round, which the node itself does not act on.
+// mismatchWatcher is a log handler that fails the run when a node logs that the hashes of the
+// nodes' data differ. A node acts on a mismatch only after a second round has confirmed it, but in
+// the simulation even the first is a bug.
 type mismatchWatcher struct{ n *node }
 
 func (m mismatchWatcher) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }

@@ -16,13 +16,13 @@ import (
 // because the two would form a majority that lacks those entries.
 func TestReplacedNodeDoesNotVote(t *testing.T) {
 	for _, c := range []struct {
-		name, suffix string
-		empty        bool
+		name, suffix string // suffix is appended to the successor's host name
+		empty        bool   // the successor has an empty disk
 	}{
-		{"by a copy at its own address", "-copy", false},
-		{"by a copy at the same address", "", false},
-		{"by a new node", "-new", true},
-		{"by a new node at the same address", "", true},
+		{name: "by a copy at its own address", suffix: "-copy"},
+		{name: "by a copy at the same address"},
+		{name: "by a new node", suffix: "-new", empty: true},
+		{name: "by a new node at the same address", empty: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for seed := uint64(1); seed <= 2; seed++ { // these seeds cover both kinds of log store
@@ -55,6 +55,8 @@ func replaceMember(w *world, suffix string, empty bool) {
 	for !successorVotes() {
 		time.Sleep(5 * time.Millisecond)
 	}
+	// Only the leader and the successor get the next three increments. Then both stop, and the
+	// former member and the third node are left to form a majority if they can.
 	w.isolateOnly(other)
 	for range 3 {
 		w.sendIncrement(leader)
@@ -69,7 +71,9 @@ func replaceMember(w *world, suffix string, empty bool) {
 	time.Sleep(2 * time.Second)
 }
 
-// copyDirectory starts a second process on another machine, with a copy of a node's directory.
+// copyDirectory is a fault that starts a second process on another machine, with a copy of a node's
+// directory. Like every fault, it returns the function that ends it and a description. Only one
+// node at a time may lack acknowledged writes, and w.incomplete is that node.
 func copyDirectory(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	if !w.isHealthy() || w.incomplete != nil {
 		return nil, "not now"
@@ -81,7 +85,7 @@ func copyDirectory(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	killed := rng.IntN(2) == 0 // drawn now, because the next fault uses rng while this one lasts
 	return func() {
 		if twin.proc != nil {
-			twin.proc.end("the copy is stopped", killed, true)
+			twin.proc.end("the copy is stopped", killed /* keepConns */, true /* loseUnsynced */)
 		}
 	}, v.name
 }
@@ -98,7 +102,7 @@ func replaceMachine(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	next.disk.wipe()
 	w.downUntil[v] = time.Now().Add(time.Duration(rng.Int64N(int64(4 * time.Second))))
 	if v.proc != nil {
-		v.proc.end("its machine is replaced", rng.IntN(2) == 0, true)
+		v.proc.end("its machine is replaced", rng.IntN(2) == 0 /* keepConns */, true /* loseUnsynced */)
 	}
 	next.start()
 	return func() {

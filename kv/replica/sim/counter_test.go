@@ -35,6 +35,7 @@ func checkCounter(ops []*op) string {
 			unknownCalls = append(unknownCalls, o.call)
 		}
 	}
+	// low[v] and high[v] are the bounds of t(v), and returnedBy[v] is the INCR that returned v.
 	low, high, returnedBy := make([]int64, top+2), make([]int64, top+2), make([]*op, top+2)
 	for v := range high {
 		high[v] = math.MaxInt64
@@ -87,6 +88,8 @@ func TestLinearCounterAgreesWithPorcupine(t *testing.T) {
 		var ops []*op
 		n, clock := 0, int64(0)
 		var inFlight []*op
+		// Each step calls an operation or ends one. A quarter of the replies are one too low, so
+		// that some histories are wrong.
 		for range 12 {
 			clock++
 			if len(inFlight) < 3 && rng.IntN(2) == 0 {

@@ -29,14 +29,14 @@ type disk struct {
 
 // stores is the part of a disk's state that is not in files.
 type stores struct {
-	stable   map[string][]byte // term, vote and facts
-	walIndex types.PersistentState
-	logs     *memLog // stands in for the log in bbolt
+	stable   map[string][]byte     // term, vote and facts
+	walIndex types.PersistentState // the list of the write-ahead log's segments
+	logs     *memLog               // stands in for the log in bbolt
 	snaps    []*snapshot
 }
 
 func (s stores) clone() stores {
-	return stores{maps.Clone(s.stable), cloneState(s.walIndex), s.logs.clone(), slices.Clone(s.snaps)}
+	return stores{stable: maps.Clone(s.stable), walIndex: cloneState(s.walIndex), logs: s.logs.clone(), snaps: slices.Clone(s.snaps)}
 }
 
 func newDisk(kind string, cfg simdisk.Config) *disk {
@@ -156,7 +156,7 @@ func (m *mount) open(logger hclog.Logger) (*logstore.Store, error) {
 // mutex.
 type timedLog struct {
 	raft.LogStore
-	m       *mount
+	m       *mount // the process's view of the disk
 	writing chan struct{}
 }
 
@@ -215,6 +215,7 @@ func (s *stableStore) Get(key []byte) (value []byte, err error) {
 	return value, nil
 }
 
+// SetUint64 stores v in little-endian order.
 func (s *stableStore) SetUint64(key []byte, v uint64) error {
 	b := make([]byte, 8)
 	for i := range b {

@@ -20,6 +20,16 @@
 // world with a fixed sequence of faults. The network is testkit/simnet, and the disks are built on
 // testkit/simdisk.
 //
+// runScenario(t, seed, plan, script) runs such a script, usually with calmPlan or healthyPlan, which have three
+// nodes and no faults. The checks above follow every script, so a script may assert nothing itself. A node is a
+// machine with its disk, and w.process(node) is its current process, or nil while it is down. In a script:
+//
+//   - awaitRoles waits for a healthy cluster, and returns the leader and the two followers.
+//   - isolateOnly cuts the listed nodes off and restores all other links. Without arguments it restores all.
+//   - sendRecorded and sendIncrement send a command that becomes part of the checked history.
+//   - A node that is down restarts by itself at the time in w.downUntil.
+//   - w.fail records a failure, and w.locked runs a function with the world's mutex held.
+//
 // No result depends on real time. The search for a linearization is bounded by a number of steps, and a
 // history that reaches the bound fails the test. Only a watchdog, which ends a stuck run, uses the real clock.
 // Goroutines are still scheduled in any order, so two runs of one seed are similar but not identical.

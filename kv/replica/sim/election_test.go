@@ -83,6 +83,7 @@ func (w *world) leaderWithin(limit time.Duration) *node {
 func TestReturningNodeVotesForMemberThatItDoesNotKnow(t *testing.T) {
 	p := calmPlan()
 	p.spare, p.length = 1, 9*time.Second
+	// Node 4 is the spare node of the plan. An absent node is down and is not restarted.
 	runScenario(t, 1, p, func(w *world) {
 		leader := w.leaderWithin(2 * time.Second)
 		others := slices.DeleteFunc(slices.Clone(w.nodes[:3]), func(n *node) bool { return n == leader })

@@ -51,11 +51,12 @@ type localRead struct {
 	key     string
 	process *process
 	begun   time.Time
-	number  string
-	order   int64
+	number  string // the value that was read
+	order   int64  // logical time of the read
 }
 
-// tokenRequest combines all ONCEINCR requests for one token into one operation.
+// tokenRequest combines all ONCEINCR requests for one token into one operation. ONCEINCR increments
+// a counter once for each new token, and returns the same number whenever a token is repeated.
 type tokenRequest struct {
 	key          string
 	call, end    int64

@@ -23,6 +23,7 @@ func TestImageOfNewNode(t *testing.T) {
 	runImages(t, restoreFirstImage)
 }
 
+// restoreFirstImage is the script of TestImageOfNewNode.
 func restoreFirstImage(w *world) {
 	// Keep the last image of each disk from before any node has a log entry.
 	images := map[*node]diskImage{}
@@ -57,6 +58,7 @@ func TestImageWithoutPresentMember(t *testing.T) {
 	runImages(t, restoreImageWithoutMember)
 }
 
+// restoreImageWithoutMember is the script of TestImageWithoutPresentMember.
 func restoreImageWithoutMember(w *world) {
 	lagging, restored, rejoined := w.awaitRoles() // the leader will be the lagging node
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -91,6 +93,7 @@ func TestImageConfirmsNoFormerLeader(t *testing.T) {
 	runImages(t, restoreImageOfFormerTerm)
 }
 
+// restoreImageOfFormerTerm is the script of TestImageConfirmsNoFormerLeader.
 func restoreImageOfFormerTerm(w *world) {
 	former, restored, other := w.awaitRoles()
 	before := restored.disk.image()

@@ -9,7 +9,8 @@ import (
 )
 
 // checkVersionError fails the run if a client is told that a node is older, because all nodes run
-// the same program.
+// the same program. The tests in this file cover the time in which a member has not yet announced
+// its log format version (its level) in the log.
 func (p *process) checkVersionError(message string) {
 	if strings.Contains(message, "older version") && !p.isGone() {
 		p.node.w.fail("%s replies: %s", p.node.name, message)
@@ -30,7 +31,8 @@ func (w *world) runScript(n *node) {
 	}
 }
 
-// The first script of a cluster arrives after a node was added, and before that node is announced.
+// The first Lua script of a cluster, which needs a newer log format version, arrives after a node
+// was added and before that node has announced its version. It must run without a noticeable delay.
 func TestJoinInterruptsNoWrite(t *testing.T) {
 	for _, throughLeader := range []bool{true, false} {
 		p := calmPlan()
@@ -44,7 +46,7 @@ func TestJoinInterruptsNoWrite(t *testing.T) {
 						via = p.node
 					}
 				}
-				w.downUntil[w.nodes[3]] = time.Time{}
+				w.downUntil[w.nodes[3]] = time.Time{} // lets the fourth node join now
 			})
 			for len(w.process(via).replica.Members()) < 4 {
 				time.Sleep(100 * time.Microsecond)
@@ -58,7 +60,8 @@ func TestJoinInterruptsNoWrite(t *testing.T) {
 	}
 }
 
-// One of the founders stops before it has announced its version.
+// One of the nodes that form the cluster stops before it has announced its version. A script must
+// still run at the newest version, because the founders have told each other theirs.
 func TestFounderThatNeverAnnouncedIsNotOlder(t *testing.T) {
 	p := calmPlan()
 	p.clients = 0
@@ -89,7 +92,7 @@ func TestMemberThatNeverAnnouncedBlocksNoOldCommand(t *testing.T) {
 					leader = p
 				}
 			}
-			w.downUntil[w.nodes[3]] = time.Time{}
+			w.downUntil[w.nodes[3]] = time.Time{} // lets the fourth node join now
 		})
 		for len(leader.replica.Members()) < 4 {
 			time.Sleep(100 * time.Microsecond)
@@ -99,6 +102,8 @@ func TestMemberThatNeverAnnouncedBlocksNoOldCommand(t *testing.T) {
 			w.nodes[3].proc.kill("kill -9")
 		})
 		time.Sleep(time.Second)
+		// The first command waits for the silent member for a while. The second must not wait
+		// again.
 		for _, limit := range []time.Duration{5 * time.Second, 50 * time.Millisecond} {
 			if replies, err, _ := leader.do(oneCommand("SETRANGE", "text", "0", "a"), limit); err != nil || firstReply(replies) != ":1\r\n" {
 				w.fail("SETRANGE, which prefers a log format with budgets, with a timeout of %s: %q, %v", limit, replies, err)

@@ -55,11 +55,11 @@ func (m *logModel) runProcess(rng *rand.Rand, d *disk) error {
 		return fmt.Errorf("open: %w", err)
 	}
 	defer w.Close()
-	defer p.end(rng.IntN(2) == 0)
+	defer p.end(rng.IntN(2) == 0 /* powerCut */)
 	if err := m.check(w); err != nil {
 		return err
 	}
-	d.CutPowerAt(1 + rng.IntN(60))
+	d.CutPowerAt(1 + rng.IntN(60)) // counted in operations of the disk
 	for !p.Ended() && rng.IntN(100) > 0 {
 		if err := m.change(rng, w, p); err != nil {
 			return err
@@ -126,7 +126,7 @@ func (m *logModel) change(rng *rand.Rand, w raft.LogStore, p *mount) error {
 	default:
 		var list []*raft.Log
 		for i := range 1 + rng.Uint64N(4) {
-			text := fmt.Sprint(rng.Uint32()) + strings.Repeat("x", rng.IntN(1<<(4+rng.IntN(9))))
+			text := fmt.Sprint(rng.Uint32()) + strings.Repeat("x", rng.IntN(1<<(4+rng.IntN(9)))) // up to 4 KiB, mostly much less
 			m.text[m.last+1+i] = text
 			list = append(list, &raft.Log{Index: m.last + 1 + i, Term: 1, Data: []byte(text)})
 		}

@@ -54,8 +54,8 @@ type longFault struct {
 	begin, end func()
 }
 
-// longFaults are the constructors of long faults. They are called without w.mu, and may let time
-// pass.
+// longFaults are the constructors of long faults, which hit the victim v. They are called without
+// w.mu, and may let time pass.
 var longFaults = []func(w *world, rng *rand.Rand, v *node) longFault{
 	longFullDisk, longFullDiskAfterIsolation, longFullDiskAfterIsolation, longSlowDisk, longPartition, longAbsence,
 }
@@ -115,7 +115,7 @@ func longAbsence(_ *world, rng *rand.Rand, v *node) longFault {
 		begin: func() {
 			v.absent = true
 			if v.proc != nil {
-				v.proc.end("absent", powerCut, powerCut)
+				v.proc.end("absent", powerCut /* keepConns */, powerCut /* loseUnsynced */)
 			}
 		},
 		end: func() { v.absent = false },
@@ -179,6 +179,8 @@ func (w *world) endLongFault(f *longFault) {
 	w.renewLongFaults()
 }
 
+// renewLongFaults begins all active long faults again, in case the end of another fault has undone
+// one.
 func (w *world) renewLongFaults() {
 	for _, f := range w.longFaults {
 		f.begin()

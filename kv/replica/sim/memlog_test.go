@@ -84,7 +84,7 @@ func (l *memLog) DeleteRange(from, to uint64) error {
 // machine's memLog.
 type boltLog struct {
 	*memLog
-	m *mount
+	m *mount // the process's view of the disk; its Commit has no effect once the process has ended
 }
 
 func (b *boltLog) StoreLogs(list []*raft.Log) error {
@@ -115,11 +115,11 @@ const retainedSnapshots = 2
 // snapshotStore implements raft.SnapshotStore.
 type snapshotStore struct {
 	m          *mount
-	afterDeath []*snapshot // snapshots that were taken after the process was killed
+	afterDeath []*snapshot // snapshots that were taken after the process was killed; only that process sees them
 }
 
 func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
-	return &sink{s: s, snap: &snapshot{meta: raft.SnapshotMeta{
+	return &sink{store: s, snap: &snapshot{meta: raft.SnapshotMeta{
 		Version: v, ID: fmt.Sprintf("%d-%d", term, index), Index: index, Term: term,
 		Configuration: conf.Clone(), ConfigurationIndex: confIndex,
 	}}}, nil
@@ -151,9 +151,9 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 
 // sink is a snapshot that is being written. Close stores it.
 type sink struct {
-	s    *snapshotStore
-	snap *snapshot
-	done bool
+	store *snapshotStore
+	snap  *snapshot
+	done  bool
 }
 
 func (k *sink) ID() string { return k.snap.meta.ID }
@@ -171,13 +171,13 @@ func (k *sink) Close() error {
 	}
 	k.done = true
 	k.snap.meta.Size = int64(len(k.snap.data))
-	m := k.s.m
+	m := k.store.m
 	m.WaitForSync()
 	if err := cmp.Or(m.SyncError(), m.SpaceError()); err != nil {
 		return err
 	}
 	if !m.Commit(func() { m.disk.addSnapshot(k.snap) }) {
-		m.disk.Locked(func() { k.s.afterDeath = slices.Insert(k.s.afterDeath, 0, k.snap) })
+		m.disk.Locked(func() { k.store.afterDeath = slices.Insert(k.store.afterDeath, 0, k.snap) })
 	}
 	return nil
 }

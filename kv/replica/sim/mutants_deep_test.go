@@ -23,8 +23,9 @@ var (
 	flagHints    = flag.Bool("sim.hints", true, "try the hints of a mutant first; false measures what plain seeds find")
 )
 
-// hint says where to look for a mutant before seeds 1, 2, 3 and so on are tried. The fields are tried in
-// this order. In TestMutants, an outdated hint only costs time.
+// hint says where to look for a mutant before seeds 1, 2, 3 and so on are tried. A mutant is a
+// deliberate bug, and it is found when a test or a seed fails with it. The fields are tried in this
+// order. In TestMutants, an outdated hint only costs time.
 type hint struct {
 	pkg, tests string // a directory in the module, and the names of tests there, separated by |
 	seed       uint64 // a seed that has found the mutant
@@ -98,7 +99,8 @@ func TestMutants(t *testing.T) {
 	})
 }
 
-// TestAheadMutants checks that the test in the hint of each mutant fails.
+// TestAheadMutants covers the mutants of the leader's writing ahead of its disk. It checks that the
+// test in the hint of each mutant fails.
 func TestAheadMutants(t *testing.T) { findMutants(t, aheadMutants, hint.attempts) }
 
 // attempt is one run of a test binary.

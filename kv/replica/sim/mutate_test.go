@@ -144,7 +144,7 @@ func (f *sourceFile) addVariants(mutant string, mutated *sourceFile) bool {
 	}
 	for i, edited := range mutated.functions {
 		if original := f.functions[i]; f.slice(original.Pos(), original.End()) != mutated.slice(edited.Pos(), edited.End()) {
-			v := variant{mutant, mutated.slice(edited.Pos(), edited.Name.Pos()), mutated.slice(edited.Name.End(), edited.End())}
+			v := variant{mutant: mutant, beforeName: mutated.slice(edited.Pos(), edited.Name.Pos()), afterName: mutated.slice(edited.Name.End(), edited.End())}
 			f.variants[i] = append(f.variants[i], v)
 		}
 	}

@@ -327,13 +327,16 @@ func (w *world) isHealthy() bool {
 	}
 	for _, p := range up {
 		members := p.replica.Members()
-		if p.replica.Status().Leader == "" || len(members) < len(up) || slices.ContainsFunc(members, func(m replica.Member) bool { return !m.Voter || m.Raft != at[m.Name] }) {
+		notVoterAtItsAddress := func(m replica.Member) bool { return !m.Voter || m.Raft != at[m.Name] }
+		if p.replica.Status().Leader == "" || len(members) < len(up) || slices.ContainsFunc(members, notVoterAtItsAddress) {
 			return false
 		}
 	}
 	return true
 }
 
+// removeMember removes a node, which then rejoins with an empty disk. Only one node at a time may
+// lack acknowledged writes, and w.incomplete is that node.
 func removeMember(w *world, rng *rand.Rand, spawn func(func())) (func(), string) {
 	v, via := w.victim(rng), w.victim(rng)
 	p := via.proc
@@ -351,6 +354,7 @@ func removeMember(w *world, rng *rand.Rand, spawn func(func())) (func(), string)
 	return nil, fmt.Sprintf("%s by %s", v.name, via.name)
 }
 
+// wipeDisk makes a node lose its disk, unless another node may still lack acknowledged writes.
 func wipeDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	if !w.isHealthy() {
 		return nil, "not now"
@@ -362,12 +366,13 @@ func wipeDisk(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	w.incomplete, w.healthySince = v, time.Now()
 	w.downFor(v, rng)
 	if v.proc != nil {
-		v.proc.end("its disk is lost", rng.IntN(2) == 0, true)
+		v.proc.end("its disk is lost", rng.IntN(2) == 0 /* keepConns */, true /* loseUnsynced */)
 	}
 	v.disk.wipe()
 	return nil, v.name
 }
 
+// jumpClock sets a node's clock off by up to 10 s in either direction.
 func jumpClock(w *world, rng *rand.Rand, _ func(func())) (func(), string) {
 	v := w.victim(rng)
 	skew := time.Duration(rng.Int64N(int64(20*time.Second))) - 10*time.Second
@@ -441,7 +446,7 @@ func (w *world) othersSawProgress(v *node, index uint64) bool {
 		if p.node == v {
 			continue
 		}
-		unhealthy := p.stopping || p.node.disk.Doomed()
+		unhealthy := p.stopping || p.node.disk.Doomed() // Doomed: its disk is failing or about to lose power
 		if unhealthy || !slices.ContainsFunc(p.replica.Members(), func(m replica.Member) bool { return m.Name == v.name && m.Applied > index }) {
 			return false
 		}

@@ -35,8 +35,8 @@ type node struct {
 // process is one process of a node.
 type process struct {
 	node     *node
-	host     *simnet.Host
-	mount    *mount
+	host     *simnet.Host // its sockets
+	mount    *mount       // its view of the disk
 	replica  *replica.Replica
 	waiters  *blocking.Manager // clients that wait for elements
 	stop     context.CancelFunc
@@ -184,10 +184,10 @@ func (p *process) end(why string, keepConns, loseUnsynced bool) {
 }
 
 // kill terminates the process like kill -9. w.mu is held.
-func (p *process) kill(why string) { p.end(why, false, false) }
+func (p *process) kill(why string) { p.end(why, false /* keepConns */, false /* loseUnsynced */) }
 
 // cutPower terminates the process by cutting the power of its machine. w.mu is held.
-func (p *process) cutPower(why string) { p.end(why, true, true) }
+func (p *process) cutPower(why string) { p.end(why, true /* keepConns */, true /* loseUnsynced */) }
 
 // do runs commands on the process for a client. done is false if the process was terminated before
 // it replied.

@@ -88,7 +88,7 @@ func poppedElement(reply string) string {
 	if reply == "*-1\r\n" {
 		return ""
 	}
-	return bulkText(reply[len("*2\r\n$2\r\nq0\r\n"):])
+	return bulkText(reply[len("*2\r\n$2\r\nq0\r\n"):]) // skips the array header and the key, which always has two bytes
 }
 
 // drainList pops the remaining elements of a list, and reports whether that succeeded.
@@ -165,7 +165,7 @@ func (q *queueHistory) check() string {
 		return strconv.Itoa(missing) + " elements are lost, and " + strconv.Itoa(q.unknown) + " pops have an unknown outcome"
 	}
 	// A push with an unknown outcome may take effect at any later time.
-	end := func(push *op) int64 {
+	end := func(push *op) int64 { // the latest time at which a push may have taken effect
 		if push.outcome == unknown {
 			return math.MaxInt64
 		}
@@ -198,7 +198,8 @@ func (q *queueHistory) pushCallOf(element string) int64 {
 	return 0
 }
 
-// TestQueueHistory tests the checker itself.
+// TestQueueHistory tests the checker itself. The arguments of push and pop are the logical times of
+// the call and of its return, and the boolean says whether the history is possible.
 func TestQueueHistory(t *testing.T) {
 	push := func(call, end int64) *op { return &op{kind: opPush, call: call, end: end} }
 	pop := func(call, end int64) *op { return &op{kind: opPop, call: call, end: end} }

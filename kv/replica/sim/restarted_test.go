@@ -78,8 +78,9 @@ func killNewLeader(w *world) {
 	}
 }
 
-// A node falls behind the leader's log while its disk is full. After each snapshot that fails, Raft would wait
-// longer, up to 10 s.
+// A node falls behind the leader's log while its disk is full, so it needs a snapshot, which it
+// cannot store. It must catch up within 3 s of having space again, whether it was running or down
+// meanwhile. Raft alone would wait longer after each failed snapshot, up to 10 s.
 func TestNodeThatNeedsSnapshotCatchesUpSoon(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates minutes")

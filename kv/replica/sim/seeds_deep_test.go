@@ -134,10 +134,11 @@ func runDeterministically(t *testing.T, first, count uint64) {
 	t.Logf("%d seeds in %s, %d failed", count, time.Since(began).Round(time.Second), failed.Load())
 }
 
-// deterministicRuntime makes Go's scheduler deterministic: in a bubble, its random choices
-// (select, order of maps, math/rand/v2) come from a fixed source, hashes have a fixed
-// key, and goroutines are not preempted by real time. With one processor and no garbage
-// collection, a seed then runs the same way each time.
+// deterministicRuntime makes Go's scheduler deterministic: in a bubble, its random choices (select,
+// order of maps, math/rand/v2) come from a fixed source (SplitMix64), hashes have a fixed key, and
+// goroutines are not preempted by real time. With one processor and no garbage collection, a seed
+// then runs the same way each time. Each edit names a file of the Go runtime, a text in it, and the
+// replacement.
 var deterministicRuntime = []edit{
 	{"runtime/rand.go", "	globalRand.state.Init(*seed)\n", "	clear(seed[:])\n	seed[0] = 1\n	globalRand.state.Init(*seed)\n"},
 	{"runtime/rand.go", "func rand() uint64 {\n", "func rand() uint64 {\n	if getg().bubble != nil {\n		return exactNext()\n	}\n"},

@@ -10,5 +10,5 @@ func TestMoreSeeds(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates many clusters")
 	}
-	runSeeds(t, defaultSeeds+1, 42)
+	runSeeds(t, defaultSeeds+1, 42 /* count */)
 }

@@ -8,6 +8,10 @@ import (
 	"time"
 )
 
+// This file is the end of every run: the faults stop, the cluster has to recover in time, and the
+// final values are read for the checks. The first letter of a key is its kind: c, o, b and f are
+// counters, r is a register, q a list and s a stream.
+
 // heal ends all faults and lets every node restart.
 func (w *world) heal() {
 	w.trace("all faults are over")

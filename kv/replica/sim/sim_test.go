@@ -40,6 +40,8 @@ var defaultSeeds = uint64(testkit.Cases(6, 240))
 // only with the build tag deep.
 var runRequestedSeeds = func(*testing.T) bool { return false }
 
+// TestSeeds simulates one cluster for each seed, with the faults that the seed decides, and checks
+// what its clients saw.
 func TestSeeds(t *testing.T) {
 	if !runRequestedSeeds(t) {
 		runSeeds(t, 1, defaultSeeds)
@@ -49,7 +51,7 @@ func TestSeeds(t *testing.T) {
 // runSeeds runs count consecutive seeds. With -short, it leaves out the seeds with long faults.
 func runSeeds(t *testing.T, first, count uint64) {
 	for seed := first; seed < first+count; seed++ {
-		if p := planOf(seed); p.quiet == nil || !testing.Short() {
+		if p := planOf(seed); p.quiet == nil || !testing.Short() { // only long plans have quiet phases
 			runPlan(t, seed, p).report(t, seedCommand(seed))
 		}
 	}

@@ -21,6 +21,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
+// A file has one synced sector and two unsynced ones. kill -9 loses none of them. A power cut keeps
+// the synced sector, and keeps or loses each of the others as a whole.
 func TestDiskLosesOnlyUnsyncedSectors(t *testing.T) {
 	sector := bytes.Repeat([]byte{1}, simdisk.SectorSize)
 	// sectors returns the first byte of each sector of the file.
@@ -65,6 +67,7 @@ func TestDiskLosesOnlyUnsyncedSectors(t *testing.T) {
 	}
 }
 
+// A simulated disk can be full, fail, hang, and lose power at a chosen operation.
 func TestDiskFaults(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		d := simdisk.New(simdisk.Config{SyncTime: time.Millisecond})

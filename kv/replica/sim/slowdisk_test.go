@@ -22,7 +22,8 @@ func (w *world) writeFor(n *node, length, interval time.Duration) (longest time.
 }
 
 // Every write waits for the leader's disk, so a leader with a slow disk must transfer its
-// leadership.
+// leadership. The table maps the duration of a sync to the time within which writes must be fast
+// again.
 func TestLeaderWithSlowDiskTransfersLeadership(t *testing.T) {
 	for sync, within := range map[time.Duration]time.Duration{
 		120 * time.Millisecond: 2500 * time.Millisecond, time.Second: 6 * time.Second, 1900 * time.Millisecond: 11 * time.Second,

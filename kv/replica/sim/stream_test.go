@@ -97,7 +97,7 @@ func (w *world) drainStream(n *node, key string) bool {
 	if outcomeOf(err, ok) != replied {
 		return false
 	}
-	end := finalStream{map[entryID]string{}, map[entryID]bool{}}
+	end := finalStream{entries: map[entryID]string{}, pending: map[entryID]bool{}}
 	lines := strings.Split(replies[0], "\r\n")
 	for i := 1; i+7 < len(lines); i += 8 { // *2 $ ID *2 $1 v $ VALUE
 		end.entries[parseID(lines[i+2])] = lines[i+7]
@@ -214,7 +214,9 @@ func checkOrder(list []entryOp) string {
 	return ""
 }
 
-// TestStreamHistory tests the checker itself.
+// TestStreamHistory tests the checker itself. In the final state, entry 1-0 has the value a and is
+// acknowledged, and entry 2-0 has the value b and is pending. add and read take the value, the ID,
+// and the logical times of call and return. The boolean says whether the history fits that state.
 func TestStreamHistory(t *testing.T) {
 	add := func(v, id string, call, end int64) *op {
 		return &op{kind: opStreamAdd, arg: v, reply: "$3\r\n" + id + "\r\n", call: call, end: end}
@@ -223,7 +225,7 @@ func TestStreamHistory(t *testing.T) {
 		return &op{kind: opStreamRead, reply: "*1\r\n*2\r\n$2\r\ns0\r\n*1\r\n*2\r\n$3\r\n" + id + "\r\n*2\r\n$1\r\nv\r\n$1\r\n" + v + "\r\n", call: call, end: end}
 	}
 	ack := func(id string, o outcome) *op { return &op{kind: opStreamAck, arg: id, reply: ":1\r\n", outcome: o} }
-	both := finalStream{map[entryID]string{{1, 0}: "a", {2, 0}: "b"}, map[entryID]bool{{2, 0}: true}}
+	both := finalStream{entries: map[entryID]string{{ms: 1}: "a", {ms: 2}: "b"}, pending: map[entryID]bool{{ms: 2}: true}}
 	good := []*op{add("a", "1-0", 1, 2), add("b", "2-0", 3, 4), read("a", "1-0", 5, 6), ack("1-0", replied), read("b", "2-0", 7, 8)}
 	for name, c := range map[string]struct {
 		ops []*op

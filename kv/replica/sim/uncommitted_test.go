@@ -21,12 +21,16 @@ func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
 		for range 100 {
 			w.sendRecorded(w.process(former), "INCR", "f")
 		}
+		// The isolated leader appends an increment that it can never commit, and the others elect a
+		// new leader.
 		w.isolateOnly(former)
 		w.sendIncrement(former)
 		former.disk.SetFree(0)
 		time.Sleep(10 * w.plan.electionTimeout)
 		w.sendIncrement(next)
 		w.isolateOnly()
+		// The new leader needs this long to go back through the log. The watcher fails the run if
+		// the entry is applied.
 		time.Sleep(12 * time.Minute)
 		former.disk.SetFree(simdisk.Capacity)
 		time.Sleep(15 * time.Second)

@@ -13,16 +13,18 @@ import (
 // watcher sees every entry that a node applies. At each index all nodes must apply the
 // same entry, and have the same data after it.
 type watcher struct {
-	w *world
+	world *world
 
 	mu      sync.Mutex
-	applied map[uint64]appliedEntry
-	digests map[uint64]uint64 // digests of the data, by log index
+	applied map[uint64]appliedEntry // by log index, the entry that was applied first
+	digests map[uint64]uint64       // digests of the data, by log index
 	stamps  map[uint64]int64
 	last    uint64
 	level   uint8 // the highest log format version among the entries
 }
 
+// appliedEntry identifies an entry by its term and the hash of its data. by is the node that
+// applied it.
 type appliedEntry struct {
 	term, sum uint64
 	by        string
@@ -32,62 +34,66 @@ type appliedEntry struct {
 const digestEvery = 32
 
 func newWatcher(w *world) *watcher {
-	return &watcher{w: w, applied: map[uint64]appliedEntry{}, digests: map[uint64]uint64{}, stamps: map[uint64]int64{}}
+	return &watcher{world: w, applied: map[uint64]appliedEntry{}, digests: map[uint64]uint64{}, stamps: map[uint64]int64{}}
 }
 
+// observe returns the function for replica.Config.Observe, which adds the checks to the state
+// machine of p.
 func (v *watcher) observe(p *process) func(fsm.StateMachine) fsm.StateMachine {
-	return func(m fsm.StateMachine) fsm.StateMachine { return &observedFSM{StateMachine: m, v: v, p: p} }
+	return func(m fsm.StateMachine) fsm.StateMachine {
+		return &observedFSM{StateMachine: m, watcher: v, process: p}
+	}
 }
 
 // observedFSM is the state machine of a node, with checks.
 type observedFSM struct {
 	fsm.StateMachine
-	v   *watcher
-	p   *process
-	dec fsm.Decoder
+	watcher *watcher
+	process *process
+	dec     fsm.Decoder
 }
 
 func (o *observedFSM) Apply(l *raft.Log) any {
-	if o.p.isGone() {
+	if o.process.isGone() {
 		return o.StateMachine.Apply(l)
 	}
 	entry, err := o.dec.Entry(l.Data)
 	if err != nil {
-		o.v.w.fail("%s: entry %d cannot be read: %v", o.p.node.name, l.Index, err)
+		o.watcher.world.fail("%s: entry %d cannot be read: %v", o.process.node.name, l.Index, err)
 	}
-	if !o.p.node.disk.has(l.Index) && !o.p.isGone() {
-		o.v.w.fail("%s applies entry %d, which is not on its disk", o.p.node.name, l.Index)
+	if !o.process.node.disk.has(l.Index) && !o.process.isGone() {
+		o.watcher.world.fail("%s applies entry %d, which is not on its disk", o.process.node.name, l.Index)
 	}
-	o.v.checkEntry(o.p, l, entry.Version)
+	o.watcher.checkEntry(o.process, l, entry.Version)
 	previous, _ := o.Applied()
 	// The skipped indexes hold Raft's own entries. No node may apply a command at these indexes.
 	for index := previous + 1; index < l.Index; index++ {
-		o.v.checkEntry(o.p, &raft.Log{Index: index}, 0)
+		o.watcher.checkEntry(o.process, &raft.Log{Index: index}, 0)
 	}
-	before := o.p.replica.Engine().Now()
+	before := o.process.replica.Engine().Now()
 	res := o.StateMachine.Apply(l)
-	if now := o.p.replica.Engine().Now(); now < before {
-		o.v.w.fail("%s: log time goes back from %d to %d with entry %d", o.p.node.name, before, now, l.Index)
+	if now := o.process.replica.Engine().Now(); now < before {
+		o.watcher.world.fail("%s: log time goes back from %d to %d with entry %d", o.process.node.name, before, now, l.Index)
 	}
 	if l.Index%digestEvery == 0 {
-		o.v.checkDigest(o.p, l.Index)
+		o.watcher.checkDigest(o.process, l.Index)
 	}
 	return res
 }
 
 func (o *observedFSM) Snapshot() (raft.FSMSnapshot, error) {
-	if !o.p.isGone() {
+	if !o.process.isGone() {
 		index, _ := o.Applied()
-		o.v.checkDigest(o.p, index)
+		o.watcher.checkDigest(o.process, index)
 	}
 	return o.StateMachine.Snapshot()
 }
 
 func (o *observedFSM) Restore(rc io.ReadCloser) error {
 	err := o.StateMachine.Restore(rc)
-	if err == nil && !o.p.isGone() {
+	if err == nil && !o.process.isGone() {
 		index, _ := o.Applied()
-		o.v.checkDigest(o.p, index)
+		o.watcher.checkDigest(o.process, index)
 	}
 	return err
 }
@@ -104,7 +110,7 @@ func (v *watcher) checkEntry(p *process, l *raft.Log, level uint8) {
 		return
 	}
 	if was.term != r.term || was.sum != r.sum {
-		v.w.fail("entry %d differs between nodes: term %d on %s, term %d on %s", l.Index, r.term, r.by, was.term, was.by)
+		v.world.fail("entry %d differs between nodes: term %d on %s, term %d on %s", l.Index, r.term, r.by, was.term, was.by)
 	}
 }
 
@@ -119,6 +125,6 @@ func (v *watcher) checkDigest(p *process, index uint64) {
 		return
 	}
 	if was != digest {
-		v.w.fail("%s has different data from another node after entry %d", p.node.name, index)
+		v.world.fail("%s has different data from another node after entry %d", p.node.name, index)
 	}
 }

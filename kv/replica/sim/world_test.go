@@ -22,10 +22,11 @@ import (
 
 // plan is everything that a seed decides in advance.
 type plan struct {
-	nodes, spare           int // nodes that form the cluster, and nodes that join later
-	clients                int
-	length                 time.Duration // how long faults are injected
-	logStore               string        // the kind of log store
+	nodes, spare int // nodes that form the cluster, and nodes that join later
+	clients      int
+	length       time.Duration // how long faults are injected
+	logStore     string        // the kind of log store
+	// This and the next seven fields go into each node's replica.Config.
 	electionTimeout        time.Duration
 	commitTimeout          time.Duration
 	staleBound             time.Duration
@@ -46,6 +47,7 @@ type plan struct {
 // pick returns one of list.
 func pick[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))] }
 
+// makePlan draws a plan. A value that is listed several times is that much more likely.
 func makePlan(rng *rand.Rand) plan {
 	p := plan{
 		nodes: pick(rng, 3, 3, 3, 3, 3, 3, 5, 1), clients: 4 + rng.IntN(5),
@@ -78,8 +80,8 @@ type world struct {
 	seed  uint64
 	plan  plan
 	net   *simnet.Network
-	watch *watcher
-	hist  *history
+	watch *watcher     // checks every entry that a node applies
+	hist  *history     // the operations of the clients
 	log   *slog.Logger // nil unless PINGD_TEST_LOG is set
 	start time.Time
 
@@ -229,7 +231,8 @@ func (w *world) restartNodes(ctx context.Context) {
 	}
 }
 
-// checkComplete clears w.incomplete once the cluster has been healthy for a while.
+// checkComplete clears w.incomplete, the node that may lack acknowledged writes, once the cluster
+// has been healthy for a while.
 func (w *world) checkComplete() {
 	if w.incomplete == nil || w.removing || !w.isHealthy() {
 		w.healthySince = time.Now()

@@ -101,8 +101,8 @@ func (w *world) sendIncrement(n *node) {
 	time.Sleep(50 * time.Millisecond)
 }
 
-func loseEntryInPowerCut(w *world)    { loseSentEntry(w, false) }
-func loseEntryInFailedWrite(w *world) { loseSentEntry(w, true) }
+func loseEntryInPowerCut(w *world)    { loseSentEntry(w, false /* fails */) }
+func loseEntryInFailedWrite(w *world) { loseSentEntry(w, true /* fails */) }
 
 // loseSentEntry makes the leader lose an entry that one follower has, in a power cut. If fails is
 // set, the write of the entry fails first. The follower must not have applied the entry.
