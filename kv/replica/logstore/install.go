@@ -56,6 +56,7 @@ func (l *Log) hideReplacedLog() error {
 // has installed a snapshot that ends at index and term.
 func (l *Log) clearForSnapshot(first, last, index, term uint64) error {
 	if l.Contains(index, term) {
+		// The later entries are valid, and the node may have acknowledged them (Raft, figure 13, rule 6).
 		// If no entry would remain, the removal needs a new segment, for which a full disk has no
 		// space.
 		if index == last && l.full() {
