@@ -95,8 +95,8 @@ func (a *authenticator) require(next http.Handler) http.Handler {
 		}
 		if r.Header.Get("Authorization") != "" {
 			a.recordWrongSecret(r)
-			// Send a browser that opens the page to the login form.
 		}
+		// Send a browser that opens the page to the login form.
 		if r.URL.Path == "/" && strings.Contains(r.Header.Get("Accept"), "text/html") && r.Header.Get("Authorization") == "" {
 			http.Redirect(w, r, "/login", http.StatusSeeOther)
 			return

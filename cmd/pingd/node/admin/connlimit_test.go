@@ -19,6 +19,7 @@ import (
 // The listener keeps at most maxConns connections, each in a slot. At the limit, a new connection
 // replaces an old one, unless the old one is serving an authenticated request. The tests open
 // 2*maxConns connections to make sure that every replaceable connection is replaced.
+
 // serve runs s until the test ends.
 func serve(t *testing.T, s *Server) string {
 	t.Helper()
