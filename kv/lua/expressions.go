@@ -9,6 +9,7 @@ import (
 // This file compiles expressions into Go closures that take the frame of the running function.
 // c.steps collects the cost of the current statement. In the syntax tree, Comma3Expr is "...", and
 // AdjustRet marks a call or "..." that parentheses cut to one value.
+
 // exprList compiles a list of expressions. The last expression may yield any number of values.
 func (c *compiler) exprList(exprs []ast.Expr) evaluateAll {
 	n := len(exprs)
