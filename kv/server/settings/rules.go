@@ -216,7 +216,7 @@ func mergeBufferLimits(old, v string) (value, errText string) {
 			class = "slave"
 		}
 		at := slices.Index(fields, class)
-		if at < 0 {
+		if at < 0 || at%4 != 0 { // the other words are numbers
 			return "", "Invalid client class specified in buffer limit configuration."
 		}
 		for j := 1; j < 4; j++ {

@@ -35,7 +35,7 @@ func TestBufferLimits(t *testing.T) {
 	if got := BufferLimit(tab.Get(name), "other"); got != (Limit{}) {
 		t.Errorf("limit of an unknown class %+v", got)
 	}
-	for _, bad := range []string{"", "pubsub 1", "foo 1 2 3", "pubsub x 2 3"} {
+	for _, bad := range []string{"", "pubsub 1", "foo 1 2 3", "pubsub x 2 3", "0 1 2 3", "2000 1 2 3"} {
 		if err := tab.set([]pair{{name, bad}}); err == nil {
 			t.Errorf("%q was accepted", bad)
 		}
