@@ -38,7 +38,9 @@ func (m *Monitor) listSilences() []alert.Silence {
 	return out
 }
 
-// pageActions implements api.Operator.
+// pageActions implements api.Operator: it carries out the changes that users request from the page.
+// Silences go to the store that the cluster shares if there is one, and otherwise stay in this
+// monitor.
 type pageActions struct{ m *Monitor }
 
 func (a pageActions) Silence(ctx context.Context, s alert.Silence) error {

@@ -48,6 +48,8 @@ func (m *Monitor) backfill(ctx context.Context, now time.Time, pause time.Durati
 	client := &http.Client{Timeout: backfillTimeout, Transport: &http.Transport{DialContext: m.cfg.Dial, DialTLSContext: m.cfg.DialTLS}}
 	defer client.CloseIdleConnections()
 	copied := 0
+	// Every monitor records probeSeries in each second in which the cluster responds, so the gaps
+	// of that series stand for the gaps of all cluster series.
 	for _, gap := range m.history.Missing(probeSeries, now.Unix()) {
 		if ctx.Err() != nil {
 			return
@@ -85,6 +87,7 @@ func (m *Monitor) peerMonitor() (api.Peer, bool) {
 	return api.Peer{}, false
 }
 
+// fetchSeries requests all cluster series for the period and resolution of q from another monitor.
 func fetchSeries(ctx context.Context, client *http.Client, peer api.Peer, q history.Query) (*api.Series, error) {
 	v := url.Values{"name": {strings.Join(clusterSeries(), ",")}, "minmax": {"1"}}
 	for key, n := range map[string]int64{"from": q.From, "to": q.To, "step": q.Step} {

@@ -77,7 +77,8 @@ func (f *gapFiller) fillInBackground(ctx context.Context, now time.Time) {
 	})
 }
 
-// findGap returns the newest gap that was not requested yet.
+// findGap returns the first and last unix second of the newest gap that was not requested yet. A
+// long gap is returned in pieces that begin at multiples of maxGapSeconds.
 func (f *gapFiller) findGap(now int64) (from, to int64, ok bool) {
 	if f.monitor.cfg.Past == nil {
 		return 0, 0, false
@@ -128,7 +129,8 @@ func (f *gapFiller) fillGap(ctx context.Context, from, to int64) {
 
 // replay records past states, oldest first, and returns their series and events.
 func replay(states []cluster.State) (*history.Ring, []cluster.Event) {
-	ring := history.NewRing(2 * 3600)
+	const ringSeconds = 2 * 3600 // much longer than any piece of a gap
+	ring := history.NewRing(ringSeconds)
 	var rec series.Recorder
 	var events []cluster.Event
 	var before cluster.State
@@ -145,8 +147,8 @@ func replay(states []cluster.State) (*history.Ring, []cluster.Event) {
 	return ring, events
 }
 
-// newEvents removes the events that are already known. The first poll after a gap has reported all
-// changes that happened during the gap, with a later timestamp.
+// newEvents returns the events between the seconds from and to that are not known yet. The first
+// poll after a gap has already reported the changes that outlasted the gap, with a later timestamp.
 func (f *gapFiller) newEvents(events []cluster.Event, from, to int64) []cluster.Event {
 	known := f.monitor.state.Events.Since(0)
 	return slices.DeleteFunc(events, func(e cluster.Event) bool {

@@ -17,10 +17,13 @@ import (
 	"pingd/monitor/history"
 )
 
+// These tests run in fake time, which advance moves forward. startMonitor runs a monitor named h1
+// on a fake host. It watches the simulated cluster of package demo, whose leader is h2 until that
+// node dies after 200 s. An empty list of rules turns the alerts off.
 // TestFillGap cuts a monitor off from the cluster while the leader changes. Afterwards it
 // must have all series and events of that time.
 func TestFillGap(t *testing.T) {
-	proc, sys := fakeHost(t, "")
+	proc, sys := fakeHost(t, "" /* loadavg */)
 	testkit.Simulate(t, func(t *testing.T) {
 		c := demo.New(time.Now())
 		var mu sync.Mutex
@@ -86,7 +89,7 @@ func TestFillGap(t *testing.T) {
 // TestFillFirstHour starts a monitor in a cluster that has run for 15 minutes. The monitor must get
 // the series of those minutes, and their events with the right times.
 func TestFillFirstHour(t *testing.T) {
-	proc, sys := fakeHost(t, "")
+	proc, sys := fakeHost(t, "" /* loadavg */)
 	testkit.Simulate(t, func(t *testing.T) {
 		clusterStart := time.Now()
 		advance(15 * time.Minute)
@@ -139,12 +142,13 @@ func TestFillFirstHour(t *testing.T) {
 // older monitor.
 func TestBackfill(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		proc, sys := fakeHost(t, "")
+		proc, sys := fakeHost(t, "" /* loadavg */)
 		now := time.Now().Truncate(time.Hour).Add(90 * time.Second)
 		peer := newMonitor(t, Config{Name: "h2", HostProc: proc, HostSys: sys, Engine: "off", Dir: t.TempDir(), Rules: []alert.Rule{}})
 		const hours = 3
 		start := now.Add(-hours * time.Hour)
 		c := demo.New(start)
+		// Give the peer three hours of history, by doing the work of its ticks by hand.
 		for i := range hours*3600 + 1 {
 			at := start.Add(time.Duration(i) * time.Second)
 			if i%20 != 0 && i < hours*3600-60 {
@@ -170,8 +174,8 @@ func TestBackfill(t *testing.T) {
 		if len(gaps) < 24 {
 			t.Fatalf("an empty archive has %d gaps", len(gaps))
 		}
-		m.backfill(t.Context(), now, 0)
-		from := start.Unix()/3600*3600 + 3600
+		m.backfill(t.Context(), now, 0 /* pause */)
+		from := start.Unix()/3600*3600 + 3600 // the first full hour of the peer's history
 		q := m.history.Fit(history.Query{From: from, To: from + 3*3600 - 1, Step: 60})
 		points, err := m.history.Points([]string{"requests.rate", "cpu.busy"}, q)
 		if err != nil {
@@ -192,6 +196,6 @@ func TestBackfill(t *testing.T) {
 			}
 		}
 		srv.Close()
-		m.backfill(t.Context(), now, 0) // the peer does not respond
+		m.backfill(t.Context(), now, 0 /* pause */) // the peer does not respond
 	})
 }

@@ -12,14 +12,14 @@ import (
 // clients are being served.
 func TestShouldSendHeartbeat(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		standalone, c := newSampledMonitor(t, Config{Name: "h1"}, 2)
+		standalone, demoCluster := newSampledMonitor(t, Config{Name: "h1"}, 2 /* seconds */)
 		now := time.Now()
 		if !standalone.shouldSendHeartbeat(now) {
 			t.Error("a monitor without a cluster sends no heartbeat")
 		}
-		clustered, _ := newSampledMonitor(t, Config{Name: "h1", Cluster: c.State}, 2)
-		state := c.AdvanceTo(now)
-		clustered.updateCluster(state, nil, now)
+		clustered, _ := newSampledMonitor(t, Config{Name: "h1", Cluster: demoCluster.State}, 2 /* seconds */)
+		state := demoCluster.AdvanceTo(now)
+		clustered.updateCluster(state, nil /* err */, now)
 		if !clustered.shouldSendHeartbeat(now) {
 			t.Errorf("no heartbeat for a healthy cluster; verdict %+v", clustered.state.Verdict(now))
 		}

@@ -75,6 +75,7 @@ func (m *Monitor) forecastSpace(spaces []host.Space) map[string]float64 {
 	}
 	for i := range spaces {
 		s := &spaces[i]
+		// Compare the least free space in the first minute of the period with the free space now.
 		first := m.history.Stat("space."+s.Mount+".avail", from, from+60)
 		if first.N > 0 {
 			out[s.Mount] = host.HoursLeft(float64(first.Min), float64(s.Avail), float64(newest-from))

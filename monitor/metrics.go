@@ -36,8 +36,9 @@ func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
 	export.CollectOwn(ch, own)
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	rest := export.Slow{Inventory: machine.Inventory, Spaces: machine.Spaces, Interfaces: machine.Interfaces, Temperatures: machine.Temperatures}
-	export.Collect(ch, m.sample, rest, func(id string) (name, image string) {
+	machineData := export.Slow{Inventory: machine.Inventory, Spaces: machine.Spaces, Interfaces: machine.Interfaces, Temperatures: machine.Temperatures}
+	// The function looks up the name and image of a container, which label its metrics.
+	export.Collect(ch, m.sample, machineData, func(id string) (name, image string) {
 		short := host.ShortID(id)
 		for i := range slow.Containers {
 			if c := &slow.Containers[i]; c.ID == short {

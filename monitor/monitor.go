@@ -35,19 +35,19 @@ type Monitor struct {
 	readSpaces func(context.Context) ([]host.Space, error)
 
 	// The fields below belong to the sampling goroutine.
-	sampler        host.SampleReader
-	processes      host.ProcessReader
-	rec            series.Recorder
+	sampler        host.SampleReader  // reads the kernel's counters
+	processes      host.ProcessReader // reads the process table
+	rec            series.Recorder    // writes the values of each second to the history
 	alerts         *alert.Engine
 	previousSample *host.Sample
-	spareSample    *host.Sample // the buffer for the next sample
-	lastRecorded   time.Time    // time of the newest cluster state in the history
-	ticks          int
-	nextScan       int // tick of the next scan of the whole process table
-	self           selfUsage
-	traffic        trafficBaseline
-	lastVerdict    cluster.Word // the verdict on the newest cluster state
-	reporter       reporter
+	spareSample    *host.Sample    // the buffer for the next sample
+	lastRecorded   time.Time       // time of the newest cluster state in the history
+	ticks          int             // ticks since the start
+	nextScan       int             // tick of the next scan of the whole process table
+	self           selfUsage       // the CPU and memory that this process uses
+	traffic        trafficBaseline // the usual request rate
+	lastVerdict    cluster.Word    // the verdict on the newest cluster state
+	reporter       reporter        // decides which notifications to send
 
 	outage outageDetector // belongs to the pollCluster goroutine
 

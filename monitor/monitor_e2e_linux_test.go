@@ -12,11 +12,13 @@ import (
 
 var thisMachine = Config{HostProc: "/proc", HostSys: "/sys", HostRoot: "/"}
 
-// Fake time keeps the state of the cluster from getting old while the samples are taken.
+// The API serves samples of the real /proc and /sys. Fake time keeps the state of the simulated
+// cluster from getting old while the samples are taken.
 func TestTicksOfThisMachine(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) { checkTicks(t, thisMachine) })
 }
 
+// The metrics of the real machine pass Prometheus's own linter, promtool.
 func TestMetricsOfThisMachine(t *testing.T) {
 	tool := testkit.Need(t, "promtool", "prometheus")
 	body := checkMetrics(t, thisMachine)

@@ -123,6 +123,7 @@ func TestClockSetBack(t *testing.T) {
 	})
 }
 
+// A poll that fails records its error, but marks nothing as dead and causes no event.
 func TestFailingPollKeepsTheState(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		m, _ := newSampledMonitor(t, Config{Rules: []alert.Rule{}}, 2)
@@ -145,6 +146,7 @@ func checkMetrics(t *testing.T, cfg Config) string {
 	m, _ := newSampledMonitor(t, cfg, 2)
 	m.readMachine(t.Context())
 	m.state.SetAlerts([]alert.Alert{{Rule: "full", Subject: "/", Severity: alert.Crit}})
+	// The container's ID is invalid UTF-8, which must not break the scrape.
 	m.sample.Containers = []host.Container{{
 		ID: "a\xff", Path: "/docker/a\xff", NetKnown: true,
 		Pressure: host.Pressure{CPU: host.Stall{Known: true}, Memory: host.Stall{Known: true}, IO: host.Stall{Known: true}},
@@ -189,6 +191,7 @@ func TestTickAllocations(t *testing.T) {
 	}
 }
 
+// Run polls the cluster, samples the host, and writes the history to disk when it stops.
 func TestRun(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var polled atomic.Bool
@@ -219,6 +222,7 @@ func TestRun(t *testing.T) {
 	})
 }
 
+// New reports all mistakes in a configuration, and resources that another monitor already uses.
 func TestConfigErrors(t *testing.T) {
 	_, err := New(Config{Span: time.Second, Keep: -time.Hour})
 	for _, want := range []string{"span 1s", "keep -1h"} {
@@ -238,7 +242,8 @@ func TestConfigErrors(t *testing.T) {
 	}
 }
 
-// A monitor in a container reports what it cannot see.
+// A monitor in a container that has not mounted the host's root says so, and still shows the host's
+// network.
 func TestWithoutHostRoot(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		proc, sys := fakeHost(t, "", "cgroup-v2")

@@ -20,6 +20,8 @@ import (
 	"pingd/monitor/notify"
 )
 
+// The second argument of fakeHost is the content of /proc/loadavg. A load of 5 raises the host alert
+// "busy" that startMonitor configures, and a load of 0.5 does not.
 // recordingChannel is a notify.Channel that records its messages.
 type recordingChannel struct {
 	mu  sync.Mutex
@@ -102,6 +104,7 @@ func advance(d time.Duration) {
 	synctest.Wait()
 }
 
+// The loss of a node causes one notification, and its return another.
 func TestNotifications(t *testing.T) {
 	proc, sys := fakeHost(t, "0.5 0 0 1/1 1")
 	testkit.Simulate(t, func(t *testing.T) {
@@ -152,6 +155,7 @@ func TestOneMonitorNotifies(t *testing.T) {
 	})
 }
 
+// A silence that is posted to the API suppresses notifications, but the alert is still shown.
 func TestSilence(t *testing.T) {
 	proc, sys := fakeHost(t, "5 0 0 1/1 1")
 	dir := t.TempDir()
@@ -180,6 +184,7 @@ func TestSilence(t *testing.T) {
 		if !strings.Contains(body, `"silenced":true`) || !strings.Contains(body, `"why":"known"`) {
 			t.Errorf("alerts %s", body)
 		}
+		// A silence's ID is node/rule/subject.
 		if code := send(http.MethodDelete, "/api/v1/silences?id=/dead/", ""); code != 204 {
 			t.Fatalf("end of the silence: %d", code)
 		}
@@ -258,6 +263,7 @@ func (o *fakeOperator) Drain(_ context.Context, backend string, drain bool) erro
 
 func (o *fakeOperator) SetWeight(context.Context, string, int) error { return ErrNoOperator }
 
+// If the configuration has shared silences and an operator, the page's actions go to them.
 func TestSharedActions(t *testing.T) {
 	proc, sys := fakeHost(t, "")
 	testkit.Simulate(t, func(t *testing.T) {

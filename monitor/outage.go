@@ -40,14 +40,15 @@ func (o *outageDetector) detect(c *cluster.State, now time.Time) (from, to time.
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
 		switch {
-		case !n.Alive || n.Started.IsZero():
+		case !n.Alive || n.Started.IsZero(): // this node says nothing about the outage
 		case !n.Started.After(o.historyEnd): // this node kept running
 			return from, to, false
-		case to.IsZero() || n.Started.Before(to):
+		case to.IsZero() || n.Started.Before(to): // the outage ended when the first node started
 			to = n.Started
 		}
 	}
-	return o.historyEnd, to, !o.historyEnd.IsZero() && to.Sub(o.historyEnd) >= minOutage
+	longEnough := !o.historyEnd.IsZero() && to.Sub(o.historyEnd) >= minOutage
+	return o.historyEnd, to, longEnough
 }
 
 // reportOutage records that the whole cluster was down, and sends a notification.
@@ -64,6 +65,8 @@ func (m *Monitor) reportOutage(from, to, now time.Time) {
 	responsible := m.notifiesForCluster
 	m.mu.RUnlock()
 	if responsible {
+		// A notice whose severity has gone from Crit to Clear (the zero value) reports a resolved
+		// problem.
 		m.notify.Notify([]notify.Notice{{
 			ID: fmt.Sprintf("outage/%d", to.Unix()), Title: text,
 			Change: alert.Change{Before: alert.Crit, Alert: alert.Alert{Rule: "cluster_down", Series: "nodes.alive", Since: from.Unix(), Changed: now.Unix(), Cluster: true}},

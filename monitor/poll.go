@@ -65,6 +65,7 @@ func (m *Monitor) pollCluster(ctx context.Context) {
 		}
 		now := time.Now()
 		state := m.state.Cluster()
+		// nextPhase is the next time that lies halfway between two full seconds.
 		nextPhase := now.Add(pollPhase).Truncate(time.Second).Add(pollPhase)
 		timer.Reset(time.Until(nextPhase) + pollInterval(&state) - time.Second)
 		select {

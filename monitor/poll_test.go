@@ -35,7 +35,7 @@ func largeCluster(c *demo.Cluster, n int) cluster.State {
 // Although a large cluster is polled less often, its series have a value for every second, and a
 // change of leader counts only once.
 func TestLargeClusterIsPolledLessOften(t *testing.T) {
-	proc, sys := fakeHost(t, "")
+	proc, sys := fakeHost(t, "" /* loadavg */)
 	testkit.Simulate(t, func(t *testing.T) {
 		var mu sync.Mutex // the monitor polls on its own goroutine
 		polls := 0
@@ -58,6 +58,7 @@ func TestLargeClusterIsPolledLessOften(t *testing.T) {
 		advance(60 * time.Second)
 		mu.Lock()
 		defer mu.Unlock()
+		// A hundred nodes are polled every maxPollInterval, which is five seconds.
 		if polls < 11 || polls > 13 {
 			t.Errorf("%d polls in a minute, want about 12", polls)
 		}

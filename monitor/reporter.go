@@ -62,7 +62,8 @@ func (r *reporter) update(c *cluster.State, problems []cluster.Problem, responsi
 	if responsible && !r.responsible {
 		// Forget recent problems of the cluster, so that they are reported again below.
 		r.problems = slices.DeleteFunc(r.problems, func(p *reportedProblem) bool {
-			return p.Node == "" && !p.restored && now.Sub(time.Unix(p.Since, 0)) < takeoverWindow
+			aboutCluster := p.Node == ""
+			return aboutCluster && !p.restored && now.Sub(time.Unix(p.Since, 0)) < takeoverWindow
 		})
 	}
 	if r.responsible && !responsible {
@@ -87,6 +88,7 @@ func (r *reporter) update(c *cluster.State, problems []cluster.Problem, responsi
 			out = append(out, n)
 		}
 	}
+	// Report the problems that are over, and forget them once their last alert has cleared.
 	r.problems = slices.DeleteFunc(r.problems, func(p *reportedProblem) bool {
 		p.moveCleared(raised)
 		if !p.resolved && !p.persists() {
@@ -95,6 +97,8 @@ func (r *reporter) update(c *cluster.State, problems []cluster.Problem, responsi
 		}
 		return p.resolved && len(p.raised) == 0
 	})
+	// Report the problems that are new or have changed. The problems of the first call were
+	// restored from disk, so they were reported before the restart.
 	for i := range problems {
 		p := &problems[i]
 		known, newAlerts := r.find(p)
@@ -133,7 +137,10 @@ func (p *reportedProblem) update(current *cluster.Problem, newAlerts []cluster.A
 		p.Lost = lost // the nodes that were lost since then have yet to be reported
 	}
 	p.Severity, p.Since = max(before, current.Severity), min(since, current.Since)
+	// The slice expression makes append copy newAlerts. The problem's first alert is its most
+	// informative one.
 	n = p.raisedNotice(before, append(newAlerts[:len(newAlerts):len(newAlerts)], current.Alerts[0]))
+	// Joined means that alerts were merely added, which only programs are told.
 	n.Joined = !worse
 	return n, true
 }
@@ -169,9 +176,9 @@ func (p *reportedProblem) moveCleared(raised map[string]bool) {
 	}
 }
 
-// persists reports whether the cause of the problem is still present. After a lost node has
-// returned, aftereffects such as an alert about frequent elections may continue for a while, and
-// they do not count.
+// persists reports whether the cause of the problem is still present. If the problem is the loss of
+// nodes (p.Lost names them), aftereffects such as an alert about frequent elections may continue
+// for a while after the nodes have returned, and they do not count.
 func (p *reportedProblem) persists() bool {
 	if p.Lost == nil {
 		return len(p.raised) > 0

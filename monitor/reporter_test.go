@@ -15,7 +15,7 @@ import (
 // TestOneCauseOneMessage simulates outages with the built-in rules. Each outage must cause one
 // message with a next step, and one message when it is resolved.
 func TestOneCauseOneMessage(t *testing.T) {
-	proc, sys := fakeHost(t, "0.5 0 0 1/1 1")
+	proc, sys := fakeHost(t, "0.5 0 0 1/1 1" /* loadavg */)
 	for _, tc := range []struct {
 		name   string
 		begin  func(r runningMonitor)
@@ -25,16 +25,19 @@ func TestOneCauseOneMessage(t *testing.T) {
 		want   []string      // parts of each message
 	}{
 		{
-			"the leader dies", func(r runningMonitor) { r.cluster.SetDead("h2", true); r.cluster.SetLeader("h3") }, nil, func(r runningMonitor) { r.cluster.SetDead("h2", false) },
-			11 * time.Minute,
-			[]string{"h1 WARNING: h2 is down, visits go on", "h1 CLEARED: h2 is back after 1 m"},
+			name:  "the leader dies",
+			begin: func(r runningMonitor) { r.cluster.SetDead("h2", true); r.cluster.SetLeader("h3") },
+			end:   func(r runningMonitor) { r.cluster.SetDead("h2", false) },
+			after: 11 * time.Minute,
+			want:  []string{"h1 WARNING: h2 is down, visits go on", "h1 CLEARED: h2 is back after 1 m"},
 		},
 		{
-			"one after the other", func(r runningMonitor) { r.cluster.SetDead("h2", true); r.cluster.SetLeader("h3") },
-			func(r runningMonitor) { r.cluster.SetDead("h1", true) },
-			func(r runningMonitor) { r.cluster.SetDead("h1", false); r.cluster.SetDead("h2", false) },
-			time.Minute,
-			[]string{"WARNING: h2 is down, visits go on", "CRITICAL: The service is unreachable: h1 and h2 are not responding", "CLEARED: h1 and h2 are back"},
+			name:   "one after the other",
+			begin:  func(r runningMonitor) { r.cluster.SetDead("h2", true); r.cluster.SetLeader("h3") },
+			worsen: func(r runningMonitor) { r.cluster.SetDead("h1", true) },
+			end:    func(r runningMonitor) { r.cluster.SetDead("h1", false); r.cluster.SetDead("h2", false) },
+			after:  time.Minute,
+			want:   []string{"WARNING: h2 is down, visits go on", "CRITICAL: The service is unreachable: h1 and h2 are not responding", "CLEARED: h1 and h2 are back"},
 		},
 	} {
 		testkit.Simulate(t, func(t *testing.T) {
@@ -72,7 +75,7 @@ func TestOneCauseOneMessage(t *testing.T) {
 
 // A machine that is merely busy, such as a build server, causes no notification.
 func TestBusyMachine(t *testing.T) {
-	proc, sys := fakeHost(t, "80 80 80 99/1000 1")
+	proc, sys := fakeHost(t, "80 80 80 99/1000 1" /* loadavg */)
 	testkit.Simulate(t, func(t *testing.T) {
 		r := startMonitor(t, proc, sys, func(c *Config) { c.Rules, c.Cluster = alert.Defaults(), nil })
 		advance(time.Minute)
@@ -85,10 +88,14 @@ func TestBusyMachine(t *testing.T) {
 	})
 }
 
-// TestReporter checks which changes of problems are reported.
+// TestReporter checks which changes of problems are reported. Each step passes the current problems
+// to the same reporter, and lists the notices that must result. A notice is "joined" if it only
+// adds an alert to a problem that is already known.
 func TestReporter(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	c := &cluster.State{}
+	// problem returns a problem with one alert for each rule. The second argument says whether it
+	// is silenced.
 	problem := func(severity alert.Severity, silenced bool, rules ...string) cluster.Problem {
 		p := cluster.Problem{ID: "x", Severity: severity, Since: now.Unix(), Title: "full", Node: "h1", Silenced: silenced}
 		for _, rule := range rules {
@@ -116,7 +123,7 @@ func TestReporter(t *testing.T) {
 		{"resolved while silenced", nil, ""},
 	} {
 		var got []string
-		for _, n := range r.update(c, step.problems, true, now) {
+		for _, n := range r.update(c, step.problems, true /* responsible */, now) {
 			line := notify.Line(&n)
 			if n.Joined {
 				line = "joined " + line
@@ -143,13 +150,13 @@ func TestReturnOfTheFirstMonitor(t *testing.T) {
 	c := &cluster.State{Nodes: []cluster.Node{{Name: "h1", Alive: true}}}
 	for _, late := range []time.Duration{0, 2 * takeoverWindow} {
 		r := &reporter{initialized: true}
-		if got := r.update(c, []cluster.Problem{problem}, true, now); len(got) != 1 {
+		if got := r.update(c, []cluster.Problem{problem}, true /* responsible */, now); len(got) != 1 {
 			t.Fatalf("the loss has %d messages", len(got))
 		}
-		if got := r.update(c, []cluster.Problem{problem}, false, now); len(got) != 0 {
+		if got := r.update(c, []cluster.Problem{problem}, false /* responsible */, now); len(got) != 0 {
 			t.Errorf("sent %v after another monitor took over", got)
 		}
-		got := r.update(c, nil, false, now.Add(late+time.Second))
+		got := r.update(c, nil, false /* responsible */, now.Add(late+time.Second))
 		reportedReturn := len(got) == 1 && strings.Contains(got[0].Title, "h1 is back")
 		if (late == 0 && !reportedReturn) || (late > 0 && len(got) != 0) {
 			t.Errorf("%v later: %+v", late, got)

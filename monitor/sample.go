@@ -68,6 +68,7 @@ func (m *Monitor) tick(now time.Time) {
 // whether it read the whole table.
 func (m *Monitor) readProcesses(now time.Time) bool {
 	seconds := float64(now.UnixNano()) / 1e9
+	// The first two ticks both scan, because a process's CPU usage is the difference of two readings.
 	if m.ticks >= 2 && m.ticks < m.nextScan {
 		m.processes.Refresh(seconds)
 		return false
@@ -98,6 +99,8 @@ func (m *Monitor) record(now time.Time) {
 	}
 	m.rec.Begin(m.history.Ring, now.Unix())
 	defer m.rec.End()
+	// served.share is the basis of the uptime: 100 in each second in which the verdict is not Down.
+	// It is left as a gap while the verdict is unknown or stale.
 	hasVerdict := m.state.HasCluster && m.lastVerdict != "" && m.lastVerdict != cluster.Unknown
 	if hasVerdict && now.Sub(state.Time) < maxPollInterval+pollTimeout {
 		m.rec.Put(100*series.Bool(m.lastVerdict != cluster.Down), "served.share")
@@ -155,6 +158,8 @@ func (m *Monitor) listContainers() []state.Container {
 	for i := range m.sample.Containers {
 		c := &m.sample.Containers[i]
 		known, ok := names[c.ID]
+		// The engine's socket does not know LXC and systemd-nspawn containers, so do not ask it
+		// about them.
 		if !ok && c.Engine != "lxc" && c.Engine != "nspawn" {
 			select {
 			case m.unnamedContainer <- struct{}{}:

@@ -17,10 +17,13 @@ type builtinRule struct {
 	// the text has no placeholder, the subject and the value are appended. An empty {} prevents
 	// that.
 	text string
-	// nextStep is the recommended action, as a template for Step.
+	// nextStep is the recommended action, as a template for ExpandStep. Shell commands are in
+	// backquotes.
 	nextStep string
 }
 
+// defaults lists the built-in rules. Each row is the definition, the cause, the text and the next
+// step.
 var defaults = []builtinRule{
 	{"visitors_cut_off: proxies.alive crit < 1 for 5s", "proxies", "no proxy is responding{}", "run `systemctl start pingd` on a node with the proxy role"},
 	{"address_unheld: vip.*.held crit < 1 for 5s", "addresses", "no machine holds the address {s}{}", "find the reason with `pingd status`, then on each proxy with `journalctl -u pingd -g 'virtual address'`"},

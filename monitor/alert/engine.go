@@ -69,6 +69,7 @@ func (a *Alert) Text() string {
 // FormatValue formats a number with its unit.
 func FormatValue(v float64, unit string) string {
 	formatDigits := func(v float64) string {
+		// Choose the number of decimals that gives three significant digits, and at most two.
 		digits := max(0, 2-int(math.Floor(math.Log10(max(math.Abs(v), 1)))))
 		s := fmt.Sprintf("%.*f", digits, v)
 		if strings.Contains(s, ".") {
@@ -157,6 +158,7 @@ func (e *Engine) Evaluate(now int64, source Source) []Change {
 	var changes []Change
 	for i := range e.rules {
 		w := &e.rules[i]
+		// Adding i spreads the slow rules over different seconds.
 		if w.Window >= slowWindow && (now+int64(i))%slowEvery != 0 {
 			continue
 		}
@@ -175,7 +177,7 @@ func (e *Engine) Evaluate(now int64, source Source) []Change {
 				target = s.targetSeverity(&w.Rule, now, source)
 			}
 			if s.advance(&w.Rule, now, target, lost) {
-				changes = append(changes, Change{s.Alert, before, lost})
+				changes = append(changes, Change{Alert: s.Alert, Before: before, Gone: lost})
 			}
 		}
 	}
@@ -376,7 +378,7 @@ func (s *alertState) setSeverity(target Severity, now int64) {
 // time the alert flaps.
 func (s *alertState) clearDelay(r *Rule) time.Duration {
 	d := r.Down
-	for range min(s.Flaps, 20) {
+	for range min(s.Flaps, 20) { // the limit only bounds the loop
 		d = min(d+d/2, max(maxDown, r.Down))
 	}
 	return d

@@ -72,6 +72,8 @@ func (te *testEngine) expect(want string) {
 
 func cpu(v float64) map[string]float64 { return map[string]float64{"cpu.busy": v} }
 
+// An alert is raised beyond its threshold, but is lowered only once the value is within the clear
+// threshold.
 func TestRaiseAndClear(t *testing.T) {
 	te := newTestEngine(t, "a: cpu.busy warn > 80 clear 70 crit > 95 clear 85")
 	te.advance(5, cpu(80))
@@ -101,6 +103,7 @@ func TestBelow(t *testing.T) {
 	te.expect("2:a=warn 3:a=crit 5:a=warn 7:a=clear")
 }
 
+// "for" delays raising an alert, and "down" delays clearing it.
 func TestForAndDown(t *testing.T) {
 	te := newTestEngine(t, "a: cpu.busy warn > 80 crit > 90 for 10s down 20s")
 	te.advance(9, cpu(85))
@@ -131,6 +134,7 @@ func TestFlapping(t *testing.T) {
 	te.expect("4604:a=warn 4705:a=clear")
 }
 
+// Each function reduces its own window. All but sum need values for half of the window.
 func TestWindows(t *testing.T) {
 	te := newTestEngine(t,
 		"avg: cpu.busy avg 100s warn > 50",
@@ -179,6 +183,7 @@ func TestRatiosAreWeightedByRequests(t *testing.T) {
 	}
 }
 
+// A level with "if" applies only while the condition holds for the same subject.
 func TestConditions(t *testing.T) {
 	te := newTestEngine(t, "full: space.*.used warn > 90 crit > 98 if space.*.avail < 5e9")
 	te.advance(2, map[string]float64{"space./.used": 99, "space./.avail": 2e11, "space./srv.used": 99, "space./srv.avail": 1e9})
@@ -192,6 +197,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
+// Each series that matches the * has its own alert.
 func TestSubjects(t *testing.T) {
 	te := newTestEngine(t, "full: space.*.used warn > 90")
 	te.advance(2, map[string]float64{"space./.used": 95, "space./srv.used": 10, "space./.avail": 99})
@@ -217,6 +223,8 @@ func TestLostSeries(t *testing.T) {
 	}
 }
 
+// Restored alerts are not raised again and keep their start times. The alerts of removed rules are
+// dropped.
 func TestRestore(t *testing.T) {
 	lines := []string{"a: cpu.busy warn > 80 for 10s down 20s", "full: space.*.used warn > 90", "gone: load.1 warn > 1"}
 	te := newTestEngine(t, lines...)
@@ -292,6 +300,8 @@ func BenchmarkEvaluate(b *testing.B) {
 	}
 }
 
+// Check rejects invalid silences, and a silence covers an alert only if its rule, subject, node and
+// time all match.
 func TestSilences(t *testing.T) {
 	now := time.Unix(epoch, 0)
 	valid := Silence{Rule: "full", Until: now.Add(time.Hour)}

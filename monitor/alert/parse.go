@@ -37,7 +37,7 @@ func Parse(line string) (Rule, error) {
 	if err != nil {
 		var p *ParseError
 		if !errors.As(err, &p) {
-			err = &ParseError{err.Error(), exampleRule}
+			err = &ParseError{Reason: err.Error(), Hint: exampleRule}
 		}
 		return Rule{}, err
 	}
@@ -205,7 +205,7 @@ func (r *Rule) check() error {
 		return err
 	}
 	for _, c := range [...]Condition{r.WarnIf, r.CritIf} {
-		if c.Func == "" {
+		if c.Func == "" { // the level has no condition
 			continue
 		}
 		if err := checkSeries(c.Series); err != nil {
@@ -222,15 +222,15 @@ func (r *Rule) check() error {
 	for _, l := range [...]Level{r.Warn, r.Crit} {
 		if l.Set && beyond(l.Clear, l.Raise) {
 			return &ParseError{
-				fmt.Sprintf("clear %s is beyond the level %s that raises the alert", formatNumber(l.Clear), formatNumber(l.Raise)),
-				fmt.Sprintf("clear %s", formatNumber(l.Raise)),
+				Reason: fmt.Sprintf("clear %s is beyond the level %s that raises the alert", formatNumber(l.Clear), formatNumber(l.Raise)),
+				Hint:   fmt.Sprintf("clear %s", formatNumber(l.Raise)),
 			}
 		}
 	}
 	if r.Warn.Set && r.Crit.Set && beyond(r.Warn.Raise, r.Crit.Raise) {
 		return &ParseError{
-			fmt.Sprintf("warn %s is beyond crit %s", formatNumber(r.Warn.Raise), formatNumber(r.Crit.Raise)),
-			"swap the two levels",
+			Reason: fmt.Sprintf("warn %s is beyond crit %s", formatNumber(r.Warn.Raise), formatNumber(r.Crit.Raise)),
+			Hint:   "swap the two levels",
 		}
 	}
 	return nil
@@ -306,6 +306,7 @@ func editDistance(a, b string) int {
 	return row[len(b)]
 }
 
+// isName reports whether s is a valid name for a rule.
 func isName(s string) bool {
 	for i := range len(s) {
 		c := s[i]

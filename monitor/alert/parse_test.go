@@ -8,6 +8,8 @@ import (
 	"time"
 )
 
+// TestParse maps rules to their parsed form. The literals are Level{Raise, Clear, Set},
+// Measure{Series, Func, Window} and Condition{Measure, Below, Value}.
 func TestParse(t *testing.T) {
 	for in, want := range map[string]Rule{
 		"a: cpu.busy warn > 85": {Name: "a", Measure: Measure{Series: "cpu.busy", Func: Last}, Warn: Level{85, 85, true}},
@@ -30,6 +32,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
+// Each invalid rule gives an error that contains the listed text and has a hint.
 func TestParseErrors(t *testing.T) {
 	for in, want := range map[string]string{
 		"":                                                 "begins with its name",
@@ -75,7 +78,7 @@ func TestParseErrors(t *testing.T) {
 	}
 }
 
-// TestDefaults also checks that String and Parse are inverse.
+// The built-in rules are complete, have distinct names, and survive String followed by Parse.
 func TestDefaults(t *testing.T) {
 	seen := map[string]bool{}
 	for i, r := range Defaults() {
@@ -103,6 +106,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
+// A user's rule replaces the rule with the same name, removes it with "off", or is appended.
 func TestOverride(t *testing.T) {
 	parseAll := func(lines ...string) (rules []Rule) {
 		for _, l := range lines {

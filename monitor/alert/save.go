@@ -13,7 +13,8 @@ func (e *Engine) Save(now int64) []byte {
 	list := []*alertState{}
 	for _, s := range e.states {
 		recentlyCleared := s.Cleared > 0 && now-s.Cleared < flapWindow
-		if s.Severity > Clear || s.From != 0 || recentlyCleared {
+		waitingToChange := s.From != 0
+		if s.Severity > Clear || waitingToChange || recentlyCleared {
 			list = append(list, s)
 		}
 	}

@@ -42,8 +42,10 @@ func (s Silence) ID() string { return s.Node + "/" + s.Rule + "/" + s.Subject }
 
 // Covers reports whether the silence applies to an alert of a node at time now.
 func (s Silence) Covers(a *Alert, node string, now time.Time) bool {
-	return now.Before(s.Until) && (s.Rule == "*" || s.Rule == a.Rule) &&
-		(s.Subject == "" || s.Subject == a.Subject) && (s.Node == "" || s.Node == node)
+	matchesRule := s.Rule == "*" || s.Rule == a.Rule
+	matchesSubject := s.Subject == "" || s.Subject == a.Subject
+	matchesNode := s.Node == "" || s.Node == node
+	return now.Before(s.Until) && matchesRule && matchesSubject && matchesNode
 }
 
 // Silenced reports whether any of the silences covers the alert.

@@ -13,7 +13,8 @@ import (
 
 const maxActionBytes = 4 << 10
 
-// handleActions adds the routes that change something. The guard method decides who may use them.
+// handleActions adds the routes that change something, as far as the monitor allows each action.
+// The handlers do not authorize requests, because Server.guard has already done so.
 func (s *Server) handleActions(mux *http.ServeMux) {
 	op, allowed := s.cfg.Operator, s.state.Actions
 	if op == nil {

@@ -67,13 +67,13 @@ type Operator interface {
 type Server struct {
 	cfg       Config
 	state     *state.State
-	hub       hub // the viewers of the full stream
-	publisher publisher
-	deltas    deltaPublisher
+	hub       hub            // the viewers of the full stream
+	publisher publisher      // builds the messages of the full stream
+	deltas    deltaPublisher // builds the messages of the stream of changes, and has its own viewers
 	uptimes   uptimeCache
 	handler   http.Handler
 
-	encoding, sending semaphore // see maxEncoding
+	encoding, sending semaphore // limit the large responses that are being encoded and sent
 
 	transport *http.Transport // to other monitors
 }
@@ -303,8 +303,11 @@ func escapeFormulas(texts ...string) []string {
 	for i, t := range texts {
 		var b strings.Builder
 		for j := range len(t) {
-			if j == 0 || strings.IndexByte(";\t\r\n", t[j-1]) >= 0 {
-				if begins := strings.TrimLeft(t[j:], `"`); begins != "" && strings.IndexByte("=+-@\t\r", begins[0]) >= 0 {
+			startsCell := j == 0 || strings.IndexByte(";\t\r\n", t[j-1]) >= 0
+			if startsCell {
+				cell := strings.TrimLeft(t[j:], `"`)
+				looksLikeFormula := cell != "" && strings.IndexByte("=+-@\t\r", cell[0]) >= 0
+				if looksLikeFormula {
 					b.WriteByte('\'')
 				}
 			}

@@ -67,6 +67,8 @@ func request(s *Server, method, url, body string, headers ...string) *httptest.R
 	return w
 }
 
+// Every read-only route responds with the expected status and a body that contains want, and sets
+// the security headers.
 func TestResponses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		st, _ := newTestState(t)
@@ -279,6 +281,8 @@ func (o *fakeOperator) SetWeight(_ context.Context, b string, w int) error {
 	return o.record("weight %s %d", b, w)
 }
 
+// An action reaches the Operator only if it is allowed and valid, and cannot have come from another
+// site.
 func TestActions(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		st, _ := newTestState(t)
@@ -323,6 +327,9 @@ func TestActions(t *testing.T) {
 	})
 }
 
+// Requests with ?node= go to that node's monitor, with the cluster's secret instead of the viewer's
+// credentials. Here h1 is the local monitor, h2 works, h3 has no monitor, h4 hangs up, and h5 has
+// an invalid address.
 func TestForwardToNode(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		remoteState, _ := newTestState(t)

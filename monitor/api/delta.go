@@ -79,9 +79,9 @@ type deltaPublisher struct {
 	lastAlerts string            // the alertsUpdate that was sent last
 	seed       maphash.Seed
 
-	gen    uint64 // the history's generation when names was built
-	names  []string
-	latest []float32
+	gen    uint64    // the history's generation when names was built
+	names  []string  // the series whose values each tick carries
+	latest []float32 // the buffer for those values
 }
 
 // componentKind says how to compare and encode one kind of component.
@@ -171,6 +171,7 @@ func (d *deltaBuilder) encodeBackend(b *cluster.Backend) []byte {
 	if !b.LastChange.IsZero() {
 		changed = b.LastChange.Unix()
 	}
+	// Codes[1], Codes[3] and Codes[4] count the 2xx, 4xx and 5xx responses.
 	for _, n := range [...]int64{
 		changed, int64(b.Weight), int64(b.Current), int64(b.Max), int64(b.Limit), int64(b.Queue), int64(b.Codes[1]), int64(b.Codes[3]), int64(b.Codes[4]), //nolint:gosec // counters stay below 2^63
 		int64(b.ConnErrors), int64(b.RespErrors), int64(b.Retries), int64(b.Redispatch), int64(b.BytesIn), int64(b.BytesOut), int64(b.DowntimeSec), //nolint:gosec // the same
@@ -234,7 +235,7 @@ func addComponents[T any](d *deltaBuilder, list string, old, next []T, kind *com
 		n := &next[i]
 		changed := false // its health or configuration has changed
 		switch {
-		case kind.sameHealth == nil:
+		case kind.sameHealth == nil: // always due; see below
 		case d.greeting && i >= greetingHealthy:
 			changed = !kind.healthy(n) && unhealthy < greetingUnhealthy
 			if changed {
@@ -309,13 +310,14 @@ func (p *deltaPublisher) nextDelta(st *state.State, now time.Time, events []clus
 
 // deltaTick is the message that the delta stream sends every second.
 type deltaTick struct {
-	T       int64          `json:"t"`
+	T       int64          `json:"t"`               // unix second
 	Names   []string       `json:"names,omitempty"` // if they have changed
-	V       values         `json:"v"`
+	V       values         `json:"v"`               // the newest value of each series, in the order of the names
 	State   deltaState     `json:"state"`
 	Details *state.Details `json:"details,omitempty"`
 }
 
+// publish sends a tick to all viewers.
 func (p *deltaPublisher) publish(st *state.State, now time.Time, withDetails bool) {
 	if p.hub.count() == 0 {
 		return
@@ -337,6 +339,7 @@ func (p *deltaPublisher) publish(st *state.State, now time.Time, withDetails boo
 	p.hub.send(appendEvent(nil, "tick", "", mustJSON(t)))
 }
 
+// publishEvents sends events, and the changes that caused them, without waiting for the next tick.
 func (p *deltaPublisher) publishEvents(st *state.State, events []cluster.Event) {
 	if p.hub.count() == 0 {
 		return
@@ -369,13 +372,13 @@ func (p *deltaPublisher) addViewer(st *state.State, v *viewer) cluster.State {
 type deltaGreeting struct {
 	Names   []string      `json:"names"`
 	Count   int           `json:"series"` // the number of series that the monitor has
-	Newest  int64         `json:"newest"`
-	Span    int64         `json:"span"`
-	Reach   int64         `json:"reach"`
+	Newest  int64         `json:"newest"` // the newest unix second in the history
+	Span    int64         `json:"span"`   // the seconds of history in memory
+	Reach   int64         `json:"reach"`  // the seconds of history in all
 	State   deltaState    `json:"state"`
 	Details state.Details `json:"details"`
 	Uptime  []Uptime      `json:"uptime"`
-	Fill    Series        `json:"fill"`
+	Fill    Series        `json:"fill"` // the recent history of greetingSeries
 }
 
 // deltaBacklog is the second message. It holds the older events and the remaining series.
@@ -391,7 +394,7 @@ func (s *Server) deltaGreetings(r *http.Request, v *viewer) func() []byte {
 	st, h := s.state, s.state.History
 	var c cluster.State
 	var events []cluster.Event
-	from, count := 0, 0
+	from, count := 0, 0 // the position of the next component to send, and the number of components
 	nextComponents := func() []byte {
 		if from >= count {
 			return nil
@@ -456,7 +459,7 @@ func shownNames(all []string) []string {
 			}
 			continue
 		case "net", "disk":
-			if strings.Contains(rest, ".") {
+			if strings.Contains(rest, ".") { // a single device, not the total
 				continue
 			}
 		case "host":

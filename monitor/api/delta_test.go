@@ -54,8 +54,8 @@ func (b *busyCluster) advanceSecond() {
 			for i := range st.Proxies[p].Backends {
 				s, n := &st.Proxies[p].Backends[i], b.rand.Uint64N(900)
 				s.Requests += n
-				s.Codes[1] += n
-				s.Codes[3] += n / 50
+				s.Codes[1] += n      // 2xx
+				s.Codes[3] += n / 50 // 4xx
 				s.BytesOut += 2000*n + b.rand.Uint64N(10000)
 			}
 		}
@@ -67,6 +67,8 @@ func (b *busyCluster) advanceSecond() {
 	b.rec.End()
 }
 
+// setState sets the state of the backend with the given index on all proxies. The demo cluster has
+// three backends of its own, so index i is named "server-" followed by i-3.
 func (b *busyCluster) setState(backend int, to string) {
 	b.demo.Change(func(st *cluster.State) {
 		for p := range st.Proxies {
@@ -84,6 +86,7 @@ func (page pageState) apply(t *testing.T, message []byte) (state deltaState) {
 	t.Helper()
 	_, data, _ := strings.Cut(string(message), "data: ")
 	envelope := struct{ State *deltaState }{&state}
+	// The data of a "news" message is the state itself. The other messages wrap it.
 	if !strings.Contains(string(message), "event: news") {
 		if err := json.Unmarshal([]byte(data), &envelope); err != nil {
 			t.Fatal(err)
@@ -112,6 +115,7 @@ func (page pageState) apply(t *testing.T, message []byte) (state deltaState) {
 	return state
 }
 
+// pageQuery is the request with which the page opens the stream of changes.
 const pageQuery = "/api/v1/stream?parts=1&range=300&fill=requests.*,latency.*,raft.*,store.*.p99,host.*.cpu,cpu.*,mem.used,backend.*.requests"
 
 // On a connection of 200 KB/s, the page of a thousand backends must be useful within a second, and
@@ -141,7 +145,7 @@ func TestStreamSizeWithAThousandBackends(t *testing.T) {
 		tick := 0
 		for range 5 {
 			b.advanceSecond()
-			s.Publish(b.now, false)
+			s.Publish(b.now, false /* withDetails */)
 			tick = max(tick, len((<-v.queue).compress()))
 		}
 		hello := len((&message{plain: first}).compress())
@@ -188,14 +192,14 @@ func TestDeltasAddUp(t *testing.T) {
 				b.demo.SetDead("h3", false)
 			}
 			b.advanceSecond()
-			s.Publish(b.now, i%3 == 0)
+			s.Publish(b.now, i%3 == 0 /* withDetails */)
 			read()
 			if row := page["servers/h2"]["server-247"]; strings.Contains(row, "MAINT") != (i == 1 || i == 2) {
 				t.Errorf("second %d: a change of state is late: %s", i, row)
 			}
 		}
 		for range 8 { // nothing changes any more, and the rotation reaches every component
-			s.Publish(b.now, false)
+			s.Publish(b.now, false /* withDetails */)
 			read()
 		}
 		fresh, w := open()

@@ -38,7 +38,7 @@ func (s *Server) forwardToNode(own http.Handler) http.Handler {
 		ModifyResponse: func(resp *http.Response) error {
 			for name := range resp.Header {
 				switch name {
-				case "Content-Type", "Content-Encoding", "Content-Length", "Content-Disposition", "Cache-Control", "Vary", "X-Accel-Buffering", "Retry-After":
+				case "Content-Type", "Content-Encoding", "Content-Length", "Content-Disposition", "Cache-Control", "Vary", "X-Accel-Buffering", "Retry-After": // keep these
 				default:
 					resp.Header.Del(name) // the guard method has set this server's own headers
 				}

@@ -87,18 +87,20 @@ type LogLines struct {
 	Programs []string `json:"programs,omitempty"` // the programs that the same node has started
 }
 
+// handleInspect registers the routes of the detail views. The function get adds a GET route below
+// /api/v1/.
 func (s *Server) handleInspect(get func(path string, fn http.HandlerFunc)) {
 	inspect := &s.cfg.Inspect
-	get("requests", inspectHandler(s, inspect.Requests, "this monitor knows no proxies", false))
-	get("slow", inspectHandler(s, inspect.Slow, "this monitor knows no stores", true))
-	get("keys", inspectHandler(s, inspect.Keys, "this monitor knows no stores", true))
-	get("troubles", inspectHandler(s, inspect.Troubles, "this monitor knows no other processes", true))
+	get("requests", inspectHandler(s, inspect.Requests, "this monitor knows no proxies", false /* private */))
+	get("slow", inspectHandler(s, inspect.Slow, "this monitor knows no stores", true /* private */))
+	get("keys", inspectHandler(s, inspect.Keys, "this monitor knows no stores", true /* private */))
+	get("troubles", inspectHandler(s, inspect.Troubles, "this monitor knows no other processes", true /* private */))
 	get("log", func(w http.ResponseWriter, r *http.Request) {
 		var log func(ctx context.Context) (LogLines, error)
 		if inspect.Log != nil {
 			log = func(ctx context.Context) (LogLines, error) { return inspect.Log(ctx, r.URL.Query().Get("of")) }
 		}
-		inspectHandler(s, log, "this monitor knows no other processes", true)(w, r)
+		inspectHandler(s, log, "this monitor knows no other processes", true /* private */)(w, r)
 	})
 }
 

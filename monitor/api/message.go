@@ -50,9 +50,12 @@ func (e *streamEncoder) header() []byte {
 	if !e.gzip {
 		return nil
 	}
-	return []byte{0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff} // a gzip header without a file name or time
+	// The magic number, the method (8 is DEFLATE), no flags, four bytes of no time, no extra flags,
+	// and an unknown operating system.
+	return []byte{0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff}
 }
 
+// encode returns the bytes to send for m, and adds m to the checksum of the stream.
 func (e *streamEncoder) encode(m *message) []byte {
 	if !e.gzip {
 		return m.plain

@@ -19,6 +19,8 @@ func pageSize() int {
 	return n
 }
 
+// The page must load quickly on a slow connection, which limits its size and its number of
+// requests.
 func TestPageSize(t *testing.T) {
 	if n := pageSize(); n > 40<<10 {
 		t.Errorf("the page has %d bytes compressed, at most 40 KiB are allowed", n)
@@ -46,6 +48,8 @@ func TestPageLoadsNothingForeign(t *testing.T) {
 	}
 }
 
+// Each file is served with its type, with or without gzip, and is not sent again for a matching
+// ETag.
 func TestPageHandler(t *testing.T) {
 	h := pageHandler()
 	get := func(path string, headers ...string) *http.Response {

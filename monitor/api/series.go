@@ -14,10 +14,9 @@ import (
 )
 
 const (
-	// seconds
-	defaultRange = 5 * 60
-	maxPoints    = 4000
-	maxNames     = 1000
+	defaultRange = 5 * 60 // seconds, if the request has no from
+	maxPoints    = 4000   // for each series in a response
+	maxNames     = 1000   // series in a response
 	// maxValues limits the size of a response. If more series are requested, the step grows.
 	maxValues = 600_000
 	// maxEncoding limits the responses that are being encoded, and maxSending limits the responses
@@ -60,6 +59,7 @@ func parseRange(r *http.Request, h *history.History) (history.Query, error) {
 			continue
 		}
 		n, err := strconv.ParseInt(v, 10, 64)
+		// The bound of 2^40 keeps the arithmetic below from overflowing.
 		if err != nil || n < f.min || n > 1<<40 || n < -1<<40 {
 			return out, fmt.Errorf("%s=%q is not a number of seconds", f.key, v)
 		}
@@ -151,7 +151,7 @@ func (s *Server) serveSeries(w http.ResponseWriter, r *http.Request) {
 // limitPoints increases the step of q until the response has at most maxValues values.
 func limitPoints(h *history.History, q history.Query, series int, minmax bool) history.Query {
 	if minmax {
-		series *= 3
+		series *= 3 // minimum, average and maximum
 	}
 	length, points := q.To-q.From+1, int64(maxValues/max(series, 1))
 	if q.Step*points < length {

@@ -41,8 +41,8 @@ func TestResponseLimits(t *testing.T) {
 		s := newServerWithFullHistory(t)
 		for _, tc := range []struct {
 			query    string
-			values   int // for each point of a series
-			maxAlloc uint64
+			values   int    // for each point of a series
+			maxAlloc uint64 // bytes that the request may allocate
 		}{
 			{"", 1, 120 << 20},
 			{"&minmax=1&step=1", 1, 120 << 20}, // seconds have no minimum and maximum
@@ -66,6 +66,8 @@ func TestResponseLimits(t *testing.T) {
 			}
 			_, newest := s.state.History.Bounds()
 			end := out.From + int64(out.Points)*out.Step
+			// The response must cover the whole hour. Rounding to the step may add two points to
+			// each series.
 			if out.From > newest-3590 || end < newest || len(out.Avg)*out.Points > maxValues+2*maxNames {
 				t.Errorf("%s: %d points of %d s from %d s ago, %d series", tc.query, out.Points, out.Step, newest-out.From, len(out.Avg))
 			}

@@ -51,14 +51,15 @@ func appendEvent(b []byte, event, id string, data []byte) []byte {
 	return append(append(append(b, "data: "...), data...), "\n\n"...)
 }
 
-// publisher holds the state of the full stream between calls of Publish.
+// publisher holds the state of the full stream between calls of Publish. The full stream is the
+// default form of /api/v1/stream, in which a tick carries the complete state of the cluster.
 type publisher struct {
-	gen         uint64
-	names       []string
-	latest      []float32
-	buf         []byte
-	skip        int    // ticks until the cluster's state is sent again
-	lastVersion string // the time and error of the cluster state that was sent last
+	gen         uint64    // the history's generation, which changes with its set of series, when names was built
+	names       []string  // all series; a tick carries their values in this order
+	latest      []float32 // the buffer for those values
+	buf         []byte    // the buffer for the message
+	skip        int       // ticks until the cluster's state is sent again
+	lastVersion string    // the time and error of the cluster state that was sent last
 }
 
 // Publish sends the second at now to all open pages, encoding it only once. If withDetails is true,
@@ -77,6 +78,8 @@ func (s *Server) Publish(now time.Time, withDetails bool) {
 		b = appendEvent(b, "names", "", mustJSON(map[string]any{"gen": gen, "names": p.names}))
 	}
 	p.latest = ring.Latest(p.names, p.latest[:0])
+	// The tick is {"t": unix second, "gen": generation, "v": values, "state": snapshot, "details":
+	// ...}.
 	b = append(b, "id: "...)
 	b = strconv.AppendInt(b, now.Unix(), 10)
 	b = append(b, "\ndata: {\"t\":"...)
@@ -157,7 +160,7 @@ type greeting struct {
 	Details state.Details `json:"details"`
 	Rules   []string      `json:"rules"`
 	Uptime  []Uptime      `json:"uptime"`
-	Fill    Series        `json:"fill"`
+	Fill    Series        `json:"fill"` // the recent history of the series in ?fill=
 }
 
 // serveStream sends a greeting with the recent history, and then every tick. A page that reconnects
@@ -227,7 +230,7 @@ type streamWriter struct {
 }
 
 func newStreamWriter(w http.ResponseWriter, r *http.Request) *streamWriter {
-	o := &streamWriter{w, http.NewResponseController(w), streamEncoder{gzip: acceptsGzip(r)}}
+	o := &streamWriter{w: w, controller: http.NewResponseController(w), encoder: streamEncoder{gzip: acceptsGzip(r)}}
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("Cache-Control", "no-store")
@@ -314,5 +317,5 @@ func (s *Server) recentHistory(r *http.Request, matching []string) Series {
 	if err != nil {
 		return Series{}
 	}
-	return seriesOf(names, points, q, false)
+	return seriesOf(names, points, q, false /* minmax */)
 }

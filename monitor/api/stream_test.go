@@ -43,6 +43,8 @@ func (e *eventReader) next(t *testing.T) (name, id, data string) {
 	}
 }
 
+// The full stream starts with a "hello" message. Ticks follow, which have no event name, and "news"
+// messages for events.
 func TestStream(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		st, c := newTestState(t)
@@ -71,7 +73,7 @@ func TestStream(t *testing.T) {
 		}
 
 		now := time.Now()
-		s.Publish(now, true)
+		s.Publish(now, true /* withDetails */)
 		if name, _, data = in.next(t); name != "names" {
 			t.Errorf("the first tick must be preceded by the names of the series, got %q %.100s", name, data)
 		}
@@ -95,7 +97,7 @@ func TestStream(t *testing.T) {
 			t.Errorf("news %q %.300s", name, data)
 		}
 		s.PublishEvents(nil)
-		s.Publish(now.Add(time.Second), false)
+		s.Publish(now.Add(time.Second), false /* withDetails */)
 		if name, _, data = in.next(t); name != "" || strings.Contains(data, `"details"`) {
 			t.Errorf("second tick %q %.100s", name, data)
 		}
@@ -119,6 +121,7 @@ func TestPublishWithoutViewers(t *testing.T) {
 	})
 }
 
+// A viewer whose queue overflows is disconnected, and the other viewers are not held up.
 func TestSlowViewer(t *testing.T) {
 	var h hub
 	slow, quick := h.join(), h.join()
@@ -187,7 +190,7 @@ func TestLargeCluster(t *testing.T) {
 		for i := range 14 {
 			now := time.Now().Add(time.Duration(i) * time.Second)
 			st.UpdateCluster(c.AdvanceTo(now), now)
-			s.Publish(now, false)
+			s.Publish(now, false /* withDetails */)
 			msg := string((<-v.queue).plain)
 			if !strings.Contains(msg, `"verdict":{"word":"OK"`) {
 				t.Fatalf("a tick without a verdict: %.300s", msg)

@@ -38,7 +38,7 @@ func (s *Server) serveText(w http.ResponseWriter, _ *http.Request) {
 
 // WriteText writes the whole state as text for a terminal.
 func (s *Server) WriteText(w io.Writer, now time.Time) {
-	out := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	out := tabwriter.NewWriter(w, 0 /* minwidth */, 8 /* tabwidth */, 2 /* padding */, ' ', 0 /* flags */)
 	defer out.Flush() //nolint:errcheck // fails if the client is gone
 	st := s.state
 	v := st.Verdict(now)
@@ -206,7 +206,7 @@ func FormatBytes(v float64) string {
 		if v < 999.5 {
 			return fmt.Sprintf("%.3g %s", v, unit)
 		}
-		if v < 1024 {
+		if v < 1024 { // %.3g would print 1e+03
 			return fmt.Sprintf("%.0f %s", v, unit)
 		}
 		v /= 1024

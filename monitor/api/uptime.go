@@ -35,7 +35,7 @@ func uptimeOf(h *history.History, now int64) []Uptime {
 		if err != nil || len(rows) == 0 {
 			continue
 		}
-		known, served := 0.0, 0.0
+		known, served := 0.0, 0.0 // the number of points with data, and the sum of their percentages
 		for _, p := range rows[0] {
 			if !p.Empty() {
 				known++

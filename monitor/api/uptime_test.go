@@ -9,6 +9,8 @@ import (
 	"pingd/monitor/series"
 )
 
+// Periods without data do not count toward the uptime. Of 3000 seconds, the first 100 are an outage
+// and 1000 have no data, so 1900 of 2000 known seconds were served.
 func TestUptime(t *testing.T) {
 	start := time.Unix(1_800_000_000, 0)
 	h, err := history.Open(history.Config{Span: time.Hour}, start)

@@ -5,6 +5,8 @@ import (
 	"time"
 )
 
+// Each row is two successive states of a virtual IP address, and the text of the event between
+// them, if any.
 func TestAddressesInTimeline(t *testing.T) {
 	heldBy := func(holder, why string) State {
 		return State{Time: time.Unix(1, 0), Addresses: []Address{{Name: "10.0.0.100", Holder: holder, Why: why}}}

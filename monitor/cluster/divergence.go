@@ -1,7 +1,8 @@
 package cluster
 
 // divergenceVerdict returns the verdict for stores that hold different data, or the zero Verdict if
-// no difference is known.
+// no difference is known. A store has diverged if its data differs from the data of a majority, and
+// is then rebuilt. It is disputed if no majority agrees, which needs an operator.
 func (s *State) divergenceVerdict() Verdict {
 	var disputed, diverged []string
 	for i := range s.Stores {

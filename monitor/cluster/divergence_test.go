@@ -2,6 +2,8 @@ package cluster
 
 import "testing"
 
+// The verdict's headline says if a store's data differs with no majority (Disputed) or differs from
+// the majority (Diverged). A store that has been rebuilt is healthy again.
 func TestStoresWithDifferentDataAreNotHealthy(t *testing.T) {
 	for want, store := range map[string]Store{
 		"The stores hold different data": {Disputed: true},

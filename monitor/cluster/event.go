@@ -104,7 +104,8 @@ func describeLeaderGap(s State) string {
 	return fmt.Sprintf(", after %.2f s without a leader", longest)
 }
 
-// compareLiveness adds events for components that have appeared, stopped, failed or recovered.
+// compareLiveness adds events for components that have appeared, stopped, failed or recovered. The
+// function view returns the fields that all kinds of components share, such as the name.
 func compareLiveness[T any](d *eventFinder, kind string, old, next []T, view func(*T) component) {
 	wasAlive := make(map[string]bool, len(old))
 	for i := range old {
@@ -140,7 +141,9 @@ func (d *eventFinder) compareNodes(old, next []Node) {
 	for i := range next {
 		n := &next[i]
 		o := series.Find(old, i, n.Name, func(o *Node) string { return o.Name })
-		if o == nil || !o.Alive || !n.Alive || o.Started.IsZero() || !n.Started.After(o.Started) {
+		aliveThroughout := o != nil && o.Alive && n.Alive
+		restarted := aliveThroughout && !o.Started.IsZero() && n.Started.After(o.Started)
+		if !restarted {
 			continue
 		}
 		if o.Version != n.Version && n.Version != "" {
@@ -228,6 +231,7 @@ func sameBackends(old, next Proxy) bool {
 	}
 	for i := range old.Backends {
 		o, n := &old.Backends[i], &next.Backends[i]
+		// The pointers are equal if both states share an unchanged list.
 		if o != n && (o.Name != n.Name || o.State != n.State || o.Addr != n.Addr || o.Weight != n.Weight || o.Limit != n.Limit) {
 			return false
 		}

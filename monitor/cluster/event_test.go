@@ -22,6 +22,8 @@ func healthy(i int) State {
 	return s
 }
 
+// Each case changes the older (o) or the newer (n) of two healthy states, and lists the events that
+// must result.
 func TestEvents(t *testing.T) {
 	for _, tc := range []struct {
 		name   string

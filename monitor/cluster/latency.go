@@ -58,6 +58,7 @@ func (l Latency) Plus(m Latency) Latency {
 // Percentiles returns p50, p95 and p99 in milliseconds, or false if nothing was measured. Like
 // histogram_quantile in Prometheus, it assumes that durations are spread evenly within a bucket.
 func (l Latency) Percentiles() ([3]float64, bool) {
+	// Without a usable histogram, return the percentiles that the process has reported.
 	if len(l.Counts) == 0 || len(l.Counts) != len(l.Bounds)+1 {
 		return [3]float64{l.P50MS, l.P95MS, l.P99MS}, l.P50MS > 0 || l.P95MS > 0 || l.P99MS > 0
 	}

@@ -5,6 +5,8 @@ import (
 	"testing"
 )
 
+// Percentiles (p50, p95 and p99, in milliseconds) are interpolated within the buckets, which here
+// end at 1, 2 and 4 ms. Between old and now, 100 durations were added to the bucket from 1 to 2 ms.
 func TestLatency(t *testing.T) {
 	bounds := []float64{0.001, 0.002, 0.004}
 	old := Latency{Bounds: bounds, Counts: []uint64{100, 0, 0, 0}}
@@ -40,6 +42,7 @@ func TestLatency(t *testing.T) {
 	(Latency{Counts: []uint64{5}}).Percentiles() // must not panic
 }
 
+// WithoutBuckets drops the histograms from a copy and leaves the original unchanged.
 func TestWithoutBuckets(t *testing.T) {
 	l := Latency{P50MS: 3, Bounds: []float64{1}, Counts: []uint64{2, 3}}
 	s := State{Stores: []Store{{Fsync: l}}, Proxies: []Proxy{{Latency: l, Backends: []Backend{{Latency: l}}}}}

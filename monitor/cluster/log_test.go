@@ -2,6 +2,7 @@ package cluster
 
 import "testing"
 
+// A full log drops its oldest events. IDs start at 1.
 func TestLogLimit(t *testing.T) {
 	var l Log
 	for range maxEvents + 10 {
@@ -16,6 +17,7 @@ func TestLogLimit(t *testing.T) {
 	}
 }
 
+// After a restart, the log continues with the IDs after those of the restored events.
 func TestRestoreLog(t *testing.T) {
 	var l Log
 	l.Add([]Event{{Text: "a"}, {Text: "b"}})

@@ -15,6 +15,10 @@ func init() {
 	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the flag is given
 }
 
+// In these tests, healthy(i) is the state i seconds after t0 of a cluster with the nodes h1 to h3
+// and the stores s1 (the leader) to s3, which have all applied entry 100.
+// Merge keeps a missing store as dead for a day, computes the lag, and remembers when the leader
+// was lost.
 func TestMerge(t *testing.T) {
 	old := Merge(State{}, healthy(0), t0)
 	next := healthy(1)
@@ -45,6 +49,8 @@ func TestMerge(t *testing.T) {
 	}
 }
 
+// Merge tells a node that was stopped cleanly from a node that crashed. Only a crash degrades the
+// cluster.
 func TestStoppedNode(t *testing.T) {
 	seen := Merge(State{}, healthy(0), t0)
 	next := healthy(1)
@@ -76,6 +82,7 @@ func TestStoppedNode(t *testing.T) {
 	}
 }
 
+// A missing store is dropped at once if it is no longer a member.
 func TestRemovedStore(t *testing.T) {
 	old := Merge(State{}, healthy(0), t0)
 	next := healthy(1)

@@ -32,7 +32,7 @@ type PastProblem struct {
 type openProblem struct {
 	PastProblem
 	ID   string   `json:"id"`
-	Keys []string `json:"alerts"`
+	Keys []string `json:"alerts"` // the keys of its alerts
 }
 
 // PastLog records problems and keeps a list of the resolved ones. The zero value is ready to use.
@@ -49,6 +49,7 @@ func (l *PastLog) Update(problems []Problem, now int64) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	raised := map[string]bool{}
+	// Open or update an entry for each present problem.
 	for i := range problems {
 		p := &problems[i]
 		for _, key := range p.Keys {
@@ -72,6 +73,7 @@ func (l *PastLog) Update(problems []Problem, now int64) (changed bool) {
 		o.Until = 0
 		o.Keys = p.Keys[:min(len(p.Keys), maxAlertKeys)]
 	}
+	// Note when the other entries disappeared, and resolve those that have been absent long enough.
 	present := func(o *openProblem) bool {
 		return slices.ContainsFunc(problems, func(p Problem) bool { return p.ID == o.ID && !p.Quiet })
 	}
@@ -135,7 +137,7 @@ type savedPastLog struct {
 func (l *PastLog) Save() []byte {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	b, err := json.Marshal(savedPastLog{l.open, l.past})
+	b, err := json.Marshal(savedPastLog{Open: l.open, Past: l.past})
 	if err != nil {
 		return nil // cannot happen: there are only strings and integers
 	}

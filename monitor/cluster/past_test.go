@@ -8,6 +8,9 @@ import (
 	"pingd/monitor/alert"
 )
 
+// A problem is recorded as resolved, with its worst title, once it has been absent for ten seconds.
+// Quiet problems and problems that merge into another problem are not recorded. Each step gives the
+// unix second, the present problems, and whether Update must report a change.
 func TestPastProblems(t *testing.T) {
 	problem := func(id, title string, severity alert.Severity, keys ...string) Problem {
 		return Problem{ID: id, Title: title, Severity: severity, Since: 100, Keys: keys}

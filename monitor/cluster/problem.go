@@ -46,6 +46,10 @@ const lostNodesID = "nodes"
 
 // Problems groups alerts by their cause and returns the worst problem first. The verdict v must
 // belong to the state s.
+//
+// A cause is the name that related alert rules share (see alert.Alert.Cause), such as "space" for
+// disk space or "servers" for backends. The loss of a node overrides the cause of every alert that
+// it explains.
 func Problems(s *State, alerts []Alert, v Verdict) []Problem {
 	lost := s.findLostNodes()
 	var out []Problem
@@ -76,6 +80,7 @@ func Problems(s *State, alerts []Alert, v Verdict) []Problem {
 		p.Since = min(p.Since, a.Since)
 		p.Silenced = p.Silenced && a.Silenced
 		p.Quiet = p.Quiet && a.Quiet
+		// A quiet alert sets the severity only if the problem has none yet.
 		if !a.Quiet || p.Severity == alert.Clear {
 			p.Severity = max(p.Severity, a.Severity)
 		}
@@ -97,7 +102,9 @@ func Problems(s *State, alerts []Alert, v Verdict) []Problem {
 	return out
 }
 
-// findProblem returns the problem that the verdict describes, or nil if there is none.
+// findProblem returns the problem that the verdict describes, or nil if there is none. It prefers
+// the problem whose cause matches the headline, and then the loss of nodes. If the headline implies
+// no cause, a problem of the backends is the last choice.
 func (v *Verdict) findProblem(all []Problem) *Problem {
 	if v.Word != Down && v.Word != Degraded {
 		return nil

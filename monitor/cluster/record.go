@@ -7,6 +7,8 @@ import (
 	"pingd/monitor/series"
 )
 
+// The functions in this file pair each component of the newer state (n) with the same component in
+// the older state (o). Recorder.Put joins its string arguments with dots to form the series' name.
 // Record records the series for one second from two successive states. If a process was unreachable
 // for a while, the growth of its counters is divided by the whole time since its last response, so
 // that its return causes no spike.
@@ -46,7 +48,7 @@ func recordNodes(r *series.Recorder, old, now *State) {
 			if o != nil && !o.Started.IsZero() && n.Started.After(o.Started) {
 				r.Put(1, "node", n.Name, "restarts") // no value in other seconds
 			}
-		case n.Left.IsZero():
+		case n.Left.IsZero(): // it was not stopped cleanly
 			dead++
 		}
 	}

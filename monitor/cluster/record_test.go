@@ -47,6 +47,8 @@ func stateWithProxy(t time.Time, requests uint64) State {
 	return State{Time: t, Leader: "s1", Term: 3, Quorum: 2, Proxies: []Proxy{p}}
 }
 
+// Record derives the series from two states that lie two seconds apart, so each rate is half of its
+// counter's growth.
 func TestRecord(t *testing.T) {
 	old, now := stateWithProxy(t0, 100), stateWithProxy(t0.Add(2*time.Second), 300)
 	now.Proxies[0].Errors, now.Proxies[0].Codes = 20, Codes{0, 180, 0, 0, 20}

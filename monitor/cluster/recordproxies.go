@@ -45,7 +45,7 @@ func recordProxies(r *series.Recorder, old, now *State) {
 		if n.MaxConn > 0 {
 			r.Put(series.Percent(float64(n.Connections), float64(n.MaxConn)), "proxy", n.Name, "connection_share")
 		}
-		for _, c := range n.Ending {
+		for _, c := range n.Ending { // the certificates that expire soon
 			r.Put(c.Ends.Sub(now.Time).Hours()/24, "certificate", c.Name, "days")
 		}
 		all.add(requests, o, n, dt)
@@ -91,7 +91,9 @@ func addBackends(byName map[string]*traffic, old, now []Backend, seconds float64
 		}
 		t.requests += series.Rate(o.Requests, n.Requests, seconds)
 		t.retries += series.Rate(o.Retries, n.Retries, seconds)
-		t.errors += series.Rate(o.ConnErrors+o.RespErrors+o.Codes[4], n.ConnErrors+n.RespErrors+n.Codes[4], seconds)
+		const serverErrors = 4 // the index of 5xx in Codes
+		t.errors += series.Rate(o.ConnErrors+o.RespErrors+o.Codes[serverErrors], n.ConnErrors+n.RespErrors+n.Codes[serverErrors], seconds)
+		// An unchanged histogram would add nothing, so skip the work.
 		if len(n.Latency.Counts) == 0 || !slices.Equal(o.Latency.Counts, n.Latency.Counts) {
 			t.latency = n.Latency.Since(o.Latency).Plus(t.latency)
 		}

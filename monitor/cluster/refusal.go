@@ -9,6 +9,8 @@ import (
 	"pingd/monitor/series"
 )
 
+// A store refuses writes when its memory or its disk is full. Store.Refuses then holds the error
+// that clients get. This file tracks such refusals across polls and describes them.
 // lacksMemory reports whether the store refuses writes because of its memory limit, not its disk.
 func (s *Store) lacksMemory() bool { return strings.HasPrefix(s.Refuses, "OOM ") }
 
@@ -20,7 +22,8 @@ func (s *Store) refusalCause() string {
 	return "its disk is nearly full"
 }
 
-// markRefusals sets Store.RefusesSince and State.Refusing.
+// markRefusals records in next since when each store has been refusing writes (Store.RefusesSince),
+// and which stores have refused since a leader last accepted writes (State.Refusing).
 func markRefusals(next, old *State) {
 	next.Refusing = slices.DeleteFunc(slices.Clone(old.Refusing), next.wasRemoved)
 	for i := range next.Stores {

@@ -14,7 +14,8 @@ const (
 	memoryRefusal = "OOM writes that may grow the data are refused: memory is full on node s1"
 )
 
-// ledBy returns the state of the named stores, whose leader refuses writes for the given reason.
+// ledBy returns the state of the named stores at the given second. The leader refuses writes with
+// the error refuses, or accepts them if it is empty.
 func ledBy(second int, leader, refuses string, names ...string) State {
 	s := State{Time: t0.Add(time.Duration(second) * time.Second), Leader: leader}
 	for _, name := range names {
@@ -27,7 +28,9 @@ func ledBy(second int, leader, refuses string, names ...string) State {
 	return s
 }
 
-// An alert is cleared when its series has no more data, so the series must outlast the report.
+// Only the leader reports that it refuses writes, but the series store.NAME.refuses must stay at 1
+// when that report disappears with the leader. Otherwise the alert would be cleared for lack of
+// data.
 func TestRefusalLastsUntilALeaderAcceptsWrites(t *testing.T) {
 	state := Merge(State{}, ledBy(0, "s1", "", "s1", "s2"), t0)
 	for _, step := range []struct {

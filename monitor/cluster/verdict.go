@@ -66,7 +66,8 @@ func (v *Verdict) Title() string {
 }
 
 // VerdictOf rates the state of a cluster and the responses of the last minute. The verdict is Down
-// only if clients are affected.
+// only if clients are affected. The checks run from the worst fault to the mildest, and each helper
+// returns a Verdict with an empty Word if it finds nothing.
 func VerdictOf(c State, responses Responses) Verdict {
 	if c.Time.IsZero() {
 		return Verdict{Word: Unknown, Headline: "No data yet", Why: "the stores have not responded yet"}
@@ -78,7 +79,7 @@ func VerdictOf(c State, responses Responses) Verdict {
 	if len(c.Stores) > 0 && c.Leader == "" {
 		alive, voters := c.countVoters()
 		why := fmt.Sprintf("no leader: %d of %d stores are responding", alive, voters)
-		v := Verdict{Down, headlineNoLeader, why, c.LeaderLost}
+		v := Verdict{Word: Down, Headline: headlineNoLeader, Why: why, Since: c.LeaderLost}
 		if refusal := c.refusalVerdict(); refusal.Word != "" {
 			v.Why += "; " + refusal.Why
 		}
@@ -112,10 +113,10 @@ func (s *State) outageVerdict() Verdict {
 	up, down := s.countBackends()
 	switch {
 	case running == 0 && len(silent) > 0:
-		return Verdict{Down, headlineUnreachable, "no proxy is responding: " + joinNames(silent), last}
+		return Verdict{Word: Down, Headline: headlineUnreachable, Why: "no proxy is responding: " + joinNames(silent), Since: last}
 	case running > 0 && up == 0 && len(down) > 0:
 		check, since := s.describeFailure(down)
-		return Verdict{Down, headlineAllErrors, "no backend is up: " + joinNames(down) + check, since}
+		return Verdict{Word: Down, Headline: headlineAllErrors, Why: "no backend is up: " + joinNames(down) + check, Since: since}
 	case running > 0 && up == 0 && s.proxiesJustStarted():
 		return Verdict{Word: Unknown, Headline: "Starting", Why: "the proxies are waiting for their backends to register"}
 	case running > 0 && up == 0:
@@ -205,7 +206,7 @@ func (s *State) refusalVerdict() Verdict {
 		if _, cause, ok := strings.Cut(why, ": "); ok {
 			why = cause
 		}
-		return Verdict{Down, headlineWritesRefused, why, st.RefusesSince}
+		return Verdict{Word: Down, Headline: headlineWritesRefused, Why: why, Since: st.RefusesSince}
 	}
 	return Verdict{}
 }
@@ -223,13 +224,14 @@ func (s *State) degradedVerdict() Verdict {
 	cutOff := slices.IndexFunc(s.Stores, func(st Store) bool { return st.CutOff })
 	switch {
 	case len(dead) > 0:
-		return Verdict{Degraded, describeDown(dead) + ", " + service, s.faultTolerance() + "start pingd there", last}
+		return Verdict{Word: Degraded, Headline: describeDown(dead) + ", " + service, Why: s.faultTolerance() + "start pingd there", Since: last}
 	case cutOff >= 0:
 		headline := s.Stores[cutOff].Name + " is cut off from the leader, " + service
 		return Verdict{Word: Degraded, Headline: headline, Why: s.faultTolerance() + "check its network and its --advertise"}
 	case len(down) > 0:
 		check, since := s.describeFailure(down)
-		return Verdict{Degraded, describeDown(down) + ", " + service, fmt.Sprintf("%d of %d backends are up%s", up, up+len(down), check), since}
+		why := fmt.Sprintf("%d of %d backends are up%s", up, up+len(down), check)
+		return Verdict{Word: Degraded, Headline: describeDown(down) + ", " + service, Why: why, Since: since}
 	}
 	return Verdict{}
 }
@@ -299,7 +301,9 @@ func (s *State) RespondingVoters() (count int) {
 	for i := range s.Stores {
 		st := &s.Stores[i]
 		process := findByName(s.Nodes, st.Name, func(n *Node) string { return n.Name })
-		if st.acknowledges() && (process == nil || process.Alive || process.Admin == "") {
+		// A process without an admin listener cannot be polled, so only the leader's view counts.
+		reachable := process == nil || process.Alive || process.Admin == ""
+		if st.acknowledges() && reachable {
 			count++
 		}
 	}

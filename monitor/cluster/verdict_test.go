@@ -10,7 +10,11 @@ import (
 
 var nan = float32(math.NaN())
 
+// Each case changes a healthy cluster (nodes h1 to h3, stores s1 to s3, and proxy p1 with backends
+// c1 and c2), adds the responses of the last minute, and gives the verdict's word, its headline and
+// a part of its explanation.
 func TestVerdict(t *testing.T) {
+	// minuteOf returns a minute with the given numbers of requests and errors in each second.
 	minuteOf := func(requests, errors float32) Responses {
 		return Responses{From: t0, Requests: slices.Repeat([]float32{requests}, 60), Errors: slices.Repeat([]float32{errors}, 60)}
 	}

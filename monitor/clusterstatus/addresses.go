@@ -8,15 +8,16 @@ import (
 	"pingd/proxy/vip"
 )
 
-// mergeAddresses adds one process's view of the virtual addresses to list. A view in which the
-// lease is being renewed wins, because a process that is cut off from the store has only stale
-// information. Otherwise the view with the newest change wins.
+// mergeAddresses adds one process's view of the virtual IP addresses to list. The process that
+// holds an address has a lease on it in the store. A view in which the lease is being renewed wins,
+// because a process that is cut off from the store has only stale information. Otherwise the view
+// with the newest change wins.
 func mergeAddresses(list []cluster.Address, known *vip.Statuses) []cluster.Address {
 	for i := range known.Addresses {
 		s := &known.Addresses[i]
 		a := cluster.Address{Name: s.Address, Since: s.Lease.Since, Why: s.Lease.Why}
 		switch {
-		case s.Alive && s.Lease.Pending:
+		case s.Alive && s.Lease.Pending: // the lease is being renewed, but the move is not complete
 			a.MovingTo, a.MoveError = s.Lease.Holder, s.Lease.NotifyError
 		case s.Alive:
 			a.Holder = s.Lease.Holder
@@ -30,6 +31,7 @@ func mergeAddresses(list []cluster.Address, known *vip.Statuses) []cluster.Addre
 			at = len(list)
 			list = append(list, a)
 		}
+		// Keep a failure to release the address, whichever view wins.
 		a.ReleaseError = cmp.Or(list[at].ReleaseError, s.ReleaseError)
 		if supersedes(&a, &list[at]) {
 			list[at] = a

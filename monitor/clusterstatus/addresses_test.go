@@ -8,8 +8,10 @@ import (
 	"pingd/proxy/vip"
 )
 
-// A move is complete only when --vip-notify has succeeded.
+// A virtual IP address has moved only when the user's --vip-notify command has succeeded. Until
+// then the lease is pending, and the address has no holder.
 func TestPendingMoveHasNoHolder(t *testing.T) {
+	// view returns what one process reports about an address whose lease h2 has.
 	view := func(pending bool, releaseError string) *vip.Statuses {
 		lease := vip.Lease{Holder: "h2", Pending: pending}
 		if pending {
@@ -30,6 +32,9 @@ func TestPendingMoveHasNoHolder(t *testing.T) {
 // The view of a process that can reach the store decides who holds an address, regardless of the
 // clocks.
 func TestAddressesOfCluster(t *testing.T) {
+	// view returns what one process reports: who has the lease, since which second, whether the
+	// lease is being renewed, and the hardware address of any foreign machine that uses the
+	// address.
 	view := func(holder string, since int64, alive bool, rival string) *vip.Statuses {
 		return &vip.Statuses{Addresses: []vip.Status{{
 			Address: "10.0.0.100", Alive: alive, Lease: vip.Lease{Holder: holder, Since: time.Unix(since, 0), Why: "it moved", Rival: rival},
@@ -37,8 +42,8 @@ func TestAddressesOfCluster(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name        string
-		all         []*vip.Statuses
-		holder, why string
+		all         []*vip.Statuses // the views of all processes
+		holder, why string          // the expected result
 	}{
 		{"all agree", []*vip.Statuses{view("h1", 5, true, ""), view("h1", 5, true, "")}, "h1", "it moved"},
 		{"one process is cut off", []*vip.Statuses{view("h1", 9, false, ""), view("h2", 5, true, "")}, "h2", "it moved"},

@@ -78,9 +78,9 @@ type Collector struct {
 	listed    chan struct{}                     // closed when the first list arrives
 	previous  atomic.Pointer[statusesByAddress] // the last poll, to avoid decoding unchanged backends
 
-	recent        recentProcesses
-	silent        *silentProcesses
-	troublesCache cachedTroubles
+	recent        recentProcesses  // processes to keep polling if their announcement disappears
+	silent        *silentProcesses // processes whose last request timed out
+	troublesCache cachedTroubles   // the latest warnings and errors from the logs of all nodes
 }
 
 // New returns a collector for the cluster that store belongs to. It logs in to the admin listeners
@@ -184,6 +184,8 @@ func (c *Collector) State(ctx context.Context) (cluster.State, error) {
 		}
 	})
 	now := time.Now()
+	// Drop the unannounced processes that are really gone. The announced processes come first in
+	// nodes.
 	for i := len(nodes) - 1; i >= 0; i-- {
 		if !c.recent.record(now, nodes[i], i < len(announced), statuses[i]) {
 			nodes = slices.Delete(nodes, i, i+1)
@@ -296,7 +298,7 @@ func (c *Collector) get(ctx context.Context, admin, path string, read func(io.Re
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return &statusError{admin, resp.StatusCode, resp.Status}
+		return &statusError{admin: admin, code: resp.StatusCode, text: resp.Status}
 	}
 	err = read(resp.Body)
 	_, _ = io.CopyN(io.Discard, resp.Body, 1<<10) // a connection is reused only if its body was read to the end

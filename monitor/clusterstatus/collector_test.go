@@ -89,7 +89,8 @@ func newCollector(t *testing.T, secret string, list ...Announcement) *Collector 
 	return collector
 }
 
-// follow connects s to the simulated network, and lets it watch its store until the test ends.
+// follow connects the collector to the simulated network, and lets it watch its store until the
+// test ends.
 func follow(t *testing.T, collector *Collector) {
 	t.Helper()
 	collector.transport.DialContext = testkit.Dialer(t).DialContext
@@ -108,6 +109,8 @@ func follow(t *testing.T, collector *Collector) {
 	}
 }
 
+// newStatus returns the status of a process whose clock shows now. It runs a monitor and the store
+// s1, which leads a cluster of one.
 func newStatus(now time.Time) *ProcessStatus {
 	status := &ProcessStatus{Now: now}
 	status.Roles.Store = &kv.Status{Raft: replica.Status{
@@ -122,6 +125,8 @@ func newStatus(now time.Time) *ProcessStatus {
 	return status
 }
 
+// Every announced process appears in the state: s1 is healthy, s2 responds with 503, s3 has no
+// admin listener, s4 is not listening, and s5 requires another secret.
 func TestState(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		// newCollector takes requestTimeout of fake time, which the clock of s1 must allow for.
@@ -254,6 +259,8 @@ func TestLongHistory(t *testing.T) {
 	}
 }
 
+// The histories of all processes are merged second by second. The result is written as
+// "second:term", followed by whether each of the three processes was alive.
 func TestHistory(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		line := func(second, term int) string {
@@ -311,6 +318,7 @@ func TestBackendThatNeverResponded(t *testing.T) {
 	}
 }
 
+// Only a process with the monitor role is a peer, and requests to it carry the secret.
 func TestPeer(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		collector := newCollector(t, "hush", Announcement{Name: "m", Admin: "h:1", Roles: []string{"monitor"}}, Announcement{Name: "p", Admin: "h:2", Roles: []string{"proxy"}})
@@ -328,6 +336,7 @@ func TestPeer(t *testing.T) {
 	})
 }
 
+// A process without a store watches only itself.
 func TestSelf(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var announced atomic.Pointer[Announcement]

@@ -13,8 +13,8 @@ import (
 	"pingd/monitor/api"
 )
 
-// fakeKeyStore returns string keys in batches, and one large hash. If broken is set, it fails at
-// the end.
+// fakeKeyStore returns batches of 100 string keys, in which key kN has N bytes, and then one large
+// hash. If broken is set, it fails instead of returning the hash.
 type fakeKeyStore struct {
 	batches int
 	broken  bool
@@ -55,6 +55,8 @@ func awaitSearch(t *testing.T, k *KeySizes) api.KeySizes {
 	return found
 }
 
+// A search sums the keys by type and keeps the largest of each. Its result is reused, and it
+// reports errors and stops when nobody asks for it any more.
 func TestLargestKeys(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		run := func(s fakeKeyStore) *KeySizes {

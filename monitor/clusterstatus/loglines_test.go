@@ -27,8 +27,11 @@ func TestLogLines(t *testing.T) {
 				t.Error(err)
 			}
 		})
+		// Node h1 has a line in its own log, and a line of output from a program named h1-8001.
 		_, _ = out.Write([]byte("level=INFO msg=started\n"))
 		out.Add("h1-8001", "GET /")
+		// This node runs an older version without /log, and its name looks like the name of a
+		// program of h1.
 		older := startProcess(t, "h1-8", nil, "", "")
 		c := newCollector(t, "", Announcement{Name: "h1", Admin: s.Addr()}, older)
 		for name, want := range map[string]string{"h1": "level=INFO msg=started", "h1-8001": "GET /", "shop/h1-8001": "GET /"} {

@@ -24,7 +24,7 @@ func merge(now time.Time, nodes []Announcement, statuses []*ProcessStatus, errs 
 		// Rates depend on when the values were read, which can be earlier than the response.
 		seen := now.Add(-time.Duration(status.Age * float64(time.Second)))
 		if st := status.Roles.Store; st != nil {
-			stores = append(stores, storeResponse{&st.Raft, storeOf(seen, n, st)})
+			stores = append(stores, storeResponse{raft: &st.Raft, store: storeOf(seen, n, st)})
 		}
 		if p := status.Roles.Proxy; p != nil {
 			backends := status.backends
@@ -53,6 +53,7 @@ func merge(now time.Time, nodes []Announcement, statuses []*ProcessStatus, errs 
 	return c
 }
 
+// nodeOf describes a process. If it has not responded, status is nil and failure says why.
 func nodeOf(now time.Time, n Announcement, status *ProcessStatus, failure error) cluster.Node {
 	out := cluster.Node{Name: n.Name, Roles: n.Roles, Admin: n.Admin, Container: n.Container, Alive: status != nil}
 	if status != nil {
@@ -99,6 +100,8 @@ func counterOf(now time.Time, n Announcement, s *counter.Status) cluster.Counter
 	}
 }
 
+// proxyOf converts the status of a proxy. Its totals are the sums over its backends, plus the
+// responses with which the proxy itself refused requests.
 func proxyOf(now time.Time, n Announcement, s *proxy.Status, backends []cluster.Backend) cluster.Proxy {
 	p := cluster.Proxy{
 		Name: n.Name, Addr: n.Addrs["proxy"], Alive: true, Connections: int(s.Connections), MaxConn: int(s.MaxConnections),
@@ -127,7 +130,7 @@ func proxyOf(now time.Time, n Announcement, s *proxy.Status, backends []cluster.
 	for _, count := range p.Codes {
 		p.Requests += count
 	}
-	p.Errors = p.Codes[4]
+	p.Errors = p.Codes[4] // 5xx
 	return p
 }
 

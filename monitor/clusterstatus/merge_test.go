@@ -21,6 +21,9 @@ func storeStatus(st replica.Status) *ProcessStatus {
 	return a
 }
 
+// merge takes the leader and the members from the store with the newest term (s2), although s1
+// still claims to lead. The three slices are parallel: an announcement, a status and an error for
+// each process.
 func TestMerge(t *testing.T) {
 	members := []replica.Member{
 		{Name: "s1", Redis: "h1:6379", Voter: true, Alive: true},
@@ -111,6 +114,7 @@ func TestIsNewerView(t *testing.T) {
 	}
 }
 
+// The totals of a proxy are the sums over its backends plus the requests that it refused itself.
 func TestProxyOf(t *testing.T) {
 	changed := mergeTime.Add(-time.Minute)
 	status := &proxy.Status{
@@ -159,7 +163,8 @@ func TestAddCode(t *testing.T) {
 
 // Skipping unchanged backends keeps it cheap for a hundred nodes to watch each other.
 func TestUnchangedBackendsAreDecodedOnce(t *testing.T) {
-	// Two backends: one has 3 requests, and the other has none.
+	// status returns a proxy with two backends in the packed wire format of package proxy: "a" has
+	// the given number of requests, and "b" has none.
 	status := func(requests byte) *ProcessStatus {
 		st := &ProcessStatus{}
 		st.Roles.Proxy = &proxy.Status{Packed: []byte{3, 0, 1, 'a', 1, 'b', 2, 5, 2, 0, 1, 6, 1, 0, 0, 0, 0, requests, 0, 0, 0, 5, 2, 0, 2, 0, 0, 0, 0}}

@@ -69,6 +69,8 @@ func (s *silentProcesses) lastTimeout(admin string) error {
 	return s.timeout[admin]
 }
 
+// record remembers err if it is a timeout. Any other result shows that the process is no longer
+// silent.
 func (s *silentProcesses) record(admin string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,7 +12,9 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
-// A silent process delays one poll, is never shown as alive, and is shown again once it responds, even slowly.
+// A silent process, which lets requests time out, delays only one poll by requestTimeout. It is
+// never shown as alive, and is shown again once it responds, even slowly. Process a always
+// responds; b responds after the delay of each step.
 func TestSilentProcessDelaysOnePoll(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var delay atomic.Int64
@@ -26,8 +28,8 @@ func TestSilentProcessDelaysOnePoll(t *testing.T) {
 		c := newCollector(t, "", startProcess(t, "a", &ProcessStatus{Name: "a"}, "", ""), Announcement{Name: "b", Admin: server.Listener.Addr().String()})
 		const slow = 400 * time.Millisecond
 		for i, step := range []struct {
-			delay, took time.Duration
-			alive       bool
+			delay, took time.Duration // how long b takes to respond, and how long the poll must take
+			alive       bool          // whether b must be shown as alive
 		}{
 			{0, 0, true},
 			{time.Hour, requestTimeout, false},

@@ -33,6 +33,8 @@ func addStores(c *cluster.State, responses []storeResponse) {
 		return
 	}
 	for _, m := range view.Members {
+		// Start with what the authoritative store knows about the member, and prefer the member's
+		// own response if there is one.
 		s := cluster.Store{Name: m.Name, Addr: m.Redis, Alive: m.Alive, Applied: m.Applied, LastContactMS: 1000 * max(0, m.LastContactSeconds)}
 		i := slices.IndexFunc(responses, func(r storeResponse) bool { return r.raft.Name == m.Name && r.raft.Cluster == view.Cluster })
 		if i >= 0 {

@@ -62,8 +62,8 @@ func TestAddressOfAnotherProcess(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		status := newStatus(time.Now())
 		status.Name = "s1"
-		first := startProcess(t, "s1", status, "", "")
-		state, err := newCollector(t, "", first, Announcement{Name: "s4", Admin: first.Admin}).State(t.Context())
+		first := startProcess(t, "s1", status, "" /* past */, "" /* secret */)
+		state, err := newCollector(t, "" /* secret */, first, Announcement{Name: "s4", Admin: first.Admin}).State(t.Context())
 		if err != nil || len(state.Stores) != 1 || len(state.Hosts) != 1 {
 			t.Fatalf("stores %+v, hosts %+v, error %v", state.Stores, state.Hosts, err)
 		}

@@ -50,6 +50,8 @@ func (r *recentProcesses) record(now time.Time, a Announcement, announced bool, 
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	// Without an announcement, only the very process that responded before counts, not another one
+	// that has taken its address.
 	if !announced && (status.Name != a.Name || !status.Started.Equal(r.byName[a.Name].started)) {
 		delete(r.byName, a.Name)
 		return false

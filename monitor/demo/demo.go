@@ -12,6 +12,16 @@ import (
 	"pingd/monitor/cluster"
 )
 
+// The script of failures, in seconds since the start of the cluster. The other numbers in this file
+// are arbitrary, and are chosen to look plausible on the page.
+const (
+	counterFailsAt     = 100
+	counterReturnsAt   = 145
+	leaderDiesAt       = 200
+	newLeaderAt        = 202
+	oldLeaderReturnsAt = 214
+)
+
 // Cluster is a simulated cluster. Create it with New. It is safe for concurrent use.
 type Cluster struct {
 	mu     sync.Mutex
@@ -101,14 +111,14 @@ func (c *Cluster) AdvanceTo(t time.Time) cluster.State {
 		c.elapsed = min(max(t.Sub(c.last).Seconds(), 0), 60)
 	}
 	c.state.Time, c.last = t, t
-	failing := age > 100 && age < 145
+	failing := age > counterFailsAt && age < counterReturnsAt // the counter on h3 is down
 	leader := "h2"
 	switch {
 	case c.leader != "":
 		leader = c.leader
-	case age > 200 && age < 202:
+	case age > leaderDiesAt && age < newLeaderAt:
 		leader = ""
-	case age >= 202:
+	case age >= newLeaderAt:
 		leader = "h1"
 	}
 	if leader != "" && leader != c.state.Leader {
@@ -152,7 +162,7 @@ func (c *Cluster) simulateTraffic(t time.Time, failing, hasLeader bool) {
 		load = uint64(float64(load) * c.elapsed)
 		p.Connections = 40 + c.rand.IntN(20)
 		for j := range p.Backends {
-			down := (failing && j == 2) || c.dead[p.Backends[j].Name]
+			down := (failing && j == 2) || c.dead[p.Backends[j].Name] // backend 2 is h3
 			c.simulateBackend(p, &p.Backends[j], j, load/3, t, down, hasLeader)
 		}
 	}
@@ -161,6 +171,7 @@ func (c *Cluster) simulateTraffic(t time.Time, failing, hasLeader bool) {
 // simulateBackend updates the state of b, which is backend number j of proxy p, and adds n requests
 // unless it is down.
 func (c *Cluster) simulateBackend(p *cluster.Proxy, b *cluster.Backend, j int, n uint64, t time.Time, down, hasLeader bool) {
+	// Switch between UP and DOWN, but leave a state that was set with Change, such as DRAIN.
 	if down != (b.State == "DOWN") && (b.State == "UP" || b.State == "DOWN") {
 		b.LastChange = t
 		b.State, b.Check = "UP", "L7OK 200"
@@ -176,7 +187,7 @@ func (c *Cluster) simulateBackend(p *cluster.Proxy, b *cluster.Backend, j int, n
 		return
 	}
 	b.Requests += n
-	b.Codes[1] += n
+	b.Codes[1] += n // 2xx
 	b.BytesIn += 80 * n
 	b.BytesOut += 210 * n
 	b.Current, b.Max = 6+c.rand.IntN(8), 31
@@ -187,7 +198,7 @@ func (c *Cluster) simulateBackend(p *cluster.Proxy, b *cluster.Backend, j int, n
 	p.BytesOut += 210 * n
 	if c.rand.IntN(90) == 0 || !hasLeader {
 		p.Errors++
-		p.Codes[4]++
+		p.Codes[4]++ // 5xx
 		p.Retries += 2
 		b.Retries++
 	}
@@ -214,7 +225,7 @@ func (c *Cluster) simulateStores(t time.Time, age float64, leader string) {
 	var newestCommit uint64
 	for i := range c.state.Stores {
 		s := &c.state.Stores[i]
-		s.Alive = !c.dead[s.Name] && !(s.Name == "h2" && age > 200 && age < 214)
+		s.Alive = !c.dead[s.Name] && !(s.Name == "h2" && age > leaderDiesAt && age < oldLeaderReturnsAt)
 		if !s.Alive {
 			s.State = "down"
 			continue

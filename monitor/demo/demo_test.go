@@ -25,6 +25,8 @@ func play(c *Cluster, seconds int) (all []cluster.State) {
 	return all
 }
 
+// The cluster follows its script: the counter of h3 is down from 100 to 145 s, the leader h2 dies
+// at 200 s, h1 takes over at 202 s, and h2 returns at 214 s.
 func TestTimeline(t *testing.T) {
 	all := play(New(begin), 260)
 	counterAlive := func(i int) bool { return all[i].Counters[2].Alive }
@@ -128,6 +130,7 @@ func TestClockJumps(t *testing.T) {
 	last := c.AdvanceTo(second(10))
 	for _, at := range []int{10, 5, 5, 100_000, 100_001} {
 		s := c.AdvanceTo(second(at))
+		// A step covers at most 60 seconds, of fewer than 8000 requests each.
 		if grown := s.Proxies[0].Requests - last.Proxies[0].Requests; grown > 60*8000 {
 			t.Errorf("at %d s: %d requests in a step", at, grown)
 		}

@@ -27,18 +27,19 @@ func (c *Cluster) RecordPast(ring *history.Ring, now time.Time) (cluster.State, 
 	return before, events
 }
 
-// recordHost records simulated host series for unix second x.
-func (c *Cluster) recordHost(rec *series.Recorder, x float64) {
-	r := c.rand.Float64
-	busy := 38 + 12*math.Sin(x/40) + 6*r()
+// recordHost records simulated host series for a unix second. The values are arbitrary: slow waves
+// and noise around plausible levels.
+func (c *Cluster) recordHost(rec *series.Recorder, second float64) {
+	random := c.rand.Float64
+	busy := 38 + 12*math.Sin(second/40) + 6*random()
 	for name, v := range map[string]float64{
-		"cpu.user": busy * 0.6, "cpu.system": busy * 0.4, "cpu.iowait": 2 + 2*r(), "cpu.steal": 1, "cpu.irq": 0.5, "cpu.nice": 0, "cpu.busy": busy,
-		"cpu.core.0": busy + 5*r(), "cpu.core.1": busy - 5*r(), "cpu.core.2": busy + 9*r(), "cpu.core.3": busy - 8*r(),
-		"psi.cpu": 3 + 2*r(), "psi.io": 2 * r(), "psi.memory": 0, "psi.io_full": r(),
-		"mem.used": 5.5e9 + 3e8*math.Sin(x/90), "mem.total": 1.6e10, "mem.cached": 3.2e9, "mem.available": 1e10, "swap.used": 0, "swap.total": 2e9,
-		"disk.read": 4e5 * r(), "disk.write": 9e6 + 2e6*r(), "disk.util": 24 + 8*r(), "disk.await": 0.6 + 0.5*r(),
-		"net.rx": 1.1e7 + 1e6*r(), "net.tx": 1.5e7 + 1e6*r(), "tcp.retrans": 0.1 * r(), "tcp.established": 480 + 20*r(), "tcp.time_wait": 70 + 9*r(),
-		"load.1": 1.6 + r(), "load.5": 1.8, "load.15": 1.7, "procs.running": 2 + math.Floor(3*r()), "procs.blocked": 0, "procs.count": 212,
+		"cpu.user": busy * 0.6, "cpu.system": busy * 0.4, "cpu.iowait": 2 + 2*random(), "cpu.steal": 1, "cpu.irq": 0.5, "cpu.nice": 0, "cpu.busy": busy,
+		"cpu.core.0": busy + 5*random(), "cpu.core.1": busy - 5*random(), "cpu.core.2": busy + 9*random(), "cpu.core.3": busy - 8*random(),
+		"psi.cpu": 3 + 2*random(), "psi.io": 2 * random(), "psi.memory": 0, "psi.io_full": random(),
+		"mem.used": 5.5e9 + 3e8*math.Sin(second/90), "mem.total": 1.6e10, "mem.cached": 3.2e9, "mem.available": 1e10, "swap.used": 0, "swap.total": 2e9,
+		"disk.read": 4e5 * random(), "disk.write": 9e6 + 2e6*random(), "disk.util": 24 + 8*random(), "disk.await": 0.6 + 0.5*random(),
+		"net.rx": 1.1e7 + 1e6*random(), "net.tx": 1.5e7 + 1e6*random(), "tcp.retrans": 0.1 * random(), "tcp.established": 480 + 20*random(), "tcp.time_wait": 70 + 9*random(),
+		"load.1": 1.6 + random(), "load.5": 1.8, "load.15": 1.7, "procs.running": 2 + math.Floor(3*random()), "procs.blocked": 0, "procs.count": 212,
 	} {
 		rec.Put(v, name)
 	}

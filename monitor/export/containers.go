@@ -6,6 +6,8 @@ import (
 	"pingd/monitor/host"
 )
 
+// containerLabels are cAdvisor's labels, in the order in which emit takes their values. The id is
+// the path of the cgroup.
 var containerLabels = []string{"id", "image", "name"}
 
 func containerCounter(name, help string, of func(*host.Container) float64) column[host.Container] {
@@ -18,6 +20,8 @@ func containerGauge(name, help string, of func(*host.Container) float64) column[
 
 const nanosPerSecond = 1e9
 
+// containerColumns pairs each metric that every container has with the function that reads its
+// value.
 var containerColumns = []column[host.Container]{
 	containerCounter("cpu_usage_seconds_total", "Cumulative cpu time consumed in seconds.", func(c *host.Container) float64 { return float64(c.CPUNanos) / nanosPerSecond }),
 	containerCounter("cpu_user_seconds_total", "Cumulative user cpu time consumed in seconds.", func(c *host.Container) float64 { return float64(c.UserNanos) / nanosPerSecond }),
@@ -36,6 +40,7 @@ var containerColumns = []column[host.Container]{
 	containerGauge("processes", "Number of processes running inside the container.", func(c *host.Container) float64 { return float64(c.Processes) }),
 }
 
+// containerNetColumns are sent only if the container's network counters are known.
 var containerNetColumns = []column[host.Container]{
 	containerCounter("network_receive_bytes_total", "Cumulative count of bytes received.", func(c *host.Container) float64 { return float64(c.RxBytes) }),
 	containerCounter("network_receive_packets_dropped_total", "Cumulative count of packets dropped while receiving.", func(c *host.Container) float64 { return float64(c.RxDrops) }),
@@ -43,6 +48,9 @@ var containerNetColumns = []column[host.Container]{
 	containerCounter("network_transmit_packets_dropped_total", "Cumulative count of packets dropped while transmitting.", func(c *host.Container) float64 { return float64(c.TxDrops) }),
 }
 
+// containerPressure lists the metrics of pressure stall information (PSI). Each function returns
+// the resource's Stall, which says whether the kernel provides it, and the metric's value in
+// microseconds.
 var containerPressure = []struct {
 	metric
 	of func(*host.Pressure) (host.Stall, uint64)

@@ -96,7 +96,7 @@ var (
 // memoryMetric is a field of /proc/meminfo.
 type memoryMetric struct {
 	metric
-	part  host.Parts
+	part  host.Parts // what a sample must contain for the field to be known
 	value func(*host.Memory) uint64
 }
 
@@ -148,6 +148,7 @@ func Collect(ch chan<- prometheus.Metric, s *host.Sample, slow Slow, name func(i
 	collectDisks(ch, s.Disks)
 	collectSpaces(ch, slow.Spaces)
 	collectNets(ch, s)
+	// The labels are domainname, machine, nodename, release, sysname and version.
 	if i := &slow.Inventory; i.Kernel != "" {
 		uname.emit(ch, 1, "(none)", i.Arch, i.Host, i.Kernel, systemName(), i.Version)
 	}

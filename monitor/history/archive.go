@@ -26,8 +26,13 @@ const lockTimeout = 2 * time.Second
 // eventsBucket holds the events. Its name is part of the file format.
 var eventsBucket = []byte("notes")
 
-// archive stores completed hours in bbolt files, at each of the resolutions. It is safe for
-// concurrent use. It runs one operation at a time, because bbolt locks its files.
+// archive stores completed hours in bbolt files, at each of the resolutions. A point is the
+// minimum, average and maximum of one step (ten seconds or a minute). A chunk is the compressed
+// points of one series for res.chunkSpan seconds, and a file holds the chunks of res.fileSpan
+// seconds, in one bucket for each chunk's start time.
+//
+// An archive is safe for concurrent use. It runs one operation at a time, because bbolt locks its
+// files.
 type archive struct {
 	dir string
 
@@ -67,7 +72,7 @@ func (a *archive) files() ([]archiveFile, error) {
 		if err != nil {
 			return nil, fmt.Errorf("list the archive in %s: %w", a.dir, err)
 		}
-		all = append(all, archiveFile{filepath.Join(a.dir, e.Name()), res, start, info.Size()})
+		all = append(all, archiveFile{path: filepath.Join(a.dir, e.Name()), resolution: res, start: start, size: info.Size()})
 	}
 	slices.SortFunc(all, func(a, b archiveFile) int {
 		return cmp.Or(cmp.Compare(a.start, b.start), cmp.Compare(a.resolution.step, b.resolution.step))
@@ -133,6 +138,7 @@ func isDamaged(err error) bool {
 		errors.Is(err, bolterrors.ErrVersionMismatch)
 }
 
+// bucketKey encodes a time or an ID in big endian, so that bbolt sorts the keys numerically.
 func bucketKey(n int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(n)) }
 
 // merge writes points over the stored points of a resolution. The points of each series begin at
@@ -144,7 +150,7 @@ func (a *archive) merge(res resolution, start int64, series iter.Seq2[string, []
 	defer a.mu.Unlock()
 	chunkStart := floor(start, res.chunkSpan)
 	offset := int((start - chunkStart) / res.step)
-	return a.withFile(res, start, true, func(tx *bbolt.Tx) error {
+	return a.withFile(res, start, true /* write */, func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucketIfNotExists(bucketKey(chunkStart))
 		if err != nil {
 			return err
@@ -194,7 +200,7 @@ func (a *archive) read(res resolution, names []string, from, to int64, fn func(s
 	defer a.mu.Unlock()
 	var points []chunk.Point
 	for t := floor(from, res.fileSpan); t <= to; t += res.fileSpan {
-		err := a.withFile(res, t, false, func(tx *bbolt.Tx) error {
+		err := a.withFile(res, t, false /* write */, func(tx *bbolt.Tx) error {
 			for chunkStart := max(t, floor(from, res.chunkSpan)); chunkStart < t+res.fileSpan && chunkStart <= to; chunkStart += res.chunkSpan {
 				b := tx.Bucket(bucketKey(chunkStart))
 				if b == nil {
@@ -231,7 +237,7 @@ func (a *archive) names(res resolution, from, to int64) ([]string, error) {
 	defer a.mu.Unlock()
 	seen := map[string]bool{}
 	for t := floor(from, res.fileSpan); t <= to; t += res.fileSpan {
-		err := a.withFile(res, t, false, func(tx *bbolt.Tx) error {
+		err := a.withFile(res, t, false /* write */, func(tx *bbolt.Tx) error {
 			for chunkStart := max(t, floor(from, res.chunkSpan)); chunkStart < t+res.fileSpan && chunkStart <= to; chunkStart += res.chunkSpan {
 				if b := tx.Bucket(bucketKey(chunkStart)); b != nil {
 					if err := b.ForEach(func(k, _ []byte) error { seen[string(k)] = true; return nil }); err != nil {

@@ -18,6 +18,8 @@ const week = int64(7 * 86400)
 // weekStart is the start of a week.
 const weekStart = week * 2977
 
+// pointsOf returns a point for each value, with a minimum one below it and a maximum one above. NaN
+// gives a gap.
 func pointsOf(values ...float32) []chunk.Point {
 	out := make([]chunk.Point, len(values))
 	for i, v := range values {
@@ -40,7 +42,8 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// readPoints returns the points of a series as "second:average ...".
+// readPoints returns the points of a series as "second:average ...", with seconds counted from
+// weekStart.
 func readPoints(t *testing.T, a *archive, res resolution, name string, from, to int64) string {
 	t.Helper()
 	out := ""
@@ -53,6 +56,7 @@ func readPoints(t *testing.T, a *archive, res resolution, name string, from, to 
 	return out
 }
 
+// A merge overwrites stored points, except where the new point is a gap, and a read spans files.
 func TestMergePoints(t *testing.T) {
 	a := openArchive(t.TempDir())
 	nan := float32(math.NaN())
@@ -102,9 +106,10 @@ func (a *archive) oldest(res resolution) int64 {
 	return 0
 }
 
+// An event that is stored twice is returned once, and the newest events are collected across files.
 func TestEvents(t *testing.T) {
 	a := openArchive(t.TempDir())
-	newEvent := func(n uint64) event { return event{n, fmt.Appendf(nil, "n%d", n)} }
+	newEvent := func(n uint64) event { return event{id: n, text: fmt.Appendf(nil, "n%d", n)} }
 	none := func(func(string, []chunk.Point) bool) {}
 	must(t, a.merge(minutes, weekStart, none, newEvent(1), newEvent(2)))
 	must(t, a.merge(minutes, weekStart, none, newEvent(2), newEvent(3)))
@@ -125,6 +130,9 @@ func TestEvents(t *testing.T) {
 	}
 }
 
+// prune deletes expired files, and then the oldest files while the total exceeds the limit. Each
+// file here has 100 bytes. The arguments of prune are the time, how long minutes are kept, and the
+// limit in bytes.
 func TestPrune(t *testing.T) {
 	dir := t.TempDir()
 	now := weekStart + 3*week + 100
@@ -222,7 +230,7 @@ func TestMonthOf500Series(t *testing.T) {
 			}))
 		}
 	}
-	size, _, err := a.prune(weekStart, 1<<40, 1<<40)
+	size, _, err := a.prune(weekStart, 1<<40 /* keep */, 1<<40 /* limit */) // deletes nothing, and returns the size
 	must(t, err)
 	monthBytes := size * 30 / days * 500 / seriesCount
 	t.Logf("500 series, 30 days of minutes: %.1f MiB, %.2f bytes a point of three values", float64(monthBytes)/(1<<20), float64(size)/(seriesCount*1440*days))

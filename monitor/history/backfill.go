@@ -21,7 +21,7 @@ func (h *History) Missing(name string, now int64) []Query {
 		if res == minutes {
 			oldest = now - int64(h.cfg.Keep.Seconds())
 		}
-		pointCounts := map[int64]int64{}
+		pointCounts := map[int64]int64{} // by the start of the chunk
 		err := h.archive.read(res, []string{name}, oldest, now, func(_ int, t int64, _ chunk.Point) { pointCounts[t-t%res.chunkSpan]++ })
 		if err != nil {
 			h.reportFailure(err)
@@ -32,6 +32,7 @@ func (h *History) Missing(name string, now int64) []Query {
 			end += res.chunkSpan // the current day is archived hour by hour
 		}
 		for start := end - res.chunkSpan; start >= oldest; start -= res.chunkSpan {
+			// The query ends with its chunk, or with the last complete hour if that is earlier.
 			to := min(start+res.chunkSpan-1, now-now%tenSeconds.chunkSpan-1)
 			if expected := (to - start + 1) / res.step; expected > 0 && pointCounts[start] < expected/2 {
 				out = append(out, Query{From: start, To: to, Step: res.step})
@@ -52,7 +53,7 @@ func (h *History) Backfill(q Query, start int64, all map[string][]chunk.Point) b
 		res = minutes
 	}
 	names := slices.Sorted(maps.Keys(all))
-	shift := (start - q.From) / res.step
+	shift := (start - q.From) / res.step // the index, within q, of the first copied point
 	// Stored points take precedence, so drop the copied points that would overwrite them.
 	err := h.archive.read(res, names, q.From, q.To, func(i int, t int64, _ chunk.Point) {
 		if j := (t-q.From)/res.step - shift; j >= 0 && j < int64(len(all[names[i]])) {
@@ -61,6 +62,8 @@ func (h *History) Backfill(q Query, start int64, all map[string][]chunk.Point) b
 	})
 	if err == nil {
 		h.mu.Lock()
+		// Charge the transaction's fsyncs to the budget that keeps the history at one fsync a
+		// minute.
 		h.syncBudget -= syncsPerCommit
 		h.stats.syncs.Add(syncsPerCommit)
 		err = h.archive.merge(res, q.From, func(yield func(string, []chunk.Point) bool) {

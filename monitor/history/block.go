@@ -19,7 +19,8 @@ const (
 	maxBlockBytes   = 64 << 20
 )
 
-// block holds the values of all series for some seconds, usually a minute.
+// block holds the values of all series for some seconds, usually a minute. An encoded block is the
+// payload of one frame in the write-ahead log.
 type block struct {
 	start   int64 // unix second of the first value
 	seconds int
@@ -60,7 +61,7 @@ func (e *blockEncoder) encode(dst []byte, b *block) []byte {
 	e.raw = raw
 	out := bytes.NewBuffer(dst)
 	if e.flater == nil {
-		e.flater, _ = flate.NewWriter(out, 5) // fails only for an invalid level
+		e.flater, _ = flate.NewWriter(out, 5 /* compression level */) // fails only for an invalid level
 	} else {
 		e.flater.Reset(out)
 	}

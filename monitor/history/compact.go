@@ -11,8 +11,13 @@ import (
 // file size.
 const syncsPerCommit = 3
 
-// compact archives completed hours, oldest first, as far as syncBudget allows. The first call after
-// a restart ignores the budget, because queries cannot see older hours until they are archived.
+// compact moves completed hours from the log to the archive, oldest first. The caller must hold
+// h.mu.
+//
+// syncBudget is the number of fsyncs that the history may still do, and grows by one each minute.
+// Archiving an hour overdraws it, so compact waits while the debt is a whole transaction or more.
+// The first call after a restart ignores the budget, because queries cannot see older hours until
+// they are archived.
 func (h *History) compact(now int64) error {
 	slices.Sort(h.unarchivedHours)
 	for len(h.unarchivedHours) > 0 && (h.syncBudget > -syncsPerCommit || !h.caughtUp) {

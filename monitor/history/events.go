@@ -30,7 +30,8 @@ func putEvents(tx *bbolt.Tx, all []event) error {
 	return nil
 }
 
-// newestEvents returns the last limit events, oldest first.
+// newestEvents returns the last limit events, oldest first. Events are stored only in the files of
+// the one-minute resolution, which are kept longest.
 func (a *archive) newestEvents(limit int) ([]event, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -43,14 +44,14 @@ func (a *archive) newestEvents(limit int) ([]event, error) {
 		if f.resolution != minutes || len(newest) >= limit {
 			continue
 		}
-		err := a.withFile(minutes, f.start, false, func(tx *bbolt.Tx) error {
+		err := a.withFile(minutes, f.start, false /* write */, func(tx *bbolt.Tx) error {
 			b := tx.Bucket(eventsBucket)
 			if b == nil {
 				return nil
 			}
 			c := b.Cursor()
 			for k, v := c.Last(); k != nil && len(newest) < limit; k, v = c.Prev() {
-				if len(k) == 8 {
+				if len(k) == 8 { // a key is an ID as a uint64
 					newest = append(newest, event{id: binary.BigEndian.Uint64(k), text: slices.Clone(v)})
 				}
 			}

@@ -47,7 +47,7 @@ type History struct {
 	*Ring
 	cfg     Config
 	archive *archive // nil without a directory
-	lock    *os.File
+	lock    *os.File // keeps other processes out of the directory
 
 	mu               sync.Mutex // guards the files and the fields below; held during disk I/O
 	wal              *wal

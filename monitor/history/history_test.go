@@ -31,8 +31,8 @@ func startHistory(t *testing.T, cfg Config, now int64) *testHistory {
 	if err != nil {
 		t.Fatal(err)
 	}
-	started := &testHistory{h, t, now}
-	t.Cleanup(func() { started.stop(false) })
+	started := &testHistory{History: h, t: t, now: now}
+	t.Cleanup(func() { started.stop(false /* clean */) })
 	return started
 }
 
@@ -68,7 +68,7 @@ func (h *testHistory) advance(seconds int) {
 		w.Put([]byte("wave"), wave(h.now))
 		w.Put([]byte("still"), 7)
 		w.Close()
-		if h.now%60 == 3 {
+		if h.now%60 == 3 { // three seconds into each minute, as Run does
 			h.WriteMinute(h.now)
 		}
 	}
@@ -108,16 +108,18 @@ func (h *testHistory) expect(q Query, from, to int64, tolerance float64) {
 	}
 }
 
+// Queries return the recorded values whether they come from memory, from either resolution on disk,
+// or from several of them.
 func TestEveryResolution(t *testing.T) {
 	h := startHistory(t, Config{Dir: t.TempDir()}, epoch)
 	h.advance(3*3600 + 200)
 	for _, q := range []Query{
-		{h.now - 299, h.now, 1},
-		{h.now - 3600, h.now, 1},
-		{h.now - 3600, h.now, 7},
-		{h.now - 3*3600, h.now, 10},
-		{epoch, h.now, 60},
-		{epoch - 7200, h.now, 600},
+		{From: h.now - 299, To: h.now, Step: 1},
+		{From: h.now - 3600, To: h.now, Step: 1},
+		{From: h.now - 3600, To: h.now, Step: 7},
+		{From: h.now - 3*3600, To: h.now, Step: 10},
+		{From: epoch, To: h.now, Step: 60},
+		{From: epoch - 7200, To: h.now, Step: 600},
 	} {
 		h.expect(h.Fit(q), epoch+1, h.now, 0.001)
 	}
@@ -129,15 +131,17 @@ func TestEveryResolution(t *testing.T) {
 	}
 }
 
+// Fit clamps a query to the stored period, and rounds it to the resolution that is stored for its
+// start.
 func TestFit(t *testing.T) {
 	h := startHistory(t, Config{Dir: t.TempDir(), Keep: 48 * time.Hour}, epoch+86400)
 	h.advance(10)
 	for _, tc := range []struct{ q, want Query }{
-		{Query{h.now - 5, h.now, 1}, Query{h.now - 5, h.now, 1}},
-		{Query{h.now - 5, h.now + 99, 0}, Query{h.now - 5, h.now, 1}},
-		{Query{h.now - 3600, h.now, 1}, Query{h.now - 3600 - (h.now-3600)%10, h.now, 10}},
-		{Query{h.now - 90000, h.now, 30}, Query{h.now - 90000 - (h.now-90000)%60, h.now, 60}},
-		{Query{-5, h.now, 600}, Query{h.now - 172800 - (h.now-172800)%600, h.now, 600}},
+		{Query{From: h.now - 5, To: h.now, Step: 1}, Query{From: h.now - 5, To: h.now, Step: 1}},
+		{Query{From: h.now - 5, To: h.now + 99, Step: 0}, Query{From: h.now - 5, To: h.now, Step: 1}},
+		{Query{From: h.now - 3600, To: h.now, Step: 1}, Query{From: h.now - 3600 - (h.now-3600)%10, To: h.now, Step: 10}},
+		{Query{From: h.now - 90000, To: h.now, Step: 30}, Query{From: h.now - 90000 - (h.now-90000)%60, To: h.now, Step: 60}},
+		{Query{From: -5, To: h.now, Step: 600}, Query{From: h.now - 172800 - (h.now-172800)%600, To: h.now, Step: 600}},
 	} {
 		if got := h.Fit(tc.q); got != tc.want {
 			t.Errorf("Fit(%+v) = %+v, want %+v", tc.q, got, tc.want)
@@ -145,7 +149,7 @@ func TestFit(t *testing.T) {
 	}
 	memory := startHistory(t, Config{}, epoch)
 	memory.advance(10)
-	if got := memory.Fit(Query{0, memory.now, 1}); got.From != epoch {
+	if got := memory.Fit(Query{From: 0, To: memory.now, Step: 1}); got.From != epoch {
 		t.Errorf("memory begins %+d", got.From-epoch)
 	}
 	if memory.OnDisk() || memory.Reach() != memory.Span() {
@@ -153,16 +157,17 @@ func TestFit(t *testing.T) {
 	}
 }
 
+// A clean stop loses nothing, and the seconds until the next start are gaps.
 func TestSurvivesARestart(t *testing.T) {
 	dir := t.TempDir()
 	h := startHistory(t, Config{Dir: dir}, epoch)
 	h.advance(5*3600 + 1234)
-	h.stop(true)
+	h.stop(true /* clean */)
 	next := startHistory(t, Config{Dir: dir}, h.now+5)
 	next.advance(30)
-	next.expect(next.Fit(Query{h.now - 3000, h.now, 1}), epoch+1, h.now, 0.001)
-	next.expect(next.Fit(Query{epoch, h.now, 60}), epoch+1, h.now, 0.001)
-	if got, _ := next.Points([]string{"wave"}, Query{h.now + 1, h.now + 5, 1}); !got[0][0].Empty() {
+	next.expect(next.Fit(Query{From: h.now - 3000, To: h.now, Step: 1}), epoch+1, h.now, 0.001)
+	next.expect(next.Fit(Query{From: epoch, To: h.now, Step: 60}), epoch+1, h.now, 0.001)
+	if got, _ := next.Points([]string{"wave"}, Query{From: h.now + 1, To: h.now + 5, Step: 1}); !got[0][0].Empty() {
 		t.Errorf("seconds while it was stopped: %v", got[0])
 	}
 }
@@ -172,23 +177,25 @@ func TestSurvivesAKill(t *testing.T) {
 	dir := t.TempDir()
 	h := startHistory(t, Config{Dir: dir}, epoch)
 	h.advance(3600 + 59*60 + 50)
-	h.stop(false)
+	h.stop(false /* clean */)
 	written := h.now - h.now%60 - 1
 	next := startHistory(t, Config{Dir: dir}, h.now+600) // in the next hour: the last one is archived
-	next.expect(next.Fit(Query{written - 3000, written, 1}), epoch+1, written, 0.001)
+	next.expect(next.Fit(Query{From: written - 3000, To: written, Step: 1}), epoch+1, written, 0.001)
 	next.advance(120)
-	next.stop(false)
+	next.stop(false /* clean */)
 	late := startHistory(t, Config{Dir: dir}, h.now+5*3600) // beyond the hour in memory
 	late.advance(1)
 	late.WriteMinute(late.now)
-	late.expect(late.Fit(Query{epoch, written, 10}), epoch+1, written, 0.001)
+	late.expect(late.Fit(Query{From: epoch, To: written, Step: 10}), epoch+1, written, 0.001)
 }
 
+// A torn or corrupt log costs only the frames from the damage onward, and the history keeps
+// working.
 func TestDamagedLog(t *testing.T) {
 	dir := t.TempDir()
 	h := startHistory(t, Config{Dir: dir}, epoch)
 	h.advance(600)
-	h.stop(false)
+	h.stop(false /* clean */)
 	logs, _ := filepath.Glob(filepath.Join(dir, "head-*.log"))
 	if len(logs) != 1 {
 		t.Fatalf("logs %q", logs)
@@ -201,13 +208,13 @@ func TestDamagedLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	next := startHistory(t, Config{Dir: dir}, h.now+1)
-	next.expect(next.Fit(Query{epoch + 60, h.now, 1}), epoch+60, h.now-121, 0.001)
+	next.expect(next.Fit(Query{From: epoch + 60, To: h.now, Step: 1}), epoch+60, h.now-121, 0.001)
 	next.advance(300) // appended after the last complete frame
-	next.stop(false)
+	next.stop(false /* clean */)
 	third := startHistory(t, Config{Dir: dir}, next.now+1)
-	third.expect(third.Fit(Query{h.now + 60, next.now, 1}), h.now+60, next.now-63, 0.001)
+	third.expect(third.Fit(Query{From: h.now + 60, To: next.now, Step: 1}), h.now+60, next.now-63, 0.001)
 
-	third.stop(false)
+	third.stop(false /* clean */)
 	b, err := os.ReadFile(logs[0])
 	if err != nil {
 		t.Fatal(err)
@@ -229,7 +236,7 @@ func TestDirectoryInUse(t *testing.T) {
 	if _, err := Open(Config{Dir: dir}, time.Unix(epoch, 0)); !errors.Is(err, ErrInUse) {
 		t.Errorf("opened twice: %v", err)
 	}
-	h.stop(true)
+	h.stop(true /* clean */)
 	startHistory(t, Config{Dir: dir}, epoch)
 	if _, err := Open(Config{Dir: "/dev/null/x"}, time.Unix(epoch, 0)); err == nil || !strings.Contains(err.Error(), "/dev/null") {
 		t.Errorf("a directory that cannot be created: %v", err)
@@ -250,6 +257,7 @@ func TestAtMostOneSyncAMinute(t *testing.T) {
 	}
 }
 
+// Writing pauses while the disk is nearly full, and resumes only once there is clearly more space.
 func TestNearlyFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	free := int64(10 << 30)
@@ -265,7 +273,7 @@ func TestNearlyFullDisk(t *testing.T) {
 	if full.Frames != before.Frames || !strings.Contains(full.Problem, "MiB left") {
 		t.Errorf("wrote to a disk that is nearly full: %+v, then %+v", before, full)
 	}
-	h.expect(h.Fit(Query{epoch + 1, h.now, 1}), epoch+1, h.now, 1e-6) // memory has all of it
+	h.expect(h.Fit(Query{From: epoch + 1, To: h.now, Step: 1}), epoch+1, h.now, 1e-6) // memory has all of it
 	free = 1<<30 + 1<<20
 	h.advance(60)
 	if s := h.Stats(); s.Frames != before.Frames {
@@ -278,6 +286,8 @@ func TestNearlyFullDisk(t *testing.T) {
 	}
 }
 
+// Events and saved state survive a crash, even after the log files that first held them are
+// deleted.
 func TestEventsAndState(t *testing.T) {
 	dir := t.TempDir()
 	h := startHistory(t, Config{Dir: dir}, epoch)
@@ -288,7 +298,7 @@ func TestEventsAndState(t *testing.T) {
 	h.SaveState(h.now, 'a', []byte("second"))
 	h.SaveState(h.now, 'b', []byte("other"))
 	h.flushQueue()
-	h.stop(false)
+	h.stop(false /* clean */)
 	next := startHistory(t, Config{Dir: dir}, h.now+1)
 	if got := string(next.State('a')) + string(next.State('b')) + string(next.State('c')); got != "secondother" {
 		t.Errorf("kept %q", got)
@@ -297,7 +307,7 @@ func TestEventsAndState(t *testing.T) {
 	next.advance(5 * 3600) // over several log files
 	add(next, 3)
 	next.flushQueue()
-	next.stop(false)
+	next.stop(false /* clean */)
 	last := startHistory(t, Config{Dir: dir}, next.now+1)
 	if got := fmt.Sprintf("%s", last.Events()); got != "[event 1 event 2 event 3]" {
 		t.Errorf("events %s", got)
@@ -327,11 +337,11 @@ func TestLateSeconds(t *testing.T) {
 	}
 	h.RewriteSeconds(from, to)
 	h.advance(600)
-	h.stop(false)
+	h.stop(false /* clean */)
 	late := startHistory(t, Config{Dir: dir}, epoch+6*3600)
 	late.advance(1)
 	late.WriteMinute(late.now)
-	got, err := late.Points([]string{"late"}, Query{from, to, 10})
+	got, err := late.Points([]string{"late"}, Query{From: from, To: to, Step: 10})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -340,7 +350,7 @@ func TestLateSeconds(t *testing.T) {
 			t.Fatalf("point %d of the late seconds is %v", i, p)
 		}
 	}
-	late.expect(Query{epoch, to, 60}, epoch+1, to, 0.001)
+	late.expect(Query{From: epoch, To: to, Step: 60}, epoch+1, to, 0.001)
 }
 
 // If bbolt cannot read a file, only that file is lost.
@@ -348,7 +358,7 @@ func TestDamagedArchive(t *testing.T) {
 	dir := t.TempDir()
 	h := startHistory(t, Config{Dir: dir}, epoch)
 	h.advance(2*3600 + 60)
-	h.stop(true)
+	h.stop(true /* clean */)
 	files, _ := filepath.Glob(filepath.Join(dir, "1m-*.db"))
 	if len(files) != 1 {
 		t.Fatalf("files %q", files)
@@ -358,7 +368,7 @@ func TestDamagedArchive(t *testing.T) {
 		"empty":            func([]byte) []byte { return []byte{} },
 		"not a bbolt file": func([]byte) []byte { return slices.Repeat([]byte("x"), 1<<16) },
 		"zeros after the meta pages": func(b []byte) []byte {
-			clear(b[2*16384:])
+			clear(b[2*boltPageSize:])
 			return b
 		},
 	} {
@@ -374,12 +384,13 @@ func TestDamagedArchive(t *testing.T) {
 		if s := restarted.Stats(); s.Problem != "" || s.Seals == 0 {
 			t.Errorf("%s: %+v", name, s)
 		}
-		restarted.expect(Query{restarted.now - 3000, restarted.now, 60}, epoch+1, restarted.now, 0.001)
-		restarted.stop(true)
+		restarted.expect(Query{From: restarted.now - 3000, To: restarted.now, Step: 60}, epoch+1, restarted.now, 0.001)
+		restarted.stop(true /* clean */)
 		h.now = restarted.now
 	}
 }
 
+// Recording continues after the clock has jumped forward or back.
 func TestHistoryClockJumps(t *testing.T) {
 	h := startHistory(t, Config{Dir: t.TempDir()}, epoch)
 	h.advance(300)
@@ -390,5 +401,5 @@ func TestHistoryClockJumps(t *testing.T) {
 	if s := h.Stats(); s.Problem != "" {
 		t.Errorf("problem %q", s.Problem)
 	}
-	h.expect(h.Fit(Query{h.now - 100, h.now, 1}), h.now-200, h.now, 1e-6)
+	h.expect(h.Fit(Query{From: h.now - 100, To: h.now, Step: 1}), h.now-200, h.now, 1e-6)
 }

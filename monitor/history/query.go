@@ -21,9 +21,9 @@ func (h *History) Fit(q Query) Query {
 	q.To = min(q.To, newest)
 	unit := int64(1)
 	switch {
-	case q.From >= oldest || h.archive == nil:
+	case q.From >= oldest || h.archive == nil: // memory only
 		q.From = max(q.From, oldest)
-	case q.From >= newest-tenSeconds.fileSpan:
+	case q.From >= newest-tenSeconds.fileSpan: // within the last day
 		unit = tenSeconds.step
 	default:
 		q.From = max(q.From, newest-int64(h.cfg.Keep.Seconds()))

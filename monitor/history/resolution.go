@@ -6,7 +6,9 @@ import (
 	"strings"
 )
 
-// resolution describes one of the resolutions at which the archive stores points.
+// resolution describes one of the resolutions at which the archive stores points. A point is the
+// minimum, average and maximum of a period, and a chunk is a run of points of one series that is
+// compressed as a unit.
 type resolution struct {
 	name      string
 	step      int64 // seconds covered by a point
@@ -47,6 +49,7 @@ func parseFileName(name string) (res resolution, start int64, ok bool) {
 		if !hasPrefix || !isDB {
 			continue
 		}
+		// The bounds keep the multiplication from overflowing.
 		if n, err := strconv.ParseInt(number, 10, 64); err == nil && n > -1<<40 && n < 1<<40 {
 			return res, n * res.fileSpan, true
 		}

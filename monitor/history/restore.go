@@ -9,7 +9,8 @@ import (
 // maxEvents is the number of events that are loaded at a start.
 const maxEvents = 2000
 
-// restore loads the last hour into the ring and finds hours that are not archived.
+// restore replays the write-ahead log. It loads the values of the last hour into the ring, along
+// with the events and the saved state, and notes the hours that may not be archived yet.
 func (h *History) restore(now int64) error {
 	hours, err := h.wal.hours()
 	if err != nil {
@@ -21,15 +22,15 @@ func (h *History) restore(now int64) error {
 		}
 		err := h.wal.read(hour, func(kind byte, payload []byte) error {
 			switch kind {
-			case kindBlock:
+			case kindBlock: // the values of all series for up to a minute
 				if b, err := decodeBlock(payload); err == nil {
 					fillRing(h.Ring, b)
 				}
-			case kindEvent:
+			case kindEvent: // the ID as a uvarint, then the text
 				if id, used := binary.Uvarint(payload); used > 0 {
 					h.unarchivedEvents = append(h.unarchivedEvents, event{id: id, text: slices.Clone(payload[used:])})
 				}
-			case kindState:
+			case kindState: // a tag of one byte, then the value
 				if len(payload) > 0 {
 					h.queue.state[payload[0]] = slices.Clone(payload[1:])
 				}
@@ -58,7 +59,7 @@ func fillRing(r *Ring, b *block) {
 // readHour reads an hour of the log into a separate ring.
 func (h *History) readHour(hour int64) *Ring {
 	r := NewRing(secondsPerHour + 2*secondsPerMinute)
-	r.Begin(hour + secondsPerHour - 1).Close()
+	r.Begin(hour + secondsPerHour - 1).Close() // set the newest second, because Fill ignores later ones
 	err := h.wal.read(hour, func(kind byte, payload []byte) error {
 		if kind == kindBlock {
 			if b, err := decodeBlock(payload); err == nil {

@@ -23,9 +23,9 @@ type Ring struct {
 
 	mu         sync.RWMutex
 	series     map[string]*ringSeries
-	first      int64 // the unix second of the first value; 0 if there is none yet
-	last       int64 // newest unix second
-	generation uint64
+	first      int64  // the unix second of the first value; 0 if there is none yet
+	last       int64  // newest unix second
+	generation uint64 // incremented whenever a series appears or disappears
 }
 
 // ringSeries holds the values of one series. Second t is at position t % span, and the positions
@@ -49,8 +49,8 @@ func (r *Ring) Span() int64 { return r.span }
 
 // Writer writes the values of one second. It holds the ring's lock until Close.
 type Writer struct {
-	r *Ring
-	t int64
+	ring   *Ring
+	second int64
 }
 
 // Begin starts writing unix second t. If t is not after the newest second, existing values are
@@ -76,7 +76,7 @@ func (r *Ring) Begin(t int64) Writer {
 		}
 		r.last = t
 	}
-	return Writer{r, t}
+	return Writer{ring: r, second: t}
 }
 
 // Rewind deletes the seconds from t onward, which were recorded while the clock was ahead. Without
@@ -90,6 +90,7 @@ func (r *Ring) Rewind(t int64) {
 	for _, s := range r.series {
 		s.clear(t, r.last, r.span)
 		s.newestValue = r.valueAt(s, t-1)
+		// If the new last second, t-1, is a gap, newestSecond must lie before it.
 		if isGap(s.newestValue) {
 			s.newestSecond = min(s.newestSecond, t-2)
 		}
@@ -99,6 +100,7 @@ func (r *Ring) Rewind(t int64) {
 	r.first = min(r.first, r.last)
 }
 
+// reset deletes all series and starts again at second t.
 func (r *Ring) reset(t int64) {
 	if r.last == 0 {
 		return
@@ -141,7 +143,7 @@ func (w Writer) Put(key []byte, v float64) {
 	if isGap(kept) || math.IsInf(float64(kept), 0) {
 		return
 	}
-	r := w.r
+	r := w.ring
 	s := r.series[string(key)]
 	if s == nil {
 		s = r.addSeries(string(key))
@@ -149,9 +151,9 @@ func (w Writer) Put(key []byte, v float64) {
 			return
 		}
 	}
-	*s.slot(w.t, r.span) = kept
-	if w.t >= s.newestSecond {
-		s.newestSecond, s.newestValue = w.t, kept
+	*s.slot(w.second, r.span) = kept
+	if w.second >= s.newestSecond {
+		s.newestSecond, s.newestValue = w.second, kept
 	}
 }
 
@@ -207,7 +209,7 @@ func (r *Ring) Fill(name string, start int64, values []float32) {
 }
 
 // Close ends the second and releases the lock.
-func (w Writer) Close() { w.r.mu.Unlock() }
+func (w Writer) Close() { w.ring.mu.Unlock() }
 
 // Names returns the series that match any of the patterns, sorted. Without patterns it
 // returns all.

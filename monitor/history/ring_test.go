@@ -16,12 +16,14 @@ func init() {
 	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the flag is given
 }
 
+// put records one value of a series at unix second t.
 func put(r *Ring, t int64, name string, v float64) {
 	w := r.Begin(t)
 	w.Put([]byte(name), v)
 	w.Close()
 }
 
+// Range combines seconds into points with their minimum, average and maximum.
 func TestRange(t *testing.T) {
 	r := NewRing(600)
 	for i := range int64(10) {
@@ -43,6 +45,7 @@ func TestRange(t *testing.T) {
 	}
 }
 
+// Seconds without a value are gaps, and a series without any value left is dropped.
 func TestGaps(t *testing.T) {
 	r := NewRing(300)
 	put(r, 1000, "a", 1)
@@ -174,6 +177,8 @@ func TestLargeValues(t *testing.T) {
 
 // After Rewind, the newest value is the value that was written last, and later seconds are gaps.
 func TestClockSetBack(t *testing.T) {
+	// The ring holds 300 seconds, so going back by 299 leaves no earlier value. Series a has the
+	// value t-1000 at second t.
 	for _, back := range []int64{1, 40, 299} {
 		r := NewRing(300)
 		for i := range int64(400) {

@@ -18,11 +18,15 @@ import (
 // secondsPerHour is the length of a log file.
 const secondsPerHour = 3600
 
-// kindBlock marks frames with a block; see writer.go for the other kinds.
+// kindBlock marks a frame that holds a block, which is the values of all series for up to a minute.
+// The other kinds of frames hold an event or saved state.
 const kindBlock byte = 1
 
+// A frame is a header (the size of the payload in 4 bytes, then the kind), the payload, and a
+// checksum of the kind and the payload.
 const (
 	frameHeaderSize   = 5
+	frameKindOffset   = frameHeaderSize - 1
 	frameChecksumSize = 4
 	maxFrame          = 16 << 20
 )
@@ -86,7 +90,7 @@ func (l *wal) append(now int64, kind byte, payload []byte) error {
 	frame := make([]byte, 0, frameHeaderSize+len(payload)+frameChecksumSize)
 	frame = binary.LittleEndian.AppendUint32(frame, uint32(len(payload)))
 	frame = append(append(frame, kind), payload...)
-	frame = binary.LittleEndian.AppendUint32(frame, crc32.Checksum(frame[frameHeaderSize-1:], crcTable))
+	frame = binary.LittleEndian.AppendUint32(frame, crc32.Checksum(frame[frameKindOffset:], crcTable))
 	if n, err := l.file.WriteAt(frame, l.size); err != nil {
 		if n > 0 {
 			err = errors.Join(err, l.file.Truncate(l.size)) // a full disk may have accepted part of the frame
@@ -172,11 +176,11 @@ func readFrames(f io.ReadSeeker, fn func(kind byte, payload []byte) error) (size
 			return size, nil
 		}
 		payload, sum := body[:n], body[n:]
-		crc := crc32.Update(crc32.Checksum(header[frameHeaderSize-1:], crcTable), crcTable, payload)
+		crc := crc32.Update(crc32.Checksum(header[frameKindOffset:], crcTable), crcTable, payload)
 		if crc != binary.LittleEndian.Uint32(sum) {
 			return size, nil
 		}
-		if err := fn(header[frameHeaderSize-1], payload); err != nil {
+		if err := fn(header[frameKindOffset], payload); err != nil {
 			return size, err
 		}
 		size += frameHeaderSize + int64(n) + frameChecksumSize

@@ -21,6 +21,7 @@ func sampleBlock() *block {
 	}
 }
 
+// sameBlock compares two blocks, allowing for the rounding of stored values.
 func sameBlock(a, b *block) bool {
 	if a.start != b.start || a.seconds != b.seconds || !slices.Equal(a.names, b.names) || len(a.values) != len(b.values) {
 		return false
@@ -43,6 +44,7 @@ func TestBlockRoundTrip(t *testing.T) {
 	}
 }
 
+// A truncated block, and a block with an overlong name, are rejected.
 func TestMalformedBlocks(t *testing.T) {
 	var e blockEncoder
 	good := e.encode(nil, sampleBlock())
@@ -74,7 +76,7 @@ func FuzzDecodeBlock(f *testing.F) {
 	})
 }
 
-// framesOf returns the frames of an hour as text.
+// framesOf returns the frames of an hour as "kind:payload ...".
 func framesOf(t *testing.T, l *wal, hour int64) string {
 	t.Helper()
 	var out []string
@@ -88,6 +90,8 @@ func framesOf(t *testing.T, l *wal, hour int64) string {
 	return strings.Join(out, " ")
 }
 
+// Frames go into the file of their hour and are read back in order. The arguments of append are the
+// unix second, the kind of the frame, and its payload.
 func TestLog(t *testing.T) {
 	dir := t.TempDir()
 	l := openWAL(dir)
@@ -155,7 +159,7 @@ func TestTornAtEveryByte(t *testing.T) {
 	path := filepath.Join(dir, "head-0.log")
 	content, err := os.ReadFile(path)
 	must(t, err)
-	frameEnds := []int{0, 12, 24, 38}
+	frameEnds := []int{0, 12, 24, 38} // a frame is 9 bytes longer than its payload
 	if len(content) != frameEnds[3] {
 		t.Fatalf("%d bytes", len(content))
 	}

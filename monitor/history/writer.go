@@ -23,6 +23,7 @@ func (h *History) WriteMinute(now int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.drainQueue()
+	// Each minute earns one fsync. Unused fsyncs are not saved up, but a debt is paid off.
 	h.syncBudget = min(h.syncBudget+1, 1)
 	currentMinute := now - now%secondsPerMinute
 	// After a start, or after the clock has jumped, continue with the previous or the current
@@ -99,6 +100,7 @@ func (h *History) RewriteSeconds(from, to int64) {
 			h.reportFailure(err)
 			return
 		}
+		// A completed hour has changed, so it must be archived again.
 		if hour := t - t%secondsPerHour; hour+secondsPerHour <= h.nextMinute && !slices.Contains(h.unarchivedHours, hour) {
 			h.unarchivedHours = append(h.unarchivedHours, hour)
 		}
@@ -107,10 +109,10 @@ func (h *History) RewriteSeconds(from, to int64) {
 
 // frame is a log frame that is queued for writing.
 type frame struct {
-	at      int64
+	at      int64 // unix second; it selects the log file
 	kind    byte
 	payload []byte
-	event   event
+	event   event // the payload before encoding, if kind is kindEvent
 }
 
 // AddEvent stores an event that happened at unix second now. IDs must increase. AddEvent does not

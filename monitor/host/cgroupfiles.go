@@ -14,6 +14,8 @@ type cgroupFile struct {
 	parse      func([]byte, *Container)
 }
 
+// cgroupFilesV2 lists the files of a version 2 cgroup as controller, name and parser. The three
+// pressure files must come last, for cgroupFilesHybrid.
 var cgroupFilesV2 = []cgroupFile{
 	{"", "cpu.stat", parseCPUStatV2},
 	{"", "cpu.max", parseCPUMaxV2},
@@ -85,6 +87,8 @@ func parseCPUStatV2(b []byte, c *Container) {
 	}, c)
 }
 
+// parseCPUMaxV2 parses "QUOTA PERIOD" into a number of cores. The quota is "max" if there is no
+// limit.
 func parseCPUMaxV2(b []byte, c *Container) {
 	line, _ := scan.Line(b)
 	quota, rest := scan.Field(line)
@@ -195,6 +199,8 @@ func parseContainerNet(b []byte, c *Container) {
 			continue
 		}
 		var rx, tx, rxDrop, txDrop, skip uint64
+		// There are eight receive columns, then the transmit columns. Both begin with bytes,
+		// packets, errors and drops.
 		for _, f := range [...]*uint64{
 			&rx, &skip, &skip, &rxDrop, &skip, &skip, &skip, &skip, &tx, &skip, &skip, &txDrop,
 		} {

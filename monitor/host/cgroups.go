@@ -38,20 +38,21 @@ type cgroupReader struct {
 	proc, root string // <HostProc> and <HostSys>/fs/cgroup
 	mode       CgroupMode
 	open       []*cgroup // sorted by ID
-	watch      treeWatch
-	reads      int
+	watch      treeWatch // reports new and removed cgroups
+	reads      int       // calls of read since the last scan
 }
 
 // cgroup is the cgroup of one container.
 type cgroup struct {
-	Container // ID, Path and Engine only
-	dir       string
+	Container        // ID, Path and Engine only
+	dir       string // relative to the root of a hierarchy
 	sources   []cgroupSource
-	net       scan.File
-	hasNet    bool
-	netTries  int
+	net       scan.File // net/dev of the container's first process
+	hasNet    bool      // net is open
+	netTries  int       // attempts to open net
 }
 
+// cgroupSource is an open file of a cgroup, with its parser.
 type cgroupSource struct {
 	file  scan.File
 	parse func([]byte, *Container)
@@ -110,7 +111,7 @@ func (g *cgroupReader) hierarchy() string {
 func (g *cgroupReader) rescan() {
 	var found []*cgroup
 	root := g.hierarchy()
-	g.walk(root, "", "", 0, &found)
+	g.walk(root, "" /* rel */, "" /* parent */, 0 /* depth */, &found)
 	slices.SortFunc(found, func(a, b *cgroup) int { return cmp.Compare(a.ID, b.ID) })
 	known := make(map[string]*cgroup, len(g.open))
 	for _, c := range g.open {

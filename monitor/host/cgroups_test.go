@@ -7,6 +7,11 @@ import (
 	"testing"
 )
 
+// The fixtures machineV1, machineV2 and machineHybrid are recorded copies of /proc and /sys, which
+// their method write puts into a temporary directory. Each has a Docker container (dockerID), and
+// machineV2 also has a Kubernetes container (podID).
+// The same container is read with the same values in every cgroup layout, as far as the fixtures
+// agree.
 func TestCgroupLayouts(t *testing.T) {
 	full := Container{
 		ID: dockerID, Engine: "docker",
@@ -51,6 +56,7 @@ func TestCgroupLayouts(t *testing.T) {
 	}
 }
 
+// The next read notices a container that has exited or started.
 func TestContainersStartAndExit(t *testing.T) {
 	proc, sys := machineV2.write(t)
 	g := newCgroupReader(proc, sys)

@@ -7,6 +7,8 @@ import (
 	"testing"
 )
 
+// The cgroup names of each engine are recognized. An empty id means that the cgroup is no
+// container. dockerID and podID are IDs of 64 hex digits.
 func TestParseCgroupName(t *testing.T) {
 	for _, tc := range []struct{ parent, name, id, engine string }{
 		{"docker", dockerID, dockerID, "docker"},
@@ -31,6 +33,7 @@ func TestParseCgroupName(t *testing.T) {
 	}
 }
 
+// No parser of a cgroup file panics, whatever the input.
 func FuzzCgroupFiles(f *testing.F) {
 	for path, content := range readTree("cgroup-v1", "cgroup-v2") {
 		if strings.HasPrefix(path, "sys/") {
@@ -49,6 +52,7 @@ func FuzzCgroupFiles(f *testing.F) {
 	})
 }
 
+// A process finds the ID of its own container in its mountinfo or cgroup file.
 func TestOwnContainer(t *testing.T) {
 	id := dockerID
 	writeProcessDir := func(mountinfo, group string) string {

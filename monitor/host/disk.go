@@ -19,7 +19,7 @@ type Disk struct {
 	InFlight                  uint64 // operations in progress
 	BusyMS                    uint64 // time with at least one operation
 	WeightedMS                uint64 // BusyMS multiplied by the operations in flight
-	layer                     layer
+	layer                     layer  // physical disk, partition or logical volume, according to /sys
 }
 
 // ParseDisks reads /proc/diskstats into dst, whose elements it reuses. It skips devices without
@@ -109,7 +109,7 @@ func recordDisks(r *series.Recorder, old, now *Sample, dt float64) {
 		}
 		diskRead := SectorSize * series.Rate(o.ReadSectors, n.ReadSectors, dt)
 		diskWrite := SectorSize * series.Rate(o.WriteSectors, n.WriteSectors, dt)
-		busy := min(series.Rate(o.BusyMS, n.BusyMS, dt)/10, 100)
+		busy := min(series.Rate(o.BusyMS, n.BusyMS, dt)/10, 100) // milliseconds per second, as a percentage
 		ops := series.Increase(o.Reads, n.Reads) + series.Increase(o.Writes, n.Writes)
 		wait := series.Ratio(series.Increase(o.ReadMS, n.ReadMS)+series.Increase(o.WriteMS, n.WriteMS), ops)
 		r.Put(diskRead, "disk", n.Name, "read")

@@ -38,7 +38,7 @@ func NewContainerEngine(path string) *ContainerEngine {
 		return (&net.Dialer{}).DialContext(ctx, "unix", path)
 	}
 	// Requests are rare, so an idle connection would only time out.
-	return &ContainerEngine{path, http.Client{Timeout: engineTimeout, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
+	return &ContainerEngine{path: path, client: http.Client{Timeout: engineTimeout, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
 }
 
 // Present reports whether the socket exists.

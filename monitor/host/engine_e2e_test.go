@@ -32,6 +32,8 @@ func TestRealEngine(t *testing.T) {
 	}
 }
 
+// The client reports a missing socket, and lists containers through a real Unix socket once a fake
+// engine listens on it.
 func TestEngineOnUnixSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	e := NewContainerEngine(path)

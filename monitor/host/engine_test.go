@@ -28,18 +28,21 @@ func fakeEngine(t *testing.T, status int, body string) *ContainerEngine {
 	return e
 }
 
+// A container's own name wins over the name that a legacy link gives it, and names and labels may
+// be missing.
 func TestEngineContainers(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		e := fakeEngine(t, 200, `[
 		{"Id":"aa","Names":["/web/db","/db"],"Image":"redis:7","Labels":{"com.docker.compose.service":"store","x":"y"},"State":"running"},
 		{"Id":"bb","Names":[],"Image":"sha256:1","Labels":null}]`)
 		got, err := e.Containers(t.Context())
-		if err != nil || len(got) != 2 || got["aa"] != (EngineContainer{"db", "redis:7", "store"}) || got["bb"] != (EngineContainer{"", "sha256:1", ""}) {
+		if err != nil || len(got) != 2 || got["aa"] != (EngineContainer{Name: "db", Image: "redis:7", Service: "store"}) || got["bb"] != (EngineContainer{Image: "sha256:1"}) {
 			t.Errorf("containers %+v, %v", got, err)
 		}
 	})
 }
 
+// Each bad response gives an error that contains the key of its row.
 func TestEngineErrors(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		for want, e := range map[string]*ContainerEngine{

@@ -4,6 +4,8 @@ import (
 	"testing"
 )
 
+// No parser of a /proc file panics or returns a malformed entry, whatever the input. The seeds are
+// the files of the recorded machine in testdata.
 func FuzzHostFiles(f *testing.F) {
 	for _, content := range machine {
 		f.Add([]byte(content))

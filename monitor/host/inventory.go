@@ -58,7 +58,7 @@ func (r Roots) Inventory(ctx context.Context) Inventory {
 	if c, err := cpu.InfoWithContext(ctx); err == nil && len(c) > 0 {
 		inv.CPU = strings.Join(strings.Fields(c[0].ModelName), " ")
 	}
-	if n, err := cpu.CountsWithContext(ctx, true); err == nil {
+	if n, err := cpu.CountsWithContext(ctx, true /* logical */); err == nil {
 		inv.Cores = n
 	}
 	return inv

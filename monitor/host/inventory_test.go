@@ -7,6 +7,9 @@ import (
 	"testing"
 )
 
+// The expected values in this file come from machine, the recorded /proc and /sys in
+// testdata/machine.txtar. Its method write puts the files into a temporary directory.
+// Only file systems on local disks are listed, and octal escapes in their paths are decoded.
 func TestMounts(t *testing.T) {
 	got := parseMounts(machine["proc/1/mountinfo"])
 	want := []mount{
@@ -25,6 +28,8 @@ func TestMounts(t *testing.T) {
 	}
 }
 
+// Without Roots.Root, the file systems can be measured only through the root directory of process
+// 1.
 func TestSpacesSeenFromAContainer(t *testing.T) {
 	proc, sys := machine.write(t)
 	if all, err := (Roots{Proc: proc, Sys: sys}).Spaces(); err == nil {
@@ -55,6 +60,7 @@ func TestSpaceUsed(t *testing.T) {
 	}
 }
 
+// A chip is named after its bus and device if it has a device link, and otherwise by its name file.
 func TestTemperatures(t *testing.T) {
 	proc, sys := machine.write(t)
 	device := filepath.Join(sys, "devices/platform/coretemp.0")

@@ -12,7 +12,8 @@ import (
 
 // stackedMachine returns a sample of a machine that writes to a logical volume on a partition of a
 // disk, and sends through a bridge over a bond of two network cards. One of its four cores is
-// offline.
+// offline. The sample is taken at second step. In each second, the machine writes 1 MiB (2048
+// sectors) and receives and sends 1000 bytes.
 func stackedMachine(t *testing.T, step int) Sample {
 	t.Helper()
 	f := tree{"proc/1/x": "", "proc/stat": fmt.Sprintf("cpu %d 0 0 %d\ncpu0 %d 0 0 %d\ncpu1 0 0 0 %d\ncpu3 0 0 0 %d\n", step*50, step*250, step*50, step*50, step*100, step*100)}
@@ -41,6 +42,7 @@ func stackedMachine(t *testing.T, step int) Sample {
 func TestStackedDevices(t *testing.T) {
 	old, now := stackedMachine(t, 1), stackedMachine(t, 2)
 	ring := recorded(t, func(r *series.Recorder) { Record(r, &old, &now) })
+	// A name that starts with "-" must have no value.
 	expect(t, ring, map[string]float64{
 		"disk.write": 1 << 20, "disk.dm-0.write": 1 << 20, "disk.sda1.write": 1 << 20, "-disk.zram0.write": 0, "net.rx": 1000, "net.tx": 1000, "net.br0.rx": 1000,
 		"cpu.core.0": 50, "-cpu.core.2": 0, "cpu.core.3": 0,
@@ -56,6 +58,7 @@ func TestStackedDevices(t *testing.T) {
 	}
 }
 
+// A disk that is mounted at a container engine's directory is listed, but mounts below it are not.
 func TestMountsOfEngines(t *testing.T) {
 	var points []string
 	for _, m := range parseMounts(`1 0 8:1 / / rw - ext4 /dev/sda1 rw
@@ -70,10 +73,11 @@ func TestMountsOfEngines(t *testing.T) {
 	}
 }
 
+// If a cgroup has no process of its own, the first process of its child group "container" is used.
 func TestFirstProcess(t *testing.T) {
 	_, sys := tree{"proc/x": "", "sys/a/cgroup.procs": "7\n8\n", "sys/b/cgroup.procs": "", "sys/b/container/cgroup.procs": "9\n", "sys/c/cgroup.procs": ""}.write(t)
 	for group, want := range map[string]string{"a": "7", "b": "9", "c": "", "gone": ""} {
-		if got := firstProcess(filepath.Join(sys, group), true); got != want {
+		if got := firstProcess(filepath.Join(sys, group), true /* deep */); got != want {
 			t.Errorf("%s: %q, want %q", group, got, want)
 		}
 	}

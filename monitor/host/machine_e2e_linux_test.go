@@ -7,6 +7,7 @@ import (
 	"time"
 )
 
+// The real /proc and /sys give a plausible sample, and sampling them does not allocate.
 func TestThisMachine(t *testing.T) {
 	s := NewSampler("/proc", "/sys")
 	defer s.Close()
@@ -18,11 +19,13 @@ func TestThisMachine(t *testing.T) {
 	if a.Memory.Total == 0 || len(a.Stat.Cores) == 0 || a.Stat.BootTime == 0 {
 		t.Errorf("implausible sample of this machine: %+v", a)
 	}
+	// Stay below reopenEvery samples, because the search for missing files does allocate.
 	if n := testing.AllocsPerRun(reopenEvery-5, func() { s.Read(time.Time{}, &a) }); n != 0 {
 		t.Errorf("one sample of this machine allocates %v times, want 0", n)
 	}
 }
 
+// The inventory and the file systems of the real machine are plausible.
 func TestInventoryOfThisMachine(t *testing.T) {
 	roots := Roots{Proc: "/proc", Sys: "/sys", Root: "/"}
 	inv := roots.Inventory(t.Context())

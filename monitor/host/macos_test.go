@@ -11,6 +11,8 @@ import (
 	"github.com/shirou/gopsutil/v3/disk"
 )
 
+// The columns of ps are PID, parent, state, memory in KiB, CPU time and name. A tick is a hundredth
+// of a second, and invalid lines are skipped.
 func TestParsePS(t *testing.T) {
 	got := parsePS(`    1     0 Ss    12000  75:03.21 launchd         
   412     1 U     20480   0:08.09 Google Chrome   
@@ -43,6 +45,8 @@ func TestMacOSMounts(t *testing.T) {
 	}
 }
 
+// The reader ignores iostat's first report, adds the later ones to its counters, and restarts
+// iostat after a delay if it exits. A pipe stands in for iostat.
 func TestIostatReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var iostat *io.PipeWriter

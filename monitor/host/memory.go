@@ -37,13 +37,14 @@ func ParseMemory(b []byte, m *Memory) {
 			continue
 		}
 		n, unit := scan.NextNumber(rest)
-		if u, _ := scan.Field(unit); string(u) == "kB" && n < 1<<54 {
+		if u, _ := scan.Field(unit); string(u) == "kB" && n < 1<<54 { // a larger number would overflow
 			n *= 1024
 		}
 		*to = n
 	}
 }
 
+// field returns the field for a key of /proc/meminfo, or nil if the key is of no interest.
 func (m *Memory) field(key []byte) *uint64 {
 	switch string(key) {
 	case "MemTotal:":
@@ -135,7 +136,8 @@ func recordSwap(r *series.Recorder, m *Memory) {
 	}
 }
 
-// recordKernelMemory records the memory metrics that only Linux provides.
+// recordKernelMemory records the memory metrics that only Linux provides, from two samples that are
+// dt seconds apart.
 func recordKernelMemory(r *series.Recorder, old, now *Sample, dt float64) {
 	m := &now.Memory
 	r.Put(float64(m.Buffers), "mem.buffers")

@@ -13,7 +13,7 @@ type Net struct {
 	Name                                  string
 	RxBytes, RxPackets, RxErrors, RxDrops uint64
 	TxBytes, TxPackets, TxErrors, TxDrops uint64
-	layer                                 layer
+	layer                                 layer // physical or virtual, according to /sys
 }
 
 // IsLocal guesses from its name whether the interface carries traffic only within this machine. If
@@ -21,7 +21,7 @@ type Net struct {
 func (n *Net) IsLocal() bool {
 	for _, p := range [...]string{"lo", "veth", "docker", "br-", "cni", "flannel", "virbr", "ifb", "dummy", "tap"} {
 		if len(n.Name) >= len(p) && n.Name[:len(p)] == p {
-			return p != "lo" || n.Name == "lo"
+			return p != "lo" || n.Name == "lo" // "lo" must match exactly
 		}
 	}
 	return false

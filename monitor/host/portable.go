@@ -114,7 +114,7 @@ func (s *portableSampler) Mode() CgroupMode { return CgroupNone }
 func (s *portableSampler) Close() { s.system.close() }
 
 func readCPUTimes(ctx context.Context, to *Stat) error {
-	total, err := cpu.TimesWithContext(ctx, false)
+	total, err := cpu.TimesWithContext(ctx, false /* per CPU */)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func readCPUTimes(ctx context.Context, to *Stat) error {
 		return errors.New("the system reports no CPU times")
 	}
 	to.Total = cpuTicks(total[0])
-	cores, err := cpu.TimesWithContext(ctx, true)
+	cores, err := cpu.TimesWithContext(ctx, true /* per CPU */)
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func readLoad(ctx context.Context, to *Sample) error {
 	}
 	to.Load = Load{One: avg.Load1, Five: avg.Load5, Fifteen: avg.Load15}
 	if len(to.Stat.Cores) == 0 {
-		to.CoreCount, _ = cpu.CountsWithContext(ctx, true) // 0 omits the load per core
+		to.CoreCount, _ = cpu.CountsWithContext(ctx, true /* logical */) // 0 omits the load per core
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ var virtualNetPrefixes = []string{"lo0", "utun", "ipsec", "gif", "stf", "bridge"
 // readNets reads the counters of all interfaces that have carried a packet. A Mac has a dozen
 // interfaces that are never used.
 func readNets(ctx context.Context, to *Sample) error {
-	counters, err := net.IOCountersWithContext(ctx, true)
+	counters, err := net.IOCountersWithContext(ctx, true /* per interface */)
 	if err != nil {
 		return err
 	}
@@ -248,7 +248,7 @@ func (system portableSystem) readSpaces(ctx context.Context) ([]Space, error) {
 }
 
 func (system portableSystem) listMounts(ctx context.Context) ([]mount, error) {
-	partitions, err := disk.PartitionsWithContext(ctx, true)
+	partitions, err := disk.PartitionsWithContext(ctx, true /* all */)
 	if err != nil {
 		return nil, err
 	}

@@ -24,8 +24,8 @@ import (
 func bothReaders(t *testing.T, extra tree) (proc string, native, portable Readers, ctx context.Context) {
 	t.Helper()
 	files := maps.Clone(machine)
-	files["proc/net/dev"] = files["proc/1/net/dev"] // gopsutil reads the network of its own process
-	files["proc/1/mountinfo"] = strings.Replace(files["proc/1/mountinfo"], "a line of tomorrow\n", "", 1)
+	files["proc/net/dev"] = files["proc/1/net/dev"]                                                       // gopsutil reads the network of its own process
+	files["proc/1/mountinfo"] = strings.Replace(files["proc/1/mountinfo"], "a line of tomorrow\n", "", 1) // the fixture's deliberately malformed line
 	maps.Copy(files, extra)
 	proc, sys := files.write(t)
 	empty := t.TempDir()
@@ -55,6 +55,7 @@ func TestPortableSamplerAgreesWithProc(t *testing.T) {
 	native.Sampler.Read(t0, &nativeOld)
 	portable.Sampler.Read(t0, &portableOld)
 
+	// Let a second pass in the recorded files by raising some of their counters.
 	advance := strings.NewReplacer(
 		"cpu  1000 20 300 90000", "cpu  1090 20 330 90080",
 		"cpu0 600 10 200 45000", "cpu0 670 10 220 45010",
@@ -88,6 +89,7 @@ func TestPortableSamplerAgreesWithProc(t *testing.T) {
 			t.Errorf("%s = %v, but %v (%v) from /proc", name, gotValue, wantValue, ok)
 		}
 	}
+	// A name that starts with "-" must have no value.
 	expect(t, got, map[string]float64{
 		"cpu.busy": 60, "cpu.core.0": 90, "load.15_share": 600, "mem.used": 7e6 * 1024, "swap.used_share": 25,
 		"disk.read": 2048 * SectorSize, "disk.util": 25, "net.rx": 10000, "net.tx": 2000, "net.eth0.errors": 2,

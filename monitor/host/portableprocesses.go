@@ -26,12 +26,14 @@ func (t *portableProcesses) Scan(now float64) error {
 	t.scanErr = err
 	rows := make(map[int]*processRow, len(list))
 	for _, p := range list {
-		p.Partial = true
+		p.Partial = true // no threads, I/O or command line
 		p.ticksReadAt = now
 		// A different name, or less CPU time than before, means that the PID was reused.
 		old := t.rows[p.PID]
-		if old != nil && old.Name == p.Name && p.ticks >= old.ticks && now > old.ticksReadAt {
-			p.CPU = float64(p.ticks-old.ticks) / UserHZ / (now - old.ticksReadAt)
+		sameProcess := old != nil && old.Name == p.Name && p.ticks >= old.ticks
+		if sameProcess && now > old.ticksReadAt {
+			cpuSeconds := float64(p.ticks-old.ticks) / UserHZ
+			p.CPU = cpuSeconds / (now - old.ticksReadAt)
 		}
 		rows[p.PID] = &processRow{Process: p}
 	}

@@ -45,9 +45,11 @@ func ParseStall(b []byte) (s Stall) {
 	return s
 }
 
-// recordPressure records the waiting time as a percentage of the dt seconds between o and n. The
-// prefix is "psi" for the machine, or "container" and the ID for a container.
-func recordPressure(r *series.Recorder, o, n *Pressure, dt float64, prefix ...string) {
+// recordPressure records the waiting time as a percentage of the dt seconds between old and now.
+// The prefix is "psi" for the machine, or "container" and the ID for a container.
+func recordPressure(r *series.Recorder, old, now *Pressure, dt float64, prefix ...string) {
+	// name and full are the series of Stall.Some and Stall.Full. Dividing by 1e6 converts
+	// microseconds.
 	recordResource := func(o, n Stall, name, full string) {
 		if !o.Known || !n.Known {
 			return
@@ -57,14 +59,15 @@ func recordPressure(r *series.Recorder, o, n *Pressure, dt float64, prefix ...st
 			recordStall(r, 100*series.Rate(o.Full, n.Full, dt)/1e6, prefix, full)
 		}
 	}
-	recordResource(o.CPU, n.CPU, "cpu", "")
-	recordResource(o.Memory, n.Memory, "memory", "memory_full")
-	recordResource(o.IO, n.IO, "io", "io_full")
-	if o.IRQ.Known && n.IRQ.Known {
-		recordStall(r, 100*series.Rate(o.IRQ.Full, n.IRQ.Full, dt)/1e6, prefix, "irq")
+	recordResource(old.CPU, now.CPU, "cpu", "")
+	recordResource(old.Memory, now.Memory, "memory", "memory_full")
+	recordResource(old.IO, now.IO, "io", "io_full")
+	if old.IRQ.Known && now.IRQ.Known {
+		recordStall(r, 100*series.Rate(old.IRQ.Full, now.IRQ.Full, dt)/1e6, prefix, "irq")
 	}
 }
 
+// recordStall records the series psi.NAME or container.ID.psi_NAME, depending on the prefix.
 func recordStall(r *series.Recorder, v float64, prefix []string, name string) {
 	v = min(v, 100) // the kernel updates totals in steps that may exceed a second
 	switch len(prefix) {

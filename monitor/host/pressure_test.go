@@ -2,6 +2,7 @@ package host
 
 import "testing"
 
+// Only the total= fields of the lines "some" and "full" count. Anything else is skipped.
 func TestParseStall(t *testing.T) {
 	for in, want := range map[string]Stall{
 		"":                                 {},

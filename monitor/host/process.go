@@ -84,6 +84,7 @@ func parseProcess(b []byte, p *Process) bool {
 	}
 }
 
+// parseInt parses a number, limited so that it fits in an int on every platform.
 func parseInt(b []byte) int { return int(min(scan.Number(b), 1<<30)) }
 
 // parseProcessIO parses /proc/<pid>/io. It returns the bytes that were transferred to and from

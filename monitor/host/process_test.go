@@ -2,7 +2,10 @@ package host
 
 import "testing"
 
+// A name in /proc/<pid>/stat may contain spaces and parentheses, and a truncated line is rejected.
 func TestParseProcess(t *testing.T) {
+	// The fields after the name: state S, parent 1, 150 + 50 ticks of CPU, 4 threads, a start at
+	// tick 9000, and 25 resident pages.
 	const rest = " S 1 77 77 0 -1 4194560 1 0 0 0 150 50 0 0 20 0 4 0 9000 1000000 25 18446744073709551615"
 	for _, tc := range []struct {
 		in, name string

@@ -22,16 +22,16 @@ const (
 // ProcessTable reads the processes of a machine from /proc. Create it with NewProcessTable. It is
 // not safe for concurrent use.
 type ProcessTable struct {
-	proc      string
-	dir       scan.File
+	proc      string    // the path of /proc
+	dir       scan.File // that directory, if dirOpen is set
 	dirOpen   bool
 	rows      map[int]*processRow // by PID
 	busy      []*processRow       // the processes that Refresh reads
 	ranked    []*processRow       // a buffer for pickBusy and Top
-	buf       []byte
-	dirBuf    []byte // buffer for the entries of /proc
-	scans     uint64
-	openFiles int
+	buf       []byte              // buffer for the files of a process
+	dirBuf    []byte              // buffer for the entries of /proc
+	scans     uint64              // calls of Scan so far
+	openFiles int                 // stat files that are open
 	io        ioAccess
 }
 

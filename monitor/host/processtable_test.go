@@ -13,6 +13,9 @@ func procStat(pid int, name string, ticks, start, pages int) string {
 	return fmt.Sprintf("%d (%s) R 1 1 1 0 -1 0 0 0 0 0 %d 0 0 0 20 0 2 0 %d 1000 %d 0 0", pid, name, ticks, start, pages)
 }
 
+// The table follows 50 fake processes as they use CPU, are replaced and exit. Each process has as
+// many pages of memory as its PID. The argument of Scan and Refresh is the time in seconds, and 100
+// ticks are a second of CPU.
 func TestProcessTable(t *testing.T) {
 	f := tree{"proc/uptime": "x"}
 	for pid := 10; pid < 60; pid++ {

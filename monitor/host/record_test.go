@@ -44,6 +44,8 @@ func expect(t *testing.T, ring *history.Ring, want map[string]float64) {
 	}
 }
 
+// Record derives the series from two samples that lie two seconds apart. A counter that has
+// decreased gives 0, and a device or container that is new has no series yet.
 func TestRecord(t *testing.T) {
 	old := Sample{
 		Time: t0,
@@ -128,7 +130,7 @@ func TestRecordSpaces(t *testing.T) {
 			{Mount: "/", Size: 100, Free: 20, Avail: 20, Files: 10, FilesFree: 1}, {Mount: "/srv", Size: 100, Free: 100, Avail: 100},
 		}, map[string]float64{"/": 12})
 		RecordTemperatures(r, []Temperature{{Chip: "nvme", Sensor: "temp1", Celsius: 41, Limit: 82}, {Chip: "core", Sensor: "temp1", Celsius: 70}})
-		r.Put(1, strings.Repeat("x", 300))
+		r.Put(1, strings.Repeat("x", 300)) // an overlong name is dropped
 	})
 	expect(t, ring, map[string]float64{
 		"space./.used": 80, "space./.inodes": 90, "space./.hours": 12, "space./srv.used": 0, "-space./srv.inodes": 0, "-space./srv.hours": 0,

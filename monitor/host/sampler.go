@@ -60,9 +60,9 @@ func (s *Sample) Has(parts Parts) bool { return s.Missing&parts == 0 }
 type Sampler struct {
 	sources  []source
 	cgroups  *cgroupReader
-	disks    layerCache
-	nets     layerCache
-	clockErr error // why the state of the clock is unknown
+	disks    layerCache // tells physical disks from partitions and logical volumes
+	nets     layerCache // tells physical interfaces from virtual ones
+	clockErr error      // why the state of the clock is unknown
 	buf      []byte
 	reads    int
 }

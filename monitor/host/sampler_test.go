@@ -9,6 +9,7 @@ import (
 	"time"
 )
 
+// sampleOf writes a fake /proc and /sys, and returns their first sample and the sampler.
 func sampleOf(t *testing.T, f tree) (Sample, *Sampler) {
 	t.Helper()
 	s := NewSampler(f.write(t))
@@ -18,6 +19,7 @@ func sampleOf(t *testing.T, f tree) (Sample, *Sampler) {
 	return out, s
 }
 
+// Every field of a sample has the value in the recorded files of testdata/machine.txtar.
 func TestSampleOfMachine(t *testing.T) {
 	got, s := sampleOf(t, machine)
 	want := Sample{
@@ -31,7 +33,7 @@ func TestSampleOfMachine(t *testing.T) {
 			},
 			Context: 987654, Intr: 123456, Forks: 4321, BootTime: 1700000000, Running: 3, Blocked: 1, SoftIntr: 777,
 		},
-		Load: Load{0.52, 1.05, 12},
+		Load: Load{One: 0.52, Five: 1.05, Fifteen: 12},
 		Memory: Memory{
 			Total: 16000000 << 10, Free: 2000000 << 10, Available: 9000000 << 10, Buffers: 100000 << 10, Cached: 6000000 << 10,
 			Slab: 400000 << 10, Reclaimable: 300000 << 10, Dirty: 128 << 10, AnonPages: 3000000 << 10, Shmem: 20000 << 10,
@@ -86,6 +88,8 @@ func TestSampleOfMachine(t *testing.T) {
 	}
 }
 
+// A missing file leaves its part of the sample zero, and causes a warning unless the file is
+// optional.
 func TestMissingFiles(t *testing.T) {
 	got, s := sampleOf(t, tree{"proc/stat": machine["proc/stat"], "proc/1/x": ""})
 	if got.Stat.Forks != 4321 || got.Memory.Total != 0 {
@@ -127,6 +131,7 @@ func TestSampleAllocations(t *testing.T) {
 		for range maxNetTries { // until the search for network counters has ended
 			s.Read(time.Now(), &a)
 		}
+		// Stay below reopenEvery samples, because the search for missing files does allocate.
 		if n := testing.AllocsPerRun(reopenEvery-5-maxNetTries, func() { s.Read(time.Time{}, &a) }); n != 0 {
 			t.Errorf("%s: one sample allocates %v times, want 0", name, n)
 		}

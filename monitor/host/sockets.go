@@ -47,6 +47,8 @@ func (r Roots) Sockets(ctx context.Context) (map[string]int, error) {
 	return counts, nil
 }
 
+// netNamespace returns an identifier of the network namespace of a process, given its directory in
+// /proc, or "" if that cannot be read.
 func netNamespace(process string) string {
 	s, err := os.Readlink(filepath.Join(process, "ns", "net"))
 	if err != nil {
@@ -60,7 +62,7 @@ func countSockets(ctx context.Context, r io.Reader, counts map[string]int) error
 	lines := bufio.NewScanner(r)
 	for first := true; lines.Scan(); first = false {
 		if first {
-			continue
+			continue // the header line
 		}
 		rest := lines.Bytes()
 		var state []byte

@@ -52,7 +52,9 @@ func diagSockets(ctx context.Context) (map[string]int, error) {
 	return counts, nil
 }
 
-// diagRequest requests the TCP sockets of a family in all states.
+// diagRequest returns a request for the TCP sockets of a family in all states. It consists of a
+// struct nlmsghdr (length at offset 0, type at 4, flags at 6) and a struct inet_diag_req_v2 (family
+// at 0, protocol at 1, states at 4).
 func diagRequest(family byte) []byte {
 	b := make([]byte, unix.SizeofNlMsghdr+diagRequestSize)
 	binary.NativeEndian.PutUint32(b, uint32(len(b)))

@@ -49,13 +49,14 @@ func ParseStat(b []byte, s *Stat) {
 		line, b = scan.Line(b)
 		key, rest := scan.Field(line)
 		switch {
-		case len(key) >= 3 && string(key[:3]) == "cpu":
-			if len(key) == 3 {
+		case scan.HasPrefix(key, "cpu"):
+			number := key[len("cpu"):]
+			if len(number) == 0 { // the sum of all cores
 				s.Total = parseCPU(rest)
 				continue
 			}
-			n := scan.Number(key[3:])
-			if !scan.IsNumber(key[3:]) || n >= maxCores {
+			n := scan.Number(number)
+			if !scan.IsNumber(number) || n >= maxCores {
 				continue
 			}
 			// Offline cores have no line. Leave their entries zero, so that the index is the

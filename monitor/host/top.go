@@ -9,11 +9,13 @@ import (
 	"pingd/monitor/host/scan"
 )
 
+// maxCommand is how many bytes of a command line are shown.
 const maxCommand = 160
 
 // Top returns the top n processes by CPU, by memory and by I/O, and every pingd. The busiest
 // process comes first, and the command lines are filled in.
 func (t *ProcessTable) Top(n int) []Process {
+	// Drop the processes that have exited since the last Scan.
 	t.ranked = slices.DeleteFunc(t.ranked, func(r *processRow) bool { return t.rows[r.PID] != r })
 	picked := selectTop(t.ranked, n, byCPU, byMemory, byIO)
 	out := make([]Process, len(picked))

@@ -24,6 +24,7 @@ func newTestTable(t *testing.T, n int, withIO bool) (*ProcessTable, string) {
 	return table, proc
 }
 
+// mustScan scans the table at the time now, in seconds.
 func mustScan(t *testing.T, table *ProcessTable, now float64) {
 	t.Helper()
 	if err := table.Scan(now); err != nil {
@@ -32,7 +33,7 @@ func mustScan(t *testing.T, table *ProcessTable, now float64) {
 }
 
 func TestProcessIO(t *testing.T) {
-	table, proc := newTestTable(t, 60, true)
+	table, proc := newTestTable(t, 60, true /* withIO */)
 	mustScan(t, table, 10)
 	mustWrite(t, filepath.Join(proc, "130/io"), "read_bytes: 1100\nwrite_bytes: 4000\ncancelled_write_bytes: 1\n")
 	mustScan(t, table, 15)
@@ -50,22 +51,25 @@ func TestProcessIO(t *testing.T) {
 	}
 }
 
+// If no process's I/O counters can be read in enough attempts, a warning says which permission is
+// missing.
 func TestProcessIODenied(t *testing.T) {
-	table, _ := newTestTable(t, 40, false)
+	table, _ := newTestTable(t, 40, false /* withIO */)
 	mustScan(t, table, 10)
 	if w := table.Warnings(); len(w) != 1 || !strings.Contains(w[0], "SYS_PTRACE") {
 		t.Errorf("warnings %q", w)
 	}
-	few, _ := newTestTable(t, 3, false)
+	few, _ := newTestTable(t, 3, false /* withIO */)
 	mustScan(t, few, 10)
 	if w := few.Warnings(); w != nil {
 		t.Errorf("warnings after too few tries: %q", w)
 	}
 }
 
+// A pingd is always listed, however idle it is.
 func TestTopHasPingd(t *testing.T) {
-	table, proc := newTestTable(t, 50, false)
-	mustWrite(t, filepath.Join(proc, "149/stat"), procStat(149, "pingd", 0, 149, 0))
+	table, proc := newTestTable(t, 50, false /* withIO */)
+	mustWrite(t, filepath.Join(proc, "149/stat"), procStat(149, "pingd", 0 /* ticks */, 149 /* start */, 0 /* pages */))
 	mustWrite(t, filepath.Join(proc, "149/cmdline"), "/pingd\x00--role=store\x00")
 	mustScan(t, table, 10)
 	for _, p := range table.Top(2) {
@@ -76,6 +80,7 @@ func TestTopHasPingd(t *testing.T) {
 	t.Errorf("no pid 149, an idle pingd: %+v", table.Top(2))
 }
 
+// The command line of a pingd is shown in full, except for its secrets.
 func TestCommandLine(t *testing.T) {
 	for in, want := range map[string]string{
 		"":                                     "",
@@ -87,7 +92,7 @@ func TestCommandLine(t *testing.T) {
 		"a\xff\x00":                            "a\uFFFD",
 		strings.Repeat("x", 300):               strings.Repeat("x", maxCommand),
 	} {
-		if got := commandLine([]byte(in), true); got != want {
+		if got := commandLine([]byte(in), true /* own */); got != want {
 			t.Errorf("of a pingd %q: %q, want %q", in, got, want)
 		}
 	}
@@ -114,15 +119,15 @@ func TestCommandLineOfOthers(t *testing.T) {
 		"/usr/sbin/nginx":                              "/usr/sbin/nginx",
 		"nginx: worker process":                        "nginx: worker …",
 	} {
-		got := commandLine([]byte(strings.ReplaceAll(in, " ", "\x00")+"\x00"), false)
-		if title := commandLine([]byte(in), false); got != want || title != want {
+		got := commandLine([]byte(strings.ReplaceAll(in, " ", "\x00")+"\x00"), false /* own */)
+		if title := commandLine([]byte(in), false /* own */); got != want || title != want {
 			t.Errorf("%q: %q, as a title %q, want %q", in, got, title, want)
 		}
 	}
 }
 
 func TestRefreshAllocations(t *testing.T) {
-	table, _ := newTestTable(t, 50, false)
+	table, _ := newTestTable(t, 50, false /* withIO */)
 	mustScan(t, table, 10)
 	now := 11.0
 	if n := testing.AllocsPerRun(50, func() { now++; table.Refresh(now) }); n != 0 {
@@ -130,12 +135,13 @@ func TestRefreshAllocations(t *testing.T) {
 	}
 }
 
+// A process with a reused PID, which has another start time, inherits nothing from its predecessor.
 func TestReusedPID(t *testing.T) {
-	table, proc := newTestTable(t, 5, true)
+	table, proc := newTestTable(t, 5, true /* withIO */)
 	mustScan(t, table, 10)
 	mustWrite(t, filepath.Join(proc, "100/cmdline"), "old\x00")
 	table.Top(5)
-	mustWrite(t, filepath.Join(proc, "100/stat"), procStat(100, "new", 500, 7777, 1))
+	mustWrite(t, filepath.Join(proc, "100/stat"), procStat(100, "new", 500 /* ticks */, 7777 /* start */, 1 /* pages */))
 	mustWrite(t, filepath.Join(proc, "100/cmdline"), "new\x00")
 	mustScan(t, table, 15)
 	for _, p := range table.Top(5) {

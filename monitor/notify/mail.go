@@ -41,11 +41,12 @@ type MailConfig struct {
 func Mail(c MailConfig) []Channel {
 	var all []Channel
 	for _, to := range c.To {
-		all = append(all, mailer{c, to})
+		all = append(all, mailer{cfg: c, to: to})
 	}
 	return all
 }
 
+// mailer is the Channel for one recipient.
 type mailer struct {
 	cfg MailConfig
 	to  string
@@ -56,7 +57,7 @@ func (m mailer) Name() string { return "mail " + bareAddress(m.to) + " through "
 func (m mailer) Send(ctx context.Context, msg Message) error {
 	if err := m.send(ctx, m.compose(msg, time.Now())); err != nil {
 		var reply *textproto.Error
-		if errors.As(err, &reply) && reply.Code >= 500 {
+		if errors.As(err, &reply) && reply.Code >= 500 { // SMTP's 5xx replies are permanent failures
 			return fmt.Errorf("%w: send mail through %s: %w", ErrRefused, m.cfg.Server, err)
 		}
 		return fmt.Errorf("send mail through %s: %w", m.cfg.Server, err)
@@ -122,6 +123,8 @@ func (m mailer) helloName(hostName string, local net.Addr) string {
 	return "[" + ip + "]"
 }
 
+// dial connects to the server, and also returns the server's host name. Port 465 uses TLS from the
+// start.
 func (m mailer) dial(ctx context.Context) (conn net.Conn, host string, err error) {
 	host, port, err := net.SplitHostPort(m.cfg.Server)
 	if err != nil {
@@ -168,7 +171,7 @@ func (m mailer) login(c *smtp.Client, host string) error {
 	_, offered := c.Extension("AUTH")
 	mechanisms := strings.Fields(offered)
 	if !slices.Contains(mechanisms, "PLAIN") && slices.Contains(mechanisms, "LOGIN") {
-		return c.Auth(&loginAuth{plain, m.cfg.User, m.cfg.Password})
+		return c.Auth(&loginAuth{plain: plain, user: m.cfg.User, password: m.cfg.Password})
 	}
 	return c.Auth(plain)
 }

@@ -45,8 +45,9 @@ async def main(cert, key):
 asyncio.run(main(sys.argv[1] if len(sys.argv) > 1 else "", sys.argv[2] if len(sys.argv) > 2 else ""))
 `
 
-// startAiosmtpd is a mailServer that runs aiosmtpd, an independent implementation, in a separate
-// process.
+// startAiosmtpd runs aiosmtpd, an independent SMTP server, in a separate process. It offers
+// STARTTLS if it is given a certificate file and a key file. The function next returns the next
+// accepted mail.
 func startAiosmtpd(t *testing.T, certAndKey ...string) (addr string, next func() receivedMail) {
 	t.Helper()
 	python := testkit.Need(t, "/usr/bin/python3", "python3") // Debian's Python, which has Debian's packages
@@ -81,6 +82,7 @@ func startAiosmtpd(t *testing.T, certAndKey ...string) (addr string, next func()
 	}
 }
 
+// The checks that the other mail tests run against a fake server also pass against a real server.
 func TestMailToAiosmtpd(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { checkMail(t, startAiosmtpd) })
 	t.Run("TLS", func(t *testing.T) { checkMailTLS(t, startAiosmtpd) })

@@ -177,6 +177,8 @@ func TestMail(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) { checkMail(t, startFakeMailServer) })
 }
 
+// checkMail sends a mail without TLS, and checks that line breaks in an alert's subject cannot add
+// headers.
 func checkMail(t *testing.T, start mailServer) {
 	addr, next := start(t)
 	all := mailChannels(t, MailConfig{Server: addr, From: "pingd <pingd@example.org>", To: []string{"ops@example.org", "on call <b@example.org>"}})
@@ -212,6 +214,8 @@ func TestMailTLS(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) { checkMailTLS(t, startFakeMailServer) })
 }
 
+// checkMailTLS checks STARTTLS and the login, with the right password, a wrong password and an
+// untrusted certificate.
 func checkMailTLS(t *testing.T, start mailServer) {
 	cert, key, trust := writeCertificate(t)
 	addr, next := start(t, cert, key)
@@ -288,6 +292,7 @@ func TestMailOnPort465(t *testing.T) {
 	})
 }
 
+// A server that cannot be reached is a temporary failure, and the error names the server.
 func TestUnreachableMailServer(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		for _, server := range []string{"no port", testkit.Addr(t), startHangingUpServer(t, "127.0.0.1:0"), startHangingUpServer(t, "127.0.0.1:465")} {
@@ -299,6 +304,7 @@ func TestUnreachableMailServer(t *testing.T) {
 	})
 }
 
+// A mail has CRLF line ends and no line beyond the 998 characters that RFC 5322 allows.
 func TestCompose(t *testing.T) {
 	text := string(mailer{cfg: MailConfig{From: "a@b", To: []string{"c@d"}}}.compose(Message{Node: "h", Notices: []Notice{newNotice("a", alert.Clear, alert.Warn)}}, time.Unix(0, 0).UTC()))
 	for line := range strings.Lines(text) {
@@ -410,9 +416,9 @@ func TestLogin(t *testing.T) {
 				return "250-there\r\n250 AUTH LOGIN XOAUTH2\r\n"
 			case "AUTH":
 				return "334 VXNlcm5hbWU6\r\n" // Username:
-			case "cGluZ2Q=":
+			case "cGluZ2Q=": // "pingd" in base64
 				return "334 UGFzc3dvcmQ6\r\n" // Password:
-			case "aHVzaA==":
+			case "aHVzaA==": // "hush"
 				return "235 welcome\r\n"
 			case "MAIL":
 				return "421 enough\r\n"

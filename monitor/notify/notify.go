@@ -64,7 +64,7 @@ const (
 	sendTimeout  = 15 * time.Second
 	minRetryWait = time.Second
 	maxRetryWait = 5 * time.Minute
-	maxAge       = 24 * time.Hour
+	maxAge       = 24 * time.Hour // a notice that is older is not retried
 	// maxQueue limits the notices that wait for a channel. The oldest are dropped first.
 	maxQueue             = 500
 	maxNoticesPerMessage = 50
@@ -84,7 +84,7 @@ type Notifier struct {
 // queue holds the notices that wait for one channel. The mutex guards the fields after it.
 type queue struct {
 	channel Channel
-	signal  chan struct{}
+	signal  chan struct{} // wakes the channel's goroutine
 
 	mu        sync.Mutex
 	waiting   []queuedNotice
@@ -155,7 +155,7 @@ func (n *Notifier) Status() []Status {
 	var all []Status
 	for _, q := range n.queues {
 		q.mu.Lock()
-		all = append(all, Status{q.channel.Name(), q.sent, q.failed, len(q.waiting), q.lastError})
+		all = append(all, Status{Channel: q.channel.Name(), Sent: q.sent, Failed: q.failed, Waiting: len(q.waiting), Problem: q.lastError})
 		q.mu.Unlock()
 	}
 	return all

@@ -33,8 +33,8 @@ func newNotice(rule string, before, now alert.Severity) Notice {
 // fakeChannel is a channel that returns the given errors and keeps the messages.
 type fakeChannel struct {
 	mu       sync.Mutex
-	results  []error // errors of the next attempts, then nil
-	got      []string
+	results  []error         // errors of the next attempts, then nil
+	got      []string        // the delivered messages, each as "rule=severity ..."
 	attempts []time.Duration // the times of the attempts, since start
 	start    time.Time
 }
@@ -155,7 +155,7 @@ func TestGivesUp(t *testing.T) {
 // The receiver can ask for a longer delay before the next attempt.
 func TestRetryAfter(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		f := &fakeChannel{results: []error{&RetryAfterError{2 * time.Minute, errors.New("slow down")}}}
+		f := &fakeChannel{results: []error{&RetryAfterError{Wait: 2 * time.Minute, Err: errors.New("slow down")}}}
 		runNotifier(t, f, 10*time.Minute, func(n *Notifier) { n.Notify([]Notice{newNotice("a", alert.Clear, alert.Warn)}) })
 		if got := fmt.Sprint(f.attempts); got != "[1s 2m1s]" {
 			t.Errorf("attempts at %s", got)
@@ -178,6 +178,7 @@ func TestQueueLimit(t *testing.T) {
 	})
 }
 
+// A message with one notice has that notice as its headline, and a longer message has a summary.
 func TestHeadlines(t *testing.T) {
 	raised, worse, better, cleared := newNotice("a", alert.Clear, alert.Warn), newNotice("a", alert.Warn, alert.Crit), newNotice("a", alert.Crit, alert.Warn), newNotice("a", alert.Warn, alert.Clear)
 	gone := cleared

@@ -20,7 +20,7 @@ func Post(address, body string) Channel {
 		body = "{text}"
 	}
 	p := &httpChannel{kind: "post", address: address, client: newClient(), single: true}
-	p.encode = func(m Message) any { return rawBody{expandTemplate(body, m), isJSON(body)} }
+	p.encode = func(m Message) any { return rawBody{text: expandTemplate(body, m), json: isJSON(body)} }
 	return p
 }
 

@@ -18,8 +18,8 @@ import (
 // templates holds the templates from docs/monitoring.md, with the fields that each service
 // requires.
 var templates = map[string]struct {
-	body string
-	has  map[string]string
+	body string            // the template
+	has  map[string]string // top-level fields that the posted JSON must have
 }{
 	"ntfy":      {`{"topic": "ops", "title": "{title}", "message": "{text}"}`, map[string]string{"topic": "ops", "title": `disk "a"` + "\nfull"}},
 	"Telegram":  {`{"chat_id": "42", "text": "{text}"}`, map[string]string{"chat_id": "42"}},
@@ -27,6 +27,7 @@ var templates = map[string]struct {
 	"PagerDuty": {`{"routing_key": "K", "event_action": "{action}", "dedup_key": "{id}", "payload": {"summary": "{title}", "source": "{node}", "severity": "{severity}"}}`, map[string]string{"event_action": "trigger", "dedup_key": "disk/1"}},
 }
 
+// Every documented template produces valid JSON, even if the title contains a quote and a newline.
 func TestPost(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var contentTypes, bodies []string
@@ -82,6 +83,8 @@ type singleNoticeChannel struct {
 
 func (s *singleNoticeChannel) Wants() (joined, single bool) { return s.joined, true }
 
+// A joined notice only adds an alert to a problem that was already reported. It goes to channels
+// that programs read, but not to people.
 func TestSelection(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		program, people := &singleNoticeChannel{joined: true}, &singleNoticeChannel{}
@@ -98,6 +101,7 @@ func TestSelection(t *testing.T) {
 	})
 }
 
+// A failed heartbeat is an error, and the error never contains the secret path of the URL.
 func TestHeartbeat(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		client := useSimulatedNetwork(t, newClient())

@@ -20,12 +20,12 @@ import (
 
 // httpChannel is a channel that posts each message to a URL.
 type httpChannel struct {
-	kind    string
+	kind    string // webhook, slack or post
 	address string
 	client  *http.Client
-	encode  func(Message) any
-	joined  bool // see selectiveChannel
-	single  bool
+	encode  func(Message) any // returns a rawBody, or a value to be encoded as JSON
+	joined  bool              // also send the notices that only add alerts to a known problem
+	single  bool              // send each notice in its own request
 }
 
 // Wants implements selectiveChannel.
@@ -92,7 +92,7 @@ func (p *httpChannel) Send(ctx context.Context, m Message) error {
 		return nil
 	case code == http.StatusTooManyRequests, code == http.StatusServiceUnavailable:
 		seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // 0 if it is missing or a date
-		return &RetryAfterError{time.Duration(max(0, seconds)) * time.Second, err}
+		return &RetryAfterError{Wait: time.Duration(max(0, seconds)) * time.Second, Err: err}
 	case code/100 == 5, code == http.StatusRequestTimeout:
 		return err
 	}
@@ -132,8 +132,10 @@ type alertmanagerAlert struct {
 	Fingerprint  string            `json:"fingerprint"`
 }
 
+// encodeAlertmanager lists every alert of every notice. The message is firing if any of its alerts
+// is.
 func encodeAlertmanager(m Message) any {
-	h := alertmanagerMessage{
+	payload := alertmanagerMessage{
 		Version: "4", GroupKey: "pingd/" + m.Node, Status: "resolved", Receiver: "pingd",
 		GroupLabels: map[string]string{"instance": m.Node, "job": "pingd"}, ExternalURL: m.Page,
 	}
@@ -150,14 +152,14 @@ func encodeAlertmanager(m Message) any {
 				}
 			}
 			if a.Status == "firing" {
-				h.Status = "firing"
+				payload.Status = "firing"
 			}
-			h.Alerts = append(h.Alerts, a)
+			payload.Alerts = append(payload.Alerts, a)
 		}
 	}
-	h.CommonLabels = commonPairs(h.Alerts, func(a *alertmanagerAlert) map[string]string { return a.Labels })
-	h.CommonAnnotations = commonPairs(h.Alerts, func(a *alertmanagerAlert) map[string]string { return a.Annotations })
-	return h
+	payload.CommonLabels = commonPairs(payload.Alerts, func(a *alertmanagerAlert) map[string]string { return a.Labels })
+	payload.CommonAnnotations = commonPairs(payload.Alerts, func(a *alertmanagerAlert) map[string]string { return a.Annotations })
+	return payload
 }
 
 func newAlertmanagerAlert(m Message, c *alert.Change) alertmanagerAlert {
@@ -200,6 +202,7 @@ func prometheusSeverity(s alert.Severity) string {
 	return "warning"
 }
 
+// fingerprint identifies an alert of a node, so that receivers can match its resolution with it.
 func fingerprint(node string, a *alert.Alert) string {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(node + "/" + a.ID())) // writes to a hash do not fail

@@ -15,6 +15,7 @@ import (
 )
 
 // startReceiver starts a server that responds with the given status and records the request bodies.
+// The response headers alternate between names and values.
 func startReceiver(t *testing.T, status int, headers ...string) (address string, bodies *[]string) {
 	t.Helper()
 	bodies = &[]string{}
@@ -53,6 +54,7 @@ func sampleMessage() Message {
 	return Message{Node: "h1", Page: "http://h1:19999/", Notices: []Notice{newNotice("a", alert.Clear, alert.Crit), cleared}}
 }
 
+// A webhook posts Alertmanager's JSON, with one firing and one resolved alert here.
 func TestWebhook(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		url, bodies := startReceiver(t, 200)
@@ -90,6 +92,7 @@ func TestWebhook(t *testing.T) {
 	})
 }
 
+// A Slack message has a colored attachment for each notice, in which markup is escaped.
 func TestSlack(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		url, bodies := startReceiver(t, 200)
@@ -112,12 +115,14 @@ func TestSlack(t *testing.T) {
 	})
 }
 
+// The status of the response decides whether a delivery is retried, and no error reveals the secret
+// URL.
 func TestResponseStatuses(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		for _, tc := range []struct {
 			status  int
-			refused bool
-			want    string
+			refused bool   // the failure is permanent
+			want    string // a part of the error
 		}{
 			{404, true, "404"}, {400, true, "said so"}, {302, true, "302"}, {500, false, "500"}, {408, false, "408"}, {503, false, "503"}, {429, false, "429"},
 		} {

@@ -27,7 +27,8 @@ type Unit struct{ Name, Series string }
 
 const percentiles = "p50 p95 p99"
 
-// Families lists every family, by name.
+// Families lists every family. It is sorted by name, because FamilyOf uses binary search. Each
+// inner literal is a Unit: the unit, then the series that have it.
 var Families = []Family{
 	{Name: "backend", Cluster: true, Series: []Unit{
 		{"", "*.requests *.errors *.retries *.current *.queue *.up"}, {"%", "*.error_share"}, {"ms", "*.p50 *.p95 *.p99"},
@@ -117,14 +118,16 @@ func UnitOf(name string) (unit string, known bool) {
 	return "", false
 }
 
-// ratios lists the percentage series together with the counts from which they are computed.
+// ratios lists the percentage series together with the counts from which they are computed. The
+// name of a count is the name of the percentage with its last word replaced by part or by a word of
+// whole.
 var ratios = [...]struct {
 	share, part string
 	whole       [2]string // the denominator is the sum of these
 }{
-	{"requests.error_share", "errors", [2]string{"rate"}},
-	{"backend.*.error_share", "errors", [2]string{"requests"}},
-	{"net.*.drop_share", "drops", [2]string{"rx_packets", "tx_packets"}},
+	{share: "requests.error_share", part: "errors", whole: [2]string{"rate"}},
+	{share: "backend.*.error_share", part: "errors", whole: [2]string{"requests"}},
+	{share: "net.*.drop_share", part: "drops", whole: [2]string{"rx_packets", "tx_packets"}},
 }
 
 // Parts names the series from which a percentage is computed.

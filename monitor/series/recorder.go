@@ -10,8 +10,8 @@ import (
 // Recorder writes the values of one second. It builds the names in a reusable buffer, so that
 // recording does not allocate. The zero value is ready to use. It is not safe for concurrent use.
 type Recorder struct {
-	w   history.Writer
-	key []byte
+	writer history.Writer
+	key    []byte // the buffer for the name that Put builds
 
 	keeping bool // Keep is running
 	kept    []keptValue
@@ -20,15 +20,15 @@ type Recorder struct {
 
 // keptValue is a value that Repeat can write again. Its name ends at Recorder.names[end].
 type keptValue struct {
-	end int
-	v   float64
+	end   int
+	value float64
 }
 
 // Begin starts a second of ring. Its values become visible with End.
-func (r *Recorder) Begin(ring *history.Ring, second int64) { r.w = ring.Begin(second) }
+func (r *Recorder) Begin(ring *history.Ring, second int64) { r.writer = ring.Begin(second) }
 
 // End ends the second that Begin started.
-func (r *Recorder) End() { r.w.Close() }
+func (r *Recorder) End() { r.writer.Close() }
 
 // Put stores v under the parts of a name, joined by dots.
 func (r *Recorder) Put(v float64, parts ...string) {
@@ -39,10 +39,10 @@ func (r *Recorder) Put(v float64, parts ...string) {
 		}
 		r.key = append(r.key, p...)
 	}
-	r.w.Put(r.key, v)
+	r.writer.Put(r.key, v)
 	if r.keeping {
 		r.names = append(r.names, r.key...)
-		r.kept = append(r.kept, keptValue{len(r.names), v})
+		r.kept = append(r.kept, keptValue{end: len(r.names), value: v})
 	}
 }
 
@@ -62,7 +62,7 @@ func (r *Recorder) Repeat(except ...string) {
 		name := r.names[start:k.end]
 		start = k.end
 		if !slices.ContainsFunc(except, func(pattern string) bool { return match(pattern, name) }) {
-			r.w.Put(name, k.v)
+			r.writer.Put(name, k.value)
 		}
 	}
 }

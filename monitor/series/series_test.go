@@ -10,6 +10,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+// The table Families is sorted and has no duplicates, and FamilyOf finds a family by the first word
+// of a name.
 func TestFamilies(t *testing.T) {
 	if !slices.IsSortedFunc(Families, func(a, b Family) int { return strings.Compare(a.Name, b.Name) }) {
 		t.Error("Families are not sorted by name")
@@ -39,6 +41,7 @@ func TestFamilies(t *testing.T) {
 	}
 }
 
+// UnitOf knows the unit of a listed series or pattern, and rejects other names.
 func TestUnitOf(t *testing.T) {
 	for name, want := range map[string]string{
 		"cpu.busy": "%", "space./.used": "%", "space./.hours": "h", "space./.avail": "bytes", "psi.io": "%", "latency.p99": "ms",

@@ -40,6 +40,7 @@ func (st *State) Host() cluster.Host {
 		Retrans:   value("retrans", "tcp.retrans") / 100,
 	}
 	h.Missing = missing
+	// Space is the used fraction of the fullest file system, not counting the boot partitions.
 	for i := range m.Spaces {
 		if s := &m.Spaces[i]; !strings.HasPrefix(s.Mount, "/boot") {
 			h.Space = max(h.Space, s.Used())

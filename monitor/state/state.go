@@ -17,8 +17,8 @@ import (
 type State struct {
 	Name, Version string
 	History       *history.History
-	Events        cluster.Log
-	Past          cluster.PastLog
+	Events        cluster.Log     // the timeline
+	Past          cluster.PastLog // the problems that have been resolved
 	// HasCluster is true if a cluster is watched, and not only this host.
 	HasCluster bool
 	// Actions lists the actions that the page may offer. Set it before serving.
@@ -29,7 +29,7 @@ type State struct {
 	previous cluster.State // the state before cluster
 	slow     Slow
 	machine  Machine
-	alerts   []alert.Alert
+	alerts   []alert.Alert // raised by this monitor
 	silences []alert.Silence
 	status   func() any
 }
@@ -251,7 +251,8 @@ func (st *State) Verdict(now time.Time) cluster.Verdict {
 		return v
 	}
 	before, c := st.ClusterStates()
-	if !c.Time.IsZero() && now.Sub(c.Time) > staleAfter+min(c.Time.Sub(before.Time), staleAfter) {
+	pollInterval := min(c.Time.Sub(before.Time), staleAfter)
+	if !c.Time.IsZero() && now.Sub(c.Time) > staleAfter+pollInterval {
 		why := cmp.Or(c.Error, st.Name+" cannot reach the other nodes")
 		return cluster.Verdict{Word: cluster.Unknown, Headline: "No data from the cluster", Why: why, Since: c.Time}
 	}
@@ -301,6 +302,7 @@ func (st *State) recentResponses() cluster.Responses {
 	if total < 1 {
 		return responses
 	}
+	// Find the backend with the most errors.
 	most := 0.0
 	for _, name := range ring.Names("backend.*.errors") {
 		if sum := ring.Stat(name, from, newest).Sum; sum > most {

@@ -34,6 +34,8 @@ func store(name string, alive bool) cluster.Store {
 	return cluster.Store{Name: name, Alive: alive, Voter: true, State: "follower"}
 }
 
+// UpdateCluster sorts a copy of the state, keeps missing stores as dead, and numbers and stores the
+// events.
 func TestUpdateCluster(t *testing.T) {
 	st := newState(t)
 	if got := st.Cluster(); !got.Time.IsZero() {
@@ -84,6 +86,7 @@ func TestSetClusterError(t *testing.T) {
 	}
 }
 
+// SetSlow reports whether the warnings differ from those of the previous call.
 func TestSetSlow(t *testing.T) {
 	st := newState(t)
 	for i, test := range []struct {
@@ -171,6 +174,9 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
+// The alerts of a host decide the verdict only if no cluster is watched. The columns are the name,
+// whether a cluster is watched, its state, the raised alerts, whether they are silenced, and the
+// verdict.
 func TestVerdict(t *testing.T) {
 	good := cluster.State{Leader: "a", Quorum: 1, Stores: []cluster.Store{{Name: "a", Alive: true, Voter: true, State: "leader"}}}
 	bad := cluster.State{Quorum: 1, Stores: []cluster.Store{store("a", true)}}
@@ -245,6 +251,7 @@ func TestVerdictOfResponses(t *testing.T) {
 	}
 }
 
+// Host turns the percentages of the series into fractions, and reports the fullest file system.
 func TestHost(t *testing.T) {
 	st := newState(t)
 	if h := st.Host(); h.Name != "h1" || !h.Alive || h.CPU != 0 || h.Space != 0 {

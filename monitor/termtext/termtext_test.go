@@ -2,6 +2,8 @@ package termtext
 
 import "testing"
 
+// Ordinary Unicode text is kept. Each control character, line separator and change of text
+// direction becomes a dot.
 func TestSanitize(t *testing.T) {
 	for text, want := range map[string]string{
 		"h1 → größer":           "h1 → größer",

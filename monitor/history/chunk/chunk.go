@@ -40,15 +40,24 @@ var ErrCorrupt = errors.New("chunk is corrupt")
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
 
-// encodeValue rounds v to keptBits and returns it as an integer. Larger values give larger
-// integers.
+// encodeValue rounds v to keptBits and returns it as an integer, its code. Larger values give
+// larger codes.
+//
+// A float32 is a sign bit, 8 bits of exponent and 23 bits of mantissa. Without the sign, its bits
+// sort like its magnitude. The code is those bits without the lowest droppedBits, negated if v is
+// negative.
 func encodeValue(v float32) int32 {
-	b := math.Float32bits(v)
-	m := int32(min((b&0x7fffffff+1<<(droppedBits-1))>>droppedBits, maxCode))
-	if b>>31 != 0 {
-		return -m
+	const (
+		signBit = 1 << 31
+		half    = 1 << (droppedBits - 1) // added to round to the nearest code
+	)
+	bits := math.Float32bits(v)
+	magnitude := bits &^ signBit
+	code := int32(min((magnitude+half)>>droppedBits, maxCode))
+	if bits&signBit != 0 {
+		return -code
 	}
-	return m
+	return code
 }
 
 // decodeValue is the inverse of encodeValue.
@@ -80,7 +89,7 @@ func (e *Encoder) Append(dst []byte, points []Point) []byte {
 	e.pack(points)
 	e.scratch.Reset()
 	if e.flater == nil {
-		e.flater, _ = flate.NewWriter(&e.scratch, 7) // fails only for an invalid level
+		e.flater, _ = flate.NewWriter(&e.scratch, 7 /* compression level */) // fails only for an invalid level
 	} else {
 		e.flater.Reset(&e.scratch)
 	}
@@ -116,6 +125,7 @@ func (e *Encoder) pack(points []Point) {
 	e.raw = raw
 }
 
+// zigzag maps 0, -1, 1, -2 to 0, 1, 2, 3, so that small negative numbers give short varints too.
 func zigzag(n int64) uint64   { return uint64(n<<1) ^ uint64(n>>63) }
 func unzigzag(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }
 
@@ -131,7 +141,7 @@ type Decoder struct {
 // Append decodes a chunk and appends its points to dst. Its memory is bounded by MaxPoints,
 // whatever the input.
 func (d *Decoder) Append(dst []Point, b []byte) ([]Point, error) {
-	if len(b) < 2+checksumSize {
+	if len(b) < 2+checksumSize { // the version and the count take at least a byte each
 		return dst, fmt.Errorf("%w: %d bytes", ErrCorrupt, len(b))
 	}
 	body, sum := b[:len(b)-checksumSize], b[len(b)-checksumSize:]
@@ -159,7 +169,7 @@ func (d *Decoder) inflate(b []byte, points int64) error {
 	} else if err := d.in.(flate.Resetter).Reset(&d.src, nil); err != nil {
 		return fmt.Errorf("reset: %w", err)
 	}
-	const longest = 3 * binary.MaxVarintLen32
+	const longest = 3 * binary.MaxVarintLen32 // a point has three varints
 	d.raw.Reset()
 	if _, err := d.raw.ReadFrom(io.LimitReader(d.in, points*longest+1)); err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
@@ -202,6 +212,7 @@ func (d *Decoder) unpack(raw []byte, n int, dst []Point) ([]Point, error) {
 				continue
 			}
 			u, ok := next()
+			// The min prevents an overflow. A distance that large is out of range in any case.
 			c := int64(d.codes[i]) + direction*int64(min(u, 4*maxCode))
 			if !ok || c > maxCode || c < -maxCode {
 				return bad("bounds end early or are out of range")

@@ -24,6 +24,7 @@ func decode(t testing.TB, b []byte) []Point {
 	return got
 }
 
+// near reports whether a and b differ by no more than the rounding error of a chunk, 2^-12.
 func near(a, b float32) bool {
 	if math.Abs(float64(a)-float64(b)) < 1e-38 { // subnormal numbers have fewer digits
 		return true
@@ -31,6 +32,8 @@ func near(a, b float32) bool {
 	return math.Abs(float64(a)-float64(b)) <= 0.000245*math.Max(math.Abs(float64(a)), math.Abs(float64(b)))
 }
 
+// Points survive encoding, including extreme values and gaps. Points are written as {Min, Avg,
+// Max}.
 func TestRoundTrip(t *testing.T) {
 	inf := float32(math.Inf(1))
 	points := []Point{
@@ -68,6 +71,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
+// Integers below 4096 are stored exactly.
 func TestWholeNumbers(t *testing.T) {
 	for i := -4095; i < 4096; i++ {
 		if v := float32(i); decodeValue(encodeValue(v)) != v {
@@ -113,6 +117,7 @@ func TestProperties(t *testing.T) {
 	})
 }
 
+// Any changed byte and any truncation is detected.
 func TestCorruptChunks(t *testing.T) {
 	good := new(Encoder).Append(nil, []Point{{1, 2, 3}, {4, 5, 6}, Gap})
 	for i := range good {
@@ -147,6 +152,7 @@ func day(busy bool) []Point {
 	return points
 }
 
+// A day of minutes stays within its budget of bytes, on which the size of the history depends.
 func TestSizes(t *testing.T) {
 	var e Encoder
 	constant, busy := len(e.Append(nil, day(false))), len(e.Append(nil, day(true)))

@@ -36,7 +36,7 @@ func NumericEntries(f File, buf []byte, fn func(n int)) error {
 					break
 				}
 			}
-			if IsNumber(name) && len(name) < 10 {
+			if IsNumber(name) && len(name) < 10 { // nine digits always fit in an int
 				fn(int(Number(name)))
 			}
 			b = b[size:]

@@ -2,11 +2,14 @@
 
 package scan
 
-import "strconv"
+import (
+	"io"
+	"strconv"
+)
 
 // NumericEntries calls fn for each entry of the directory f that is a number.
 func NumericEntries(f File, _ []byte, fn func(n int)) error {
-	if _, err := f.f.Seek(0, 0); err != nil {
+	if _, err := f.f.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
 	names, err := f.f.Readdirnames(-1)

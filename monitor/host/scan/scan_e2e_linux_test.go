@@ -18,7 +18,10 @@ func TestWholeFileOfProc(t *testing.T) {
 		buf := make([]byte, size)
 		for range 2 {
 			var data []byte
-			if buf, data, err = f.ReadAll(buf); err != nil || len(data) < 8<<10 || !bytes.Contains(data, []byte("[stack]")) || !bytes.Contains(data[len(data)-200:], []byte("VmFlags:")) {
+			buf, data, err = f.ReadAll(buf)
+			// The stack is one of the last mappings, and VmFlags is the last line of each mapping.
+			complete := len(data) >= 8<<10 && bytes.Contains(data, []byte("[stack]")) && bytes.Contains(data[len(data)-200:], []byte("VmFlags:"))
+			if err != nil || !complete {
 				t.Errorf("buffer of %d: %d bytes, %v", size, len(data), err)
 			}
 		}

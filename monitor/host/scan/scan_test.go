@@ -82,6 +82,7 @@ func TestFileGrowsTheBuffer(t *testing.T) {
 	(File{}).Close() // does nothing
 }
 
+// Only names that consist of at most nine digits are reported, and a directory can be read again.
 func TestNumericEntries(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"1", "42", "x", "7x", "1234567890123", "self", "999999"} {
