@@ -133,10 +133,10 @@ var ErrUnsupported = errors.New("it contains data that the store does not suppor
 type replayer struct {
 	Replayed
 	engine  *engine.Engine
-	skip    bool
+	skip    bool // leave out unsupported commands and keys instead of failing
 	now     time.Time
-	version uint64
-	db      uint8
+	version uint64 // calls of apply so far, which PINGD.FOLLOW takes as a sequence number
+	db      uint8  // the database that the file has selected
 }
 
 // apply runs commands through the engine's internal command PINGD.FOLLOW. In words, each command is
@@ -147,6 +147,7 @@ func (p *replayer) apply(state string, words [][]byte) {
 	var out engine.Replies
 	p.engine.Apply(engine.Stamp{UnixMilli: p.now.UnixMilli(), Seed: p.version}, []engine.Command{{Proto: 2, Args: args}}, &out)
 	p.version++
+	// The reply is an array whose first element is the number of commands that failed.
 	if n, _, ok := strings.Cut(strings.TrimPrefix(string(out.Buf), "*2\r\n:"), "\r\n"); ok {
 		failed, _ := strconv.Atoi(n)
 		p.Failed += failed
@@ -169,6 +170,7 @@ func (p *replayer) replayFile(f *os.File, last bool) error {
 		report := newReport(p.now)
 		report.allowAppendOnly = true
 		err := load(f, report, nil, report.recordUnsupported, func(payload []byte, _ bool) error {
+			// The command is in database 0 and has 2 words.
 			p.apply("r", [][]byte{[]byte("0"), []byte("2"), []byte("PINGD.LOAD"), payload})
 			return nil
 		})
@@ -217,7 +219,8 @@ func (p *replayer) replayCommands(f *os.File, start int64, last bool) error {
 		}
 		if !g.inMulti {
 			completeBytes = in.Offset()
-			if g.size > partSize || len(g.ready) > 10_000 {
+			const maxBatchWords = 10_000
+			if g.size > partSize || len(g.ready) > maxBatchWords {
 				g.flush()
 			}
 		}

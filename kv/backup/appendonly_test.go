@@ -51,7 +51,8 @@ func TestVerifyRefusesPartOfAppendOnlyFile(t *testing.T) {
 	}
 }
 
-// replay writes the parts to files and returns the keys that result.
+// replay writes the parts to files, replays them, and returns the resulting keys as "db name=value
+// expiry".
 func replay(t *testing.T, skip bool, parts ...[]byte) (keys []string, done Replayed, err error) {
 	t.Helper()
 	var files []*os.File
@@ -78,6 +79,8 @@ func replay(t *testing.T, skip bool, parts ...[]byte) (keys []string, done Repla
 	return keys, done, err
 }
 
+// Every layout of an append-only file gives the same keys, and an incomplete end is left out.
+// Damaged files and unsupported contents are errors.
 func TestFromAppendOnly(t *testing.T) {
 	past, later := fmt.Sprint(time.Now().Add(-time.Hour).UnixMilli()), fmt.Sprint(time.Now().Add(time.Hour).UnixMilli())
 	laterWrites := encodeCommand(nil, "SELECT", "0")
@@ -100,7 +103,7 @@ func TestFromAppendOnly(t *testing.T) {
 		"truncated last command": {rdbPart(t, "aof-base", "1"), append(slices.Clone(laterWrites), "*3\r\n$3\r\nSET\r\n$1"...)},
 		"unfinished transaction": {rdbPart(t, "aof-base", "1"), unfinished},
 	} {
-		got, done, err := replay(t, false, parts...)
+		got, done, err := replay(t, false /* skip */, parts...)
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: %q, %v, want %q", name, got, err, want)
 		}
@@ -117,15 +120,17 @@ func TestFromAppendOnly(t *testing.T) {
 		"truncated earlier part": {[][]byte{laterWrites[:len(laterWrites)-1], laterWrites}, ErrFormat},
 		"database 16":            {[][]byte{encodeCommand(nil, "SELECT", "16")}, ErrUnsupported},
 	} {
-		if _, _, err := replay(t, false, c.parts...); !errors.Is(err, c.want) {
+		if _, _, err := replay(t, false /* skip */, c.parts...); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}
-	if got, done, err := replay(t, true, rdbPart(t, "aof-base", "1"), encodeCommand(laterWrites, "JSON.SET", "a", "$", "1")); err != nil || !slices.Equal(got, want) || len(done.Skipped) != 1 {
+	if got, done, err := replay(t, true /* skip */, rdbPart(t, "aof-base", "1"), encodeCommand(laterWrites, "JSON.SET", "a", "$", "1")); err != nil || !slices.Equal(got, want) || len(done.Skipped) != 1 {
 		t.Errorf("without the command of a module: %q, %+v, %v", got, done, err)
 	}
 }
 
+// The parts are found from the manifest, from any part, or from a directory above them, and
+// superseded parts (type h) are left out.
 func TestAppendOnlyParts(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "appendonlydir")
 	if err := os.Mkdir(dir, 0o700); err != nil {

@@ -33,9 +33,10 @@ type store struct {
 }
 
 func newStore(t testing.TB) *store {
-	return &store{engine.New(engine.Options{}), t, time.Now().UnixMilli()}
+	return &store{Engine: engine.New(engine.Options{}), t: t, now: time.Now().UnixMilli()}
 }
 
+// do runs a command in database db and returns its encoded reply. An error reply fails the test.
 func (s *store) do(db uint8, words ...string) string {
 	s.t.Helper()
 	args := make([][]byte, len(words))
@@ -275,12 +276,12 @@ func TestVersionOfBackup(t *testing.T) {
 func TestUnsupported(t *testing.T) {
 	file := []byte("REDIS0010" +
 		"\xfe\x00" + // database 0
-		"\x00\x01s\x01v" + "\x01\x01l\x01\x01e" + "\x02\x01t\x01\x01m" + "\x03\x01z\x01\x01m\x011" +
+		"\x00\x01s\x01v" + "\x01\x01l\x01\x01e" + "\x02\x01t\x01\x01m" + "\x03\x01z\x01\x01m\x011" + // a string, a list, a set and a sorted set
 		"\x07\x01m\x01\x00" + // a module value without data
-		"\xf5\x03lib" +
+		"\xf5\x03lib" + // a function library
 		"\xfe\x10" + "\x00\x01s\x01v" + // database 16
-		"\xfe\x0f" + "\xfc\x01\x00\x00\x00\x00\x00\x00\x00" + "\x04\x01h\x01\x01f\x01v" +
-		"\xff" + "\x00\x00\x00\x00\x00\x00\x00\x00")
+		"\xfe\x0f" + "\xfc\x01\x00\x00\x00\x00\x00\x00\x00" + "\x04\x01h\x01\x01f\x01v" + // database 15: a hash that has expired
+		"\xff" + "\x00\x00\x00\x00\x00\x00\x00\x00") // the end, without a checksum
 	report, err := Verify(bytes.NewReader(file), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -315,12 +316,14 @@ func TestFilesOfRedis8AndValkey(t *testing.T) {
 		contents     []string
 	}{
 		{
+			// A string s, and a hash h (type 0x16) with an expiring field.
 			"VALKEY080\xfa\x0avalkey-ver\x059.0.1\xfe\x00" + "\x00\x01s\x01v" + "\x16\x01h\x01\x01f\x01v\x01\x00\x00\x00\x00\x10\x00\x00" + end,
 			"RDB file of version 80, written by Valkey 9.0.1, without a checksum",
 			nil,
 			[]string{`0 "h" 0 hash "f"="\x01\x00\x00\x00\x00\x10\x00\x00v"`, `0 "s" 0 string "v"`},
 		},
 		{
+			// A string s, preceded by data of a module (opcode 0xf3).
 			"REDIS0013\xfa\x09redis-ver\x058.6.0\xfe\x00" + "\xf3\x01\x01\x02\x03\x04\x00\x00\x01s\x01v" + end,
 			"RDB file of version 13, written by Redis 8.6.0, without a checksum",
 			[]string{"1 key: additional module data"},
@@ -435,6 +438,7 @@ func TestExpiredLargeValueIsSkippedCompletely(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Each row is the expected reply, followed by the command.
 	for _, c := range [][]string{
 		{"$3\r\nnew\r\n", "GET", "a"},
 		{":1\r\n", "HLEN", "h"},

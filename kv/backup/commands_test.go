@@ -17,6 +17,8 @@ func encodeCommand(dst []byte, words ...string) []byte {
 	return dst
 }
 
+// Commands skips annotations, tracks the offset of the last complete command wherever the input is
+// cut, and rejects malformed or oversized commands.
 func TestCommands(t *testing.T) {
 	input := encodeCommand([]byte("\n#TS:1700000000\r\n"), "SET", "a", "x\r\ny")
 	first := int64(len(input))

@@ -39,6 +39,8 @@ type Head struct {
 	Level uint8 `json:"-"`
 }
 
+// version returns the format version under which the backup is written. Data of the first log
+// formats gets version 1, which release 0.1 can read.
 func (h *Head) version() uint8 {
 	if h.Level < 3 {
 		return 1
@@ -116,6 +118,8 @@ func Read(r io.Reader, fn func(keyspace.Stored) error) (Head, keyspace.Scanned, 
 	return h, scanned, nil
 }
 
+// readHeader reads the magic, the version (1 byte), the size of the JSON (4 bytes), the JSON, and
+// the checksum of all of these (8 bytes).
 func readHeader(r io.Reader) (h Head, err error) {
 	head := make([]byte, len(magic)+1+4)
 	if _, err := io.ReadFull(r, head); err != nil {
@@ -141,7 +145,7 @@ func readHeader(r io.Reader) (h Head, err error) {
 	if binary.LittleEndian.Uint64(sum[:]) != xxhash.Sum64(buf.Bytes()) {
 		return h, fmt.Errorf("%w: checksum of the header does not match", ErrFormat)
 	}
-	if err := json.Unmarshal(buf.Bytes()[len(magic)+5:], &h); err != nil {
+	if err := json.Unmarshal(buf.Bytes()[len(magic)+1+4:], &h); err != nil {
 		return h, fmt.Errorf("%w: %w", ErrFormat, err)
 	}
 	h.Level = head[len(magic)]

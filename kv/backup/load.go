@@ -49,7 +49,8 @@ var ErrAppendOnly = errors.New("this is part of a Redis append-only file, whose 
 	"\nhint: pingd restore appendonly.aof, or appendonlydir for Redis 7 and newer")
 
 // readParts reads a backup or an RDB file. It passes each part of each value to the function to,
-// and each key that the store does not support to skip.
+// and each key that the store does not support to skip. A part is a complete value, or about
+// partSize bytes of a larger value.
 func readParts(r io.Reader, report *Report, ignore Ignore, to func(part) error, skip func(rdb.Key) error) error {
 	if ignore == nil {
 		ignore = ignoreNothing
@@ -119,14 +120,15 @@ func Load(r io.Reader, ignore Ignore, send func(payload []byte, ordered bool) er
 // load implements Load. It records what it reads in report, and calls skip for each key that the
 // store does not support.
 func load(r io.Reader, report *Report, ignore Ignore, skip func(rdb.Key) error, send func(payload []byte, ordered bool) error) error {
-	var p loadfmt.Payload
-	ordered, valueExpired := false, false
+	var pending loadfmt.Payload
+	ordered := false      // the pending payload must be applied after all earlier payloads
+	valueExpired := false // the store has skipped the first part of the current value
 	deliver := func() error {
-		if p.Len() == 0 {
+		if pending.Len() == 0 {
 			return nil
 		}
-		err := send(append([]byte(nil), p.Bytes()...), ordered)
-		p.Reset()
+		err := send(append([]byte(nil), pending.Bytes()...), ordered)
+		pending.Reset()
 		ordered = false
 		return err
 	}
@@ -140,7 +142,7 @@ func load(r io.Reader, report *Report, ignore Ignore, skip func(rdb.Key) error, 
 		if err := flush(); err != nil {
 			return err
 		}
-		p.Key(v.db, v.name, v.expireAt, v.val)
+		pending.Key(v.db, v.name, v.expireAt, v.val)
 		ordered = true
 		err := deliver()
 		valueExpired = errors.Is(err, ErrExpired)
@@ -158,18 +160,18 @@ func load(r io.Reader, report *Report, ignore Ignore, skip func(rdb.Key) error, 
 		} else if valueExpired {
 			return nil
 		}
-		if p.Len()+v.val.Size() > 2*partSize { // a large element gets its own payload
+		if pending.Len()+v.val.Size() > 2*partSize { // a large element gets its own payload
 			if err := flush(); err != nil {
 				return err
 			}
 		}
 		if v.first {
-			p.Key(v.db, v.name, v.expireAt, v.val)
+			pending.Key(v.db, v.name, v.expireAt, v.val)
 		} else {
-			p.More(v.db, v.name, v.val)
+			pending.More(v.db, v.name, v.val)
 			ordered = true
 		}
-		if p.Len() >= partSize {
+		if pending.Len() >= partSize {
 			return flush()
 		}
 		return nil

@@ -6,8 +6,9 @@ import (
 	"pingd/kv/rdb"
 )
 
-// partSize is the approximate size in bytes at which a value is split and a payload is sent. Larger
-// log entries are no faster, and they delay the entries after them.
+// partSize is the approximate size in bytes at which a value is split and a payload, which is one
+// command's batch of keys to load, is sent. Larger log entries are no faster, and they delay the
+// entries after them.
 const partSize = 1 << 20
 
 // part is a value, or a part of one that is too large for one payload.

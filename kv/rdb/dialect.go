@@ -72,11 +72,13 @@ func (d dialect) programName() string {
 	return "Redis"
 }
 
-// layoutOf returns the layout that belongs to a type byte in the dialect of the file.
+// layoutOf returns the layout, which says how a value is stored, for a type byte in the dialect of
+// the file.
 func (p *parser) layoutOf(kind byte) (layout, error) {
 	f, ok := layouts[kind]
 	if p.valkey && kind >= valkeyTypeHashTTL {
-		f, ok = layout{HashTTL, false, (*parser).readValkeyHashTTL}, kind == valkeyTypeHashTTL
+		f = layout{kind: HashTTL, read: (*parser).readValkeyHashTTL}
+		ok = kind == valkeyTypeHashTTL // Valkey's later types are unknown
 	}
 	switch {
 	case ok:

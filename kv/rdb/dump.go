@@ -62,20 +62,20 @@ type Expander interface {
 //
 // It returns ErrChecksum, ErrVersion, ErrFormat or an error of v.
 func ReadDump(dump []byte, v Visitor) error {
-	w, err := openDump(dump, v)
+	p, err := openDump(dump, v)
 	if err != nil {
 		return err
 	}
-	w.expander, _ = v.(Expander)
-	kind, err := w.readByte()
+	p.expander, _ = v.(Expander)
+	kind, err := p.readByte()
 	if err != nil {
 		return err
 	}
-	if err := w.readValue(kind, nil); err != nil {
+	if err := p.readValue(kind, nil); err != nil {
 		return err
 	}
-	if w.pos != w.end {
-		return w.formatError("bytes after the value")
+	if p.pos != p.end {
+		return p.formatError("bytes after the value")
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func openDump(dump []byte, v Visitor) (*parser, error) {
 		return nil, fmt.Errorf("%w: a dump of %d bytes is too short", ErrChecksum, len(dump))
 	}
 	sum := binary.LittleEndian.Uint64(dump[len(dump)-8:])
-	if got := checksum(0, dump[:len(dump)-8]); sum != 0 && got != sum {
+	if got := checksum(0, dump[:len(dump)-8]); sum != 0 && got != sum { // 0 means no checksum
 		return nil, fmt.Errorf("%w: computed %016x, stored %016x", ErrChecksum, got, sum)
 	}
 	body := dump[:len(dump)-dumpFooterSize]
@@ -96,5 +96,5 @@ func openDump(dump []byte, v Visitor) (*parser, error) {
 			return nil, err
 		}
 	}
-	return &parser{dialect: d, source: &source{r: bytes.NewReader(nil), buf: bytes.Clone(body), end: len(body)}, v: v}, nil
+	return &parser{dialect: d, source: &source{r: bytes.NewReader(nil), buf: bytes.Clone(body), end: len(body)}, visitor: v}, nil
 }

@@ -14,7 +14,12 @@ func dumpOf(version uint16, kind byte, body []byte) []byte {
 	return binary.LittleEndian.AppendUint64(b, checksum(0, b))
 }
 
+// ReadDump accepts the dumps of each supported version of Redis and Valkey, and rejects other dumps
+// with the right error. An accepted dump is compared as the line that the test visitor, recorder,
+// writes for it.
 func TestDumpsOfOtherVersions(t *testing.T) {
+	// A hash with the one field f=v, and the same with an expiry time of 8 bytes, as Valkey stores
+	// it.
 	hash := append(append([]byte{1}, encodeString("f")...), encodeString("v")...)
 	expiring := append(append([]byte{1}, append(encodeString("f"), encodeString("v")...)...), 1, 2, 3, 4, 5, 6, 7, 8)
 	flipped := dumpOf(9, typeString, encodeString("v"))

@@ -48,6 +48,8 @@ func encodeKey(kind byte, name string, value []byte) []byte {
 // TestOldAndNewEncodings reads the encodings of Redis versions that are older or newer than the
 // redis-server that TestReadRedis starts.
 func TestOldAndNewEncodings(t *testing.T) {
+	// zl and lp have one element in each encoding of a ziplist and a listpack. zlText and lpText
+	// list their values in the same order.
 	zl := ziplist([]byte{2, 'a', 'b'}, []byte{0xf1}, []byte{0xfd}, []byte{0xfe, 0x80}, []byte{0xc0, 0x00, 0x80}, []byte{0xf0, 0x00, 0x00, 0x80},
 		[]byte{0xd0, 0, 0, 0, 0x80}, []byte{0xe0, 0, 0, 0, 0, 0, 0, 0, 0x80},
 		append([]byte{0x40 | 1, 0x2c}, bytes.Repeat([]byte{'m'}, 300)...), append([]byte{0x80, 0, 0, 0, 2}, "xy"...))
@@ -56,11 +58,14 @@ func TestOldAndNewEncodings(t *testing.T) {
 		[]byte{0xf3, 0, 0, 0, 0x80}, []byte{0xf4, 0, 0, 0, 0, 0, 0, 0, 0x80},
 		append([]byte{0xe1, 0x2c}, bytes.Repeat([]byte{'m'}, 300)...), append([]byte{0xf0, 2, 0, 0, 0}, "xy"...))
 	lpText := ` "ab"="127" "-1"="4095" "32767"="-8388608" "-2147483648"="-9223372036854775808" "` + strings.Repeat("m", 300) + `"="xy"`
+	// A zipmap with a=xy (and one unused byte) and an empty foo, and a zipmap whose lengths have
+	// four bytes.
 	zipmap := []byte{2, 1, 'a', 2, 1, 'x', 'y', '?', 3, 'f', 'o', 'o', 0, 0, 255}
 	long := append([]byte{1, 254, 44, 1, 0, 0}, bytes.Repeat([]byte{'n'}, 300)...)
 	long = append(long, 254, 1, 0, 0, 0, 0, 'v', 255)
 	bits := binary.LittleEndian.AppendUint64(nil, math.Float64bits(2.5))
-	// the header: one entry, one deleted entry, and the field name f
+	// A node of a stream. The first line is its header: one entry, one deleted entry, and the field
+	// name f. The second line is the entry f=v, and the third is the deleted entry.
 	node := listpack([]byte{1}, []byte{1}, []byte{1}, []byte{0x81, 'f'}, []byte{0},
 		[]byte{2}, []byte{0}, []byte{0}, []byte{0x81, 'v'}, []byte{4},
 		[]byte{1}, []byte{1}, []byte{0}, []byte{1}, []byte{0x81, 'g'}, []byte{0x81, 'w'}, []byte{6})
@@ -98,14 +103,16 @@ func TestOldAndNewEncodings(t *testing.T) {
 		"r\x05group", "\x00\x00\x00\x02", "l", "\xf4\x03\x07", "n\x08producer\x04name", "\x00\x00",
 	})
 	ttl := []byte{1, 2, 3, 4, 5, 6, 7, 8}
+	// A module's ID, followed by one item of each kind: two integers, a float, a double and a
+	// string.
 	module := append([]byte{0x81, 1, 2, 3, 4, 5, 6, 7, 8, 1, 5, 2, 0x40, 9, 3, 0, 0, 0, 0, 4}, make([]byte, 8)...)
 	module = append(append(append(module, 5), encodeString("data")...), 0)
 
 	for _, c := range []struct {
 		what    string
 		version int
-		body    []byte
-		want    string
+		body    []byte // the file's contents between its header and its end
+		want    string // the line that recorder writes for the key
 	}{
 		{"hash as zipmap", 6, encodeKey(typeHashZipmap, "k", encodeString(string(zipmap))), `db0 hash "k": "a"="xy" "foo"=""`},
 		{"hash as zipmap with long strings", 2, encodeKey(typeHashZipmap, "k", encodeString(string(long))), `db0 hash "k": "` + strings.Repeat("n", 300) + `"="v"`},
@@ -148,6 +155,7 @@ func TestOldAndNewEncodings(t *testing.T) {
 	}
 }
 
+// Each invalid file gives the expected kind of error, with a message that contains text.
 func TestInvalidFilesAreRejected(t *testing.T) {
 	good := encodeKey(typeString, "k", encodeString("v"))
 	for _, c := range []struct {

@@ -12,7 +12,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// recorder is a visitor that writes a line for each key, for comparisons.
+// recorder is a visitor that writes a line for each key, for comparisons. A line looks like this:
+//
+//	db0 hash "name" until 1700000000000: "field"="value"
 type recorder struct {
 	lines []string
 	line  strings.Builder

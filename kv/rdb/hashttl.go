@@ -25,13 +25,14 @@ func Expiry(b []byte) (at int64, val []byte, ok bool) {
 	return at, b[8:], at >= 0
 }
 
-// emitExpiringField passes one field to the visitor. The field's name is in w.a.
+// emitExpiringField passes one field to the visitor. The caller has put the field's name in the
+// buffer p.a.
 func (p *parser) emitExpiringField(at uint64, val []byte) error {
 	if at > math.MaxInt64 {
 		return p.formatError("expiry of a field is out of range")
 	}
 	p.b = append(AppendExpiry(p.b[:0], int64(at)), val...)
-	return p.v.Part(p.a, p.b)
+	return p.visitor.Part(p.a, p.b)
 }
 
 // readHashTTL reads a hash with expiring fields, each stored as expiry time, name and value. If
@@ -48,6 +49,7 @@ func (p *parser) readHashTTL(hasMinExpiry bool) error {
 		if err != nil {
 			return err
 		}
+		// 0 means no expiry. Any other time is stored as time - minimum + 1.
 		if hasMinExpiry && at > 0 {
 			at += minExpiry - 1
 		}

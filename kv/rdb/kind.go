@@ -31,7 +31,8 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// The type bytes of values (rdb.h, RDB_TYPE_*).
+// The type bytes of values (rdb.h, RDB_TYPE_*). A number in a name is a revision of the encoding.
+// PreGA and Pre mark the encodings of the release candidates of Redis 7.4.
 const (
 	typeString         = 0
 	typeList           = 1

@@ -9,46 +9,53 @@ import (
 type layout struct {
 	kind    Kind
 	counted bool // the value begins with the number of its elements
-	read    func(w *parser, n uint64) error
+	// read passes the parts of the value to the visitor. n is the number of elements if counted is set.
+	read func(p *parser, n uint64) error
 }
+
+// The number of strings that make up one part of a value.
+const (
+	oneString  = 1 // an element of a list or a set
+	twoStrings = 2 // a field and its value, or a member and its score
+)
 
 // layouts contains every type that can be parsed. Module values written before Redis 4.0 are
 // missing: only the module itself can parse them.
 var layouts = map[byte]layout{
-	typeString: {String, false, func(w *parser, _ uint64) error { return w.readSingleElement() }},
+	typeString: {kind: String, read: func(p *parser, _ uint64) error { return p.readSingleElement() }},
 
-	typeHash:         {Hash, true, func(w *parser, n uint64) error { return w.readElements(n, 2) }},
-	typeHashZipmap:   {Hash, false, packedReader(eachInZipmap, 2)},
-	typeHashZiplist:  {Hash, false, packedReader(eachInZiplist, 2)},
-	typeHashListpack: {Hash, false, packedReader(eachInListpack, 2)},
+	typeHash:         {kind: Hash, counted: true, read: func(p *parser, n uint64) error { return p.readElements(n, twoStrings) }},
+	typeHashZipmap:   {kind: Hash, read: packedReader(eachInZipmap, twoStrings)},
+	typeHashZiplist:  {kind: Hash, read: packedReader(eachInZiplist, twoStrings)},
+	typeHashListpack: {kind: Hash, read: packedReader(eachInListpack, twoStrings)},
 
-	typeList:        {List, true, func(w *parser, n uint64) error { return w.readElements(n, 1) }},
-	typeListZiplist: {List, false, packedReader(eachInZiplist, 1)},
-	typeQuicklist:   {List, false, (*parser).readQuicklist},
-	typeQuicklist2:  {List, false, (*parser).readQuicklist2},
+	typeList:        {kind: List, counted: true, read: func(p *parser, n uint64) error { return p.readElements(n, oneString) }},
+	typeListZiplist: {kind: List, read: packedReader(eachInZiplist, oneString)},
+	typeQuicklist:   {kind: List, read: (*parser).readQuicklist},
+	typeQuicklist2:  {kind: List, read: (*parser).readQuicklist2},
 
-	typeSet:         {Set, true, func(w *parser, n uint64) error { return w.readElements(n, 1) }},
-	typeSetIntset:   {Set, false, packedReader(eachInIntset, 1)},
-	typeSetListpack: {Set, false, packedReader(eachInListpack, 1)},
+	typeSet:         {kind: Set, counted: true, read: func(p *parser, n uint64) error { return p.readElements(n, oneString) }},
+	typeSetIntset:   {kind: Set, read: packedReader(eachInIntset, oneString)},
+	typeSetListpack: {kind: Set, read: packedReader(eachInListpack, oneString)},
 
-	typeZSet:         {SortedSet, true, func(w *parser, n uint64) error { return w.readScoredMembers(n, (*parser).readTextScore) }},
-	typeZSet2:        {SortedSet, true, func(w *parser, n uint64) error { return w.readScoredMembers(n, (*parser).readBinaryScore) }},
-	typeZSetZiplist:  {SortedSet, false, packedReader(eachInZiplist, 2)},
-	typeZSetListpack: {SortedSet, false, packedReader(eachInListpack, 2)},
+	typeZSet:         {kind: SortedSet, counted: true, read: func(p *parser, n uint64) error { return p.readScoredMembers(n, (*parser).readTextScore) }},
+	typeZSet2:        {kind: SortedSet, counted: true, read: func(p *parser, n uint64) error { return p.readScoredMembers(n, (*parser).readBinaryScore) }},
+	typeZSetZiplist:  {kind: SortedSet, read: packedReader(eachInZiplist, twoStrings)},
+	typeZSetListpack: {kind: SortedSet, read: packedReader(eachInListpack, twoStrings)},
 
-	typeStream:  {Stream, false, func(w *parser, _ uint64) error { return w.readStream(1) }},
-	typeStream2: {Stream, false, func(w *parser, _ uint64) error { return w.readStream(2) }},
-	typeStream3: {Stream, false, func(w *parser, _ uint64) error { return w.readStream(3) }},
+	typeStream:  {kind: Stream, read: func(p *parser, _ uint64) error { return p.readStream(1) }},
+	typeStream2: {kind: Stream, read: func(p *parser, _ uint64) error { return p.readStream(2) }},
+	typeStream3: {kind: Stream, read: func(p *parser, _ uint64) error { return p.readStream(3) }},
 
-	typeStream4: {NewerStream, false, func(w *parser, _ uint64) error { return w.readStream(4) }},
-	typeStream5: {NewerStream, false, func(w *parser, _ uint64) error { return w.readStream(5) }},
+	typeStream4: {kind: NewerStream, read: func(p *parser, _ uint64) error { return p.readStream(4) }},
+	typeStream5: {kind: NewerStream, read: func(p *parser, _ uint64) error { return p.readStream(5) }},
 
-	typeModule2: {Module, false, (*parser).skipModuleValue},
+	typeModule2: {kind: Module, read: (*parser).skipModuleValue},
 
-	typeHashTTL:        {HashTTL, false, func(w *parser, _ uint64) error { return w.readHashTTL(true) }},
-	typeHashTTLPreGA:   {HashTTL, false, func(w *parser, _ uint64) error { return w.readHashTTL(false) }},
-	typeHashTTLPack:    {HashTTL, false, func(w *parser, _ uint64) error { return w.readHashTTLListpack(true) }},
-	typeHashTTLPackPre: {HashTTL, false, func(w *parser, _ uint64) error { return w.readHashTTLListpack(false) }},
+	typeHashTTL:        {kind: HashTTL, read: func(p *parser, _ uint64) error { return p.readHashTTL(true /* hasMinExpiry */) }},
+	typeHashTTLPreGA:   {kind: HashTTL, read: func(p *parser, _ uint64) error { return p.readHashTTL(false /* hasMinExpiry */) }},
+	typeHashTTLPack:    {kind: HashTTL, read: func(p *parser, _ uint64) error { return p.readHashTTLListpack(true /* hasMinExpiry */) }},
+	typeHashTTLPackPre: {kind: HashTTL, read: func(p *parser, _ uint64) error { return p.readHashTTLListpack(false /* hasMinExpiry */) }},
 }
 
 // readSingleElement reads one string and passes it to the visitor as a part.
@@ -56,7 +63,7 @@ func (p *parser) readSingleElement() (err error) {
 	if p.a, err = p.readString(p.a[:0]); err != nil {
 		return err
 	}
-	return p.v.Part(p.a, nil)
+	return p.visitor.Part(p.a, nil)
 }
 
 // readElements reads n parts, each of which consists of one or two strings.
@@ -66,43 +73,44 @@ func (p *parser) readElements(n uint64, strings int) (err error) {
 			return err
 		}
 		b := []byte(nil)
-		if strings == 2 {
+		if strings == twoStrings {
 			if p.b, err = p.readString(p.b[:0]); err != nil {
 				return err
 			}
 			b = p.b
 		}
-		if err := p.v.Part(p.a, b); err != nil {
+		if err := p.visitor.Part(p.a, b); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// A packedIterator calls emit for each element of a packed value; see packed.go.
+// A packedIterator calls emit for each element of a packed value, which is one string that contains
+// a whole small collection. It reports whether that string is well-formed.
 type packedIterator func(b []byte, emit func([]byte) error) (ok bool, err error)
 
 // packedReader returns a read function for a packed value in which each part consists of one or two
 // elements.
 func packedReader(each packedIterator, strings int) func(*parser, uint64) error {
-	return func(w *parser, _ uint64) error { return w.readPacked(each, strings) }
+	return func(p *parser, _ uint64) error { return p.readPacked(each, strings) }
 }
 
 func (p *parser) readPacked(each packedIterator, strings int) (err error) {
 	if p.a, err = p.readString(p.a[:0]); err != nil {
 		return err
 	}
-	pairOpen := false // w.b holds the first string of a part
+	pairOpen := false // p.b holds the first string of a part
 	ok, err := each(p.a, func(element []byte) error {
-		if strings == 1 {
-			return p.v.Part(element, nil)
+		if strings == oneString {
+			return p.visitor.Part(element, nil)
 		}
 		pairOpen = !pairOpen
 		if pairOpen {
 			p.b = append(p.b[:0], element...)
 			return nil
 		}
-		return p.v.Part(p.b, element)
+		return p.visitor.Part(p.b, element)
 	})
 	if err == nil && (!ok || pairOpen) {
 		err = p.formatError("malformed packed value")
@@ -114,7 +122,7 @@ func (p *parser) readPacked(each packedIterator, strings int) (err error) {
 func (p *parser) readQuicklist(uint64) error {
 	n, err := p.readLength()
 	for ; n > 0 && err == nil; n-- {
-		err = p.readPacked(eachInZiplist, 1)
+		err = p.readPacked(eachInZiplist, oneString)
 	}
 	return err
 }
@@ -131,7 +139,7 @@ func (p *parser) readQuicklist2(uint64) error {
 		case 1: // QUICKLIST_NODE_CONTAINER_PLAIN
 			err = p.readSingleElement()
 		case 2: // QUICKLIST_NODE_CONTAINER_PACKED
-			err = p.readPacked(eachInListpack, 1)
+			err = p.readPacked(eachInListpack, oneString)
 		default:
 			err = p.formatError("list node of unknown container %d", container)
 		}
@@ -150,7 +158,7 @@ func (p *parser) readScoredMembers(n uint64, score func(*parser) (float64, error
 			return err
 		}
 		p.b = strconv.AppendFloat(p.b[:0], f, 'g', -1, 64)
-		if err := p.v.Part(p.a, p.b); err != nil {
+		if err := p.visitor.Part(p.a, p.b); err != nil {
 			return err
 		}
 	}

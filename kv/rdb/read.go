@@ -60,22 +60,22 @@ const (
 // so v has already received the complete file when Read returns ErrChecksum. A caller that must not
 // act on damaged data should read the file twice.
 func Read(r io.Reader, v Visitor) (Info, error) {
-	w := parser{source: newSource(r), v: v, info: Info{Aux: map[string]string{}}}
-	err := w.run()
-	w.info.Bytes = w.offset()
+	p := parser{source: newSource(r), visitor: v, info: Info{Aux: map[string]string{}}}
+	err := p.run()
+	p.info.Bytes = p.offset()
 	// Redis 5 and 6 append the commands to the same file. Redis 7 writes them to another file.
 	if err == nil {
-		w.info.AppendOnly = w.info.Aux["aof-base"] == "1" || (w.info.Aux["aof-preamble"] == "1" && w.hasMore())
+		p.info.AppendOnly = p.info.Aux["aof-base"] == "1" || (p.info.Aux["aof-preamble"] == "1" && p.hasMore())
 	}
-	return w.info, err
+	return p.info, err
 }
 
 // parser is the state of one call of Read or ReadDump.
 type parser struct {
 	*source
 	dialect
-	v    Visitor
-	info Info
+	visitor Visitor
+	info    Info
 
 	db         uint64
 	nextExpiry int64  // expiry time of the next key
@@ -150,19 +150,19 @@ func (p *parser) readOpcode(op byte) (err error) {
 			p.nextExpiry = max(littleEndianInt(b)*1000, 1)
 		}
 		return err
-	case opResize:
+	case opResize: // the sizes of the database's two hash tables
 		return p.skipLengths(2)
 	case opAux:
 		return p.readAuxField()
-	case opFreq:
+	case opFreq: // the next key's access frequency
 		return p.skip(1)
-	case opIdle:
+	case opIdle: // the next key's idle time
 		return p.skipLengths(1)
 	case opMeta:
 		if !p.valkey && p.version >= firstVersionWithKeyMetadata {
 			return p.skipKeyMetadata()
 		}
-	case opSlotInfo:
+	case opSlotInfo: // a cluster slot and the sizes of its two hash tables
 		return p.skipLengths(3)
 	case opFunction, opFunctionOld:
 		source, err := p.readFunctionLibrary(op)
@@ -204,21 +204,21 @@ func (p *parser) readKey(kind byte) (err error) {
 
 // readValue reads the value of the key with this name.
 func (p *parser) readValue(kind byte, name []byte) (err error) {
-	f, err := p.layoutOf(kind)
+	valueLayout, err := p.layoutOf(kind)
 	if err != nil {
 		return err
 	}
-	k := Key{DB: p.db, Name: name, ExpireAt: p.nextExpiry, Kind: f.kind}
+	k := Key{DB: p.db, Name: name, ExpireAt: p.nextExpiry, Kind: valueLayout.kind}
 	p.nextExpiry = 0
-	if f.counted {
+	if valueLayout.counted {
 		if k.Len, err = p.readLength(); err != nil {
 			return err
 		}
 	}
-	if err := p.v.Key(k); err != nil {
+	if err := p.visitor.Key(k); err != nil {
 		return err
 	}
-	if err := f.read(p, k.Len); err != nil {
+	if err := valueLayout.read(p, k.Len); err != nil {
 		return err
 	}
 	// The buffers of one huge value must not stay allocated for the rest of the file.
@@ -228,7 +228,7 @@ func (p *parser) readValue(kind byte, name []byte) (err error) {
 	if cap(p.b) > maxReusedBuffer {
 		p.b = nil
 	}
-	return p.v.End()
+	return p.visitor.End()
 }
 
 // maxReusedBuffer is the capacity of the largest buffer that is reused for the next value.

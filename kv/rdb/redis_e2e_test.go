@@ -172,7 +172,7 @@ func TestRedisReadsWrittenFile(t *testing.T) {
 		values["n"+n] = n
 	}
 	for k, v := range values {
-		putString(w, 0, []byte(k), 0, []byte(v))
+		putString(w, 0 /* db */, []byte(k), 0 /* expireAt */, []byte(v))
 	}
 	putString(w, 0, []byte("later"), 4102444800000, []byte("v"))
 	putString(w, 0, []byte("gone"), 1, []byte("v"))
@@ -244,7 +244,7 @@ func startRedis(t *testing.T, dir string, args ...string) *redisServer {
 		_, err := respclient.Ask(ctx, addr, "PING")
 		return err
 	})
-	return &redisServer{respclient.NewConn(testkit.Dial(t, addr)), dir}
+	return &redisServer{conn: respclient.NewConn(testkit.Dial(t, addr)), dir: dir}
 }
 
 // do sends a command and returns its reply as a string, an int64 or a []any.

@@ -13,7 +13,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// sampleFile was written by Redis 7.0.15 after fillSmall. To write it again:
+// sampleFile was written by Redis 7.0.15 with small keys of every type (see fillSmall in the e2e
+// test). To write it again:
 //
 //	go test -tags e2e ./kv/rdb -run TestSampleOfRedis -update
 const sampleFile = "testdata/redis7.rdb"

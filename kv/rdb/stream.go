@@ -47,11 +47,11 @@ const streamIDSize = 16
 // streamReader reads one stream.
 type streamReader struct {
 	*parser
-	version      int
+	version      int    // the revision of the stream encoding, from 1 to 5
 	partA, partB []byte // the arguments a and b of the part that is being built
 
 	entries     uint64    // number of entries read so far
-	first, last [2]uint64 // IDs of the first and the last entry read so far
+	first, last [2]uint64 // IDs (milliseconds and sequence number) of the first and the last entry read so far
 }
 
 // readStream reads a stream. version is the revision of the stream encoding, from 1 to 5.
@@ -166,7 +166,7 @@ func (r *streamReader) emitPart(numbers ...uint64) error {
 	for _, n := range numbers {
 		r.partB = binary.AppendUvarint(r.partB, n)
 	}
-	return r.v.Part(r.partA, r.partB)
+	return r.visitor.Part(r.partA, r.partB)
 }
 
 // readNode reads one node of a stream: a base ID and a listpack of entries, whose IDs are relative
@@ -181,7 +181,7 @@ func (r *streamReader) readNode() (err error) {
 		return err
 	}
 	baseID, listpack := r.parser.a, r.parser.b // the parser's buffers are free while a stream is read
-	var list [][]byte                          // The elements stay valid: each is a slice of the listpack or a newly formatted number.
+	var list [][]byte                          // The elements stay valid, because each is a slice of the listpack or a newly formatted number.
 	ok, _ := eachInListpack(listpack, func(element []byte) error {
 		list = append(list, element)
 		return nil
@@ -246,7 +246,7 @@ func (r *streamReader) readEntry(cursor *listpackCursor, base [2]uint64, names [
 	if r.entries == 1 {
 		r.first = r.last
 	}
-	return r.v.Part(r.partA, r.partB)
+	return r.visitor.Part(r.partA, r.partB)
 }
 
 // estimateEntriesRead derives the number of entries that a group has read from its last delivered

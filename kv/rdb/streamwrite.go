@@ -10,12 +10,13 @@ import (
 // entriesPerNode is the number of entries in a node of a stream, which is also Redis's default.
 const entriesPerNode = 100
 
-// streamWriter converts the parts of a stream (see stream.go) to the RDB encoding. Its methods
-// append to dst whatever is complete. They buffer the current node and the current consumer group,
-// because both are preceded by counts.
+// streamWriter converts the parts of a stream to the RDB encoding. A part is a pair of byte
+// strings: a has the kind of the part and its names, and b has its numbers (stream.go has the
+// details). The methods append to dst whatever is complete. They buffer the current node and the
+// current consumer group, because both are preceded by counts.
 type streamWriter struct {
 	newer   bool      // whether the stream is a NewerStream
-	state   []uint64  // the numbers of the StreamState part
+	state   []uint64  // the numbers of the StreamState part, beginning with the number of entries
 	first   [2]uint64 // ID of the first entry
 	entries uint64    // number of entries added so far
 
@@ -46,7 +47,7 @@ type releasedEntry struct {
 type streamProducer struct {
 	name    string
 	entries uint64
-	b       []byte // encoded idempotency IDs, each followed by its entry ID
+	encoded []byte // encoded idempotency IDs, each followed by its entry ID
 }
 
 type streamConsumer struct {
@@ -67,18 +68,18 @@ func (w *streamWriter) add(dst, a, b []byte) []byte {
 	}
 	group, a := cutLengthPrefixed(a)
 	switch kind {
-	case StreamState:
+	case StreamState: // the number of entries comes first, and gives the number of nodes
 		w.state = numbers
 		dst = appendLength(dst, (numbers[0]+entriesPerNode-1)/entriesPerNode)
 		if numbers[0] == 0 {
 			dst = w.appendMetadata(dst)
 		}
-	case StreamGroup:
+	case StreamGroup: // the last delivered ID (two numbers), and the entries read plus 1
 		dst = w.endGroup(dst)
 		w.group = appendLength(appendLength(appendString(nil, group), numbers[0]), numbers[1])
 		w.group = appendLength(w.group, numbers[2]-1)
 		w.consumerIndex = map[string]int{}
-	case StreamConsumer:
+	case StreamConsumer: // the time when it was last seen
 		name, _ := cutLengthPrefixed(a)
 		w.consumerIndex[string(name)] = len(w.consumers)
 		head := binary.LittleEndian.AppendUint64(appendString(nil, name), numbers[0])
@@ -86,13 +87,13 @@ func (w *streamWriter) add(dst, a, b []byte) []byte {
 			head = binary.LittleEndian.AppendUint64(head, numbers[0])
 		}
 		w.consumers = append(w.consumers, streamConsumer{header: head})
-	case StreamPending:
+	case StreamPending: // the ID (two numbers), the delivery time and the delivery count
 		name, _ := cutLengthPrefixed(a)
 		c := &w.consumers[w.consumerIndex[string(name)]]
 		c.ids = appendID(c.ids, numbers[0], numbers[1])
 		w.addPending(numbers, numbers[2])
-	case StreamReleased:
-		w.released = append(w.released, releasedEntry{numbers[2], appendID(nil, numbers[0], numbers[1])})
+	case StreamReleased: // the ID (two numbers), the position and the delivery count
+		w.released = append(w.released, releasedEntry{position: numbers[2], id: appendID(nil, numbers[0], numbers[1])})
 		w.addPending(numbers, 0)
 	case StreamLimits:
 		w.limits = numbers
@@ -117,7 +118,7 @@ func (w *streamWriter) addIdempotencyID(producer string, rest []byte, id []uint6
 	}
 	p := &w.producers[len(w.producers)-1]
 	name, _ := cutLengthPrefixed(rest)
-	p.b = appendLength(appendLength(appendString(p.b, name), id[0]), id[1])
+	p.encoded = appendLength(appendLength(appendString(p.encoded, name), id[0]), id[1])
 	p.entries++
 }
 
@@ -155,7 +156,8 @@ func (w *streamWriter) addEntry(dst []byte, id [2]uint64, fields []byte) []byte 
 		s, fields = cutLengthPrefixed(fields)
 		w.addString(s)
 	}
-	w.addInt(int64(w.nodeElements - begin + 3)) // number of listpack elements in the entry
+	// the entry's listpack elements, including the flags and the two halves of the ID
+	w.addInt(int64(w.nodeElements - begin + 3))
 	w.entries++
 	w.nodeEntries++
 	if w.nodeEntries < entriesPerNode && w.entries < w.state[0] {
@@ -179,11 +181,11 @@ func (w *streamWriter) appendNode(dst []byte) []byte {
 	w.addInt(0) // field names that the entries share
 	w.addInt(0) // end of the master entry
 	head := w.node
-	size := 4 + 2 + len(head) + len(entries) + 1
+	size := listpackHeaderSize + len(head) + len(entries) + 1 // the last byte is packedEnd
 	dst = appendLength(dst, uint64(size))
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(size))
 	dst = binary.LittleEndian.AppendUint16(dst, uint16(min(count+w.nodeElements, math.MaxUint16)))
-	dst = append(append(append(dst, head...), entries...), 255)
+	dst = append(append(append(dst, head...), entries...), packedEnd)
 	w.node = entries
 	return dst
 }
@@ -235,13 +237,14 @@ func (w *streamWriter) end(dst []byte) []byte {
 	dst = appendLength(dst, uint64(len(w.producers)))
 	total := uint64(0)
 	for _, p := range w.producers {
-		dst = append(appendLength(appendString(dst, []byte(p.name)), p.entries), p.b...)
+		dst = append(appendLength(appendString(dst, []byte(p.name)), p.entries), p.encoded...)
 		total += p.entries
 	}
 	return appendLength(appendLength(dst, total), 0) // statistics: IDs ever added, and duplicates
 }
 
-// addInt adds an integer to the listpack.
+// addInt adds an integer to the listpack. A number below 128 is a single byte. The prefixes 0xf1,
+// 0xf3 and 0xf4 announce 2, 4 and 8 bytes.
 func (w *streamWriter) addInt(n int64) {
 	begin := len(w.node)
 	switch {
@@ -257,7 +260,8 @@ func (w *streamWriter) addInt(n int64) {
 	w.addBackLength(len(w.node) - begin)
 }
 
-// addString adds a string to the listpack.
+// addString adds a string to the listpack. The prefixes 0x80, 0xe0 and 0xf0 announce a length of 6,
+// 12 and 32 bits.
 func (w *streamWriter) addString(s []byte) {
 	begin := len(w.node)
 	switch n := len(s); {

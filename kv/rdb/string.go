@@ -89,7 +89,7 @@ func (s *source) skipString() error {
 	case !encoded:
 		return s.skip(n)
 	case n <= encInt32:
-		return s.skip(1 << n)
+		return s.skip(1 << n) // an integer of 1, 2 or 4 bytes
 	case n == encLZF:
 		packed, err := s.readLength()
 		if err == nil {
@@ -103,8 +103,13 @@ func (s *source) skipString() error {
 	return s.formatError("string of unknown encoding %d", n)
 }
 
-// decompressLZF decompresses in (liblzf's format) and appends the result to dst. ok is false
-// unless the result has exactly size bytes.
+// decompressLZF decompresses in (liblzf's format) and appends the result to dst. ok is false unless
+// the result has exactly size bytes.
+//
+// Each item begins with a control byte. If its top three bits are zero, control+1 literal bytes
+// follow. Otherwise the item repeats earlier output. The top three bits are then the length minus
+// 2, to which the next byte is added if they are all set. The low five bits and one more byte are
+// the distance minus 1.
 func decompressLZF(dst, in []byte, size int) (out []byte, ok bool) {
 	begin, want := len(dst), len(dst)+size
 	for len(in) > 0 {

@@ -16,9 +16,9 @@ const writtenVersion = 9
 // Writer writes an RDB file. Create it with NewWriter, call Key and Part for each key, then
 // Close. The first error is kept; Err and Close return it.
 type Writer struct {
-	w   io.Writer
+	out io.Writer
 	buf []byte
-	sum uint64
+	sum uint64 // checksum of the bytes that have been flushed
 	err error
 
 	db         uint64
@@ -34,7 +34,7 @@ const flushThreshold = 64 << 10
 // NewWriter returns a Writer that writes to w. aux contains the names and values of the file's
 // auxiliary fields, alternating.
 func NewWriter(w io.Writer, aux ...string) *Writer {
-	writer := &Writer{w: w}
+	writer := &Writer{out: w}
 	writer.buf = fmt.Appendf(writer.buf, "%s%04d", magic, writtenVersion)
 	for i := 0; i+1 < len(aux); i += 2 {
 		writer.buf = append(writer.buf, opAux)
@@ -93,7 +93,7 @@ func (w *Writer) flush(size int) {
 		return
 	}
 	w.sum = checksum(w.sum, w.buf)
-	if _, err := w.w.Write(w.buf); err != nil {
+	if _, err := w.out.Write(w.buf); err != nil {
 		w.err = fmt.Errorf("write RDB file: %w", err)
 	}
 	w.buf = w.buf[:0]
@@ -150,6 +150,9 @@ func appendPart(dst []byte, k Kind, a, b []byte) []byte {
 	return dst
 }
 
+// appendLength appends n in the length encoding of RDB files. The top two bits of the first byte
+// are 00 for a length of 6 bits and 01 for 14 bits. The bytes 0x80 and 0x81 announce 32 and 64
+// bits.
 func appendLength(dst []byte, n uint64) []byte {
 	switch {
 	case n < 1<<6:
@@ -165,15 +168,16 @@ func appendLength(dst []byte, n uint64) []byte {
 // appendString appends a string. Like Redis, it stores a string that is a small integer as an
 // integer. It does not compress, which would save space in few files and cost time in all.
 func appendString(dst, s []byte) []byte {
-	if len(s) > 0 && len(s) <= 11 {
+	const special = 0xc0 // the top two bits of the first byte announce a special encoding
+	if len(s) > 0 && len(s) <= len("-2147483648") {
 		if n, err := strconv.ParseInt(string(s), 10, 32); err == nil && strconv.FormatInt(n, 10) == string(s) {
 			switch {
 			case n == int64(int8(n)):
-				return append(dst, 0xc0|encInt8, byte(n))
+				return append(dst, special|encInt8, byte(n))
 			case n == int64(int16(n)):
-				return binary.LittleEndian.AppendUint16(append(dst, 0xc0|encInt16), uint16(n))
+				return binary.LittleEndian.AppendUint16(append(dst, special|encInt16), uint16(n))
 			}
-			return binary.LittleEndian.AppendUint32(append(dst, 0xc0|encInt32), uint32(n))
+			return binary.LittleEndian.AppendUint32(append(dst, special|encInt32), uint32(n))
 		}
 	}
 	return append(appendLength(dst, uint64(len(s))), s...)

@@ -2,6 +2,7 @@ package resp
 
 import "testing"
 
+// Each kind of reply has the expected bytes in RESP2 and in RESP3.
 func TestAppend(t *testing.T) {
 	for _, c := range []struct {
 		name         string
@@ -27,6 +28,8 @@ func TestAppend(t *testing.T) {
 	}
 }
 
+// Skip returns the exact length of a complete reply, whatever follows it, and 0 for a truncated or
+// malformed reply.
 func TestSkip(t *testing.T) {
 	for _, reply := range []string{
 		"+OK\r\n", "-ERR x\r\n", ":1\r\n", "$-1\r\n", "$0\r\n\r\n", "$3\r\n\r\na\r\n", "*-1\r\n", "*0\r\n", "_\r\n", "#t\r\n", ",1.5\r\n",
@@ -51,6 +54,7 @@ func TestSkip(t *testing.T) {
 	}
 }
 
+// ArrayBody and ParseIntReply accept only their own kind of reply.
 func TestReplyParts(t *testing.T) {
 	if body, ok := ArrayBody([]byte("*1\r\n:1\r\n")); !ok || string(body) != ":1\r\n" {
 		t.Errorf("%q, %v", body, ok)

@@ -94,7 +94,8 @@ func (r *replyChecker) check(p []byte) error {
 
 // checkLine checks the first line of a reply. A long line has been truncated.
 func (r *replyChecker) checkLine(line []byte) error {
-	if len(line) == 0 || (line[0] != '$' && line[0] != '*') {
+	hasLength := len(line) > 0 && (line[0] == '$' || line[0] == '*')
+	if !hasLength { // a status, an error or an integer
 		r.endReply()
 		return nil
 	}
@@ -109,7 +110,7 @@ func (r *replyChecker) checkLine(line []byte) error {
 		r.depth++
 	case !array && n >= 0:
 		r.skip = n + int64(len(crlf))
-	default:
+	default: // a null or an empty array
 		r.endReply()
 	}
 	return nil
@@ -139,5 +140,6 @@ func replyLength(b []byte) (int64, bool) {
 		}
 		n = n*10 + int64(c-'0')
 	}
-	return n, len(b) > 0 && len(b) <= len("999999999")+1
+	const maxDigits = 10 // enough for every valid length, and too few to overflow
+	return n, len(b) > 0 && len(b) <= maxDigits
 }

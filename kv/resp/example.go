@@ -3,8 +3,10 @@ package resp
 import "strings"
 
 // Example appends a sample reply of the named type. It implements DEBUG PROTOCOL, with which
-// authors of client libraries test their parsers.
+// authors of client libraries test their parsers. The sample values are those of Redis.
 func (w *Writer) Example(kind string) {
+	// numbers writes 0, 1 and 2. If add is not nil, it is called after each number to write a map's
+	// value.
 	numbers := func(add func(i int)) {
 		for i := range 3 {
 			w.Int(int64(i))
@@ -35,7 +37,7 @@ func (w *Writer) Example(kind string) {
 		numbers(func(i int) { w.Bool(i == 1) })
 	case "attrib":
 		if w.Proto >= RESP3 {
-			w.Out = append(w.Out, "|1\r\n"...)
+			w.Out = append(w.Out, "|1\r\n"...) // an attribute with one pair
 			w.BulkString("key-popularity")
 			w.Array(2)
 			w.BulkString("key:123")

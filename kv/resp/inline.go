@@ -21,7 +21,7 @@ func splitInline(line []byte, offset int, dst []span) ([]span, error) {
 		if !ok {
 			return dst, errUnbalancedQuotes
 		}
-		dst = append(dst, span{offset + i, offset + to})
+		dst = append(dst, span{from: offset + i, to: offset + to})
 		i = next
 	}
 }
@@ -29,7 +29,7 @@ func splitInline(line []byte, offset int, dst []span) ([]span, error) {
 // SplitWords splits a line like an inline command. ok is false if its quotes are unbalanced.
 func SplitWords(line string) (words []string, ok bool) {
 	b := []byte(line)
-	spans, err := splitInline(b, 0, nil)
+	spans, err := splitInline(b, 0 /* offset */, nil)
 	if err != nil {
 		return nil, false
 	}

@@ -90,7 +90,11 @@ func parseInt(b []byte) (int64, bool) {
 	if neg {
 		b = b[1:]
 	}
-	if len(b) == 0 || len(b) > 19 || (b[0] == '0' && (neg || len(b) > 1)) {
+	const maxDigits = 19 // of an int64; that many digits cannot overflow a uint64
+	if len(b) == 0 || len(b) > maxDigits {
+		return 0, false
+	}
+	if b[0] == '0' && (neg || len(b) > 1) { // "-0", or a leading zero
 		return 0, false
 	}
 	var n uint64

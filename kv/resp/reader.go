@@ -154,7 +154,8 @@ func (r *Reader) fill() error {
 		return r.err
 	}
 	r.makeRoom()
-	for range 100 {
+	const maxEmptyReads = 100 // as in package bufio
+	for range maxEmptyReads {
 		n, err := r.src.Read(r.buf[r.end:])
 		r.end += n
 		switch {
@@ -175,6 +176,8 @@ func (r *Reader) fill() error {
 // received.
 func (r *Reader) makeRoom() {
 	used := r.end - r.start
+	// The last read filled the small buffer, so switch to a larger one while nothing has to be
+	// copied.
 	if used == 0 && !r.argsInUse && len(r.buf) < busyBuffer && r.bufferFilled {
 		r.bufferFilled = false
 		r.moveTo(make([]byte, busyBuffer))
@@ -182,6 +185,7 @@ func (r *Reader) makeRoom() {
 	if len(r.buf)-r.end > 0 {
 		return
 	}
+	// If at least half of the buffer has been consumed, reuse it. Otherwise allocate a new buffer.
 	if !r.argsInUse && used <= len(r.buf)/2 && len(r.buf) > 0 {
 		r.moveTo(r.buf)
 		return
@@ -229,8 +233,9 @@ func (r *Reader) parse() (bool, error) {
 	return false, nil
 }
 
-// readLine consumes the next line and returns it without its line ending. ok is false if the end of
-// the line has not arrived yet. Each byte is searched only once.
+// readLine consumes the next line and returns it without its line ending. eol is '\r' for a line
+// that ends with CRLF, and '\n' for an inline command. ok is false if the end of the line has not
+// arrived yet. Each byte is searched only once.
 func (r *Reader) readLine(eol byte, tooLong *ProtocolError) (line []byte, ok bool, err error) {
 	from := max(r.scanned, r.pos)
 	i := bytes.IndexByte(r.buf[from:r.end], eol)
@@ -253,6 +258,8 @@ func (r *Reader) readLine(eol byte, tooLong *ProtocolError) (line []byte, ok boo
 	return line, true, nil
 }
 
+// parseArrayHeader parses the line "*N". Like the other parse methods below, it returns false if it
+// needs more bytes.
 func (r *Reader) parseArrayHeader() (bool, error) {
 	line, ok, err := r.readLine('\r', errBigCount)
 	if !ok {
@@ -272,6 +279,7 @@ func (r *Reader) parseArrayHeader() (bool, error) {
 	return true, nil
 }
 
+// parseBulks parses the remaining arguments of a command.
 func (r *Reader) parseBulks() (bool, error) {
 	for r.argsLeft > 0 {
 		if r.bulkLen == noBulk {
@@ -292,7 +300,7 @@ func (r *Reader) parseBulks() (bool, error) {
 			return false, nil
 		}
 		from := r.pos - r.start
-		r.spans = append(r.spans, span{from, from + r.bulkLen})
+		r.spans = append(r.spans, span{from: from, to: from + r.bulkLen})
 		// Like Redis, do not check the two bytes after the string.
 		r.pos += r.bulkLen + len(crlf)
 		r.scanned = r.pos
@@ -373,7 +381,8 @@ func (r *Reader) parseBulkHeader() (bool, error) {
 }
 
 func (r *Reader) parseInline() (bool, error) {
-	// a TLS handshake record (RFC 8446, section 5.1)
+	// A TLS handshake record begins with its type, 0x16, and the major version 3 (RFC 8446, section
+	// 5.1).
 	if r.end-r.pos > 1 && r.buf[r.pos] == 0x16 && r.buf[r.pos+1] == 3 {
 		return false, ErrTLS
 	}
@@ -381,7 +390,7 @@ func (r *Reader) parseInline() (bool, error) {
 	if !ok {
 		return false, err
 	}
-	from := r.pos - 1 - len(line) - r.start
+	from := r.pos - 1 - len(line) - r.start // where the line began, as an offset from start
 	if r.spans, err = splitInline(line, from, r.spans[:0]); err != nil {
 		return false, err
 	}

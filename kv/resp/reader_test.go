@@ -47,6 +47,7 @@ func formatCommands(cmds [][]string) string {
 	return b.String()
 }
 
+// commandCases lists valid inputs with the commands that they contain.
 var commandCases = []struct {
 	name, in string
 	want     [][]string
@@ -67,6 +68,7 @@ var commandCases = []struct {
 	{"terminator of a bulk is not checked", "*1\r\n$1\r\naXX", [][]string{{"a"}}},
 }
 
+// Valid input gives the same commands, however it is split into reads.
 func TestReadCommand(t *testing.T) {
 	readers := map[string]func(io.Reader) io.Reader{
 		"at once": func(r io.Reader) io.Reader { return r },
@@ -87,6 +89,7 @@ func TestReadCommand(t *testing.T) {
 	}
 }
 
+// Each invalid input gives Redis's error text, and gives it again on the next call.
 func TestProtocolErrors(t *testing.T) {
 	long := strings.Repeat("1", 70_000)
 	cases := []struct {
@@ -133,6 +136,8 @@ func TestProtocolErrors(t *testing.T) {
 	}
 }
 
+// An input that ends between commands gives io.EOF, and an input that ends within a command gives
+// io.ErrUnexpectedEOF.
 func TestEndOfStream(t *testing.T) {
 	for in, want := range map[string]error{
 		"":                     io.EOF,

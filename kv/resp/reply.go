@@ -21,8 +21,11 @@ type Element struct {
 	Len int
 }
 
+// isString reports whether e is a bulk string ($), a verbatim string (=) or a bulk error (!).
 func (e Element) isString() bool { return e.Kind == '$' || e.Kind == '=' || e.Kind == '!' }
 
+// isAggregate reports whether e is an array (*), a set (~), a push (>), a map (%) or an attribute
+// (|).
 func (e Element) isAggregate() bool {
 	return e.Kind == '*' || e.Kind == '~' || e.Kind == '>' || e.Kind == '%' || e.Kind == '|'
 }
@@ -55,7 +58,7 @@ func parseFirstLine(line []byte, maxLen int) (e Element, ok bool) {
 // points into b. ok is false if b does not begin with a complete element.
 func CutElement(b []byte) (e Element, rest []byte, ok bool) {
 	end := bytes.IndexByte(b, '\n')
-	if end < 2 {
+	if end < 2 { // the shortest line is the kind and CRLF
 		return e, b, false
 	}
 	if e, ok = parseFirstLine(b[:end-1], len(b)); !ok {
@@ -104,7 +107,8 @@ func (d *replyDecoder) decode(depth int) (Reply, error) {
 	if err != nil {
 		return Reply{}, err
 	}
-	if len(line) == 0 || depth > maxNesting || !strings.Contains("+-:,#(_$=!*~>%|", string(line[:1])) {
+	const knownKinds = "+-:,#(_$=!*~>%|"
+	if len(line) == 0 || depth > maxNesting || !strings.Contains(knownKinds, string(line[:1])) {
 		return Reply{}, badReply(line)
 	}
 	e, ok := parseFirstLine(line, d.bytesLeft)

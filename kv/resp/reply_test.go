@@ -10,6 +10,8 @@ import (
 	"testing"
 )
 
+// ReadReply decodes each kind of reply and reads nothing beyond it. A Kind is the reply's first
+// byte, and '_' is null.
 func TestReadReply(t *testing.T) {
 	one, null := Reply{Kind: ':', Text: "1"}, Reply{Kind: '_'}
 	long := strings.Repeat("e", 100) // longer than the reader's buffer
@@ -25,7 +27,7 @@ func TestReadReply(t *testing.T) {
 		"|1\r\n+ttl\r\n:9\r\n:1\r\n": one,
 	} {
 		r := bufio.NewReaderSize(strings.NewReader(wire+"next"), 16)
-		got, err := ReadReply(r, 1000)
+		got, err := ReadReply(r, 1000 /* maxBytes */)
 		rest, _ := io.ReadAll(r)
 		if err != nil || !reflect.DeepEqual(got, want) || string(rest) != "next" {
 			t.Errorf("%q: got %+v, %v and left %q; want %+v", wire, got, err, rest, want)
@@ -45,7 +47,7 @@ func TestReadReplyRefusesMalformedAndOversizedReplies(t *testing.T) {
 		strings.Repeat("*1\r\n", 100),
 		strings.Repeat("|0\r\n", 100),
 	} {
-		if _, err := ReadReply(bufio.NewReader(strings.NewReader(wire)), 1000); !errors.Is(err, ErrBadReply) {
+		if _, err := ReadReply(bufio.NewReader(strings.NewReader(wire)), 1000 /* maxBytes */); !errors.Is(err, ErrBadReply) {
 			t.Errorf("%.30q: %v, want ErrBadReply", wire, err)
 		}
 	}

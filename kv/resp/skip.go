@@ -24,11 +24,11 @@ func Skip(b []byte) int {
 // ArrayBody returns the encoded elements of the array reply b, without the array's header. ok is
 // false for a null array and for any other reply.
 func ArrayBody(b []byte) (elements []byte, ok bool) {
-	head := bytes.IndexByte(b, '\n')
-	if head < 2 || b[0] != '*' || b[1] == '-' {
+	lineEnd := bytes.IndexByte(b, '\n')
+	if lineEnd < 2 || b[0] != '*' || b[1] == '-' {
 		return nil, false
 	}
-	return b[head+1:], true
+	return b[lineEnd+1:], true
 }
 
 // IsNull reports whether the reply b is a null bulk string, a null array or the null of RESP3.
@@ -43,7 +43,7 @@ func IsNull(b []byte) bool {
 // ParseIntReply returns the value of the integer reply b; ok is false for any
 // other reply.
 func ParseIntReply(b []byte) (n int64, ok bool) {
-	if len(b) < 4 || b[0] != ':' {
+	if len(b) < len(":0\r\n") || b[0] != ':' {
 		return 0, false
 	}
 	return parseInt(b[1 : len(b)-len(crlf)])
@@ -52,9 +52,9 @@ func ParseIntReply(b []byte) (n int64, ok bool) {
 // ParseBulkReply returns the content of the bulk string reply b. ok is false for a null and for any
 // other reply.
 func ParseBulkReply(b []byte) (value []byte, ok bool) {
-	head := bytes.IndexByte(b, '\n') + 1
-	if head == 0 || b[0] != '$' || b[1] == '-' || len(b) < head+2 {
+	start := bytes.IndexByte(b, '\n') + 1
+	if start == 0 || b[0] != '$' || b[1] == '-' || len(b) < start+len(crlf) {
 		return nil, false
 	}
-	return b[head : len(b)-2], true
+	return b[start : len(b)-len(crlf)], true
 }

@@ -22,9 +22,9 @@ const (
 // concurrent use.
 type StreamWriter struct {
 	send func([]byte) error
-	buf  []byte
-	n    int64
-	out  []byte
+	buf  []byte // content that has not been sent yet
+	sent int64  // bytes of content in earlier chunks
+	out  []byte // the encoded bytes for the next call of send
 }
 
 // NewStreamWriter returns a StreamWriter that calls send with each chunk.
@@ -46,7 +46,7 @@ func (w *StreamWriter) flush() error {
 		w.out = strconv.AppendInt(append(w.out, ';'), int64(len(w.buf)), 10)
 		w.out = append(append(append(w.out, crlf...), w.buf...), crlf...)
 	}
-	w.n += int64(len(w.buf))
+	w.sent += int64(len(w.buf))
 	w.buf = w.buf[:0]
 	err := w.send(w.out)
 	w.out = w.out[:0]
@@ -63,7 +63,7 @@ func (w *StreamWriter) Close() error {
 }
 
 // Bytes returns how many bytes of content have been sent.
-func (w *StreamWriter) Bytes() int64 { return w.n }
+func (w *StreamWriter) Bytes() int64 { return w.sent }
 
 // StreamReader reads the content of a streamed string. It ends with io.EOF after
 // the string's end, and with io.ErrUnexpectedEOF if the input ends before.

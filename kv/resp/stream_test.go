@@ -34,6 +34,8 @@ func encodeStream(t testing.TB, content []byte, piece int) []byte {
 	return out.Bytes()
 }
 
+// A streamed string survives encoding and decoding at sizes around a chunk, and the reader stops
+// exactly at its end.
 func TestStream(t *testing.T) {
 	if got := string(encodeStream(t, []byte("Hello"), 2)); got != "$?\r\n;5\r\nHello\r\n;0\r\n" {
 		t.Errorf("encoded %q", got)
@@ -62,6 +64,7 @@ func TestStream(t *testing.T) {
 func TestStreamIncomplete(t *testing.T) {
 	complete := encodeStream(t, bytes.Repeat([]byte("x"), 3*streamChunk), streamChunk)
 	for n := range len(complete) {
+		// Try every cut near the two ends, and a sample of the cuts in between.
 		if n > 100 && n < len(complete)-100 && n%testkit.Cases(7777, 777) != 0 {
 			continue
 		}
@@ -105,6 +108,7 @@ func TestStreamSendFails(t *testing.T) {
 	}
 }
 
+// FuzzStream checks that the result does not depend on the size of the reads.
 func FuzzStream(f *testing.F) {
 	f.Add([]byte("$?\r\n;5\r\nHello\r\n;0\r\n"))
 	f.Add([]byte("$?\r\n;0\r\n"))

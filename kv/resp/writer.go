@@ -15,8 +15,8 @@ type Writer struct {
 	// Failed, unless nil, is called with the text of each error reply.
 	Failed func(text string)
 
-	begin, limit int // see Begin
-	tooLarge     bool
+	begin, limit int  // where in Out the current reply starts, and the length that Out may reach
+	tooLarge     bool // the current reply has exceeded the limit
 }
 
 // minReply is how many bytes a reply may always have, however long Out is already.
@@ -214,7 +214,7 @@ func (w *Writer) Statuses(list []string) {
 // Help appends the reply to the HELP subcommand of a container command: lines
 // describe its other subcommands.
 func (w *Writer) Help(command string, lines ...string) {
-	w.Array(len(lines) + 3)
+	w.Array(len(lines) + 3) // the first line, and the two lines about HELP
 	w.Status(command + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")
 	for _, l := range lines {
 		w.Status(l)

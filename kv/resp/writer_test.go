@@ -14,6 +14,7 @@ func words(s string) (args [][]byte) {
 	return args
 }
 
+// TestWriter checks the exact bytes of each kind of reply. An empty resp3 means the same as resp2.
 func TestWriter(t *testing.T) {
 	for _, c := range []struct {
 		name         string
@@ -116,6 +117,7 @@ func TestWriterArrayFrom(t *testing.T) {
 	}
 }
 
+// A reply that exceeds the limit of Begin is removed by Finish, and earlier replies stay.
 func TestWriterLimit(t *testing.T) {
 	w := &Writer{Proto: RESP2}
 	w.OK()
@@ -167,6 +169,8 @@ func TestWriterDoesNotAllocate(t *testing.T) {
 	}
 }
 
+// The error for an unknown command quotes at most 128 bytes of its name and of its arguments, as in
+// Redis.
 func TestUnknownCommand(t *testing.T) {
 	long := strings.Repeat("x", 200)
 	for call, want := range map[string]string{

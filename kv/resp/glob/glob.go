@@ -20,7 +20,7 @@ func Match(pattern, s []byte) bool {
 // MatchWithin is like Match, but also returns how many bytes of the pattern it compared. It gives
 // up and returns false when that number exceeds limit.
 func MatchWithin(pattern, s []byte, limit int) (matched bool, compared int) {
-	p, i := 0, 0
+	p, i := 0, 0          // the positions in pattern and in s
 	star, resume := -1, 0 // where the pattern continues after the last *, and where in s
 	for steps := 0; i < len(s) && steps < maxSteps; steps++ {
 		if compared > limit {
@@ -46,6 +46,7 @@ func MatchWithin(pattern, s []byte, limit int) (matched bool, compared int) {
 		if star < 0 {
 			return false, compared
 		}
+		// Let the last * match one more byte, and try again from there.
 		resume++
 		p, i = star, resume
 	}

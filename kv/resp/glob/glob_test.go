@@ -7,6 +7,8 @@ import (
 	"testing"
 )
 
+// TestMatch covers each element of the syntax, including Redis's treatment of unclosed classes and
+// a trailing backslash.
 func TestMatch(t *testing.T) {
 	for _, test := range []struct {
 		pattern, s string

@@ -39,7 +39,7 @@ func (s *Session) ACLGetUser(args [][]byte) {
 	if !s.srv.passwords.None() {
 		flags, passwords = flags[:1], []string{hiddenHash}
 	}
-	s.Map(6)
+	s.Map(6) // flags, passwords, commands, keys, channels and selectors
 	s.BulkString("flags")
 	s.Set(len(flags))
 	for _, f := range flags {

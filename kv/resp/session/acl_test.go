@@ -13,7 +13,7 @@ func TestACL(t *testing.T) {
 	for _, c := range []struct {
 		line         string
 		run          func(*Session, [][]byte)
-		secret       string
+		secret       string // the default user's password, if any
 		resp2, resp3 string
 	}{
 		{"ACL WHOAMI", (*Session).ACLWhoAmI, "", "$7\r\ndefault\r\n", ""},
@@ -43,7 +43,7 @@ func TestACL(t *testing.T) {
 			if c.secret != "" {
 				passwords.Full = []string{c.secret}
 			}
-			s := New(NewServer(passwords, slog.New(slog.DiscardHandler), "standalone", nil), 1, "a:1")
+			s := New(NewServer(passwords, slog.New(slog.DiscardHandler), "standalone", nil /* role */), 1 /* id */, "a:1")
 			s.Proto = proto
 			c.run(&s, args(c.line))
 			if string(s.Out) != want {

@@ -11,6 +11,8 @@ const errBadName = "ERR Client names cannot contain spaces, newlines or special 
 // maxName limits the bytes of a client's name, which is part of CLIENT LIST.
 const maxName = 4096
 
+// validName reports whether name is short enough and has only printable ASCII characters other than
+// space.
 func validName(name []byte) bool {
 	for _, b := range name {
 		if b < '!' || b > '~' {
@@ -41,14 +43,14 @@ func (s *Session) SetName(args [][]byte) {
 
 // SetInfo implements CLIENT SETINFO LIB-NAME|LIB-VER value (Redis 7.2).
 func (s *Session) SetInfo(args [][]byte) {
-	at, ok := map[string]int{"LIB-NAME": 0, "LIB-VER": 1}[strings.ToUpper(string(args[2]))]
+	index, ok := map[string]int{"LIB-NAME": 0, "LIB-VER": 1}[strings.ToUpper(string(args[2]))]
 	switch {
 	case !ok:
 		s.Fail("ERR Unrecognized option '" + resp.Quote(args[2]) + "'")
 	case !validName(args[3]):
 		s.Fail("ERR " + strings.ToLower(string(args[2])) + " cannot contain spaces, newlines or special characters.")
 	default:
-		s.Lib[at] = string(args[3])
+		s.Lib[index] = string(args[3])
 		s.OK()
 	}
 }

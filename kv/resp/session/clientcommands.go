@@ -41,7 +41,7 @@ func (r *Registry) ClientList(w *resp.Writer, args [][]byte) {
 // true, and the caller must close it after sending the reply.
 func (r *Registry) ClientKill(w *resp.Writer, caller Conn, args [][]byte) (killsCaller bool) {
 	selected := filter{SkipMe: true}
-	oldForm := len(args) == 3
+	oldForm := len(args) == 3 // CLIENT KILL host:port
 	if oldForm {
 		selected = filter{Addr: string(args[2]), None: len(args[2]) == 0}
 	} else if errText := selected.parseKill(args[2:], r.KnownUser); errText != "" {

@@ -15,9 +15,9 @@ type Info struct {
 	Lib         [2]string // name and version (CLIENT SETINFO)
 	DB          uint8
 	Proto       uint8
-	Channels    int
-	Patterns    int
-	Shards      int
+	Channels    int // subscriptions to channels
+	Patterns    int // subscriptions to patterns
+	Shards      int // subscriptions to shard channels
 	Queued      int // commands in MULTI; -1 = no transaction
 	MultiMem    int // bytes of their arguments
 	Arrived     int // bytes of commands that have arrived and not yet finished
@@ -27,8 +27,8 @@ type Info struct {
 	Closing     bool
 	Monitor     bool
 	Blocked     bool
-	Tracking    bool // CLIENT TRACKING
-	BCast       bool
+	Tracking    bool  // CLIENT TRACKING
+	BCast       bool  // tracking is in broadcast mode
 	Broken      bool  // the connection that receives its invalidation messages has closed
 	Redirect    int64 // ID of that connection; -1 if tracking is off
 	Created     time.Time
@@ -37,7 +37,8 @@ type Info struct {
 	Unread      int       // bytes of replies not yet sent
 }
 
-// line formats the connection's line in CLIENT LIST.
+// line formats the connection's line in CLIENT LIST. The fields that describe internals of Redis,
+// such as fd and rbs, are constants.
 func (c *Info) line(now time.Time) string {
 	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=0 name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d "+
 		"multi=%d qbuf=%d qbuf-free=0 argv-mem=0 multi-mem=%d rbs=0 rbp=0 obl=0 oll=0 omem=%d tot-mem=%d events=r "+

@@ -6,6 +6,8 @@ import (
 	"time"
 )
 
+// A connection's line in CLIENT LIST has Redis's fields in Redis's order. A connection without
+// flags shows N.
 func TestLine(t *testing.T) {
 	now := time.Now()
 	c := Info{
@@ -23,6 +25,8 @@ func TestLine(t *testing.T) {
 	}
 }
 
+// Each key is the options of CLIENT KILL. Its value says whether they select the client c, or is
+// the error reply.
 func TestKillFilter(t *testing.T) {
 	c := Info{ID: 7, Addr: "a:1", LAddr: "b:2", Channels: 1, Created: time.Now().Add(-time.Hour)}
 	for call, want := range map[string]string{
@@ -43,6 +47,8 @@ func TestKillFilter(t *testing.T) {
 	}
 }
 
+// Each key is the options of CLIENT LIST. Its value says whether they select the client c, or is
+// the error reply.
 func TestListFilter(t *testing.T) {
 	c := Info{ID: 7}
 	for call, want := range map[string]string{

@@ -33,16 +33,18 @@ func (s *Session) Auth(args [][]byte) {
 }
 
 // login authenticates the connection if the user name and password are valid. The server's own
-// passwords are always valid for the default user, whatever ACL rules that user has.
+// passwords are always valid for the default user, whatever ACL rules that user has. An
+// application's password gives a limited session, which has only the permissions that applications
+// need.
 func (s *Session) login(user, password []byte) bool {
 	isDefault := string(user) == "default"
 	switch p := &s.srv.passwords; {
 	case isDefault && p.None():
 		s.becomeDefaultUser(s.limitedByCertificate)
 	case isDefault && Matches(password, p.Full):
-		s.becomeDefaultUser(false)
+		s.becomeDefaultUser(false /* limited */)
 	case isDefault && Matches(password, p.Apps):
-		s.becomeDefaultUser(true)
+		s.becomeDefaultUser(true /* limited */)
 	case s.Users != nil && s.Users.Login(string(user), password):
 		s.User, s.Limited = string(user), false
 	default:
@@ -130,7 +132,7 @@ func Redact(name string, args [][]byte) [][]byte {
 	switch name {
 	case "auth":
 		hide = func(i int) bool { return i > 0 }
-	case "hello":
+	case "hello": // the user name and the password after AUTH
 		hide = func(i int) bool {
 			return (i > 1 && strings.EqualFold(string(args[i-1]), "AUTH")) || (i > 2 && strings.EqualFold(string(args[i-2]), "AUTH"))
 		}
@@ -141,7 +143,8 @@ func Redact(name string, args [][]byte) [][]byte {
 	case "config|set":
 		hide = func(i int) bool {
 			setting := strings.ToLower(string(args[max(0, i-1)]))
-			return i > 2 && i%2 == 1 && (setting == "requirepass" || setting == "masterauth" || setting == "masteruser")
+			isValue := i > 2 && i%2 == 1 // CONFIG SET name value name value ...
+			return isValue && (setting == "requirepass" || setting == "masterauth" || setting == "masteruser")
 		}
 	default:
 		return args

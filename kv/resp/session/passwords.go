@@ -25,7 +25,7 @@ func (p *Passwords) None() bool { return len(p.Full)+len(p.Apps) == 0 }
 func (s *Session) Identify(conn net.Conn) {
 	if p := &s.srv.passwords; p.None() && p.Limited != nil && p.Limited(conn) {
 		s.limitedByCertificate = true
-		s.becomeDefaultUser(true)
+		s.becomeDefaultUser(true /* limited */)
 	}
 }
 

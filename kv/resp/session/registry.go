@@ -31,7 +31,7 @@ type Registry struct {
 	KnownUser func(name string) bool // reports whether a user other than "default" exists; may be nil
 
 	lastID  atomic.Int64
-	limiter socket.Limiter
+	limiter socket.Limiter // enforces the limit on connections, and picks the connection to displace
 
 	mu     sync.Mutex
 	conns  map[int64]entry
@@ -40,7 +40,7 @@ type Registry struct {
 
 type entry struct {
 	conn Conn
-	slot *socket.Slot
+	slot *socket.Slot // the connection's place in the limiter
 }
 
 // NewRegistry returns an empty Registry.
@@ -55,7 +55,8 @@ func NewRegistry() *Registry {
 const memoryPerUnauthenticated = 48 << 10
 
 // maxUnauthenticated returns how many unauthenticated clients may be connected, so that together
-// they use at most an eighth of memory.
+// they use at most an eighth of memory. It allows at least 64, and the upper bound keeps the result
+// within an int.
 func maxUnauthenticated(memory int64) int {
 	return int(min(max(memory/8/memoryPerUnauthenticated, 64), 1<<30))
 }
@@ -87,7 +88,7 @@ func (r *Registry) Add(id int64, c Conn, limit int64, replaceable bool) (added, 
 		slot.Release()
 		return false, displaced
 	}
-	r.conns[id] = entry{c, slot}
+	r.conns[id] = entry{conn: c, slot: slot}
 	return true, displaced
 }
 

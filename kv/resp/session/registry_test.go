@@ -33,7 +33,7 @@ func newRegistryWithConns(n int) (*Registry, []*fakeConn) {
 	var all []*fakeConn
 	for range n {
 		f := &fakeConn{info: Info{ID: s.NextID(), Addr: "h:" + string(rune('0'+len(all))), Queued: -1, Created: time.Now(), Active: time.Now()}}
-		s.Add(f.info.ID, f, 100, false)
+		s.Add(f.info.ID, f, 100 /* limit */, false /* replaceable */)
 		all = append(all, f)
 	}
 	return s, all
@@ -50,9 +50,11 @@ func runCommand(f func(*resp.Writer, [][]byte), line string) string {
 	return string(w.Out)
 }
 
+// The registry enforces its limit, lists connections oldest first, and closes only those that it
+// still has.
 func TestRegistry(t *testing.T) {
 	s, all := newRegistryWithConns(3)
-	if added, displaced := s.Add(99, &fakeConn{}, 3, true); added || displaced || s.Count() != 3 {
+	if added, displaced := s.Add(99, &fakeConn{}, 3 /* limit */, true /* replaceable */); added || displaced || s.Count() != 3 {
 		t.Error("limit exceeded")
 	}
 	for i, c := range s.All() {
@@ -72,11 +74,13 @@ func TestRegistry(t *testing.T) {
 		t.Error("CutAll must cut exactly the registered connections")
 	}
 	s.Close()
-	if added, _ := s.Add(4, &fakeConn{}, 100, false); added {
+	if added, _ := s.Add(4, &fakeConn{}, 100 /* limit */, false /* replaceable */); added {
 		t.Error("added after Close")
 	}
 }
 
+// CLIENT KILL selects the right connections. There are three, with the indexes 0 to 2, the IDs 1 to
+// 3 and the addresses h:0 to h:2. The first is the caller.
 func TestKill(t *testing.T) {
 	for _, c := range []struct {
 		line, want string
@@ -116,6 +120,7 @@ func TestKillSkipsClosingConnections(t *testing.T) {
 	}
 }
 
+// CLIENT LIST prints one line for each connection that its options select.
 func TestList(t *testing.T) {
 	s, all := newRegistryWithConns(3)
 	all[1].info.Channels = 1
@@ -134,6 +139,8 @@ func TestList(t *testing.T) {
 	}
 }
 
+// CLIENT UNBLOCK replies with 1 only for a connection that is blocked, which here is the one with
+// ID 2.
 func TestUnblock(t *testing.T) {
 	s, all := newRegistryWithConns(2)
 	all[1].blocked = true
@@ -160,7 +167,7 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 	add := func(replaceable bool) (added, displaced bool) {
 		f := &fakeConn{info: Info{ID: s.NextID()}}
 		others = append(others, f)
-		return s.Add(f.info.ID, f, 4, replaceable)
+		return s.Add(f.info.ID, f, 4 /* limit */, replaceable)
 	}
 	for range 3 {
 		if added, displaced := add(true); !added || displaced {

@@ -22,8 +22,8 @@ type Server struct {
 // WrongPasswords returns the number of failed logins.
 func (s *Server) WrongPasswords() int64 { return s.failedLogins.Load() }
 
-// LogLimiter limits log lines that clients can cause, so that they cannot fill the log. The
-// zero value is ready. It is safe for concurrent use.
+// LogLimiter limits log lines that clients can cause, so that they cannot fill the log. The zero
+// value is ready. It is safe for concurrent use.
 type LogLimiter struct{ last atomic.Int64 }
 
 // logInterval is the minimum time between two lines.
@@ -60,16 +60,16 @@ type Session struct {
 
 	DB       uint8
 	Authed   bool
-	ReadOnly bool // READONLY: reads use the data of this node, which may be stale
-	NoEvict  bool
-	NoTouch  bool
-	Mode     ReplyMode
+	ReadOnly bool      // READONLY: reads use the data of this node, which may be stale
+	NoEvict  bool      // CLIENT NO-EVICT
+	NoTouch  bool      // CLIENT NO-TOUCH
+	Mode     ReplyMode // CLIENT REPLY
 	Name     string
 	Lib      [2]string // name and version (CLIENT SETINFO)
 	User     string
 	Limited  bool // the client has only the permissions of an application; see Passwords
 
-	limitedByCertificate bool // see Identify
+	limitedByCertificate bool // the client's TLS certificate grants only the permissions of an application
 
 	// Users authenticates ACL users. If it is nil, there is only the default user.
 	Users Users

@@ -10,6 +10,7 @@ import (
 	"time"
 )
 
+// args splits a command line into its arguments.
 func args(line string) (list [][]byte) {
 	for _, w := range strings.Fields(line) {
 		list = append(list, []byte(w))
@@ -40,6 +41,8 @@ func run(s *Session, line string) string {
 	return string(s.Out)
 }
 
+// The commands run in order on one session of a server with the password "pw". Each reply must
+// begin with want.
 func TestLogin(t *testing.T) {
 	const wrong = "-WRONGPASS invalid username-password pair or user is disabled.\r\n"
 	s := New(NewServer(Passwords{Full: []string{"pw"}}, slog.New(slog.DiscardHandler), "standalone", func() string { return "master" }), 7, "a:1")
@@ -79,6 +82,8 @@ func TestLogin(t *testing.T) {
 	}
 }
 
+// The subcommands of CLIENT validate their arguments and store them in the session. An empty want
+// means no reply.
 func TestAttributes(t *testing.T) {
 	s := New(NewServer(Passwords{}, slog.New(slog.DiscardHandler), "sentinel", nil), 7, "a:1")
 	for _, c := range []struct{ line, want string }{
@@ -103,6 +108,7 @@ func TestAttributes(t *testing.T) {
 	}
 }
 
+// Passwords are hidden wherever a command has them, and other arguments are left alone.
 func TestRedact(t *testing.T) {
 	for line, want := range map[string]string{
 		"auth pw":                           "auth (redacted)",
