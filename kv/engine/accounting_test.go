@@ -12,8 +12,9 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// TestCountedMemoryMatchesRecount runs random commands while snapshots are open, and compares the
-// running count of memory with a recount.
+// TestCountedMemoryMatchesRecount runs random commands of all types while snapshots are open, and
+// compares the running count of memory with a recount. Most flushes are skipped, so that data
+// accumulates.
 func TestCountedMemoryMatchesRecount(t *testing.T) {
 	skipIfShort(t)
 	g := generator{rand.New(rand.NewSource(2))}
@@ -56,42 +57,44 @@ func TestCountedMemoryMatchesRecount(t *testing.T) {
 	}
 }
 
-// TestCountedMemoryIsCloseToHeap bounds the difference between the counted memory and the real
-// heap. A memory limit is useful only if the two are close.
+// TestCountedMemoryIsCloseToHeap requires the counted memory to be within 25% of the real heap, for
+// several shapes of data. A memory limit is useful only if the two are close.
 func TestCountedMemoryIsCloseToHeap(t *testing.T) {
 	skipIfShort(t)
 	total := testkit.Cases(10_000, 50_000) // keys or elements
+	// fillContainers spreads total elements over n keys. Each element has one argument per format,
+	// which is applied to the element's number.
 	fillContainers := func(n int, command, key string, formats ...string) func(*Engine) {
 		return func(e *Engine) {
 			for i := range n {
-				applyAt(e, 1, commandWithElements(command, key+strconv.Itoa(i), total/n, formats...)...)
+				applyAtMillis(e, 1, commandWithElements(command, key+strconv.Itoa(i), total/n, formats...)...)
 			}
 		}
 	}
 	for name, fill := range map[string]func(*Engine){
 		"numbers": func(e *Engine) {
 			for i := range total {
-				applyAt(e, 1, "SET", "key:"+strconv.Itoa(i), strconv.Itoa(i))
+				applyAtMillis(e, 1, "SET", "key:"+strconv.Itoa(i), strconv.Itoa(i))
 			}
 		},
 		"keys that expire": func(e *Engine) {
 			for i := range total {
-				applyAt(e, 1, "SET", "key:"+strconv.Itoa(i), "value", "PX", strconv.Itoa(1000+i))
+				applyAtMillis(e, 1, "SET", "key:"+strconv.Itoa(i), "value", "PX", strconv.Itoa(1000+i))
 			}
 		},
 		"large strings": func(e *Engine) {
 			for i := range total / 100 {
-				applyAt(e, 1, "SET", "key:"+strconv.Itoa(i), string(make([]byte, 10_000)))
+				applyAtMillis(e, 1, "SET", "key:"+strconv.Itoa(i), string(make([]byte, 10_000)))
 			}
 		},
 		"tokens": func(e *Engine) {
 			for i := range total {
-				applyAt(e, 1, "ONCE", strconv.Itoa(i), "60000", "INCR", "n")
+				applyAtMillis(e, 1, "ONCE", strconv.Itoa(i), "60000", "INCR", "n")
 			}
 		},
 		"scripts": func(e *Engine) {
 			for i := range total / 40 {
-				applyAt(e, 1, "EVAL", "return '"+string(make([]byte, 2000))+strconv.Itoa(i)+"'", "0")
+				applyAtMillis(e, 1, "EVAL", "return '"+string(make([]byte, 2000))+strconv.Itoa(i)+"'", "0")
 			}
 		},
 		"small hashes":      fillContainers(total/10, "HSET", "key:", "field%d", "value%d"),
@@ -107,7 +110,7 @@ func TestCountedMemoryIsCloseToHeap(t *testing.T) {
 		e := New(Options{})
 		before := liveHeap()
 		fill(e)
-		e.writeCall = new(Call)
+		e.writeCall = new(Call) // drop the reused buffers and the Lua runtime, which are not data
 		counted, got := e.Stats().Bytes, int64(liveHeap()-before)
 		t.Logf("%s: counted %d, real %d, %.2f", name, counted, got, float64(got)/float64(counted))
 		if got > counted*5/4 || got < counted*3/4 {

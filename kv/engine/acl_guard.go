@@ -35,7 +35,7 @@ type accessControl struct {
 	// refused is set when a command outside a script is refused. ONCE then leaves its token unused.
 	refused bool
 
-	spare *keyGuard // reused by the next command
+	spare *keyGuard // an unused guard, which saves the next command an allocation
 }
 
 // reuse returns the state for the next Call. It keeps the caches and drops the state of the running
@@ -159,9 +159,11 @@ func (c *Call) user() *acl.User {
 }
 
 // accessLevelWanted returns accessLevel if the entry of a restricted client's command should have
-// it, and 0 otherwise. The client's node has checked the command already, and that check cannot
-// be misled about keys at fixed positions. Ordinary writes therefore keep the older format,
-// and a downgrade to 0.2 remains possible.
+// it, and 0 otherwise. It is wanted for commands whose keys the client's node cannot be sure about
+// (they depend on options, are listed by the command, or are chosen by a script), and for blocking
+// commands, whose user may lose permissions during the wait. Keys at fixed positions cannot mislead
+// the node's check. Ordinary writes therefore keep the older format, and a downgrade to 0.2 remains
+// possible.
 func accessLevelWanted(c *Command) uint8 {
 	if c.Rights == "" {
 		return 0

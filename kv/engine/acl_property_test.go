@@ -24,7 +24,7 @@ const propertyRules = "on\n+@all\n~[^rwx]*\n%R~r:*\n%W~w:*"
 
 var (
 	keyPrefixes = []string{"m:", "r:", "w:", "x:"}
-	// keySetup has the commands that create a key of each kind. K stands for the key.
+	// keySetup has pairs of a kind of key and a command that creates it. K stands for the key.
 	keySetup = [][2]string{
 		{"str", "SET K 1"},
 		{"list", "RPUSH K 1 str"},
@@ -44,7 +44,7 @@ var (
 )
 
 // exampleCalls are valid calls of the commands whose arguments are more than keys and the number 1.
-// A word that begins with a colon is a key of that kind.
+// Calls are separated by | or a newline. A word that begins with a colon is a key of that kind.
 const exampleCalls = `
 bitfield :str GET u8 0|bitfield :str SET u8 0 1|bitfield :str GET u8 0 INCRBY u8 0 1|bitop AND :none :str :str
 blmove :list :list LEFT LEFT 1|lmove :list :none LEFT LEFT|blmpop 1 2 :none :list LEFT|lmpop 2 :none :list LEFT
@@ -103,6 +103,7 @@ func startingCalls(cmd *spec.Command) (calls [][]string) {
 	return calls
 }
 
+// word returns a random argument: a key of some kind, or one of confusingWords.
 func (g *callGenerator) word() string {
 	if g.IntN(2) == 0 {
 		return ":" + keySetup[g.IntN(len(keySetup))][0]
@@ -150,15 +151,17 @@ type accessFixture struct {
 	digest uint64
 }
 
+// newAccessFixture creates a key of each kind under each prefix, and the functions run and read,
+// which run the command in their arguments.
 func newAccessFixture(t *testing.T, prefixes []string) *accessFixture {
 	t.Helper()
 	f := &accessFixture{Engine: New(Options{})}
-	applyAt(f.Engine, 1, "FUNCTION", "LOAD", "#!lua name=l\nlocal function f(_, a) return redis.call(unpack(a)) end\n"+
+	applyAtMillis(f.Engine, 1, "FUNCTION", "LOAD", "#!lua name=l\nlocal function f(_, a) return redis.call(unpack(a)) end\n"+
 		"redis.register_function('run', f) redis.register_function{function_name='read', callback=f, flags={'no-writes'}}")
 	for _, prefix := range prefixes {
 		for _, setup := range keySetup {
 			call := strings.Fields(strings.Replace(setup[1], " K", " "+prefix+setup[0], 1))
-			if reply := applyAt(f.Engine, 1, call...); reply[0] == '-' {
+			if reply := applyAtMillis(f.Engine, 1, call...); reply[0] == '-' {
 				t.Fatalf("%q: %s", call, reply)
 			}
 		}
@@ -184,7 +187,7 @@ func (f *accessFixture) versions() (list []uint64) {
 // a refused call changes anything.
 func (f *accessFixture) run(t *testing.T, call []string) string {
 	t.Helper()
-	versions, entries := f.versions(), applyAt(f.Engine, 1, "XRANGE", "r:stream", "-", "+")
+	versions, entries := f.versions(), applyAtMillis(f.Engine, 1, "XRANGE", "r:stream", "-", "+")
 	reply := applyAs(f.Engine, spec.Level, propertyRules, call...)
 	if f.Digest() == f.digest {
 		return reply
@@ -192,7 +195,7 @@ func (f *accessFixture) run(t *testing.T, call []string) string {
 	if strings.HasPrefix(reply, "-NOPERM") {
 		t.Errorf("%q was refused, but has changed the data", call)
 	}
-	if !slices.Equal(versions, f.versions()) || entries != applyAt(f.Engine, 1, "XRANGE", "r:stream", "-", "+") {
+	if !slices.Equal(versions, f.versions()) || entries != applyAtMillis(f.Engine, 1, "XRANGE", "r:stream", "-", "+") {
 		t.Errorf("%q has changed a key without the permission to write it", call)
 	}
 	if err := f.Restore(bytes.NewReader(f.image)); err != nil {
@@ -227,7 +230,7 @@ func TestCommandsTouchOnlyPermittedKeys(t *testing.T) {
 		g := callGenerator{Rand: rand.New(rand.NewPCG(*accessSeed, uint64(cmd.Index)))}
 		starts := startingCalls(cmd)
 		if cmd.Name == "restore" {
-			dump := applyAt(complete.Engine, 1, "DUMP", "m:str")
+			dump := applyAtMillis(complete.Engine, 1, "DUMP", "m:str")
 			starts = [][]string{{"restore", ":none", "0", dump[strings.Index(dump, "\n")+1 : len(dump)-2], "REPLACE"}}
 		}
 		for _, call := range starts {
@@ -246,6 +249,7 @@ func TestCommandsTouchOnlyPermittedKeys(t *testing.T) {
 		}
 		for range calls {
 			template := g.mutate()
+			// Half of the keys get the prefix m:, so that many calls are permitted.
 			call := withPrefixes(template, func() string { return keyPrefixes[max(0, g.IntN(6)-2)] })
 			if g.IntN(8) == 0 && cmd.Name != "onceincr" {
 				call = append([]string{"ONCE", "token", "1000"}, call...)
@@ -261,6 +265,8 @@ func TestCommandsTouchOnlyPermittedKeys(t *testing.T) {
 			}
 			refused := strings.HasPrefix(reply, "-NOPERM")
 			predicted := user.Check(outer, args(call...)).Reason != acl.Permitted
+			// The engine may refuse more than the node predicts only for the patterns of SORT,
+			// which have a check of their own.
 			if refused != predicted && (predicted || user.CheckSort(outer, args(call...)) == "") {
 				t.Errorf("%q: the node refuses it: %v, but the engine replies %q", call, predicted, reply)
 			}

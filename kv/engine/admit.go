@@ -56,11 +56,11 @@ func (e *Engine) Admit(cmds []Command, level uint8) Admission {
 // A script is not refused, but runs with the knowledge that memory is full, so that it can still
 // remove data. Only before scriptLevel is a script refused if it names a command that needs memory.
 func (e *Engine) AdmitWithDisk(cmds []Command, level uint8, disk Disk) Admission {
-	g := admissionCheck{engine: e, level: level, disk: disk, memoryFull: e.RefusesGrowth()}
-	if !g.memoryFull && disk.Policy == AllWrites {
+	check := admissionCheck{engine: e, level: level, disk: disk, memoryFull: e.RefusesGrowth()}
+	if !check.memoryFull && disk.Policy == AllWrites {
 		return Admission{Cmds: cmds}
 	}
-	return g.admit(cmds, level >= BudgetLevel)
+	return check.admit(cmds, level >= BudgetLevel /* mayPostpone */)
 }
 
 // admissionCheck holds the conditions under which one batch of commands is admitted.
@@ -76,7 +76,7 @@ type decision uint8
 
 const (
 	admitted       decision = iota
-	admittedAsFull          // the command is wrapped in PINGD.FULL
+	admittedAsFull          // the command is a script, and is wrapped in PINGD.FULL (see cmdFull)
 	lacksMemory
 	lacksDisk
 )
@@ -85,26 +85,26 @@ const (
 // pipeline, and only if the log format version supports postponed commands.
 func (g *admissionCheck) admit(cmds []Command, mayPostpone bool) Admission {
 	frees := false // an admitted command removes keys
-	a := Admission{Cmds: slices.Clone(cmds)}
+	result := Admission{Cmds: slices.Clone(cmds)}
 	refuse := func(c *Command, text string) {
 		c.SetArgs(nil, nil)
 		c.Txn = nil
 		c.Literal = []byte("-" + text + "\r\n")
-		a.Changed = true
-		a.Refused++
+		result.Changed = true
+		result.Refused++
 	}
-	for i := range a.Cmds {
-		c := &a.Cmds[i]
+	for i := range result.Cmds {
+		c := &result.Cmds[i]
 		if c.Txn != nil {
-			switch inner := g.admit(c.Txn.Cmds, false); {
+			switch inner := g.admit(c.Txn.Cmds, false /* mayPostpone */); {
 			case inner.NoSpace > 0:
 				refuse(c, g.disk.Error)
-				a.NoSpace++
+				result.NoSpace++
 			case inner.Refused > 0:
 				refuse(c, "EXECABORT Transaction discarded because of: "+OutOfMemory)
 			case inner.Changed:
 				c.Txn = &Txn{Watch: c.Txn.Watch, Cmds: inner.Cmds}
-				a.Changed = true
+				result.Changed = true
 			}
 			continue
 		}
@@ -114,21 +114,21 @@ func (g *admissionCheck) admit(cmds []Command, mayPostpone bool) Admission {
 			frees = frees || (cmd != nil && cmd.Is(spec.DeletesKeys|spec.Flushes))
 		case admittedAsFull:
 			c.SetArgs(fullCommand, append([][]byte{fullWord}, c.Args...))
-			a.Changed = true
+			result.Changed = true
 		case lacksMemory:
 			if frees && mayPostpone {
-				a.Cmds = a.Cmds[:i]
-				a.Postponed = len(cmds) - i
-				a.Changed = true
-				return a
+				result.Cmds = result.Cmds[:i]
+				result.Postponed = len(cmds) - i
+				result.Changed = true
+				return result
 			}
 			refuse(c, OutOfMemory)
 		case lacksDisk:
 			refuse(c, g.disk.Error)
-			a.NoSpace++
+			result.NoSpace++
 		}
 	}
-	return a
+	return result
 }
 
 // decide returns the decision for one command. If the command uses the reserve, decide charges it.
@@ -137,7 +137,7 @@ func (g *admissionCheck) decide(c *Command) decision {
 	if cmd == nil || !cmd.ArityOK(len(c.Args)) || !cmd.Writes() {
 		return admitted
 	}
-	if g.engine.chargeReserve(c, g.disk.Policy != AllWrites) {
+	if g.engine.chargeReserve(c, g.disk.Policy != AllWrites /* limitRate */) {
 		return admitted
 	}
 	switch {
@@ -146,6 +146,8 @@ func (g *admissionCheck) decide(c *Command) decision {
 	case !g.memoryFull || !g.engine.needsMemory(c):
 		return admitted
 	case g.level >= scriptLevel && runsWritingScript(c.WithoutOnce()) && assignedPairs(c) == nil:
+		// A script that only assigns a system key (assignedPairs) gets here if the reserve is used up, and
+		// is refused like SET.
 		return admittedAsFull
 	}
 	return lacksMemory
@@ -164,10 +166,12 @@ func (g *admissionCheck) diskAllows(c *Command) bool {
 		isPop := inner != nil && inner.Is(spec.Blocking) && inner.Writes() && !inner.Is(spec.DenyOOM)
 		return (isPop && g.disk.Policy == NoGrowth) || g.engine.knowsToken(dedup.Hash(onceNamespace, once.Token))
 	case g.disk.Policy == NoGrowth:
+		// A plain assignment that gets here did not fit in the reserve.
 		return !cmd.Is(spec.DenyOOM) && assignedPairs(c) == nil && !g.engine.leavesReserve(c.DB, cmd, c.Args)
 	case g.disk.Policy == OnlyDeletes && cmd.Is(spec.DeletesKeys):
 		return true
 	}
+	// Under the stricter policies, a single system key may still be renewed or deleted.
 	return g.engine.keepsReservedKey(c.DB, cmd, c.Args)
 }
 
@@ -219,6 +223,7 @@ func (e *Engine) needsMemory(c *Command) bool {
 		return !e.knowsToken(dedup.Hash(onceNamespace, once.Token)) && e.needsMemory(&once.Inner)
 	}
 	if cmd == onceIncrCommand {
+		// ONCEINCR key ms token [token ...] stores a reply for each new token.
 		for _, token := range args[3:] {
 			if !e.knowsToken(dedup.Hash(onceIncrNamespace, args[1], token)) {
 				return true
@@ -232,6 +237,7 @@ func (e *Engine) needsMemory(c *Command) bool {
 	return cmd.Is(spec.DenyOOM) || e.leavesReserve(c.DB, cmd, args)
 }
 
+// knowsToken reports whether a reply is stored under a token of ONCE or ONCEINCR.
 func (e *Engine) knowsToken(token dedup.Token) bool {
 	e.store.RLock()
 	defer e.store.RUnlock()

@@ -53,7 +53,7 @@ func (c *Call) requireSetWork(sets []value.Value) bool {
 			sizes[i], weights[i] = set.Elements(), value.Weight(set)
 		}
 	}
-	n, scanned := 0, 0
+	n, scanned := 0, 0                // the elements to visit, and their approximate size in bytes
 	switch name := c.Spec.Name[1:]; { // without the leading s or z
 	case strings.HasPrefix(name, "union"):
 		for i := range sets {
@@ -211,7 +211,7 @@ func scanElements[V value.Value](c *Call, step func(v V, cursor uint64, count in
 	}
 	next, n, start := uint64(0), 0, len(c.Out)
 	if ent != nil { // Redis does not check the options of an absent key
-		o, ok := c.parseScan(3, false)
+		o, ok := c.parseScan(3 /* first option */, false /* withType */)
 		if !ok {
 			return
 		}
@@ -228,6 +228,7 @@ func scanElements[V value.Value](c *Call, step func(v V, cursor uint64, count in
 			}
 		})
 	}
+	// The headers were unknown until now, and must precede the elements.
 	elements := bytes.Clone(c.Out[start:])
 	c.Out = c.Out[:start]
 	c.Array(2)
@@ -240,7 +241,7 @@ func scanElements[V value.Value](c *Call, step func(v V, cursor uint64, count in
 // order. all lists the elements, pickOne picks a random element, and id returns a key that
 // identifies an element.
 func sampleDistinct[T any, K int | string](c *Call, n, k int, all func() []T, pickOne func() T, id func(T) K) []T {
-	if k > n/3 {
+	if k > n/3 { // random picks would often repeat, so shuffle the first k elements of the complete list
 		list := all()
 		if k == n {
 			return list[:k]
@@ -288,7 +289,7 @@ func (c *Call) replyRepeated(start int, n int64, add func()) {
 func storeResult(c *Call, key []byte, result value.Value, event string) {
 	n := result.Elements()
 	if n > 0 {
-		c.SetKey(key, result, false)
+		c.SetKey(key, result, false /* keepTTL */)
 		c.Notify(classOf(result), event, key)
 	} else if ent := c.Get(key); ent != nil {
 		c.Remove(ent)

@@ -29,7 +29,7 @@ type bitfieldOp struct {
 	kind     bitfieldOpKind
 	signed   bool
 	width    int64 // in bits
-	at       int64 // offset of the first bit
+	offset   int64 // offset of the first bit
 	operand  int64
 	overflow overflowMode
 }
@@ -52,10 +52,11 @@ func cmdBitField(c *Call, readOnly bool) {
 		}
 		return
 	}
+	// editString must know in advance which bytes change. It pads the string to cover them.
 	var written []byteRange
 	for i := range ops {
 		if op := &ops[i]; op.kind != bitfieldGet {
-			written = append(written, byteRange{int(op.at / 8), int((op.at + op.width + 7) / 8)})
+			written = append(written, byteRange{from: int(op.offset / 8), to: int((op.offset + op.width + 7) / 8)})
 		}
 	}
 	editString(c, c.Get(c.Args[1]), c.Args[1], "setbit", func(b []byte) {
@@ -115,12 +116,12 @@ func parseBitfieldOps(c *Call, readOnly bool) (ops []bitfieldOp, bitsNeeded int6
 			c.Fail("ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.")
 			return nil, 0, false
 		}
-		if op.at, ok = argBitOffset(c, c.Args[i+2], op.width); !ok {
+		if op.offset, ok = argBitOffset(c, c.Args[i+2], op.width); !ok {
 			return nil, 0, false
 		}
 		i += 3
 		if op.kind != bitfieldGet {
-			bitsNeeded = max(bitsNeeded, op.at+op.width)
+			bitsNeeded = max(bitsNeeded, op.offset+op.width)
 			if op.operand, ok = c.ArgInt(i); !ok {
 				return nil, 0, false
 			}
@@ -143,24 +144,25 @@ func (op *bitfieldOp) parseEncoding(b []byte) bool {
 	op.signed = b[0] == 'i'
 	n, ok := value.ParseInt(b[1:])
 	op.width = n
-	return ok && n >= 1 && (n <= 63 || (n == 64 && op.signed))
+	return ok && n >= 1 && (n <= 63 || (n == 64 && op.signed)) // the value must fit in an int64
 }
 
 // get reads the integer from b. Bits beyond the end of b are 0.
 func (op *bitfieldOp) get(b []byte) int64 {
 	n := uint64(0)
 	for i := range op.width {
-		n = n<<1 | uint64(getBit(b, op.at+i))
+		n = n<<1 | uint64(getBit(b, op.offset+i))
 	}
 	if op.signed {
-		return int64(n<<(64-op.width)) >> (64 - op.width)
+		return int64(n<<(64-op.width)) >> (64 - op.width) // extend the sign
 	}
 	return int64(n)
 }
 
+// set writes the lowest op.width bits of n to b, highest bit first. b must be long enough.
 func (op *bitfieldOp) set(b []byte, n int64) {
 	for i := range op.width {
-		at := op.at + i
+		at := op.offset + i
 		mask := byte(0x80) >> (at & 7)
 		b[at>>3] &^= mask
 		if uint64(n)>>(op.width-1-i)&1 == 1 {
@@ -189,6 +191,8 @@ func (op *bitfieldOp) result(old int64) (n int64, fits bool) {
 	if op.kind == bitfieldIncrBy {
 		n = old + op.operand // modulo 2^64
 		above = op.operand > 0 && old > highest-op.operand
+		// For an unsigned field, lowest-operand itself overflows if the operand is the smallest
+		// int64.
 		below = op.operand < 0 && (old < lowest-op.operand || (op.operand == math.MinInt64 && !op.signed))
 	}
 	if !above && !below {

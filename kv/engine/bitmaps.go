@@ -8,10 +8,12 @@ import (
 	"pingd/kv/engine/value"
 )
 
+// bitmapCommands treat a string as an array of bits. In this file, at>>3 is the byte that holds bit
+// at, and at&7 is the position within that byte.
 var bitmapCommands = commandFuncs{
 	"bitcount":    cmdBitCount,
-	"bitfield":    func(c *Call) { cmdBitField(c, false) },
-	"bitfield_ro": func(c *Call) { cmdBitField(c, true) },
+	"bitfield":    func(c *Call) { cmdBitField(c, false /* readOnly */) },
+	"bitfield_ro": func(c *Call) { cmdBitField(c, true /* readOnly */) },
 	"bitop":       cmdBitOp,
 	"bitpos":      cmdBitPos,
 	"getbit":      cmdGetBit,
@@ -39,7 +41,7 @@ func viewBytes(c *Call, key []byte) (b []byte, ok bool) {
 	if ent == nil {
 		return nil, ok
 	}
-	b = value.Bytes(ent.Val, make([]byte, 0, 20))
+	b = value.Bytes(ent.Val, make([]byte, 0, maxIntDigits))
 	if b == nil {
 		b = []byte{} // nil would mean that the key is absent
 	}
@@ -56,7 +58,7 @@ func getBit(b []byte, at int64) int64 {
 }
 
 func cmdGetBit(c *Call) {
-	at, ok := argBitOffset(c, c.Args[2], 0)
+	at, ok := argBitOffset(c, c.Args[2], 0 /* width */)
 	if !ok {
 		return
 	}
@@ -66,12 +68,12 @@ func cmdGetBit(c *Call) {
 }
 
 func cmdSetBit(c *Call) {
-	at, ok := argBitOffset(c, c.Args[2], 0)
+	at, ok := argBitOffset(c, c.Args[2], 0 /* width */)
 	if !ok {
 		return
 	}
 	on, ok := value.ParseInt(c.Args[3])
-	if !ok || on>>1 != 0 {
+	if !ok || (on != 0 && on != 1) {
 		c.Fail("ERR bit is not an integer or out of range")
 		return
 	}
@@ -84,7 +86,7 @@ func cmdSetBit(c *Call) {
 		editString(c, c.Get(c.Args[1]), c.Args[1], "setbit", func(b []byte) {
 			mask := byte(0x80) >> (at & 7)
 			b[at>>3] = b[at>>3]&^mask | mask*byte(on)
-		}, byteRange{int(at >> 3), int(at>>3) + 1})
+		}, byteRange{from: int(at >> 3), to: int(at>>3) + 1})
 	}
 	c.Int(old)
 }
@@ -155,6 +157,7 @@ func cmdBitCount(c *Call) {
 // countBits returns the number of set bits in the bit range [from, to).
 func countBits(b []byte, from, to int64) int64 {
 	n := int64(0)
+	// Count single bits up to the byte boundaries at both ends, and then complete words and bytes.
 	for ; from < to && from&7 != 0; from++ {
 		n += getBit(b, from)
 	}
@@ -198,7 +201,8 @@ func cmdBitPos(c *Call) {
 		return
 	}
 	at := findBit(b, from, to, bit)
-	if at < 0 && bit == 0 && from < to && len(c.Args) < 5 {
+	hasEnd := len(c.Args) >= 5
+	if at < 0 && bit == 0 && from < to && !hasEnd {
 		at = int64(len(b)) * 8 // without an explicit end, the string counts as padded with zeros
 	}
 	c.Int(at)
@@ -276,7 +280,7 @@ func cmdBitOp(c *Call) {
 	result := op.apply(name, sources, size)
 	dst := c.Args[2]
 	if size > 0 {
-		c.SetKey(dst, &value.Text{B: result}, false)
+		c.SetKey(dst, &value.Text{B: result}, false /* keepTTL */)
 		c.Notify(ClassString, "set", dst)
 	} else if ent := c.Get(dst); ent != nil {
 		c.Remove(ent)
@@ -298,6 +302,8 @@ func (op *bitOperation) apply(name string, sources [][]byte, size int) []byte {
 	case "not":
 		combineBytes(result, nil, func(a, _ uint64) uint64 { return ^a })
 	case "one":
+		// result collects the bits that are set in any source, and several collects the bits that
+		// are set in more than one.
 		several, both := make([]byte, size), make([]byte, size)
 		for _, b := range rest {
 			copy(both, result)

@@ -65,7 +65,7 @@ type entryMeter struct {
 	started      bool // weight has been set
 	steps, bytes int64
 	peak         int64 // the most bytes that one command has used, including temporary bytes
-	weight       int64 // the weight of the store before the entry
+	weight       int64 // the approximate size of the data in bytes (keyspace.Store.Weight) before the entry
 	full         bool  // the remaining commands are postponed
 
 	// compiled holds the scripts and libraries whose compilation was charged. Whether a replica
@@ -77,6 +77,7 @@ type entryMeter struct {
 	progress *atomic.Uint64 // see Engine.ScriptProgress; nil for reads
 }
 
+// reset prepares the meter for the next entry, and keeps the memory of its map.
 func (e *entryMeter) reset() {
 	e.forgetCompiled()
 	*e = entryMeter{compiled: e.compiled, progress: e.progress}
@@ -101,6 +102,7 @@ func (e *entryMeter) forgetCompiled() {
 // meter counts the cost of the command, script or transaction that is running.
 type meter struct {
 	Budget
+	// the total of the log entry that the command belongs to
 	entry *entryMeter
 
 	steps, bytes int64
@@ -108,6 +110,7 @@ type meter struct {
 	allocated    int64  // the value of keyspace.Store.Allocated that bytes already includes
 	exceeded     string // the error reply, once the budget is exceeded
 
+	// makes a read that needs much memory wait for other such reads
 	readTurn readTurn
 }
 
@@ -252,6 +255,8 @@ func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 	c.chargeReply(len(c.Out) - start)
 
 	inSavepoint := c.Writes && c.Store.InSavepoint()
+	// An oversized reply counts as an exceeded budget if nothing was changed, or if the changes can
+	// be undone. Otherwise the changes stay, and msgReplyMemory tells the client so.
 	if c.TooLarge() && budgetLimitsReply && (inSavepoint || !c.Writes) {
 		m.exceeded = cmp.Or(m.exceeded, msgMemory)
 	}
@@ -332,8 +337,9 @@ func (c *Call) addToEntry() {
 	e.steps += m.steps
 	e.bytes += m.bytes
 	usedShare := e.steps >= m.Steps/entryStepsDivisor || e.bytes >= m.Bytes/entryBytesDivisor
-	e.full = e.full || m.exceeded != "" || usedShare ||
-		(m.MaxMemory > 0 && e.bytes > m.room() && c.growth() > m.room()) // the entry has filled the store
+	// Comparing e.bytes first avoids computing the growth for entries that are far from the limit.
+	filledStore := m.MaxMemory > 0 && e.bytes > m.room() && c.growth() > m.room()
+	e.full = e.full || m.exceeded != "" || usedShare || filledStore
 }
 
 // chargeCompilation charges for compiling a script or library, unless that was already charged in

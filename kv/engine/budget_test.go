@@ -55,7 +55,7 @@ func filledEngine() *Engine {
 		"SET n 1", "SET text abc PX 5000", "SETRANGE big 1000000 x", "HSET h a 1 b 2", "HPEXPIRE h 5000 FIELDS 1 a", "RPUSH l a b c", "SADD s a b", "ZADD z 1 a",
 		"XADD x 1-1 f v", "XGROUP CREATE x g 0", "SET /pingd/own 1",
 	} {
-		applyAt(e, 1000, strings.Fields(line)...)
+		applyAtMillis(e, 1000, strings.Fields(line)...)
 	}
 	return e
 }
@@ -69,6 +69,8 @@ redis.call('sadd', 's2', 'c') redis.call('zincrby', 'z', 1, 'a') redis.call('mov
 redis.call('once', 'token', 9000, 'incr', 'n') redis.call('publish', 'news', 'hello') redis.call('swapdb', 0, 1) redis.call('set', 'new', 1)
 redis.call('swapdb', 0, 1) redis.call('copy', 'big', 'kept') redis.call('flushall') redis.call('setrange', 'big', 1000000, 'z') `
 
+// Each command of the table exceeds smallBudget, most of them after they have changed data. The
+// reply must be the expected error, and no change, event or message may remain.
 func TestCommandOverBudgetChangesNothing(t *testing.T) {
 	skipIfShort(t)
 	script := func(source string) Command { return newCommand("EVAL", changeEverything+source, "0") }
@@ -126,6 +128,8 @@ func TestFailedScriptKeepsItsWrites(t *testing.T) {
 	}
 }
 
+// Commands that run other commands must not recurse without a limit, which would overflow the stack
+// of every replica.
 func TestNestingOfCommandsIsLimited(t *testing.T) {
 	e := New(Options{})
 	const recursive = `return redis.call('once', math.random(), 9000, 'eval', ARGV[1], 0, ARGV[1])`
@@ -135,6 +139,8 @@ func TestNestingOfCommandsIsLimited(t *testing.T) {
 	}
 }
 
+// An entry has ten copies of a command. The name of each case is the reason why the entry stops
+// running them, and want is how many run before that.
 func TestEntryPostponesCommandsOnceItHasUsedItsShare(t *testing.T) {
 	work := newCommand("EVAL", "for i = 1, 60000 do end return redis.call('incr', 'n')", "0")
 	for name, c := range map[string]struct {
@@ -196,6 +202,7 @@ func TestKilledScriptLeavesReplicasEqual(t *testing.T) {
 	}
 }
 
+// A read that exceeds the budget gets an error, and the next read of the same batch still works.
 func TestReadsHaveABudget(t *testing.T) {
 	e := filledEngine()
 	e.SetLimit(Limit{BudgetSteps: smallBudget.Steps, BudgetBytes: smallBudget.Bytes})
@@ -215,6 +222,8 @@ func TestReadsHaveABudget(t *testing.T) {
 	}
 }
 
+// The limit for the data and the memory budget are derived from the memory of the node (the
+// capacity), unless the operator sets them.
 func TestLimitsFollowTheCapacity(t *testing.T) {
 	const mib = 1 << 20
 	e := New(Options{})
@@ -232,7 +241,7 @@ func TestLimitsFollowTheCapacity(t *testing.T) {
 		e.SetCapacity(c.capacity)
 		e.SetLimit(c.limit)
 		b := e.Budget()
-		wrongLimit := (b.MaxMemory+100)/mib-c.wantData > 1 || b.MaxMemory/mib < c.wantData
+		wrongLimit := (b.MaxMemory+100)/mib-c.wantData > 1 || b.MaxMemory/mib < c.wantData // allows for rounding
 		if wrongLimit || b.Bytes/mib != c.wantBudget || b.Steps != DefaultSteps {
 			t.Errorf("%+v: the budget is %+v", c, b)
 		}
@@ -276,6 +285,8 @@ func (g generator) anyCommandOrBatch() Command {
 		}
 		return txn
 	case 1:
+		// The arguments of the script are a series of commands, each preceded by its number of
+		// words.
 		words := []string{"EVAL", "local at = 1 while ARGV[at] do redis.pcall(unpack(ARGV, at + 1, at + ARGV[at])) at = at + ARGV[at] + 1 end", "0"}
 		for range 1 + g.Intn(8) {
 			cmd := g.anyCommand()
@@ -336,8 +347,8 @@ func TestReplicasAgreeOnBudgets(t *testing.T) {
 func BenchmarkSavepoint(b *testing.B) {
 	e := New(Options{})
 	for i := range 100_000 {
-		applyAt(e, 1, "ZADD", "z", strconv.Itoa(i), strconv.Itoa(i))
-		applyAt(e, 1, "RPUSH", "l", strconv.Itoa(i))
+		applyAtMillis(e, 1, "ZADD", "z", strconv.Itoa(i), strconv.Itoa(i))
+		applyAtMillis(e, 1, "RPUSH", "l", strconv.Itoa(i))
 	}
 	for name, cmd := range map[string]Command{
 		"command":     newCommand("INCR", "n"),

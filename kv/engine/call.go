@@ -44,6 +44,7 @@ type Call struct {
 	savepointMark outputMark // the output at the start of the savepoint
 	readMeter     entryMeter // meter.entry points here during a read
 	nesting       int        // the depth of Execute calls
+	// the command is part of MULTI ... EXEC
 	inTransaction bool
 
 	scriptHost scriptHost // the host of the running script
@@ -54,11 +55,12 @@ type Call struct {
 	newKeys        bool     // also record an event for each new key
 	scriptObserver ScriptObserver
 
-	implementations       []func(*Call) // the package's variable of the same name
+	implementations []func(*Call) // the package's variable of the same name
+	// counts for Engine.Counters, which receives them when the call finishes
 	hits, misses, expired int64
 	expiredFields         int64
 
-	usage   *usageTable // nil if uses of keys are not recorded
+	usage   *usageTable // the access statistics for LRU and LFU eviction; nil if uses of keys are not recorded
 	uses    uint64      // uses recorded so far; varies the random number of countUse
 	evicted int64
 }
@@ -110,7 +112,8 @@ func (c *Call) Create(key []byte, val value.Value) *keyspace.Entry {
 	return c.Store.Create(c.DB, key, val)
 }
 
-// Touch must precede every change of an entry; see keyspace.Store.Touch.
+// Touch must precede every change of an entry. It checks the client's permission, gives the key a
+// new version, and preserves the old state for snapshots and rollbacks.
 func (c *Call) Touch(ent *keyspace.Entry) {
 	c.guardChange(ent)
 	c.Store.Touch(c.DB, ent)
@@ -163,7 +166,8 @@ func (c *Call) createString(key, b []byte) *keyspace.Entry {
 	return c.Store.CreateString(c.DB, key, b)
 }
 
-// Version returns the version of a key, or 0 if the key is absent.
+// Version returns the version of a key, which changes with every write to it, or 0 if the key is
+// absent. During a write it first removes expired hash fields, so that WATCH notices their expiry.
 func (c *Call) Version(db uint8, key []byte) uint64 {
 	if db >= keyspace.Databases {
 		return 0

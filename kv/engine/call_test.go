@@ -13,7 +13,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// newCall returns a Call for a command named PROBE at log time 1000.
+// newCall returns a Call for a command named PROBE at log time 1000, on an empty store. flags make
+// it a read or a write, and words are its arguments.
 func newCall(flags spec.Flags, words ...string) *Call {
 	cmd := &spec.Command{Name: "probe", Arity: -1, Flags: flags}
 	c := &Call{Store: keyspace.New(0), Now: 1000, Writes: flags&spec.Write != 0, Writer: resp.Writer{Proto: 2}, Spec: cmd, implementations: implementations}
@@ -23,12 +24,14 @@ func newCall(flags spec.Flags, words ...string) *Call {
 	return c
 }
 
+// A key is absent from its expiry time on. A read only hides the key, whereas a write removes it
+// and records an event. Only reads count hits and misses.
 func TestGetOfExpiredEntry(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		flags  spec.Flags
-		expire int64
-		found  bool
+		expire int64    // the key's expiry time; the call runs at 1000
+		found  bool     // Get returns the key
 		left   int      // number of keys afterwards
 		want   [3]int64 // hits, misses, expired keys
 	}{
@@ -63,14 +66,14 @@ func TestGetOfExpiredEntry(t *testing.T) {
 
 func TestSetKeyKeepsExpiryOnlyWithKeepTTL(t *testing.T) {
 	c := newCall(spec.Write)
-	ent := c.SetKey([]byte("k"), value.NewString([]byte("1")), false)
+	ent := c.SetKey([]byte("k"), value.NewString([]byte("1")), false /* keepTTL */)
 	first := ent.Version
 	c.SetExpire(ent, 5000)
-	ent = c.SetKey([]byte("k"), value.NewString([]byte("longer than a number")), true)
+	ent = c.SetKey([]byte("k"), value.NewString([]byte("longer than a number")), true /* keepTTL */)
 	if ent.ExpireAt != 5000 || ent.Version == first {
 		t.Errorf("with keepTTL: expires at %d, version %d after %d", ent.ExpireAt, ent.Version, first)
 	}
-	ent = c.SetKey([]byte("k"), value.NewString([]byte("2")), false)
+	ent = c.SetKey([]byte("k"), value.NewString([]byte("2")), false /* keepTTL */)
 	if ent.ExpireAt != 0 || c.Store.Expires(0) != 0 {
 		t.Errorf("without keepTTL: expires at %d, %d keys with an expiry", ent.ExpireAt, c.Store.Expires(0))
 	}
@@ -79,12 +82,14 @@ func TestSetKeyKeepsExpiryOnlyWithKeepTTL(t *testing.T) {
 	}
 	// The expiry of an expired key is not kept.
 	c.SetExpire(ent, 999)
-	ent = c.SetKey([]byte("k"), value.NewString([]byte("3")), true)
+	ent = c.SetKey([]byte("k"), value.NewString([]byte("3")), true /* keepTTL */)
 	if ent.ExpireAt != 0 {
 		t.Errorf("the new key has the expiry time %d of the expired key", ent.ExpireAt)
 	}
 }
 
+// The version that WATCH compares is 0 for a key in another or an invalid database, and for an
+// expired key.
 func TestVersion(t *testing.T) {
 	c := newCall(spec.Write)
 	ent := c.Create([]byte("k"), value.NewString([]byte("1")))
@@ -117,6 +122,7 @@ func TestRandom(t *testing.T) {
 	}
 }
 
+// An event carries the database and the client of the call, unless NotifyIn names another database.
 func TestNotify(t *testing.T) {
 	c := newCall(spec.Write)
 	c.Notify(ClassString, "set", []byte("k")) // must not crash without a listener
@@ -166,6 +172,8 @@ func TestErrorsAreOneLine(t *testing.T) {
 	}
 }
 
+// Integers and cursors follow Redis's syntax. Valid text gives no reply, and invalid text gives
+// exactly the error.
 func TestArgIntAndArgCursor(t *testing.T) {
 	for text, want := range map[string]int64{"0": 0, "-1": -1, "9223372036854775807": math.MaxInt64, "-9223372036854775808": math.MinInt64} {
 		c := newCall(spec.ReadOnly, "PROBE", text)
@@ -193,6 +201,8 @@ func TestArgIntAndArgCursor(t *testing.T) {
 	}
 }
 
+// GetString accepts both representations of a string and an absent key, and replies with an error
+// for any other type.
 func TestGetString(t *testing.T) {
 	c := newCall(spec.ReadOnly)
 	c.Create([]byte("number"), value.NewString([]byte("1")))
@@ -209,6 +219,8 @@ func TestGetString(t *testing.T) {
 	}
 }
 
+// AddFloat returns the sum or replies with an error. "old" is the error text for an invalid old
+// value.
 func TestAddFloat(t *testing.T) {
 	for _, test := range []struct{ old, delta, sum, reply string }{
 		{"1", "0.5", "1.5", ""},
@@ -232,6 +244,7 @@ func TestAddFloat(t *testing.T) {
 	}
 }
 
+// isWord ignores the case of ASCII letters, and of nothing else.
 func TestIsWord(t *testing.T) {
 	for _, test := range []struct {
 		text, word string
@@ -253,6 +266,8 @@ func TestIsWord(t *testing.T) {
 	}
 }
 
+// Each row has the options of SCAN 0, followed by the expected COUNT, MATCH and TYPE, or by the
+// expected error.
 func TestParseScan(t *testing.T) {
 	for _, test := range []struct {
 		words string
@@ -277,7 +292,7 @@ func TestParseScan(t *testing.T) {
 		{"COUNT 5 MATCH", 0, "", "", msgSyntax},
 	} {
 		c := newCall(spec.ReadOnly, strings.Fields("SCAN 0 "+test.words)...)
-		o, ok := c.parseScan(2, true)
+		o, ok := c.parseScan(2, true /* withType */)
 		if test.fail != "" {
 			if ok || string(c.Out) != "-"+test.fail+"\r\n" {
 				t.Errorf("%s: %+v, reply %q", test.words, o, c.Out)
@@ -289,15 +304,16 @@ func TestParseScan(t *testing.T) {
 		}
 	}
 	c := newCall(spec.ReadOnly, "HSCAN", "k", "0", "TYPE", "hash")
-	if _, ok := c.parseScan(3, false); ok {
+	if _, ok := c.parseScan(3, false /* withType */); ok {
 		t.Error("HSCAN accepts TYPE")
 	}
 	c = newCall(spec.ReadOnly, "SCAN", "0", "TYPE", "HASH")
-	if _, ok := c.parseScan(2, true); !ok || string(c.Args[3]) != "HASH" {
+	if _, ok := c.parseScan(2, true /* withType */); !ok || string(c.Args[3]) != "HASH" {
 		t.Errorf("parseScan changed the argument to %q", c.Args[3])
 	}
 }
 
+// Each row has options of SCAN, and whether they select the string a1 and the hash b1.
 func TestScanOptionsSelectKeys(t *testing.T) {
 	c := newCall(spec.Write)
 	text, hash := c.Create([]byte("a1"), value.NewString([]byte("x"))), c.Create([]byte("b1"), value.NewHash())
@@ -326,7 +342,7 @@ func FuzzParseScan(f *testing.F) {
 	f.Add("MATCH")
 	f.Fuzz(func(t *testing.T, text string) {
 		c := newCall(spec.ReadOnly, strings.Split("SCAN 0 "+text, " ")...)
-		o, ok := c.parseScan(2, true)
+		o, ok := c.parseScan(2, true /* withType */)
 		if ok && (o.Count < 1 || o.Count > 1<<20 || len(c.Out) > 0) {
 			t.Errorf("%q: %+v, reply %q", text, o, c.Out)
 		}

@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// The limit for the data and the budget of a log entry are derived from the memory of the nodes,
-// unless the operator sets them in Limit.
+// The limit for the data and the budget of a log entry are derived from the capacity, which is the
+// memory that the process of the smallest node may use, unless the operator sets them in Limit.
 const (
 	// processBytes is the memory of a node without data: code, buffers and queues.
 	processBytes = 64 << 20
@@ -42,7 +42,7 @@ func derivedBytes(capacity, used int64) int64 {
 	if capacity == 0 {
 		return noLimitBytes
 	}
-	free := capacity - processBytes - used - used/5 // used is an estimate
+	free := capacity - processBytes - used - used/5 // used is an estimate, so add a fifth as a margin
 	return max(min(free/freeDivisor, max(used, ampleBytes)), minDerived)
 }
 
@@ -65,7 +65,8 @@ func (e *Engine) Budget() Budget {
 		l = &Limit{}
 	}
 	b := Budget{Steps: cmp.Or(l.BudgetSteps, DefaultSteps), MaxMemory: l.Bytes, Used: m.used.Load()}
-	b.Bytes = min(max(cmp.Or(l.BudgetBytes, derivedBytes(m.capacity.Load(), b.Used)), minBudgetBytes), noLimitBytes)
+	bytes := cmp.Or(l.BudgetBytes, derivedBytes(m.capacity.Load(), b.Used))
+	b.Bytes = min(max(bytes, minBudgetBytes), noLimitBytes)
 	b.MaxMemory = min(b.MaxMemory, noLimitBytes)
 	return b
 }
@@ -79,8 +80,8 @@ func (e *Engine) readBudget() Budget {
 	return e.Budget()
 }
 
-// An entry of bounded commands grows the data by at most entryGrowthFactor times the entry's
-// length.
+// An entry of bounded commands, whose cost follows from their arguments alone, grows the data by at
+// most entryGrowthFactor times the entry's length.
 const entryGrowthFactor = 32
 
 // MayFill reports whether an entry with size bytes of bounded commands may take the data over its limit.

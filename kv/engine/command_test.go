@@ -8,6 +8,8 @@ import (
 	"pingd/kv/spec"
 )
 
+// ONCE token ms command is parsed into Command.Once, whose inner command inherits the context of
+// the call. Args must stay as the client sent them, and no other command may be taken for ONCE.
 func TestOnceIsParsedWithoutChangingArgs(t *testing.T) {
 	words := args("once", "token", "1000", "INCR", "k")
 	unparsed := Command{DB: 2, Proto: 3, Client: 7, Rights: "=shop", Args: words}

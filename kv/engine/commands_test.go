@@ -9,8 +9,9 @@ import (
 	"pingd/kv/spec"
 )
 
-// TestReplies checks exact replies in RESP2 and RESP3. A | separates commands, and only the reply
-// to the last command is checked. An empty resp3 means the same as resp2.
+// TestReplies checks exact replies in RESP2 and RESP3. Each row runs on an empty engine at the time
+// 1000 ms. A | separates commands, and only the reply to the last command is checked. An empty
+// resp3 means the same as resp2.
 func TestReplies(t *testing.T) {
 	// A stream with three entries, of which the first two are pending for a consumer.
 	const setup = "XADD s 1 f v|XADD s 2 f v|XADD s 3 f v|XGROUP CREATE s g 0|XREADGROUP GROUP g a COUNT 2 STREAMS s >|"
@@ -96,7 +97,7 @@ func TestReplies(t *testing.T) {
 			}
 			e, got := New(Options{}), ""
 			for _, command := range strings.Split(test.commands, "|") {
-				got = apply(e, 1000, proto, 0, strings.Fields(command)...)
+				got = apply(e, 1000, proto, 0 /* db */, strings.Fields(command)...)
 			}
 			if got != want {
 				t.Errorf("RESP%d %s: got %q, want %q", proto, test.commands, got, want)
@@ -105,9 +106,11 @@ func TestReplies(t *testing.T) {
 	}
 }
 
+// A read hides a key that has expired by the wall clock, but only a log entry removes it. Log time
+// never goes back.
 func TestExpiryByLogTime(t *testing.T) {
 	e := New(Options{})
-	applyAt(e, 1000, "SET", "a", "1", "PX", "500")
+	applyAtMillis(e, 1000, "SET", "a", "1", "PX", "500")
 	if ms, ok := e.NextDue(); !ok || ms != 1500 {
 		t.Errorf("NextDue = %d, %v", ms, ok)
 	}
@@ -141,10 +144,11 @@ func TestExpiryByLogTime(t *testing.T) {
 	}
 }
 
+// One entry removes at most expirePerApply expired keys, and NextDue then asks for another entry.
 func TestExpiryIsBounded(t *testing.T) {
 	e := New(Options{})
 	for i := range 2 * expirePerApply {
-		applyAt(e, 1, "SET", fmt.Sprint(i), "x", "PX", "10")
+		applyAtMillis(e, 1, "SET", fmt.Sprint(i), "x", "PX", "10")
 	}
 	var out Replies
 	e.Apply(Stamp{UnixMilli: 100}, nil, &out)
@@ -156,9 +160,11 @@ func TestExpiryIsBounded(t *testing.T) {
 	}
 }
 
+// The same transaction is applied twice. The first run continues after an error and changes a
+// watched key, so the second run is aborted.
 func TestTransaction(t *testing.T) {
 	e := New(Options{})
-	applyAt(e, 1, "SET", "a", "1")
+	applyAtMillis(e, 1, "SET", "a", "1")
 	watch := []Watch{{Key: []byte("a"), Version: e.Version(0, []byte("a"))}, {Key: []byte("no")}}
 	txn := Command{Proto: 2, Txn: &Txn{Watch: watch, Cmds: []Command{
 		{Proto: 2, Args: args("INCR", "a")},
@@ -180,6 +186,8 @@ func TestTransaction(t *testing.T) {
 	}
 }
 
+// Read refuses exactly the commands that write. Each command is called with its minimum number of
+// arguments, all of them 1.
 func TestReadRefusesWrites(t *testing.T) {
 	e := New(Options{})
 	before := e.Digest()
@@ -237,7 +245,7 @@ func TestEvents(t *testing.T) {
 			}
 		})
 		for _, command := range strings.Split(commands, "|") {
-			applyAt(e, 1000, strings.Fields(command)...)
+			applyAtMillis(e, 1000, strings.Fields(command)...)
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %v, want %s", commands, got, want)
@@ -249,14 +257,16 @@ func TestEvents(t *testing.T) {
 func TestScanOnTwoReplicas(t *testing.T) {
 	a, b := New(Options{}), New(Options{})
 	for i := range 1000 {
-		applyAt(a, 1, "SET", fmt.Sprint(i), "x")
-		applyAt(b, 1, "SET", fmt.Sprint(999-i), "x")
+		applyAtMillis(a, 1, "SET", fmt.Sprint(i), "x")
+		applyAtMillis(b, 1, "SET", fmt.Sprint(999-i), "x")
 	}
 	seen := map[string]bool{}
 	cursor := "0"
 	for i := 0; ; i++ {
 		e := []*Engine{a, b}[i%2]
-		words := strings.Split(applyAt(e, 1, "SCAN", cursor, "COUNT", "13"), "\r\n")
+		words := strings.Split(applyAtMillis(e, 1, "SCAN", cursor, "COUNT", "13"), "\r\n")
+		// The lines of the reply are *2, a length, the cursor, the array header, and then a length
+		// and a name for each key.
 		cursor = words[2]
 		for j := 5; j < len(words); j += 2 {
 			if seen[words[j]] {

@@ -104,8 +104,11 @@ func isBounded(c *Command) bool {
 			return true
 		}
 		options := args[3:]
+		// Comparing the old value (IFEQ and similar options) or returning it costs as much as the
+		// value is long.
 		return !spec.Compares(options) && !slices.ContainsFunc(options, func(arg []byte) bool { return isWord(arg, "GET") })
 	case cmd == xaddCommand:
+		// Options such as DELREF and ACKED make the trim examine every entry.
 		return !hasRedis8TrimOption(cmd, args)
 	}
 	return commandCosts[cmd.Index].bounded
@@ -199,7 +202,9 @@ func (c *Call) matchPattern(pattern, name []byte) bool {
 // short text stands for thousands of digits.
 func (c *Call) chargeFloat(text []byte) {
 	digits := min(len(text), value.MaxFloatText)
+	// A fixed cost, a pass over the digits, and the conversion of a big number, which is quadratic.
 	c.charge(40 + digits + digits*digits/1024)
+	// An exponent of three or more digits is charged like the longest number.
 	if at := bytes.LastIndexAny(text[:digits], "eEpP"); at >= 0 && digits-at > len("e-99") {
 		c.charge(value.MaxFloatText * 8)
 	}

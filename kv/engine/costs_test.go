@@ -87,7 +87,7 @@ func parseCostSamples() (samples []costSample) {
 		line, grows := strings.CutPrefix(line, "~")
 		for call := range strings.SplitSeq(line, "|") {
 			if words := strings.Fields(call); len(words) > 0 {
-				samples = append(samples, costSample{words, grows})
+				samples = append(samples, costSample{words: words, grows: grows})
 			}
 		}
 	}
@@ -97,13 +97,16 @@ func parseCostSamples() (samples []costSample) {
 // costFixture is an engine with values of n elements.
 type costFixture struct {
 	*Engine
+	// the replacements for the placeholders in costSamples
 	payloads map[string]string
 }
 
+// costTime is the log time of all samples, in unix ms.
 const costTime = 1_700_000_000_000
 
 func newCostFixture(n int) *costFixture {
 	f := &costFixture{Engine: New(Options{})}
+	// do runs a command that must succeed. If the reply is a bulk string, do returns its content.
 	do := func(words ...string) string {
 		var out Replies
 		f.Apply(Stamp{UnixMilli: costTime}, []Command{{Proto: 2, Args: args(words...)}}, &out)
@@ -152,7 +155,7 @@ func newCostFixture(n int) *costFixture {
 }
 
 // run runs a sample and rolls back its changes. It returns the reply and the steps that were
-// charged.
+// charged. measure must call apply, which runs the command.
 func (f *costFixture) run(sample costSample, measure func(apply func())) (reply string, steps int64) {
 	words := append([]string(nil), sample.words...)
 	for i, word := range words {
@@ -234,8 +237,9 @@ func TestEveryCommandChargesForItsWork(t *testing.T) {
 	}
 }
 
-// A cluster that runs only bounded commands keeps its log format version, and so can be downgraded
-// to 0.2.
+// A cluster that runs only bounded commands, whose cost follows from their arguments, keeps its log
+// format version, and so can be downgraded to 0.2. The table maps commands to the version that they
+// want, or to 0 for none.
 func TestOnlyUnboundedCommandsWantABudget(t *testing.T) {
 	for line, want := range map[string]uint8{
 		"SET k v PX 5 NX": 0, "ONCE t 9 INCR k": 0, "ONCEINCR k 9 t": 0, "HSET h f v": 0, "XADD s * f v": 0, "DEL a b": 0, "NOSUCH": 0,

@@ -5,6 +5,8 @@ import (
 	"pingd/kv/engine/value"
 )
 
+// databaseCommands act on complete databases. The table also lists the internal commands that
+// belong to no other group.
 var databaseCommands = commandFuncs{
 	"dbsize":        cmdDBSize,
 	"flushall":      cmdFlushAll,

@@ -5,8 +5,10 @@ import (
 	"testing"
 )
 
-// TestRemovedKeys checks when EXEC aborts for a key that did not exist at WATCH. As in Redis, it
-// aborts only if that key was created and removed in its database, not if other keys were.
+// TestRemovedKeys checks when EXEC aborts for a key k that did not exist at WATCH. As in Redis, it
+// aborts only if that key was created and removed in its database, not if other keys were. The
+// server aborts if the reply of PINGD.REMOVED k has changed, so the test compares that reply before
+// and after the commands, which are separated by |.
 func TestRemovedKeys(t *testing.T) {
 	for _, test := range []struct {
 		commands string
@@ -25,13 +27,13 @@ func TestRemovedKeys(t *testing.T) {
 	} {
 		e := New(Options{})
 		for _, key := range []string{"other", "more", "yet"} {
-			applyAt(e, 1000, "SET", key, "1")
+			applyAtMillis(e, 1000, "SET", key, "1")
 		}
-		apply(e, 1000, resp2, 1, "SET", "k", "in another database")
-		apply(e, 1000, resp2, 1, "DEL", "k")
+		apply(e, 1000, resp2, 1 /* db */, "SET", "k", "in another database")
+		apply(e, 1000, resp2, 1 /* db */, "DEL", "k")
 		before := readCommand(e, "PINGD.REMOVED", "k")
 		for _, line := range strings.Split(test.commands, "|") {
-			if got := applyAt(e, 1000, strings.Fields(line)...); got[0] == '-' {
+			if got := applyAtMillis(e, 1000, strings.Fields(line)...); got[0] == '-' {
 				t.Fatal(got)
 			}
 		}

@@ -40,6 +40,7 @@ var digestTypes = map[string]uint32{"string": 0, "list": 1, "set": 2, "zset": 3,
 // add adds a value. expires says whether its key has an expiry time.
 func (d *Digest) add(v value.Value, expires bool) {
 	d.mixNumber(digestTypes[v.Type().Name])
+	// a is the element itself: a string, a member or a field name. Only streams need b.
 	v.EachElement(func(a, b []byte) bool {
 		switch v := v.(type) {
 		case *value.Set:
@@ -82,7 +83,8 @@ func digestScore(score float64) []byte {
 }
 
 // mixStreamEntry adds an element of a stream, in the format of package rdb, if the element is an
-// entry.
+// entry. For an entry, a is a tag byte followed by the two halves of the ID, 8 bytes each, and b
+// holds the names and values of the fields.
 func (d *Digest) mixStreamEntry(a, b []byte) {
 	if a[0] != rdb.StreamEntry {
 		return
@@ -119,7 +121,8 @@ func (d *DatasetDigest) Add(k keyspace.Stored, now int64) {
 
 // DigestOfDump returns the Digest of a value from the reply of DUMP.
 func DigestOfDump(dump []byte, expires bool) (d Digest, err error) {
-	r := dumpLoader{call: &Call{Level: math.MaxUint8}}
+	// accept every type
+	r := dumpLoader{call: &Call{Level: math.MaxUint8}} // the highest log format version accepts every type
 	if err := rdb.ReadDump(dump, &r); err != nil {
 		return d, err
 	}

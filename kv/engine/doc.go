@@ -22,16 +22,28 @@
 //
 // A timeout cannot limit a command, because replicas would stop at different points. Instead, each
 // command computes its cost in steps and bytes, and is aborted when it exceeds the Budget of its
-// entry. A command calls Call.require before its first change, and Call.charge for work that it
-// cannot refuse. Scripts and transactions run in a savepoint, which is rolled back if they exceed
-// the budget.
+// entry. A step is a unit of CPU work, comparable to one instruction of a script. A command calls
+// Call.require(steps, bytes) before its first change, and Call.charge(steps) for work that it
+// cannot refuse. Work that was counted before budgets existed has a coarser unit of ten steps:
+// Call.requireWork checks it, and Call.work accumulates it. Constants such as elementSteps and
+// scannedPerStep (bytes per step) are the prices, and the small factors next to them are estimates.
+// All of these numbers are part of the log format. Scripts and transactions run in a savepoint,
+// which is rolled back if they exceed the budget.
 //
 // # Memory limit
 //
 // Only the leader enforces the memory limit. It writes evictions to the log as ordinary
 // transactions (Engine.Evictions), and refuses writes before they enter the log (Engine.Admit). A
 // full store still has a small reserve for the system keys. These are the keys that pingd itself
-// keeps in the store: the registrations of backends, and the state under /pingd/.
+// keeps in database 0: the registrations, with which backends announce themselves to the proxies,
+// and the state under /pingd/.
+//
+// # Retries and copying
+//
+// ONCE token ms command runs a command at most once per token, and stores the reply for retries.
+// During a migration the store copies a running Redis server, the source, whose commands arrive
+// through PINGD.FOLLOW. The source then decides when keys expire. Commands named PINGD.* are
+// internal to pingd.
 //
 // # Commands
 //
@@ -39,4 +51,18 @@
 // has its own files, which begin with a table of these functions. Helpers that parse an argument or
 // look up a key reply with the error themselves and return ok = false, so the command only has to
 // return.
+//
+// These helpers appear in every group:
+//
+//   - c.Args[0] is the name of the command, so c.Args[1] is usually the key. Package spec has
+//     checked the number of arguments. isWord compares an argument with a keyword, ignoring case.
+//   - c.Int, c.Bulk, c.Array, c.Fail and similar methods append RESP to c.Out. Array and Map write
+//     only the header, and ArrayFrom inserts it afterwards. c.TooLarge reports that the reply has
+//     exceeded its limit and will be replaced by an error.
+//   - c.Get returns the entry of a key, or nil if the key is absent or has expired. An expiry time
+//     is in unix milliseconds, and 0 means none.
+//   - view[T](c, key) returns the value for reading, or nil if the key is absent.
+//   - edit(c, key, event, change) calls change with the value if the key exists. If change returns
+//     true, edit records the keyspace event, and removes the key if the value has become empty.
+//     editOrCreate starts with an empty value if the key is absent.
 package engine

@@ -21,7 +21,7 @@ func TestEdgesLikeRedis(t *testing.T) {
 			for i, w := range words {
 				words[i] = strings.Trim(w, `"`) // "" is an empty word
 			}
-			got := apply(e, 1_000_000, proto[0]-'0', 0, words...)
+			got := apply(e, 1_000_000, proto[0]-'0' /* RESP version */, 0 /* db */, words...)
 			if want := server.do(t, words...); got != want {
 				t.Errorf("RESP%s %s\n got %.300q\nwant %.300q", proto, line, got, want)
 			}

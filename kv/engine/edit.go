@@ -5,6 +5,10 @@ import (
 	"pingd/kv/engine/value"
 )
 
+// noEvent is the event argument of edit for a change that causes no keyspace event, or whose
+// events the command records itself.
+const noEvent = ""
+
 // lookup returns the entry of key and its value for reading. Both are nil if the key is absent. If
 // the key holds another type, lookup replies with an error and ok is false. V is a pointer to a
 // value type, such as *value.Hash.
@@ -69,7 +73,7 @@ func editEntry[V value.Value](c *Call, ent *keyspace.Entry, key []byte, event st
 		return
 	}
 	c.Store.Edited(c.DB, ent, before)
-	if event != "" { // reading from a stream changes its groups, without an event
+	if event != noEvent {
 		c.Notify(classOf(v), event, key)
 	}
 	if v.Elements() == 0 {

@@ -33,10 +33,10 @@ func (l *EncodingLimits) encodingOf(v value.Value) string {
 	return v.Encoding()
 }
 
-// packedEncodingOf is encodingOf for a hash or sorted set. ownCount and ownSize are this store's
-// limits for the packed form, and maxEntries and maxBytes are the configured limits. large is the
-// name of the other encoding.
-func (l *EncodingLimits) packedEncodingOf(v value.Value, ownCount, ownSize int, maxEntries, maxBytes int64, large string) string {
+// packedEncodingOf is encodingOf for a hash or sorted set. storeMaxEntries and storeMaxBytes are
+// this store's limits for the packed form, and maxEntries and maxBytes are the configured limits.
+// large is the name of the other encoding.
+func (l *EncodingLimits) packedEncodingOf(v value.Value, storeMaxEntries, storeMaxBytes int, maxEntries, maxBytes int64, large string) string {
 	n := v.Elements()
 	if int64(n) > min(maxEntries, maxInspected) {
 		return large
@@ -54,7 +54,7 @@ func (l *EncodingLimits) packedEncodingOf(v value.Value, ownCount, ownSize int, 
 			return true
 		})
 	}
-	shrunk := v.Encoding() == large && n <= ownCount && longest <= ownSize // a value that was large once stays large
+	shrunk := v.Encoding() == large && n <= storeMaxEntries && longest <= storeMaxBytes // a value that was large once stays large
 	if shrunk || int64(longest) > maxBytes {
 		return large
 	}

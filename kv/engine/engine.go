@@ -35,6 +35,7 @@ type Options struct {
 // No field or method of Engine mentions the type Call. Call refers to every value type, and Go
 // would compile their generic trees again in each package that uses an Engine.
 type Engine struct {
+	// The callbacks are set by OnEvents, OnMessages and so on, and are nil otherwise.
 	onEvents       func([]Event)
 	onMessages     func([]Message)
 	onRestore      func()
@@ -60,9 +61,10 @@ type Engine struct {
 	events    []Event    // the events of the current Apply; the memory is reused
 	messages  []Message  // the messages that scripts published in the current Apply
 
-	usage  usageTable // guarded by the store's lock
+	usage  usageTable // access statistics for eviction; guarded by the store's lock
 	memory memoryLimit
 
+	// the account of the system keys that a full store has admitted
 	reserve reserve
 
 	store *keyspace.Store // its lock is taken once by each Apply and each Read
@@ -110,14 +112,14 @@ func (e *Engine) beginApply() hookVersions {
 	e.store.Lock()
 	e.waitsForRead.Store(false)
 	e.entry.reset()
-	return hookVersions{e.store.Users.Version, e.store.Source.Version}
+	return hookVersions{users: e.store.Users.Version, source: e.store.Source.Version}
 }
 
 // endApply unlocks the store, and calls the hooks for the changes since beginApply.
 func (e *Engine) endApply(before hookVersions) {
 	events, messages := e.events, e.messages
 	e.messages = nil
-	after := hookVersions{e.store.Users.Version, e.store.Source.Version}
+	after := hookVersions{users: e.store.Users.Version, source: e.store.Source.Version}
 	allocated := max(e.entry.bytes, e.entry.peak)
 	e.store.Unlock()
 	defer e.collectAfter(allocated)
@@ -184,11 +186,15 @@ func (e *Engine) applyLocked(stamp Stamp, cmds []Command, out *Replies) {
 // Read runs read-only commands and transactions on one consistent state. A command that writes gets
 // an error reply. now is the wall clock in unix milliseconds. A key counts as absent if it expires
 // at or before the later of now and log time.
-func (e *Engine) Read(now int64, cmds []Command, out *Replies) { e.read(now, cmds, out, false) }
+func (e *Engine) Read(now int64, cmds []Command, out *Replies) {
+	e.read(now, cmds, out, false /* settled */)
+}
 
 // ReadSettled is like Read, but a key stays visible until the log has removed it. With Read, a key
 // that has expired on one node could reappear on a node whose clock is slower.
-func (e *Engine) ReadSettled(now int64, cmds []Command, out *Replies) { e.read(now, cmds, out, true) }
+func (e *Engine) ReadSettled(now int64, cmds []Command, out *Replies) {
+	e.read(now, cmds, out, true /* settled */)
+}
 
 // Overdue returns how far the removal of expired keys and hash fields lags behind now, the wall
 // clock in unix milliseconds. The result is the time since the oldest of them expired, or 0 if
@@ -196,13 +202,15 @@ func (e *Engine) ReadSettled(now int64, cmds []Command, out *Replies) { e.read(n
 func (e *Engine) Overdue(now int64) time.Duration {
 	e.store.RLock()
 	defer e.store.RUnlock()
-	settled := e.store.Settled(now)
+	// just before the oldest expiry that is still pending, or now
+	settled := e.store.Settled(now) // 1 ms before the oldest expiry that is still pending, or now
 	if settled == now {
 		return 0
 	}
 	return time.Duration(now-settled-1) * time.Millisecond
 }
 
+// read implements Read and, if settled is set, ReadSettled.
 func (e *Engine) read(now int64, cmds []Command, out *Replies, settled bool) {
 	c := e.readCalls.Get().(*Call)
 	seed := mixBits(e.readSeed.Add(1)) ^ uint64(now) // the counter and the clock grow alike, so a plain XOR could cancel out

@@ -26,8 +26,8 @@ func apply(e *Engine, at int64, proto uint8, db uint8, words ...string) string {
 	return string(out.At(0))
 }
 
-// applyAt is apply with RESP2 and database 0.
-func applyAt(e *Engine, at int64, words ...string) string {
+// applyAtMillis is apply with RESP2 and database 0.
+func applyAtMillis(e *Engine, at int64, words ...string) string {
 	const proto, db = 2, 0
 	return apply(e, at, proto, db, words...)
 }
@@ -55,7 +55,7 @@ func TestBasics(t *testing.T) {
 		{"ONCEINCR a 1000 x y x", "*3\r\n:4\r\n:5\r\n:4\r\n"},
 		{"SCAN 0", "*2\r\n$1\r\n0\r\n*1\r\n$1\r\na\r\n"},
 	} {
-		if got := applyAt(e, 1000, strings.Fields(step.command)...); got != step.reply {
+		if got := applyAtMillis(e, 1000, strings.Fields(step.command)...); got != step.reply {
 			t.Errorf("%s: got %q, want %q", step.command, got, step.reply)
 		}
 	}

@@ -21,10 +21,11 @@ func versions(e *Engine) map[string]uint64 {
 	return all
 }
 
-// Every change of a key must cause an event, because client-side caching relies on it.
+// Every change of a key must cause an event, because client-side caching relies on it. The test
+// runs random commands, and finds the changed keys by comparing their versions.
 func TestEveryChangeHasAnEvent(t *testing.T) {
 	e := New(Options{})
-	reported := map[string]bool{}
+	reported := map[string]bool{} // has "db key" for the event of a key, and "db" for a flush
 	e.OnEvents(func(events []Event) {
 		for _, ev := range events {
 			if ev.Key == nil {
@@ -56,8 +57,8 @@ func TestEveryChangeHasAnEvent(t *testing.T) {
 		case 2:
 			words = []string{"SET", g.key(), g.val(), "PX", "1"} // expires soon
 		case 3:
-			dump := applyAt(e, now, "DUMP", g.key())
-			if dump[0] == '$' && dump[1] != '-' {
+			dump := applyAtMillis(e, now, "DUMP", g.key())
+			if dump[0] == '$' && dump[1] != '-' { // a bulk string that is not null
 				_, body, _ := cutBulkReply(dump)
 				words = []string{"RESTORE", g.key(), "0", body, "REPLACE"}
 			}
@@ -66,7 +67,7 @@ func TestEveryChangeHasAnEvent(t *testing.T) {
 		after := versions(e)
 		for key := range before {
 			if _, exists := after[key]; !exists {
-				after[key] = 0
+				after[key] = 0 // a removal is a change too
 			}
 		}
 		for key, version := range after {

@@ -25,6 +25,9 @@ const (
 	maxHeadroom = 8 << 20
 )
 
+// maxSamples caps Limit.Samples.
+const maxSamples = 64
+
 // candidate is a sampled key. The higher the score, the sooner it is removed.
 type candidate struct {
 	db    uint8
@@ -73,6 +76,7 @@ type evictor struct {
 	sawExpired bool  // an expired key was sampled; the next log entries will remove it
 }
 
+// random returns the next number of a SplitMix64 generator.
 func (ev *evictor) random() uint64 {
 	ev.seed += 0x9e3779b97f4a7c15
 	return mixBits(ev.seed)
@@ -101,7 +105,7 @@ func (ev *evictor) next() (db uint8, ent *keyspace.Entry) {
 // sorted by ascending score.
 func (ev *evictor) collectCandidates() {
 	m := &ev.engine.memory
-	for range max(1, min(ev.limit.Samples, 64)) {
+	for range max(1, min(ev.limit.Samples, maxSamples)) {
 		db, ent := ev.sample()
 		if ent == nil || !ev.removable(db, ent) {
 			continue
@@ -116,7 +120,7 @@ func (ev *evictor) collectCandidates() {
 			m.candidates = slices.Delete(m.candidates, 0, 1)
 		}
 		at, _ := slices.BinarySearchFunc(m.candidates, score, func(c candidate, s int64) int { return cmp.Compare(c.score, s) })
-		m.candidates = slices.Insert(m.candidates, at, candidate{db, bytes.Clone(ent.Name()), score})
+		m.candidates = slices.Insert(m.candidates, at, candidate{db: db, name: bytes.Clone(ent.Name()), score: score})
 	}
 }
 
@@ -154,7 +158,8 @@ func (ev *evictor) sample() (db uint8, ent *keyspace.Entry) {
 // volatile reports whether the policy evicts only keys that have an expiry time.
 func (ev *evictor) volatile() bool { return strings.HasPrefix(ev.limit.Policy, "volatile-") }
 
-// removable reports whether a key may be removed and is not chosen yet.
+// removable reports whether a key may be removed and is not chosen yet. System keys are never
+// evicted.
 func (ev *evictor) removable(db uint8, ent *keyspace.Entry) bool {
 	if ent.Expired(ev.now) {
 		ev.sawExpired = true

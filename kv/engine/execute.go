@@ -63,6 +63,8 @@ func (c *Call) Execute(args [][]byte) {
 // maxNesting is how deeply commands such as ONCE may run one another.
 const maxNesting = 8
 
+// execute checks that a command may run in this call, runs it, and appends its reply or the error.
+// cmd is nil for an unknown command.
 func (c *Call) execute(cmd *spec.Command, args [][]byte) {
 	if len(args) == 0 || c.DB >= Databases {
 		c.Fail(msgNoCommand)
@@ -91,7 +93,7 @@ func (c *Call) execute(cmd *spec.Command, args [][]byte) {
 }
 
 // runCounted runs a command and counts its cost. Within a savepoint, the budget is checked before
-// each command.
+// each command. The command's temporary memory stops counting when the command returns.
 func (c *Call) runCounted(run func(*Call)) {
 	c.chargeCall(c.Spec, c.Args)
 	if c.Writes && c.Store.InSavepoint() {
@@ -123,7 +125,7 @@ func (c *Call) runTransaction(txn *Txn) {
 			return
 		}
 	}
-	if isEviction(txn) {
+	if isEviction(txn) { // the leader writes each eviction to the log as a marked transaction
 		c.evict(txn)
 		return
 	}

@@ -17,6 +17,9 @@ import (
 // into one instruction that rounds only once; writing float64(x*y) + z prevents that. Functions
 // such as math.Sin and math.Exp also have different code there. Functions that only truncate or
 // scale a number are safe, because they do not round.
+//
+// The test compiles the engine for arm64, and searches the assembly for fused instructions and for
+// calls of package math.
 func TestFloatsAreTheSameOnEveryCPU(t *testing.T) {
 	cmd := exec.Command(testkit.Need(t, "go", "golang"), "build", "-gcflags=-S", "./...")
 	cmd.Env = append(os.Environ(), "GOARCH=arm64", "CGO_ENABLED=0")
@@ -27,7 +30,7 @@ func TestFloatsAreTheSameOnEveryCPU(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	cpuDependent := regexp.MustCompile(`\((\S+)\)\s+(FN?M(?:ADD|SUB)[SD]\s|CALL\s+math\.\w+)`)
+	cpuDependent := regexp.MustCompile(`\((\S+)\)\s+(FN?M(?:ADD|SUB)[SD]\s|CALL\s+math\.\w+)`) // the source position and the instruction
 	exact := regexp.MustCompile(`math\.(frexp|ldexp|mod|Frexp|Ldexp|Mod|Trunc|Floor|Ceil)$`)
 	instructions := 0
 	lines := bufio.NewScanner(out)

@@ -32,6 +32,7 @@ func cmdFollow(c *Call) {
 	}
 	args, unknown := c.Args, ""
 	ok := eachFollowedCommand(args, func(_ uint8, words [][]byte) {
+		// Look for an unknown command before anything runs. PINGD.FOLLOW must not contain itself.
 		if cmd := spec.Find(words); unknown == "" && (c.implementationOf(cmd) == nil || cmd.Name == "pingd.follow") {
 			unknown = string(words[0])
 		}
@@ -57,6 +58,7 @@ func cmdFollow(c *Call) {
 		if c.Out[start] == '-' {
 			failed++
 			if failed == 1 {
+				// Drop the "-" and the CRLF of the error reply.
 				firstError = string(words[0]) + ": " + string(c.Out[start+1:len(c.Out)-2])
 			}
 		}
@@ -87,7 +89,9 @@ func eachFollowedCommand(args [][]byte, fn func(db uint8, words [][]byte)) bool 
 		}
 		db, okDB := value.ParseInt(rest[0])
 		n, okN := value.ParseInt(rest[1])
-		if !okDB || !okN || db < 0 || db >= Databases || n < 1 || n > int64(len(rest)-2) {
+		validDB := okDB && db >= 0 && db < Databases
+		validCount := okN && n >= 1 && n <= int64(len(rest)-2)
+		if !validDB || !validCount {
 			return false
 		}
 		fn(uint8(db), rest[2:2+n])
@@ -114,7 +118,7 @@ func (c *Call) conflictsWithSource(cmd *spec.Command, args [][]byte) bool {
 		keys++
 		allSystemKeys = allSystemKeys && c.DB == 0 && keyspace.IsSystemKey(key)
 	}
-	if c.Level < accessLevel {
+	if c.Level < accessLevel { // older entries must find their keys in the way that 0.2 did
 		cmd.EachKeyFlags(args, countKey)
 	} else {
 		cmd.EachUsedKey(args, countKey)

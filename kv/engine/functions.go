@@ -11,8 +11,8 @@ import (
 )
 
 var functionCommands = commandFuncs{
-	"fcall":             func(c *Call) { callFunction(c, false) },
-	"fcall_ro":          func(c *Call) { callFunction(c, true) },
+	"fcall":             func(c *Call) { callFunction(c, false /* readOnly */) },
+	"fcall_ro":          func(c *Call) { callFunction(c, true /* readOnly */) },
 	"function|delegate": cmdFunctionDelegate,
 	"function|delete":   cmdFunctionDelete,
 	"function|dump":     cmdFunctionDump,
@@ -39,12 +39,14 @@ func callFunction(c *Call, readOnly bool) {
 	case !c.checkNumKeys(n):
 		return
 	}
-	host := c.newScriptHost(lib.Functions[i].Flags, true, readOnly)
+	host := c.newScriptHost(lib.Functions[i].Flags, true /* declared */, readOnly)
 	if host == nil {
 		return
 	}
 	words := c.Args[3:]
 	host.function = name
+	// A library that belongs to applications (Delegated) limits the permissions of its functions to
+	// those of applications, whoever calls them.
 	outer := c.access.delegated
 	c.access.delegated = outer || lib.Delegated
 	defer func() { c.access.delegated = outer }()
@@ -75,14 +77,17 @@ func cmdFunctionLoad(c *Call) {
 		c.Fail(err.Error())
 		return
 	}
-	if last == 2 && c.Store.Functions.Library(lib.Name) != nil {
+	replace := last > 2
+	if !replace && c.Store.Functions.Library(lib.Name) != nil {
 		c.Fail("ERR Library '" + lib.Name + "' already exists")
 		return
 	}
 	c.loadLibrary(lib)
 }
 
-// loadLibrary installs a library, replacing any library with the same name, and replies.
+// loadLibrary installs a library, replacing any library with the same name, and replies. A library
+// that belongs to operators is protected: an application cannot change or remove it, not even with
+// FUNCTION FLUSH.
 func (c *Call) loadLibrary(lib *lua.Library) {
 	libs, ok := c.withoutProtected([]*lua.Library{lib})
 	if !ok {
@@ -165,6 +170,7 @@ func (c *Call) replyStrings(list ...string) {
 	}
 }
 
+// replyLibrary replies with one library of FUNCTION LIST.
 func (c *Call) replyLibrary(lib *lua.Library, withCode bool) {
 	fields := 3
 	if withCode {

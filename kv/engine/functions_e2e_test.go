@@ -30,10 +30,13 @@ redis.register_function('version', function() return {version, #names, _G.redis 
 redis.register_function('resp3', function() redis.setresp(3) return redis.call('HGETALL', 'none') end)
 `
 
+// TestFunctionsLikeRedis runs the same calls, in order, on the engine and on a real Redis, and
+// requires identical replies. The groups are: calling functions, loading invalid libraries, and
+// managing libraries.
 func TestFunctionsLikeRedis(t *testing.T) {
 	server := startRedis(t)
 	e := New(Options{})
-	lib := func(body string) []string { return []string{"FUNCTION", "LOAD", "#!lua name=other\n" + body} }
+	lib := func(body string) []string { return []string{"FUNCTION", "LOAD", "#!lua name=other\n" + body} } // loads a library with this code
 	const fn = "redis.register_function"
 	calls := [][]string{
 		{"FUNCTION", "LOAD", sharedLibrary},
@@ -132,7 +135,7 @@ func TestFunctionsLikeRedis(t *testing.T) {
 		{"FCALL", "version", "0"},
 	}
 	for _, words := range calls {
-		got := applyAt(e, 1_000_000, words...)
+		got := applyAtMillis(e, 1_000_000, words...)
 		if want := server.do(t, words...); got != want {
 			t.Errorf("%q\n got %.300q\nwant %.300q", words, got, want)
 		}
@@ -143,7 +146,7 @@ func TestFunctionsLikeRedis(t *testing.T) {
 func TestFunctionsMoveToRedisAndBack(t *testing.T) {
 	server := startRedis(t)
 	e := New(Options{})
-	ours := func(words ...string) string { return apply(e, 1_000_000, 3, 0, words...) }
+	ours := func(words ...string) string { return apply(e, 1_000_000, resp3, 0 /* db */, words...) }
 	bulk := func(reply string) string {
 		_, rest, _ := strings.Cut(reply, "\r\n")
 		return strings.TrimSuffix(rest, "\r\n")
@@ -177,6 +180,7 @@ func TestFunctionsMoveToRedisAndBack(t *testing.T) {
 	}
 	server.do(t, "FUNCTION", "LOAD", two)
 	dump = bulk(server.do(t, "FUNCTION", "DUMP"))
+	// Each pair is a policy of FUNCTION RESTORE and the expected reply.
 	for _, c := range [][2]string{{"", "-ERR Library one already exists\r\n"}, {"REPLACE", "+OK\r\n"}, {"FLUSH", "+OK\r\n"}} {
 		words := []string{"FUNCTION", "RESTORE", dump}
 		if c[0] != "" {

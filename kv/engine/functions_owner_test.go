@@ -8,7 +8,8 @@ import (
 	"pingd/kv/acl"
 )
 
-// forwardingLibrary returns a library whose one function, of the same name, runs the command in its arguments.
+// forwardingLibrary returns a library whose one function, of the same name, runs the command in its
+// arguments. version goes into a comment, so that two versions of a library differ.
 func forwardingLibrary(name, version string) string {
 	return "#!lua name=" + name + "\nredis.register_function('" + name + "', function(_, a) return redis.call(unpack(a)) end) -- " + version
 }
@@ -17,9 +18,9 @@ func forwardingLibrary(name, version string) string {
 func dumpOfLibraries(sources ...string) string {
 	e := New(Options{})
 	for _, source := range sources {
-		applyAt(e, 1, "FUNCTION", "LOAD", source)
+		applyAtMillis(e, 1, "FUNCTION", "LOAD", source)
 	}
-	reply := applyAt(e, 1, "FUNCTION", "DUMP")
+	reply := applyAtMillis(e, 1, "FUNCTION", "DUMP")
 	return reply[strings.Index(reply, "\n")+1 : len(reply)-2]
 }
 
@@ -33,12 +34,18 @@ func restoredCopy(t *testing.T, e *Engine) *Engine {
 	return restored
 }
 
+// A function runs with its caller's rights, so an application must not be able to replace or remove
+// a library that belongs to operators. The test tries every command that could do so. Loading
+// identical code succeeds without effect. Only after an operator's FUNCTION DELEGATE may the
+// application change the library.
+//
+// The third argument of applyAs is the client's rights; empty rights are unrestricted.
 func TestApplicationsCannotChangeLibrariesOfOperators(t *testing.T) {
 	original, changed := forwardingLibrary("ops", "original"), forwardingLibrary("ops", "changed")
 	for name, load := range map[string]func(*Engine){
-		"loaded by an operator":            func(e *Engine) { applyAs(e, 6, "", "FUNCTION", "LOAD", original) },
-		"loaded by an administrative user": func(e *Engine) { applyAs(e, 6, "+@all\n~*", "FUNCTION", "LOAD", original) },
-		"loaded under 0.2":                 func(e *Engine) { applyAs(e, 5, acl.Applications().Encode(), "FUNCTION", "LOAD", original) },
+		"loaded by an operator":            func(e *Engine) { applyAs(e, accessLevel, "", "FUNCTION", "LOAD", original) },
+		"loaded by an administrative user": func(e *Engine) { applyAs(e, accessLevel, "+@all\n~*", "FUNCTION", "LOAD", original) },
+		"loaded under 0.2":                 func(e *Engine) { applyAs(e, release02Level, acl.Applications().Encode(), "FUNCTION", "LOAD", original) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := New(Options{})
@@ -62,35 +69,40 @@ func TestApplicationsCannotChangeLibrariesOfOperators(t *testing.T) {
 					{"+OK", []string{"FUNCTION", "RESTORE", dumpOfLibraries(), "FLUSH"}},
 					{"+OK", []string{"FUNCTION", "FLUSH"}},
 				} {
-					wantReply(t, applyAs(e, 6, rights, step.call...), step.reply)
+					wantReply(t, applyAs(e, accessLevel, rights, step.call...), step.reply)
 					if lib := e.store.Functions.Library("ops"); lib == nil || lib.Source != original || lib.Delegated {
 						t.Fatalf("after %q the library is %+v", step.call, lib)
 					}
 				}
 			}
-			wantReply(t, applyAs(e, 6, "", "FUNCTION", "DELEGATE", original), "$3\r\nops")
-			wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "LOAD", "REPLACE", changed), "$3\r\nops")
+			wantReply(t, applyAs(e, accessLevel, "", "FUNCTION", "DELEGATE", original), "$3\r\nops")
+			wantReply(t, applyAs(e, accessLevel, acl.ApplicationRights, "FUNCTION", "LOAD", "REPLACE", changed), "$3\r\nops")
 		})
 	}
 }
 
+// Applications may replace, call and remove the libraries that they loaded, also after a restart
+// from a snapshot.
 func TestApplicationsManageTheirOwnLibraries(t *testing.T) {
 	e := New(Options{})
-	wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "RESTORE", dumpOfLibraries(forwardingLibrary("a", "1"), forwardingLibrary("b", "1"))), "+OK")
+	wantReply(t, applyAs(e, accessLevel, acl.ApplicationRights, "FUNCTION", "RESTORE", dumpOfLibraries(forwardingLibrary("a", "1"), forwardingLibrary("b", "1"))), "+OK")
 	e = restoredCopy(t, e)
-	wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "LOAD", "REPLACE", forwardingLibrary("a", "2")), "$1\r\na")
-	wantReply(t, applyAs(e, 6, acl.Applications().Encode(), "FCALL", "a", "0", "SET", "k", "v"), "+OK")
-	wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "DELETE", "a"), "+OK")
-	wantReply(t, applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "FLUSH"), "+OK")
-	wantReply(t, applyAt(e, 1, "FUNCTION", "LIST"), "*0")
+	wantReply(t, applyAs(e, accessLevel, acl.ApplicationRights, "FUNCTION", "LOAD", "REPLACE", forwardingLibrary("a", "2")), "$1\r\na")
+	wantReply(t, applyAs(e, accessLevel, acl.Applications().Encode(), "FCALL", "a", "0", "SET", "k", "v"), "+OK")
+	wantReply(t, applyAs(e, accessLevel, acl.ApplicationRights, "FUNCTION", "DELETE", "a"), "+OK")
+	wantReply(t, applyAs(e, accessLevel, acl.ApplicationRights, "FUNCTION", "FLUSH"), "+OK")
+	wantReply(t, applyAtMillis(e, 1, "FUNCTION", "LIST"), "*0")
 }
 
+// An operator calls a function of an application (app) and one of operators (ops). Only the latter
+// may reach the keys under /pingd/. The table maps the arguments of FCALL to the start of the
+// reply.
 func TestFunctionsOfApplicationsNeverGetTheRightsOfOperators(t *testing.T) {
 	e := New(Options{})
-	applyAt(e, 1, "SET", "/pingd/secret", "value")
-	applyAt(e, 1, "RPUSH", "l", "secret")
-	applyAt(e, 1, "FUNCTION", "LOAD", forwardingLibrary("ops", "1"))
-	applyAs(e, 6, acl.ApplicationRights, "FUNCTION", "LOAD", forwardingLibrary("app", "1"))
+	applyAtMillis(e, 1, "SET", "/pingd/secret", "value")
+	applyAtMillis(e, 1, "RPUSH", "l", "secret")
+	applyAtMillis(e, 1, "FUNCTION", "LOAD", forwardingLibrary("ops", "1"))
+	applyAs(e, accessLevel, acl.ApplicationRights, "FUNCTION", "LOAD", forwardingLibrary("app", "1"))
 	e = restoredCopy(t, e)
 	for _, caller := range []string{"", "+@all\n~*"} {
 		for call, want := range map[string]string{
@@ -102,7 +114,7 @@ func TestFunctionsOfApplicationsNeverGetTheRightsOfOperators(t *testing.T) {
 			"app 0 SET mine 1":                      "+OK",
 			"ops 0 GET /pingd/secret":               "$5\r\nvalue",
 		} {
-			if got := applyAs(e, 6, caller, strings.Fields("FCALL "+call)...); !strings.HasPrefix(got, want) {
+			if got := applyAs(e, accessLevel, caller, strings.Fields("FCALL "+call)...); !strings.HasPrefix(got, want) {
 				t.Errorf("FCALL %s: got %q, want %q", call, got, want)
 			}
 		}
@@ -113,6 +125,6 @@ func TestFunctionsOfApplicationsNeverGetTheRightsOfOperators(t *testing.T) {
 func TestOldEntriesRejectFunctionDelegate(t *testing.T) {
 	e := New(Options{})
 	const asks = "return redis.acl_check_cmd('function', 'delegate', 'code')"
-	wantReply(t, applyAs(e, 5, "", "EVAL", asks, "0"), "-ERR Invalid command")
-	wantReply(t, applyAs(e, 6, "", "EVAL", asks, "0"), ":1")
+	wantReply(t, applyAs(e, release02Level, "", "EVAL", asks, "0"), "-ERR Invalid command")
+	wantReply(t, applyAs(e, accessLevel, "", "EVAL", asks, "0"), ":1")
 }

@@ -12,10 +12,12 @@ func TestFunctionsKeepNothing(t *testing.T) {
 	e := New(Options{})
 	load := func(body string) {
 		t.Helper()
-		if got := applyAt(e, 1000, "FUNCTION", "LOAD", "REPLACE", "#!lua name=l\n"+body); got != "$1\r\nl\r\n" {
+		if got := applyAtMillis(e, 1000, "FUNCTION", "LOAD", "REPLACE", "#!lua name=l\n"+body); got != "$1\r\nl\r\n" {
 			t.Fatal(got)
 		}
 	}
+	// Each library changes its shared state in a different way. f returns 1 only if it sees the
+	// initial state. Only the last library has a function g, which changes the state that f reads.
 	for _, body := range []string{
 		"local n = 0 redis.register_function('f', function() n = n + 1 return n end)",
 		"local t = {n=0} redis.register_function('f', function() t.n = t.n + 1 return t.n end)",
@@ -29,10 +31,10 @@ func TestFunctionsKeepNothing(t *testing.T) {
 	} {
 		load(body)
 		for range 3 {
-			if got := applyAt(e, 1000, "FCALL", "f", "0"); got != ":1\r\n" {
+			if got := applyAtMillis(e, 1000, "FCALL", "f", "0"); got != ":1\r\n" {
 				t.Errorf("%s: %q", body, got)
 			}
-			applyAt(e, 1000, "FCALL", "g", "0")
+			applyAtMillis(e, 1000, "FCALL", "g", "0")
 		}
 	}
 
@@ -51,7 +53,7 @@ func TestFunctionsKeepNothing(t *testing.T) {
 		t.Error("the restored state differs")
 	}
 	for _, words := range [][]string{{"FCALL", "f", "1", "k"}, {"FCALL", "f", "1", "k"}, {"FUNCTION", "LIST", "WITHCODE"}} {
-		if a, b := applyAt(e, 2000, words...), applyAt(other, 2000, words...); a != b || a[0] == '-' {
+		if a, b := applyAtMillis(e, 2000, words...), applyAtMillis(other, 2000, words...); a != b || a[0] == '-' {
 			t.Errorf("%s: %q, after a restore %q", words, a, b)
 		}
 	}

@@ -12,6 +12,8 @@ type generator struct{ *rand.Rand }
 func (g generator) pick(words ...string) string { return words[g.Intn(len(words))] }
 func (g generator) key() string                 { return g.pick("a", "b", "c", "d", "e", "f") }
 
+// val returns a string value: mostly a small integer, and sometimes text or a number that is hard
+// to parse.
 func (g generator) val() string {
 	switch g.Intn(12) {
 	case 0:
@@ -26,6 +28,7 @@ func (g generator) val() string {
 	return strconv.Itoa(g.Intn(30) - 10)
 }
 
+// num returns an argument for a position or an increment, which may be invalid or extreme.
 func (g generator) num() string {
 	return g.pick("0", "1", "-1", "2", "-2", "3", "5", "-5", "10", "100", "-100", "x", "1.5", "9223372036854775807", "-9223372036854775808", "536870912")
 }
@@ -66,8 +69,9 @@ SCAN 0 COUNT 1000|SCAN 0 MATCH p COUNT 1000|SCAN 0 TYPE string|SCAN 0 TYPE hash|
 GET|GET k k|NOSUCH k v|nosuch|SET k|DEL|INCRBY k
 `), "\n")
 
-// containerTemplates are the templates for lists (l), sets (s) and sorted sets (z). e is an
-// element, j a position, r a score, y a score bound and u a lexicographic bound.
+// containerTemplates are the templates for lists (l), sets (s), sorted sets (z), sorted sets with
+// equal scores (i) and bitmaps (g). e is an element, j a position, r a score, y a score bound, u a
+// lexicographic bound, a an option of ZADD, b a type of BITFIELD, and o a bit offset.
 var containerTemplates = strings.Split(strings.TrimSpace(`
 LPUSH l e|LPUSH l e e e|RPUSH l e|RPUSH l e e e|RPUSH l e e e e e e|LPUSHX l e e|RPUSHX l e|LPOP l|RPOP l|LPOP l j|RPOP l j|LPOP l j j|LLEN l|LINDEX l j|LSET l j e|LINSERT l BEFORE e e|LINSERT l AFTER e e|LINSERT l x e e
 LRANGE l j j|LRANGE l 0 -1|LRANGE l 0 -1|LTRIM l j j|LREM l j e|LREM l 0 e|LPOS l e|LPOS l e RANK j|LPOS l e COUNT j|LPOS l e COUNT 0 RANK j|LPOS l e MAXLEN j COUNT 0|LPOS l e RANK|LPOS l e foo 1
@@ -95,7 +99,7 @@ func (g generator) command(templates []string) []string {
 	line := g.pick(lines...)
 	for i, w := range strings.Fields(line) {
 		switch {
-		case i == 0:
+		case i == 0: // the name of the command
 		case w == "k":
 			w = g.key()
 		case w == "h":
@@ -118,7 +122,7 @@ func (g generator) command(templates []string) []string {
 			w = g.pick("0", "1", "2", "15", "16", "-1", "x")
 		case w == "p":
 			w = g.pick("*", "a", "[a-c]", "[^a]", "?", "??", "[c-a]*", "\\a", "[", "[a", "")
-		case w == "o" && !strings.Contains(line, " g "):
+		case w == "o" && !strings.Contains(line, " g "): // an option of SET or GETEX, unless the command is for a bitmap
 			w = g.pick("EX", "PX", "EXAT", "PXAT", "KEEPTTL", "NX", "XX", "GET", "PERSIST", "foo", "ex", "pxat")
 		case w == "x":
 			w = g.pick("NX", "XX", "GT", "LT", "foo", "gt")

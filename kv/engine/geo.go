@@ -11,6 +11,9 @@ import (
 	"pingd/kv/resp"
 )
 
+// geoCommands store positions as the scores of a sorted set. cellOf finds the cell of a grid that
+// contains a position, the bits of that cell are the score, and pointOf converts a score back. A
+// search reads the score ranges of the cells that cover its area, and tests each member in them.
 var geoCommands = commandFuncs{
 	"geoadd":               cmdGeoAdd,
 	"geodist":              cmdGeoDist,
@@ -20,8 +23,8 @@ var geoCommands = commandFuncs{
 	"georadius_ro":         cmdGeoRadius,
 	"georadiusbymember":    cmdGeoRadiusByMember,
 	"georadiusbymember_ro": cmdGeoRadiusByMember,
-	"geosearch":            func(c *Call) { searchGeo(c, 1) },
-	"geosearchstore":       func(c *Call) { searchGeo(c, 2) },
+	"geosearch":            func(c *Call) { searchGeo(c, 1 /* keyIndex */) },
+	"geosearchstore":       func(c *Call) { searchGeo(c, 2 /* keyIndex */) },
 }
 
 // argPoint parses arguments i and i+1 as longitude and latitude.
@@ -120,8 +123,9 @@ func (c *Call) replyPoint(p geoPoint) {
 func cmdGeoHash(c *Call) {
 	replyForEachPoint(c, c.Null, func(p geoPoint) {
 		const alphabet = "0123456789bcdefghjkmnpqrstuvwxyz"
-		bits := cellOf(p, geoSteps, 90).bits()
+		bits := cellOf(p, geoSteps, 90 /* latitudeLimit */).bits()
 		text := make([]byte, 0, 11)
+		// Each letter encodes five of the 52 bits, starting with the highest.
 		for shift := 47; shift > 0; shift -= 5 {
 			text = append(text, alphabet[bits>>shift&31])
 		}
@@ -259,6 +263,7 @@ func cmdGeoRadiusByMember(c *Call) {
 		return
 	}
 	var s geoSearch
+	// As in Redis, the radius is not parsed if the key is absent.
 	if s.centreOnMember(c, z, c.Args[2]) && (z == nil || s.parseCircle(c, 3)) && s.parseOptions(c, z, 5) {
 		s.run(c, z)
 	}
@@ -293,8 +298,8 @@ func searchGeo(c *Call, keyIndex int) {
 
 // parseOptions parses the options from argument i on.
 func (s *geoSearch) parseOptions(c *Call, z *value.SortedSet, i int) (ok bool) {
-	search := strings.HasPrefix(c.Spec.Name, "geosearch")
-	stores := c.Spec.Name == "georadius" || c.Spec.Name == "georadiusbymember"
+	isGeoSearch := strings.HasPrefix(c.Spec.Name, "geosearch")
+	acceptsStore := c.Spec.Name == "georadius" || c.Spec.Name == "georadiusbymember"
 	for ; i < len(c.Args); i++ {
 		more := len(c.Args) - 1 - i
 		switch arg := c.Args[i]; {
@@ -319,12 +324,12 @@ func (s *geoSearch) parseOptions(c *Call, z *value.SortedSet, i int) (ok bool) {
 				c.Fail("ERR COUNT must be > 0")
 				return false
 			}
-		case stores && more > 0 && (isWord(arg, "STORE") || isWord(arg, "STOREDIST")):
+		case acceptsStore && more > 0 && (isWord(arg, "STORE") || isWord(arg, "STOREDIST")):
 			i++
 			s.store, s.storeDistance = c.Args[i], isWord(arg, "STOREDIST")
 		case c.Spec.Name == "geosearchstore" && isWord(arg, "STOREDIST"):
 			s.storeDistance = true
-		case search:
+		case isGeoSearch:
 			n, ok := s.parseArea(c, z, i, more)
 			if !ok {
 				return false
@@ -339,7 +344,8 @@ func (s *geoSearch) parseOptions(c *Call, z *value.SortedSet, i int) (ok bool) {
 }
 
 // parseArea parses one option of GEOSEARCH that gives the centre or the shape. The option is
-// argument i, and more arguments follow it. parseArea returns how many of them it consumed.
+// argument i, and more arguments follow it. parseArea returns how many of them it consumed. An
+// option may be repeated, but must not follow a different option for the centre or the shape.
 func (s *geoSearch) parseArea(c *Call, z *value.SortedSet, i, more int) (n int, ok bool) {
 	switch arg := c.Args[i]; {
 	case isWord(arg, "FROMMEMBER") && more > 0 && (!s.hasCentre || s.byMember):
@@ -389,7 +395,7 @@ func (s *geoSearch) run(c *Call, z *value.SortedSet) {
 			return
 		}
 	}
-	if s.order == 0 && s.count > 0 && !s.any {
+	if s.order == 0 && s.count > 0 && !s.any { // COUNT without ANY asks for the nearest members
 		s.order = 1
 	}
 	if s.order != 0 {
@@ -417,13 +423,14 @@ func (s *geoSearch) findMatches(c *Call, z *value.SortedSet) (list []geoMatch, o
 		if left == 0 {
 			continue
 		}
+		// Each member of the cell is tested, and the test for a polygon visits every edge.
 		if !c.requireWork(left) || !c.requireWork(left*(len(s.polygon)/16)) {
 			return nil, false
 		}
 		c.require(left*elementSteps, left*elementBytes)
 		z.Each(first, func(name []byte, score float64) bool {
 			if distance, in := s.contains(pointOf(score)); in {
-				list = append(list, geoMatch{name, score, distance})
+				list = append(list, geoMatch{name: name, score: score, distance: distance})
 			}
 			left--
 			return left > 0 && !(s.any && int64(len(list)) >= s.count)
@@ -435,6 +442,7 @@ func (s *geoSearch) findMatches(c *Call, z *value.SortedSet) (list []geoMatch, o
 	return list, true
 }
 
+// reply replies with one match: the name alone, or an array if a WITH option was given.
 func (s *geoSearch) reply(c *Call, match *geoMatch) {
 	options := 0
 	for _, on := range []bool{s.withDist, s.withHash, s.withCoord} {

@@ -26,8 +26,9 @@ func (a *geoArea) contains(p geoPoint) (distance float64, ok bool) {
 		distance = a.centre.distance(p)
 		return distance, distance <= a.radius
 	}
-	north := geoPoint{a.centre.longitude, p.latitude}
-	if a.centre.distance(north) > a.height/2 || p.distance(north) > a.width/2 {
+	// corner is due north or south of the centre, and due east or west of p.
+	corner := geoPoint{longitude: a.centre.longitude, latitude: p.latitude}
+	if a.centre.distance(corner) > a.height/2 || p.distance(corner) > a.width/2 {
 		return 0, false
 	}
 	return a.centre.distance(p), true
@@ -46,15 +47,20 @@ func (a *geoArea) bounds() (low, high geoPoint) {
 		widest = c.latitude - latitudeDelta
 	}
 	longitudeDelta := degrees(width / earthRadius / cosine(radians(widest)))
-	return geoPoint{c.longitude - longitudeDelta, c.latitude - latitudeDelta}, geoPoint{c.longitude + longitudeDelta, c.latitude + latitudeDelta}
+	low = geoPoint{longitude: c.longitude - longitudeDelta, latitude: c.latitude - latitudeDelta}
+	high = geoPoint{longitude: c.longitude + longitudeDelta, latitude: c.latitude + latitudeDelta}
+	return low, high
 }
 
 // gridSteps returns the precision of the finest grid in which a cell and its eight neighbours cover
-// the area.
+// the area. A grid of n steps has 2^n columns and 2^n rows, and geoSteps is the finest grid. The
+// estimate is the same as in Redis.
 func (a *geoArea) gridSteps() int {
 	const half = 20037726.37 // metres from the equator to the edge of the map
 	reach := a.radius
 	if a.box {
+		// Half of the diagonal. The conversions prevent fused operations, which round differently
+		// on some CPUs.
 		reach = math.Sqrt(float64(a.width/2*(a.width/2)) + float64(a.height/2*(a.height/2)))
 	}
 	if reach == 0 {
@@ -64,6 +70,7 @@ func (a *geoArea) gridSteps() int {
 	for ; reach < half; reach *= 2 {
 		steps++
 	}
+	// Cells become narrower toward the poles, so a coarser grid is needed there.
 	if latitude := math.Abs(a.centre.latitude); latitude > 80 {
 		steps -= 2
 	} else if latitude > 66 {
@@ -72,7 +79,8 @@ func (a *geoArea) gridSteps() int {
 	return min(max(steps, 1), geoSteps)
 }
 
-// cells returns cells that cover the area, without overlap.
+// cells returns cells that cover the area, without overlap: the cell of the centre, and those of
+// its eight neighbours into which the area reaches.
 func (a *geoArea) cells() []geoCell {
 	steps := a.gridSteps()
 	low, high := a.bounds()

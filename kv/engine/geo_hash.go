@@ -27,12 +27,12 @@ type geoCell struct {
 }
 
 // cellOf returns the cell that contains p, in a grid that covers latitudes up to the given limit.
-func cellOf(p geoPoint, steps int, latitudes float64) geoCell {
+func cellOf(p geoPoint, steps int, latitudeLimit float64) geoCell {
 	size := float64(uint64(1) << steps)
 	return geoCell{
-		uint32((p.longitude + maxLongitude) / (2 * maxLongitude) * size),
-		uint32((p.latitude + latitudes) / (2 * latitudes) * size),
-		steps,
+		column: uint32((p.longitude + maxLongitude) / (2 * maxLongitude) * size),
+		row:    uint32((p.latitude + latitudeLimit) / (2 * latitudeLimit) * size),
+		steps:  steps,
 	}
 }
 
@@ -59,13 +59,13 @@ func (c geoCell) corners() (low, high geoPoint) {
 // neighbour returns the cell at the given offset. It wraps around at the edges of the grid.
 func (c geoCell) neighbour(columns, rows int) geoCell {
 	mask := uint32(1)<<c.steps - 1
-	return geoCell{(c.column + uint32(columns)) & mask, (c.row + uint32(rows)) & mask, c.steps}
+	return geoCell{column: (c.column + uint32(columns)) & mask, row: (c.row + uint32(rows)) & mask, steps: c.steps}
 }
 
 // pointOf returns the centre of the cell that a score encodes.
 func pointOf(score float64) geoPoint {
 	bits := uint64(score)
-	low, high := geoCell{gatherBits(bits >> 1), gatherBits(bits), geoSteps}.corners()
+	low, high := geoCell{column: gatherBits(bits >> 1), row: gatherBits(bits), steps: geoSteps}.corners()
 	middle := func(a, b, limit float64) float64 { return min(max((a+b)/2, -limit), limit) }
 	return geoPoint{middle(low.longitude, high.longitude, maxLongitude), middle(low.latitude, high.latitude, maxLatitude)}
 }
@@ -93,7 +93,8 @@ func gatherBits(b uint64) uint32 {
 func radians(degrees float64) float64 { return float64(degrees * (math.Pi / 180)) }
 func degrees(radians float64) float64 { return radians / (math.Pi / 180) }
 
-// distance returns the great-circle distance between two points, in metres.
+// distance returns the great-circle distance between two points in metres, by the haversine
+// formula.
 func (p geoPoint) distance(q geoPoint) float64 {
 	v := sine(radians(q.longitude-p.longitude) / 2)
 	if v == 0 {
@@ -104,8 +105,8 @@ func (p geoPoint) distance(q geoPoint) float64 {
 	return 2 * earthRadius * arcSine(math.Sqrt(min(a, 1)))
 }
 
-// sine returns the sine of an angle in [-π, π]. Unlike math.Sin, it gives the same result on every
-// CPU.
+// sine returns the sine of an angle in [-π, π], from its Taylor series. Unlike math.Sin, it gives
+// the same result on every CPU.
 func sine(x float64) float64 {
 	if math.Abs(x) > math.Pi/2 {
 		x = math.Copysign(math.Pi, x) - x

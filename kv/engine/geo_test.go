@@ -7,7 +7,9 @@ import (
 	"testing"
 )
 
-// geoTemplates are GEO commands. The words in braces are placeholders for arguments.
+// geoTemplates are GEO commands for the tests that run random commands, such as the comparison with
+// Redis. Commands are separated by | or a newline, and some are invalid on purpose. The words in
+// braces are placeholders for arguments.
 var geoTemplates = strings.Split(strings.TrimSpace(`
 GEOADD {key} {place} {member}|GEOADD {key} {place} {member}|GEOADD {key} {place} {member} {place} {member}|GEOADD {key} NX {place} {member}|GEOADD {key} XX CH {place} {member}|GEOADD {key} NX XX {place} {member}|GEOADD {key} {place}|GEOADD {key} CH NX|GEOADD {key} {place} {member} 1
 GEOPOS {key} {member} {member}|GEOHASH {key} {member} {member}|GEODIST {key} {member} {member}|GEODIST {key} {member} {member} {unit}|GEODIST {key} {member} {member} km km|GEOPOS {key}
@@ -33,7 +35,7 @@ func (g generator) geoCommandFrom(templates []string) []string {
 				x, y = 13+g.Float64(), 52+g.Float64()
 			}
 			if g.Intn(50) == 0 {
-				x *= 5
+				x *= 5 // often out of range
 			}
 			all = append(all, fmt.Sprintf("%.6f", x))
 			w = fmt.Sprintf("%.6f", y)

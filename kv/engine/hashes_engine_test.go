@@ -12,8 +12,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestHashReplies checks exact replies in RESP2 and RESP3. A | separates commands, and an empty
-// resp3 means the same as resp2.
+// TestHashReplies checks exact replies in RESP2 and RESP3. Each row runs on an empty engine. A |
+// separates commands, and only the reply to the last command is checked. An empty resp3 means the
+// same as resp2.
 func TestHashReplies(t *testing.T) {
 	const wrongType = "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
 	for _, test := range []struct{ commands, resp2, resp3 string }{
@@ -73,7 +74,7 @@ func TestHashReplies(t *testing.T) {
 			}
 			e, got := New(Options{}), ""
 			for _, command := range strings.Split(test.commands, "|") {
-				got = apply(e, 1000, proto, 0, strings.Fields(command)...)
+				got = apply(e, 1000, proto, 0 /* db */, strings.Fields(command)...)
 			}
 			if got != want {
 				t.Errorf("RESP%d %s: got %q, want %q", proto, test.commands, got, want)
@@ -103,22 +104,22 @@ func TestHashEvents(t *testing.T) {
 			}
 		})
 		for _, command := range strings.Split(commands, "|") {
-			applyAt(e, 1000, strings.Fields(command)...)
+			applyAtMillis(e, 1000, strings.Fields(command)...)
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %v, want %s", commands, got, want)
 		}
 	}
 	e := New(Options{})
-	applyAt(e, 1, "HSET", "h", "a", "x")
+	applyAtMillis(e, 1, "HSET", "h", "a", "x")
 	version := e.Version(0, []byte("h"))
 	for _, command := range []string{"HDEL h no", "HSETNX h a 1", "HINCRBY h a 1", "HGETALL h", "HSET h a"} {
-		applyAt(e, 1, strings.Fields(command)...)
+		applyAtMillis(e, 1, strings.Fields(command)...)
 		if e.Version(0, []byte("h")) != version {
 			t.Errorf("%s changed the version", command)
 		}
 	}
-	applyAt(e, 1, "HSET", "h", "a", "x")
+	applyAtMillis(e, 1, "HSET", "h", "a", "x")
 	if e.Version(0, []byte("h")) == version {
 		t.Error("HSET of the same value kept the version")
 	}
@@ -130,7 +131,7 @@ func fillHash(e *Engine, key string, n int) {
 	for i := range n {
 		words = append(words, "f"+strconv.Itoa(i), "v"+strconv.Itoa(i))
 	}
-	applyAt(e, 1000, words...)
+	applyAtMillis(e, 1000, words...)
 }
 
 // TestHashSnapshot changes small and large hashes after each block of a snapshot. The snapshot must
@@ -147,12 +148,12 @@ func TestHashSnapshot(t *testing.T) {
 		w := &hookWriter{hook: func() {
 			for range 30 {
 				key, field := "h"+strconv.Itoa(r.Intn(210)), "f"+strconv.Itoa(r.Intn(410))
-				applyAt(e, e.Now(), "HINCRBYFLOAT", key, "n", "1.5")
-				applyAt(e, e.Now(), "HSET", key, field, "changed")
-				applyAt(e, e.Now(), "HDEL", key, field, "f1")
-				applyAt(e, e.Now(), "COPY", key, "copy"+key)
-				applyAt(e, e.Now(), "HSET", "copy"+key, field, strings.Repeat("z", 100))
-				applyAt(e, e.Now(), "RENAME", "copy"+key, "h"+strconv.Itoa(r.Intn(210)))
+				applyAtMillis(e, e.Now(), "HINCRBYFLOAT", key, "n", "1.5")
+				applyAtMillis(e, e.Now(), "HSET", key, field, "changed")
+				applyAtMillis(e, e.Now(), "HDEL", key, field, "f1")
+				applyAtMillis(e, e.Now(), "COPY", key, "copy"+key)
+				applyAtMillis(e, e.Now(), "HSET", "copy"+key, field, strings.Repeat("z", 100))
+				applyAtMillis(e, e.Now(), "RENAME", "copy"+key, "h"+strconv.Itoa(r.Intn(210)))
 			}
 		}}
 		if _, err := snap.WriteTo(w); err != nil {
@@ -237,12 +238,13 @@ func TestHashReplicasAgree(t *testing.T) {
 func TestHScanOnTwoReplicas(t *testing.T) {
 	a, b := New(Options{}), New(Options{})
 	for i := range 1000 {
-		applyAt(a, 1, "HSET", "h", strconv.Itoa(i), "v")
-		applyAt(b, 1, "HSET", "h", strconv.Itoa(999-i), "v")
+		applyAtMillis(a, 1, "HSET", "h", strconv.Itoa(i), "v")
+		applyAtMillis(b, 1, "HSET", "h", strconv.Itoa(999-i), "v")
 	}
 	seen, cursor := map[string]bool{}, "0"
 	for i := 0; ; i++ {
-		words := strings.Split(apply([]*Engine{a, b}[i%2], 1, 2, 0, "HSCAN", "h", cursor, "COUNT", "13"), "\r\n")
+		words := strings.Split(applyAtMillis([]*Engine{a, b}[i%2], 1, "HSCAN", "h", cursor, "COUNT", "13"), "\r\n")
+		// The lines are *2, a length, the cursor, the array header, and then four lines for each field.
 		cursor = words[2]
 		for j := 5; j < len(words); j += 4 {
 			if seen[words[j]] {
@@ -266,7 +268,7 @@ func TestHRandField(t *testing.T) {
 		e := New(Options{})
 		fillHash(e, "h", size)
 		for _, n := range []int{1, size / 5, size - 1, size, size * 2} {
-			words := strings.Split(applyAt(e, 1000, "HRANDFIELD", "h", strconv.Itoa(n)), "\r\n")
+			words := strings.Split(applyAtMillis(e, 1000, "HRANDFIELD", "h", strconv.Itoa(n)), "\r\n")
 			var fields []string
 			for i := 2; i < len(words); i += 2 {
 				fields = append(fields, words[i])
@@ -276,13 +278,13 @@ func TestHRandField(t *testing.T) {
 				t.Errorf("%d of %d: %d distinct fields, header %s", n, size, got, words[0])
 			}
 		}
-		if got := applyAt(e, 1000, "HRANDFIELD", "h", "-5000", "WITHVALUES"); strings.Count(got, "\r\n$") != 10000 {
+		if got := applyAtMillis(e, 1000, "HRANDFIELD", "h", "-5000", "WITHVALUES"); strings.Count(got, "\r\n$") != 10000 {
 			t.Errorf("%d words for -5000", strings.Count(got, "\r\n$"))
 		}
 	}
 	e := New(Options{})
-	applyAt(e, 1000, "HSET", "h", strings.Repeat("f", maxRepeatedReply/4), "v") // reaches the limit after a few copies
-	if got := apply(e, 1000, 3, 0, "HRANDFIELD", "h", "-9223372036854775807"); got != "-ERR value is out of range\r\n" {
+	applyAtMillis(e, 1000, "HSET", "h", strings.Repeat("f", maxRepeatedReply/4), "v") // reaches the limit after a few copies
+	if got := apply(e, 1000, resp3, 0 /* db */, "HRANDFIELD", "h", "-9223372036854775807"); got != "-ERR value is out of range\r\n" {
 		t.Errorf("a count that exceeds any memory: %.60q", got)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"pingd/kv/engine/value"
 )
 
+// hashExpireCommands give single fields of a hash an expiry time. The zero expireUnit means seconds
+// from now.
 var hashExpireCommands = commandFuncs{
 	"hexpire":     func(c *Call) { expireHashFields(c, expireUnit{}) },
 	"hexpireat":   func(c *Call) { expireHashFields(c, expireUnit{absolute: true}) },
@@ -57,13 +59,13 @@ func (c *Call) withoutExpiredFields(ent *keyspace.Entry) *keyspace.Entry {
 type fieldOptions struct {
 	fields [][]byte // for HSETEX, names and values alternate
 
-	when    expireCondition // for HSETEX, NX and XX refer to the existence of the key
-	hasTime bool            // at is set
-	at      int64           // unix ms
-	keepTTL bool
-	persist bool
-	fnx     bool // only if no field exists
-	fxx     bool // only if all fields exist
+	when             expireCondition // for HSETEX, NX and XX refer to the existence of the key
+	hasTime          bool            // at is set
+	at               int64           // unix ms
+	keepTTL          bool
+	persist          bool
+	ifNoFieldExists  bool // FNX
+	ifAllFieldsExist bool // FXX
 }
 
 const (
@@ -146,7 +148,7 @@ func expireHashFields(c *Call, unit expireUnit) {
 		return
 	}
 	codes := make([]int64, len(o.fields))
-	editFieldExpiries(c, o.fields, 1, func(h *value.Hash, i int, name []byte) (changed, deleted bool) {
+	editFieldExpiries(c, o.fields, 1 /* step */, func(h *value.Hash, i int, name []byte) (changed, deleted bool) {
 		codes[i] = expireField(c, h, name, at, o.when)
 		return codes[i] == fieldExpires, codes[i] == fieldDeleted
 	}, func(i int) { codes[i] = fieldAbsent })
@@ -165,7 +167,7 @@ func (o *fieldOptions) parseConditions(c *Call) (ok bool) {
 next:
 	for i := 3; i < len(c.Args); {
 		if isWord(c.Args[i], "FIELDS") {
-			if i, ok = o.parseFields(c, i, 1, "ERR Parameter `numFields` should be greater than 0"); !ok {
+			if i, ok = o.parseFields(c, i, 1 /* step */, "ERR Parameter `numFields` should be greater than 0"); !ok {
 				return false
 			}
 			continue
@@ -221,7 +223,7 @@ func expireField(c *Call, h *value.Hash, name []byte, at int64, when expireCondi
 func editFieldExpiries(c *Call, fields [][]byte, step int, change func(h *value.Hash, i int, name []byte) (changed, deleted bool), absent func(i int)) {
 	key := c.Args[1]
 	found := false
-	edit(c, key, "", func(h *value.Hash) bool {
+	edit(c, key, noEvent, func(h *value.Hash) bool {
 		found = true
 		anyChanged, anyDeleted := false, false
 		for i := 0; i < len(fields); i += step {
@@ -376,10 +378,12 @@ func cmdHGetDel(c *Call) {
 	})
 }
 
-// parseTimeOptions parses the options of HGETEX and HSETEX from argument 2 on. step is as for
-// parseFields. alternative is the option that excludes an expiry time (PERSIST or KEEPTTL), and
-// alternativeSet records whether it was given.
+// parseTimeOptions parses the options of HGETEX and HSETEX from argument 2 on. step is the number
+// of arguments per field: 1 for HGETEX, and 2 for HSETEX, which has further options. alternative is
+// the option that excludes an expiry time (PERSIST or KEEPTTL), and alternativeSet records whether
+// it was given.
 func (o *fieldOptions) parseTimeOptions(c *Call, step int, alternative string, alternativeSet *bool) (ok bool) {
+	isHSetEx := step == 2
 	for i := 2; i < len(c.Args); {
 		arg := c.Args[i]
 		unit, isTime := parseExpiryUnit(arg)
@@ -411,14 +415,14 @@ func (o *fieldOptions) parseTimeOptions(c *Call, step int, alternative string, a
 				return false
 			}
 			o.hasTime = true
-		case step == 2 && (isWord(arg, "FNX") || isWord(arg, "FXX")):
-			if o.fnx || o.fxx {
+		case isHSetEx && (isWord(arg, "FNX") || isWord(arg, "FXX")):
+			if o.ifNoFieldExists || o.ifAllFieldsExist {
 				c.Fail("ERR Only one of FXX or FNX arguments can be specified")
 				return false
 			}
-			o.fnx = isWord(arg, "FNX")
-			o.fxx = !o.fnx
-		case step == 2 && c.Level >= redis8Level && o.when == (expireCondition{}) && isKeyCondition(arg):
+			o.ifNoFieldExists = isWord(arg, "FNX")
+			o.ifAllFieldsExist = !o.ifNoFieldExists
+		case isHSetEx && c.Level >= redis8Level && o.when == (expireCondition{}) && isKeyCondition(arg):
 			o.when.nx = isWord(arg, "NX")
 			o.when.xx = !o.when.nx
 		default:
@@ -444,13 +448,13 @@ func cmdHGetEx(c *Call) {
 		return
 	}
 	var o fieldOptions
-	if !o.parseTimeOptions(c, 1, "PERSIST", &o.persist) {
+	if !o.parseTimeOptions(c, 1 /* step */, "PERSIST", &o.persist) {
 		return
 	}
 	replyFieldValues(c, h, o.fields)
 	switch {
 	case o.hasTime:
-		o.applyExpiry(c, 1)
+		o.applyExpiry(c, 1 /* step */)
 	case o.persist:
 		edit(c, c.Args[1], "hpersist", func(h *value.Hash) (changed bool) {
 			for _, name := range o.fields {
@@ -477,7 +481,7 @@ func (o *fieldOptions) applyExpiry(c *Call, step int) {
 // failed.
 func cmdHSetEx(c *Call) {
 	var o fieldOptions
-	if !o.parseTimeOptions(c, 2, "KEEPTTL", &o.keepTTL) {
+	if !o.parseTimeOptions(c, 2 /* step */, "KEEPTTL", &o.keepTTL) {
 		return
 	}
 	h, ok := view[*value.Hash](c, c.Args[1])
@@ -488,12 +492,12 @@ func cmdHSetEx(c *Call) {
 		c.Int(0)
 		return
 	}
-	for i := 0; i < len(o.fields) && (o.fnx || o.fxx); i += 2 {
+	for i := 0; i < len(o.fields) && (o.ifNoFieldExists || o.ifAllFieldsExist); i += 2 {
 		has := false
 		if h != nil {
 			_, has = h.Get(o.fields[i])
 		}
-		if (o.fnx && has) || (o.fxx && !has) {
+		if (o.ifNoFieldExists && has) || (o.ifAllFieldsExist && !has) {
 			c.Int(0)
 			return
 		}
@@ -509,7 +513,7 @@ func cmdHSetEx(c *Call) {
 		return true
 	})
 	if o.hasTime {
-		o.applyExpiry(c, 2)
+		o.applyExpiry(c, 2 /* step */)
 	}
 	c.Int(1)
 }

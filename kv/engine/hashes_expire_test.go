@@ -116,7 +116,7 @@ HSETEX s FIELDS 1 a 1 => -WRONGTYPE Operation against a key holding the wrong ki
 `), "\n") {
 		command, rest, _ := strings.Cut(step, " => ")
 		reply, names, _ := strings.Cut(rest, " |")
-		if got := compactReply(applyAt(e, now, strings.Fields(command)...)); got != reply {
+		if got := compactReply(applyAtMillis(e, now, strings.Fields(command)...)); got != reply {
 			t.Errorf("step %d, %s: %s, want %s", i, command, got, reply)
 		}
 		if got := events(); got != strings.TrimSpace(names) {
@@ -129,7 +129,9 @@ HSETEX s FIELDS 1 a 1 => -WRONGTYPE Operation against a key holding the wrong ki
 // clock.
 func TestFieldsExpire(t *testing.T) {
 	e, events := newEngineWithEvents()
-	do := func(at int64, line string) string { return compactReply(applyAt(e, at, strings.Fields(line)...)) }
+	// do applies a command in a log entry with the given time, and read runs a command outside the
+	// log with the given wall clock.
+	do := func(at int64, line string) string { return compactReply(applyAtMillis(e, at, strings.Fields(line)...)) }
 	read := func(at int64, line string) string {
 		var out Replies
 		e.Read(at, []Command{{Proto: 2, Args: args(strings.Fields(line)...)}}, &out)
@@ -174,10 +176,10 @@ func TestFieldsExpire(t *testing.T) {
 	if err := restored.Restore(&state); err != nil {
 		t.Fatal(err)
 	}
-	if got := compactReply(applyAt(restored, 1400, "HPEXPIRETIME", "h", "FIELDS", "2", "a", "b")); got != "1500 1900" {
+	if got := compactReply(applyAtMillis(restored, 1400, "HPEXPIRETIME", "h", "FIELDS", "2", "a", "b")); got != "1500 1900" {
 		t.Errorf("restored from a snapshot: %s", got)
 	}
-	applyAt(restored, 1500, "PING")
+	applyAtMillis(restored, 1500, "PING")
 	if restored.Digest() != e.Digest() {
 		t.Error("a restored node differs")
 	}
@@ -196,14 +198,14 @@ func TestManyFieldsExpireAtOnce(t *testing.T) {
 	for i := range 2000 {
 		words = append(words, fmt.Sprint("f", i), "v")
 	}
-	applyAt(e, 1000, words...)
-	applyAt(e, 1000, "HSET", "h", "stays", "v")
+	applyAtMillis(e, 1000, words...)
+	applyAtMillis(e, 1000, "HSET", "h", "stays", "v")
 	bytesBefore := e.Stats().Bytes
-	applyAt(e, 1100, "PING")
+	applyAtMillis(e, 1100, "PING")
 	if n := e.Counters().ExpiredField; n != expirePerApply {
 		t.Errorf("%d fields removed at once", n)
 	}
-	if got := applyAt(e, 1100, "HLEN", "h"); got != ":1\r\n" {
+	if got := applyAtMillis(e, 1100, "HLEN", "h"); got != ":1\r\n" {
 		t.Errorf("HLEN %q", got)
 	}
 	if n := e.Counters().ExpiredField; n != 2000 || e.Stats().Bytes > bytesBefore/10 {
@@ -217,8 +219,8 @@ func TestManyFieldsExpireAtOnce(t *testing.T) {
 // A watched hash counts as changed once one of its fields has expired.
 func TestWatchedFieldExpires(t *testing.T) {
 	e, _ := newEngineWithEvents()
-	applyAt(e, 1000, "HSETEX", "h", "PX", "100", "FIELDS", "1", "a", "1")
-	applyAt(e, 1000, "HSET", "h", "b", "1")
+	applyAtMillis(e, 1000, "HSETEX", "h", "PX", "100", "FIELDS", "1", "a", "1")
+	applyAtMillis(e, 1000, "HSET", "h", "b", "1")
 	var out Replies
 	watch := []Watch{{Key: []byte("h"), Version: e.Version(0, []byte("h"))}}
 	e.Apply(Stamp{UnixMilli: 1100}, []Command{{Proto: 2, Txn: &Txn{Watch: watch, Cmds: []Command{parseCommand("SET k v")}}}}, &out)
@@ -231,12 +233,12 @@ func TestWatchedFieldExpires(t *testing.T) {
 func TestFieldExpiryMovesAlong(t *testing.T) {
 	const now = 1000
 	e, _ := newEngineWithEvents()
-	do := func(line string) string { return compactReply(applyAt(e, now, strings.Fields(line)...)) }
+	do := func(line string) string { return compactReply(applyAtMillis(e, now, strings.Fields(line)...)) }
 	do("HSETEX a PX 500 FIELDS 1 f v")
 	do("HSET a g w")
 	do("COPY a b")
 	do("RENAME a c")
-	applyAt(e, now, "RESTORE", "d", "0", bulkOf(t, applyAt(e, now, "DUMP", "c")))
+	applyAtMillis(e, now, "RESTORE", "d", "0", bulkOf(t, applyAtMillis(e, now, "DUMP", "c")))
 	for _, key := range []string{"b", "c", "d"} {
 		if got := do("HPEXPIRETIME " + key + " FIELDS 2 f g"); got != "1500 -1" {
 			t.Errorf("%s: %s", key, got)

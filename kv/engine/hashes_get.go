@@ -2,6 +2,7 @@ package engine
 
 import (
 	"pingd/kv/engine/value"
+	"pingd/kv/resp"
 )
 
 // viewField returns the value of the field that argument 2 names. If the key holds another type, it
@@ -98,6 +99,8 @@ func viewHashOrEmpty(c *Call) (*value.Hash, bool) {
 	return h, ok
 }
 
+// cmdHScan implements HSCAN. scanElements parses the arguments, and emit replies with a field if
+// its name matches the pattern.
 func cmdHScan(c *Call) {
 	scanElements(c, func(h *value.Hash, cursor uint64, count int, emit func([]byte, func())) uint64 {
 		fields, next := h.Scan(nil, cursor, count)
@@ -147,14 +150,14 @@ func cmdHRandField(c *Call) {
 
 // beginRandomFields begins a reply of n fields. Only RESP3 nests each field with its value.
 func beginRandomFields(c *Call, n int, withValues bool) {
-	if withValues && c.Proto < 3 {
+	if withValues && c.Proto < resp.RESP3 {
 		n *= 2
 	}
 	c.Array(n)
 }
 
 func replyRandomField(c *Call, f value.Field, withValues bool) {
-	if withValues && c.Proto >= 3 {
+	if withValues && c.Proto >= resp.RESP3 {
 		c.Array(2)
 	}
 	c.Bulk(f.Name())

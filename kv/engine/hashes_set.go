@@ -28,8 +28,8 @@ func hset(c *Call) (added int, ok bool) {
 		return 0, false
 	}
 	ok = editOrCreate(c, c.Args[1], "hset", func(h *value.Hash) bool {
-		// Convert the hash before setting the first field, as Redis does, because the
-		// representation determines the order of all fields.
+		// Convert the hash from its packed form to a hash table before setting the first field, as
+		// Redis does, because the representation determines the order of all fields.
 		for _, arg := range pairs {
 			if len(arg) > value.HashSmallBytes {
 				h.MakeLarge()
@@ -92,7 +92,8 @@ func cmdHIncrBy(c *Call) {
 			c.Fail(msgOverflow)
 			return false
 		}
-		var buf [20]byte
+		var buf [maxIntDigits]byte
+		// Unlike Set, Update keeps the expiry time of the field.
 		h.Update(c.Args[2], strconv.AppendInt(buf[:0], old+delta, 10))
 		c.Int(old + delta)
 		return true

@@ -148,6 +148,8 @@ func TestHIncrByAtIntegerLimits(t *testing.T) {
 }
 
 // TestHashAgainstGoMap compares random commands with a Go map. It checks replies, order and the
+// count of memory, also across the conversion from the packed form to a hash table.
+// TestHashAgainstGoMap compares random commands with a Go map. It checks replies, order and the
 // count of memory, also across the conversion to a large hash.
 func TestHashAgainstGoMap(t *testing.T) {
 	for seed := range int64(4) {
@@ -249,7 +251,7 @@ func TestHScanGuarantee(t *testing.T) {
 		seen, cursor, steps := map[string]bool{}, "0", 0
 		for ; steps < 10_000; steps++ {
 			words := bulkStrings(s.do("HSCAN", "h", cursor, "COUNT", strconv.Itoa(test.count)))
-			for i := 1; i < len(words); i += 2 {
+			for i := 1; i < len(words); i += 2 { // words has the cursor, and then names and values
 				seen[words[i]] = true
 			}
 			cursor = words[0]
@@ -327,7 +329,7 @@ func TestRandFieldIsFair(t *testing.T) {
 	for _, n := range []int{5, 200} {
 		s := newCommandRunner(t)
 		s.fill("h", 0, n)
-		const each = 400
+		const each = 400 // the expected number of draws of each field
 		drawn := map[string]int{}
 		for _, f := range bulkStrings(s.do("HRANDFIELD", "h", strconv.Itoa(-each*n))) {
 			drawn[f]++

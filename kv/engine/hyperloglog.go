@@ -9,6 +9,10 @@ import (
 	"pingd/kv/engine/value"
 )
 
+// hyperloglogCommands work on strings in Redis's HyperLogLog format: a header and 16,384 small
+// registers, which are either packed (dense) or run-length encoded (sparse). Adding an element
+// raises one register, a union takes the maximum of each register, and the count is estimated from
+// a histogram of the register values. eachHLLRun visits the registers in runs of n equal values v.
 var hyperloglogCommands = commandFuncs{
 	"pfadd":      cmdPFAdd,
 	"pfcount":    cmdPFCount,
@@ -57,7 +61,7 @@ func cmdPFAdd(c *Call) {
 			c.require(len(b)/2, 0)
 		}
 		register, v := hllElement(element)
-		next, ok := hllSet(b, register, v, changed)
+		next, ok := hllSet(b, register, v, changed /* owned: b is a private copy by now */)
 		if !ok {
 			c.Fail(msgCorruptHLL)
 			return
@@ -74,32 +78,32 @@ func cmdPFAdd(c *Call) {
 
 // cmdPFCount implements PFCOUNT key [key ...]. With several keys it counts their union.
 func cmdPFCount(c *Call) {
-	var h hllHistogram
+	var histogram hllHistogram
 	if len(c.Args) == 2 {
 		b, ok := c.viewHyperLogLog(c.Args[1])
 		switch {
 		case !ok:
 		case b == nil:
 			c.Int(0)
-		case !eachHLLRun(b, func(v uint8, n int) { h[v] += n }):
+		case !eachHLLRun(b, func(v uint8, n int) { histogram[v] += n }):
 			c.Fail(msgCorruptHLL)
 		default:
-			c.Int(h.estimate())
+			c.Int(histogram.estimate())
 		}
 		return
 	}
-	var r hllRegisterArray
-	if _, ok := c.mergeHyperLogLogs(&r); ok {
-		for _, v := range r {
-			h[v]++
+	var registers hllRegisterArray
+	if _, ok := c.mergeHyperLogLogs(&registers); ok {
+		for _, v := range registers {
+			histogram[v]++
 		}
-		c.Int(h.estimate())
+		c.Int(histogram.estimate())
 	}
 }
 
-// mergeHyperLogLogs merges the HyperLogLogs of all arguments into r. dense reports whether any of
-// them has the dense encoding.
-func (c *Call) mergeHyperLogLogs(r *hllRegisterArray) (dense, ok bool) {
+// mergeHyperLogLogs merges the HyperLogLogs of all arguments into registers. dense reports whether
+// any of them has the dense encoding.
+func (c *Call) mergeHyperLogLogs(registers *hllRegisterArray) (dense, ok bool) {
 	if !c.requireWork(len(c.Args) * kilobytes(hllRegisters)) {
 		return false, false
 	}
@@ -113,7 +117,7 @@ func (c *Call) mergeHyperLogLogs(r *hllRegisterArray) (dense, ok bool) {
 			continue
 		}
 		dense = dense || b[hllEncodingAt] == hllDense
-		if !r.merge(b) {
+		if !registers.merge(b) {
 			c.Fail(msgCorruptHLL)
 			return false, false
 		}
@@ -123,14 +127,14 @@ func (c *Call) mergeHyperLogLogs(r *hllRegisterArray) (dense, ok bool) {
 
 // cmdPFMerge implements PFMERGE destination [key ...]. The destination is one of the sources.
 func cmdPFMerge(c *Call) {
-	var r hllRegisterArray
-	dense, ok := c.mergeHyperLogLogs(&r)
+	var registers hllRegisterArray
+	dense, ok := c.mergeHyperLogLogs(&registers)
 	if !ok {
 		return
 	}
-	b := r.encode()
+	b := registers.encode()
 	if dense {
-		b = r.dense()
+		b = registers.dense()
 	}
 	c.putHyperLogLog(c.Args[1], b)
 	c.OK()
@@ -157,6 +161,7 @@ func cmdPFDebug(c *Call) {
 			switch {
 			case v > 0:
 				runs = append(runs, fmt.Sprintf("v:%d,%d", v, n))
+			// Redis's notation for a run of zeros that needs two bytes
 			case n > 64:
 				runs = append(runs, fmt.Sprintf("Z:%d", n))
 			default:
@@ -194,12 +199,12 @@ func cmdPFSelfTest(c *Call) {
 		return
 	}
 	hll := hllEmpty()
-	var r hllRegisterArray
+	var registers hllRegisterArray
 	nextCheck := 10
 	for n := 1; n <= elements; n++ {
 		register, v := hllElement(strconv.AppendInt(nil, int64(n), 10))
-		r[register] = max(r[register], v)
-		changed, ok := hllSet(hll, register, v, true)
+		registers[register] = max(registers[register], v)
+		changed, ok := hllSet(hll, register, v, true /* owned */)
 		if !ok {
 			c.Fail("TESTFAILED an element could not be added")
 			return
@@ -212,7 +217,7 @@ func cmdPFSelfTest(c *Call) {
 		}
 		nextCheck *= 10
 		var plain, encoded hllHistogram
-		for _, v := range r {
+		for _, v := range registers {
 			plain[v]++
 		}
 		eachHLLRun(hll, func(v uint8, n int) { encoded[v] += n })

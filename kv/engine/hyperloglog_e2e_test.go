@@ -9,6 +9,8 @@ import (
 	"testing"
 )
 
+// hyperloglogCommand returns a random HyperLogLog command for TestLikeRedis, most often PFADD with
+// up to 64 elements.
 func (g generator) hyperloglogCommand() []string {
 	key := func() string { return g.pick("h1", "h2", "h3", "h4") }
 	switch g.Intn(20) {
@@ -30,6 +32,7 @@ func (g generator) hyperloglogCommand() []string {
 	return words
 }
 
+// pickWords picks one of the command lines and splits it into words.
 func (g generator) pickWords(lines ...string) []string { return strings.Fields(g.pick(lines...)) }
 
 // A HyperLogLog is a string. It can be copied to Redis and back in both encodings, and both sides
@@ -44,14 +47,14 @@ func TestHyperloglogMovesToRedisAndBack(t *testing.T) {
 		}
 		server.do(t, words...)
 		want := server.do(t, "PFCOUNT", key)
-		applyAt(e, 1, "RESTORE", key, "0", bulkOf(t, server.do(t, "DUMP", key)))
-		if got := applyAt(e, 1, "PFCOUNT", key); got != want {
+		applyAtMillis(e, 1, "RESTORE", key, "0", bulkOf(t, server.do(t, "DUMP", key)))
+		if got := applyAtMillis(e, 1, "PFCOUNT", key); got != want {
 			t.Errorf("%d elements: the engine counts %q, want %q", n, got, want)
 		}
-		applyAt(e, 1, "PFADD", key, "more", "and more")
+		applyAtMillis(e, 1, "PFADD", key, "more", "and more")
 		server.do(t, "PFADD", key, "more", "and more")
 		want = server.do(t, "PFCOUNT", key)
-		server.do(t, "RESTORE", key, "0", bulkOf(t, applyAt(e, 1, "DUMP", key)), "REPLACE")
+		server.do(t, "RESTORE", key, "0", bulkOf(t, applyAtMillis(e, 1, "DUMP", key)), "REPLACE")
 		if got := server.do(t, "PFCOUNT", key); got != want {
 			t.Errorf("%d elements: Redis counts %q, want %q", n, got, want)
 		}

@@ -37,7 +37,7 @@ func hllNew(encoding byte) []byte {
 
 // hllEmpty returns a HyperLogLog without elements.
 func hllEmpty() []byte {
-	w := hllRunWriter{b: hllNew(hllSparse)}
+	w := hllRunWriter{out: hllNew(hllSparse)}
 	w.add(0, hllRegisters)
 	return w.flush()
 }
@@ -131,36 +131,36 @@ func setDense(b []byte, i int, v uint8) {
 
 // hllRunWriter writes registers in the sparse encoding.
 type hllRunWriter struct {
-	b []byte
-	v uint8 // value of the pending run
-	n int   // length of the pending run
+	out       []byte
+	runValue  uint8 // value of the pending run
+	runLength int   // length of the pending run
 }
 
 // add appends n registers with the value v.
 func (w *hllRunWriter) add(v uint8, n int) {
-	if v != w.v {
+	if v != w.runValue {
 		w.flush()
 	}
-	w.v = v
-	w.n += n
+	w.runValue = v
+	w.runLength += n
 }
 
 // flush writes the pending run and returns the string so far.
 func (w *hllRunWriter) flush() []byte {
-	for w.n > 0 {
-		n := min(w.n, hllRegisters)
+	for w.runLength > 0 {
+		n := min(w.runLength, hllRegisters)
 		switch {
-		case w.v > 0: // 1vvvvvnn
+		case w.runValue > 0: // 1vvvvvnn
 			n = min(n, 4)
-			w.b = append(w.b, 0x80|(w.v-1)<<2|byte(n-1))
+			w.out = append(w.out, 0x80|(w.runValue-1)<<2|byte(n-1))
 		case n > 64: // 01nnnnnn nnnnnnnn
-			w.b = append(w.b, 0x40|byte((n-1)>>8), byte(n-1))
+			w.out = append(w.out, 0x40|byte((n-1)>>8), byte(n-1))
 		default: // 00nnnnnn
-			w.b = append(w.b, byte(n-1))
+			w.out = append(w.out, byte(n-1))
 		}
-		w.n -= n
+		w.runLength -= n
 	}
-	return w.b
+	return w.out
 }
 
 // hllSet raises a register of b to at least v, and returns the resulting string. It returns nil if
@@ -180,7 +180,7 @@ func hllSet(b []byte, register int, v uint8, owned bool) (changed []byte, ok boo
 	// Write the sparse encoding anew, and split the run that contains the register.
 	var old uint8 // the register's previous value
 	first := 0    // the first register of the current run
-	w := hllRunWriter{b: append(make([]byte, 0, len(b)+8), hllNew(hllSparse)...)}
+	w := hllRunWriter{out: append(make([]byte, 0, len(b)+8), hllNew(hllSparse)...)}
 	ok = eachHLLRun(b, func(current uint8, n int) {
 		if before := register - first; before >= 0 && before < n {
 			old = current
@@ -235,7 +235,7 @@ func (r *hllRegisterArray) dense() []byte {
 
 // encode returns the sparse encoding if the registers fit in it, and otherwise the dense encoding.
 func (r *hllRegisterArray) encode() []byte {
-	w := hllRunWriter{b: hllNew(hllSparse)}
+	w := hllRunWriter{out: hllNew(hllSparse)}
 	for _, v := range r {
 		w.add(v, 1)
 		if v > hllSparseMaxValue {

@@ -7,8 +7,8 @@ import (
 )
 
 var keyCommands = commandFuncs{
-	"sort":            func(c *Call) { cmdSort(c, false) },
-	"sort_ro":         func(c *Call) { cmdSort(c, true) },
+	"sort":            func(c *Call) { cmdSort(c, false /* readOnly */) },
+	"sort_ro":         func(c *Call) { cmdSort(c, true /* readOnly */) },
 	"copy":            cmdCopy,
 	"del":             cmdDel,
 	"dump":            cmdDump,
@@ -76,19 +76,19 @@ func cmdType(c *Call) {
 }
 
 func cmdRename(c *Call) {
-	if rename(c, false) {
+	if rename(c, false /* nx */) {
 		c.OK()
 	}
 }
 
 func cmdRenameNX(c *Call) {
-	if rename(c, true) {
+	if rename(c, true /* nx */) {
 		c.Int(1)
 	}
 }
 
-// rename moves the value and the expiry time to the new key. If it returns false, it has already
-// replied.
+// rename moves the value and the expiry time to the new key. If nx is set, that key must not exist.
+// If rename returns false, it has already replied.
 func rename(c *Call, nx bool) bool {
 	from, to := c.Args[1], c.Args[2]
 	ent := c.Get(from)
@@ -274,7 +274,8 @@ func cmdObjectHelp(c *Call) {
 	}
 }
 
-// refCount imitates Redis's reference count, in which small integers are shared objects.
+// refCount imitates Redis's reference count. Redis shares the integers below 10,000, and reports
+// the largest int32 for them.
 func refCount(ent *keyspace.Entry) int64 {
 	if n, ok := ent.Val.(*value.Number); ok && n.N >= 0 && n.N < 10000 {
 		return 1<<31 - 1

@@ -26,10 +26,13 @@ func cmdDump(c *Call) {
 	}))
 }
 
-// dumpLoader is an rdb.Visitor that builds the value of a dump.
+// dumpLoader is an rdb.Visitor that builds the value of a dump. The reader calls Key with the type,
+// Part for each element, and then End. An element is a pair such as a field and its value; b is
+// empty for types that need only a.
 type dumpLoader struct {
 	call *Call
 	val  value.Value
+	// bytes of the elements so far
 	size int
 }
 
@@ -55,7 +58,7 @@ func (r *dumpLoader) Part(a, b []byte) error {
 	return nil
 }
 
-// Expand implements rdb.Expander.
+// Expand implements rdb.Expander. It charges for decompressing a string to size bytes.
 func (r *dumpLoader) Expand(size int) { r.call.require(size/encodedPerStep, size) }
 
 // End implements rdb.Visitor.
@@ -104,7 +107,7 @@ func cmdRestore(c *Call) {
 		c.OK()
 		return
 	}
-	ent := c.SetKey(key, val, false)
+	ent := c.SetKey(key, val, false /* keepTTL */)
 	c.SetExpire(ent, ttl)
 	if c.usage != nil && o.setUsage != nil {
 		o.setUsage(c.usage, c.DB, key, c.Now)
@@ -128,6 +131,7 @@ func parseRestoreOptions(c *Call) (o restoreOptions, ok bool) {
 			o.replace = true
 		case isWord(arg, "ABSTTL"):
 			o.absolute = true
+		// IDLETIME and FREQ exclude each other.
 		case isWord(arg, "IDLETIME") && more && !freq, isWord(arg, "FREQ") && more && !idle:
 			i++
 			n, ok := c.ArgInt(i)

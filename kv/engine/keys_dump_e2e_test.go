@@ -34,25 +34,27 @@ func TestDumpAndRestoreWithRedis(t *testing.T) {
 		want := normalizeReply(read, redis.do(t, read...))
 
 		dump := bulkOf(t, redis.do(t, "DUMP", "k"))
-		if got := applyAt(e, now, "RESTORE", "k", "0", dump); got != "+OK\r\n" {
+		if got := applyAtMillis(e, now, "RESTORE", "k", "0", dump); got != "+OK\r\n" {
 			t.Errorf("%s: RESTORE of Redis's dump: %s", name, got)
 			continue
 		}
-		if got := normalizeReply(read, applyAt(e, now, read...)); got != want {
+		if got := normalizeReply(read, applyAtMillis(e, now, read...)); got != want {
 			t.Errorf("%s: restored in the engine: %.80q, want %.80q", name, got, want)
 		}
 		redis.do(t, "DEL", "k")
-		if got := redis.do(t, "RESTORE", "k", "0", bulkOf(t, applyAt(e, now, "DUMP", "k"))); got != "+OK\r\n" {
+		if got := redis.do(t, "RESTORE", "k", "0", bulkOf(t, applyAtMillis(e, now, "DUMP", "k"))); got != "+OK\r\n" {
 			t.Errorf("%s: RESTORE of our dump: %s", name, got)
 			continue
 		}
 		if got := normalizeReply(read, redis.do(t, read...)); got != want {
 			t.Errorf("%s: restored in Redis: %.80q, want %.80q", name, got, want)
 		}
+		// A dump ends with a version of 2 bytes and a checksum of 8 bytes. Damage the value and
+		// each of these.
 		for _, at := range []int{0, 1, len(dump) / 2, len(dump) - 9, len(dump) - 1} {
 			bad := []byte(dump)
 			bad[at] ^= 0x10
-			if got := applyAt(e, now, "RESTORE", "bad", "0", string(bad)); got != "-ERR DUMP payload version or checksum are wrong\r\n" {
+			if got := applyAtMillis(e, now, "RESTORE", "bad", "0", string(bad)); got != "-ERR DUMP payload version or checksum are wrong\r\n" {
 				t.Errorf("%s: a flipped bit at %d: %q", name, at, got)
 			}
 		}
@@ -68,6 +70,8 @@ func TestDigestOfRedis(t *testing.T) {
 	e := New(Options{})
 	now := time.Now().UnixMilli()
 	n := 0
+	// Create each sample under its own key, give two of three keys an expiry time, and add an entry
+	// to a stream.
 	for _, set := range encodingSamples() {
 		n++
 		for _, line := range [][]string{
@@ -77,13 +81,13 @@ func TestDigestOfRedis(t *testing.T) {
 		} {
 			if line[0] != "EXPIRE" || n%3 > 0 {
 				redis.do(t, line...)
-				applyAt(e, now, line...)
+				applyAtMillis(e, now, line...)
 			}
 		}
 	}
 	redis.do(t, "MOVE", "k1", "3")
-	applyAt(e, now, "MOVE", "k1", "3")
-	applyAt(e, now, "SET", "/pingd/own", "v") // a system key, which the digest ignores
+	applyAtMillis(e, now, "MOVE", "k1", "3")
+	applyAtMillis(e, now, "SET", "/pingd/own", "v") // a system key, which the digest ignores
 
 	var sum DatasetDigest
 	var state bytes.Buffer
@@ -99,7 +103,7 @@ func TestDigestOfRedis(t *testing.T) {
 		t.Errorf("the digest is %s, Redis has %s", sum, got)
 	}
 	for _, key := range []string{"k2", "k3", "k4", "k5", "stream"} {
-		d, err := DigestOfDump([]byte(bulkOf(t, applyAt(e, now, "DUMP", key))), applyAt(e, now, "PTTL", key) != ":-1\r\n")
+		d, err := DigestOfDump([]byte(bulkOf(t, applyAtMillis(e, now, "DUMP", key))), applyAtMillis(e, now, "PTTL", key) != ":-1\r\n")
 		if got := redis.do(t, "DEBUG", "DIGEST-VALUE", key); err != nil || got != "*1\r\n+"+d.String()+"\r\n" {
 			t.Errorf("%s: %s, %v, Redis has %s", key, d, err, got)
 		}

@@ -46,24 +46,28 @@ func encodingSamples() map[string][]string {
 func TestDumpAndRestore(t *testing.T) {
 	for name, set := range encodingSamples() {
 		original, restored := New(Options{}), New(Options{})
-		applyAt(original, 1, set...)
-		dump := bulkOf(t, applyAt(original, 1, "DUMP", "k"))
+		applyAtMillis(original, 1, set...)
+		dump := bulkOf(t, applyAtMillis(original, 1, "DUMP", "k"))
+		// A dump ends with a version of 2 bytes and a checksum of 8 bytes. Damage the value and
+		// each of these.
 		for _, at := range []int{0, 1, len(dump) / 2, len(dump) - 9, len(dump) - 1} {
 			damaged := string(flipBit([]byte(dump), at))
-			if got := applyAt(restored, 1, "RESTORE", "k", "0", damaged); got != "-ERR DUMP payload version or checksum are wrong\r\n" {
+			if got := applyAtMillis(restored, 1, "RESTORE", "k", "0", damaged); got != "-ERR DUMP payload version or checksum are wrong\r\n" {
 				t.Errorf("%s: a flipped bit at %d: %q", name, at, got)
 			}
 		}
-		if got := applyAt(restored, 1, "RESTORE", "k", "0", dump); got != "+OK\r\n" || describeData(restored) != describeData(original) {
+		if got := applyAtMillis(restored, 1, "RESTORE", "k", "0", dump); got != "+OK\r\n" || describeData(restored) != describeData(original) {
 			t.Errorf("%s: RESTORE replies %q, or the value differs", name, got)
 		}
 	}
 }
 
+// TestRestoreOptions checks the TTL argument and the options of RESTORE. The rows run in order on
+// the same key.
 func TestRestoreOptions(t *testing.T) {
 	const now = 1_000_000
 	e := New(Options{})
-	do := func(words ...string) string { return applyAt(e, now, words...) }
+	do := func(words ...string) string { return applyAtMillis(e, now, words...) }
 	do("SET", "k", "v")
 	dump := bulkOf(t, do("DUMP", "k"))
 	for _, c := range []struct {
@@ -93,14 +97,14 @@ func TestRestoreOptions(t *testing.T) {
 func TestMemoryUsage(t *testing.T) {
 	e := New(Options{})
 	before := e.Stats().Bytes
-	applyAt(e, 1, "HSET", "h", "f", strings.Repeat("v", 1000))
+	applyAtMillis(e, 1, "HSET", "h", "f", strings.Repeat("v", 1000))
 	var n int64
 	var out Replies
 	e.Read(1, []Command{{Proto: 2, Args: args("MEMORY", "USAGE", "h", "SAMPLES", "0")}}, &out)
 	if _, err := fmt.Sscanf(string(out.Buf), ":%d", &n); err != nil || n != e.Stats().Bytes-before {
 		t.Errorf("%d bytes, %v, the statistics say %d", n, err, e.Stats().Bytes-before)
 	}
-	if got := applyAt(e, 1, "MEMORY", "USAGE", "none"); got != "$-1\r\n" {
+	if got := applyAtMillis(e, 1, "MEMORY", "USAGE", "none"); got != "$-1\r\n" {
 		t.Error(got)
 	}
 }
@@ -110,9 +114,9 @@ func TestMemoryUsage(t *testing.T) {
 func FuzzRestoreCommand(f *testing.F) {
 	e := New(Options{})
 	for _, set := range encodingSamples() {
-		applyAt(e, 1, "DEL", "k")
-		applyAt(e, 1, set...)
-		_, body, _ := cutBulkReply(applyAt(e, 1, "DUMP", "k"))
+		applyAtMillis(e, 1, "DEL", "k")
+		applyAtMillis(e, 1, set...)
+		_, body, _ := cutBulkReply(applyAtMillis(e, 1, "DUMP", "k"))
 		f.Add([]byte(body))
 	}
 	f.Fuzz(func(t *testing.T, dump []byte) {
@@ -120,19 +124,21 @@ func FuzzRestoreCommand(f *testing.F) {
 			clear(dump[len(dump)-8:]) // no checksum
 		}
 		e := New(Options{})
-		if got := applyAt(e, 1, "RESTORE", "k", "0", string(dump)); got != "+OK\r\n" {
+		if got := applyAtMillis(e, 1, "RESTORE", "k", "0", string(dump)); got != "+OK\r\n" {
 			return
 		}
-		first := applyAt(e, 1, "DUMP", "k")
-		if got := applyAt(e, 1, "RESTORE", "l", "0", bulkOf(t, first)); got != "+OK\r\n" {
+		first := applyAtMillis(e, 1, "DUMP", "k")
+		if got := applyAtMillis(e, 1, "RESTORE", "l", "0", bulkOf(t, first)); got != "+OK\r\n" {
 			t.Fatalf("our own dump is refused: %s", got)
 		}
-		if second := applyAt(e, 1, "DUMP", "l"); second != first {
+		if second := applyAtMillis(e, 1, "DUMP", "l"); second != first {
 			t.Fatalf("%q becomes %q", first, second)
 		}
 	})
 }
 
+// OBJECT ENCODING reports the encoding that Redis would use with the configured limits. Each %d in
+// a command is replaced by a different number.
 func TestObjectEncodingUsesConfiguredLimits(t *testing.T) {
 	e := New(Options{})
 	e.SetEncodingLimits(EncodingLimits{HashEntries: 200, HashBytes: 8, SortedSetEntries: 2, SortedSetBytes: 64, IntSetEntries: 3})
@@ -149,8 +155,8 @@ func TestObjectEncodingUsesConfiguredLimits(t *testing.T) {
 		for i := 0; strings.Contains(c.line, "%d"); i++ {
 			c.line = strings.Replace(c.line, "%d", fmt.Sprint(i), 1)
 		}
-		applyAt(e, 1, "DEL", "k")
-		applyAt(e, 1, strings.Fields(c.line)...)
+		applyAtMillis(e, 1, "DEL", "k")
+		applyAtMillis(e, 1, strings.Fields(c.line)...)
 		var out Replies
 		e.Read(1, []Command{{Proto: 2, Args: args("OBJECT", "ENCODING", "k")}}, &out)
 		if got := compactReply(string(out.Buf)); got != c.want {
@@ -163,19 +169,19 @@ func TestObjectEncodingUsesConfiguredLimits(t *testing.T) {
 func TestRestoreSetsIdleTimeAndFrequency(t *testing.T) {
 	const now = 1_700_000_000_000
 	e := New(Options{})
-	applyAt(e, now, "SET", "k", "v")
-	dump := bulkOf(t, applyAt(e, now, "DUMP", "k"))
+	applyAtMillis(e, now, "SET", "k", "v")
+	dump := bulkOf(t, applyAtMillis(e, now, "DUMP", "k"))
 	read := func(line string) string {
 		var out Replies
 		e.Read(now, []Command{{Proto: 2, Args: args(strings.Fields(line)...)}}, &out)
 		return compactReply(string(out.Buf))
 	}
-	applyAt(e, now, "RESTORE", "k", "0", dump, "REPLACE", "IDLETIME", "1000")
+	applyAtMillis(e, now, "RESTORE", "k", "0", dump, "REPLACE", "IDLETIME", "1000")
 	if got := read("OBJECT IDLETIME k"); got != "1000" {
 		t.Errorf("idle for %s s", got)
 	}
 	e.SetLimit(Limit{Policy: "allkeys-lfu"})
-	applyAt(e, now, "RESTORE", "k", "0", dump, "REPLACE", "FREQ", "100")
+	applyAtMillis(e, now, "RESTORE", "k", "0", dump, "REPLACE", "FREQ", "100")
 	if got := read("OBJECT FREQ k"); got != "100" {
 		t.Errorf("used %s times", got)
 	}
@@ -184,7 +190,7 @@ func TestRestoreSetsIdleTimeAndFrequency(t *testing.T) {
 // Reads that are a millisecond apart make independent random choices.
 func TestReadsMakeIndependentRandomChoices(t *testing.T) {
 	e := New(Options{})
-	applyAt(e, 1, "SADD", "s", "a", "b", "c", "d", "e", "f", "g", "h")
+	applyAtMillis(e, 1, "SADD", "s", "a", "b", "c", "d", "e", "f", "g", "h")
 	seen := map[string]int{}
 	for i := range int64(400) {
 		var out Replies

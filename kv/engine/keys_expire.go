@@ -72,9 +72,9 @@ func parseExpireCondition(c *Call) (cond expireCondition, ok bool) {
 // allows reports whether an expiry time may change from old to at. An old time of 0 means none.
 func (cond expireCondition) allows(old, at int64) bool {
 	switch {
-	case cond.nx && old != 0, cond.xx && old == 0:
+	case cond.nx && old != 0, cond.xx && old == 0: // NX needs a key without an expiry time, and XX needs a key with one
 		return false
-	case cond.gt && (old == 0 || at <= old), cond.lt && old != 0 && at >= old:
+	case cond.gt && (old == 0 || at <= old), cond.lt && old != 0 && at >= old: // for GT and LT, no expiry time counts as infinitely late
 		return false
 	}
 	return true
@@ -142,7 +142,7 @@ func replyTTL(c *Call, unit expireUnit) {
 		ms -= c.Now
 	}
 	if !unit.millis {
-		ms = ms/1000 + (ms%1000+500)/1000
+		ms = ms/1000 + (ms%1000+500)/1000 // adding 500 to ms itself could overflow
 	}
 	c.Int(ms)
 }

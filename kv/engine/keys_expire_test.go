@@ -6,7 +6,8 @@ import (
 )
 
 // The clocks of nodes differ. A key that has expired on one node must not reappear on another, so
-// log time decides.
+// ReadSettled shows a key until the log has removed it, whereas Read follows the wall clock. The
+// key k expires at 1100.
 func TestSettledReadsExpireKeysByLogTime(t *testing.T) {
 	e := New(Options{})
 	read := func(f func(int64, []Command, *Replies), now int64, words ...string) string {
@@ -17,9 +18,9 @@ func TestSettledReadsExpireKeysByLogTime(t *testing.T) {
 	var out Replies
 	e.Apply(Stamp{UnixMilli: 1000}, []Command{newCommand("SET", "k", "v", "PX", "100"), newCommand("SET", "long", "v", "PX", "900")}, &out)
 	steps := []struct {
-		now           int64
-		read, settled string
-		overdue       time.Duration
+		now           int64         // the wall clock
+		read, settled string        // the replies of Read and ReadSettled to GET k
+		overdue       time.Duration // how late the removal of k is
 	}{
 		{1050, "$1\r\nv\r\n", "$1\r\nv\r\n", 0},
 		{1099, "$1\r\nv\r\n", "$1\r\nv\r\n", 0},

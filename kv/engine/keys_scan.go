@@ -16,7 +16,7 @@ func cmdScan(c *Call) {
 	if !ok {
 		return
 	}
-	o, ok := c.parseScan(2, true)
+	o, ok := c.parseScan(2 /* first option */, true /* withType */)
 	if !ok {
 		return
 	}
@@ -39,6 +39,8 @@ func (c *Call) omitsKey(ent *keyspace.Entry, pattern []byte) bool {
 	return c.hidesSystemKeys() && !bytes.HasPrefix(pattern, []byte("/")) && keyspace.IsSystemKey(ent.Name())
 }
 
+// replyKeys replies with the names of keys. It then clears the slice, which is reused and must not
+// keep entries alive.
 func replyKeys(c *Call, keys []*keyspace.Entry) {
 	c.Array(len(keys))
 	for _, ent := range keys {

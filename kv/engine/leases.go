@@ -54,6 +54,7 @@ func (e *Engine) readsLeases(c *Command) bool {
 	defer e.store.RUnlock()
 	if pattern := listedPattern(cmd, c.Args); pattern != nil {
 		listed := literalPrefix(pattern)
+		// covers reports whether the listing includes the keys under a prefix.
 		covers := func(prefix string) bool { return len(listed) > 0 && strings.HasPrefix(prefix, string(listed)) }
 		return e.isLease(listed) || slices.ContainsFunc(leasePrefixes, covers) || slices.ContainsFunc(e.registryPrefixes(), covers)
 	}
@@ -111,7 +112,8 @@ func (e *Engine) LeaseExtensions(now int64) (cmds []Command) {
 		}
 	}
 	if slices.ContainsFunc(e.registryPrefixes(), func(prefix string) bool { return !keyspace.IsSystemKey([]byte(prefix)) }) {
-		// these registrations are not in the index of system keys
+		// Some backends register under a custom prefix, which the index of system keys does not
+		// cover.
 		e.store.EachExpiringBefore(now+maxLeaseExtension, extend)
 	} else {
 		e.store.EachSystemKey(extend)

@@ -43,7 +43,7 @@ var usesRedis8Option = func() []func(cmd *spec.Command, args [][]byte) bool {
 }()
 
 // hasExtraArgs reports whether a call has more arguments than the command accepted before
-// redis8Level.
+// redis8Level. As in Redis, a negative Arity is the negated minimum number of arguments.
 func hasExtraArgs(cmd *spec.Command, args [][]byte) bool { return len(args) > -cmd.Arity }
 
 // arityOK is like spec.Command.ArityOK, but applies the arity that the command had in the entry's
@@ -73,6 +73,7 @@ func LevelOf(cmds []Command) uint8 {
 	return level
 }
 
+// levelOfCommand is LevelOf for one command that is not a transaction.
 func levelOfCommand(c *Command) uint8 {
 	cmd, args := c.Resolve(), c.Args
 	if cmd == nil || !Runs(cmd) {
@@ -82,7 +83,7 @@ func levelOfCommand(c *Command) uint8 {
 	level := uint8(1)
 	switch {
 	case !cmd.ArityOK(len(args)):
-	case cmd.Is(spec.TakesToken):
+	case cmd.Is(spec.TakesToken): // ONCE
 		level = levelOfCommand(c.WithoutOnce())
 	case usesRedis8Option[cmd.Index] != nil && usesRedis8Option[cmd.Index](cmd, args):
 		level = redis8Level
@@ -118,6 +119,8 @@ func LevelWanted(cmds []Command) (level uint8) {
 	return level
 }
 
+// levelWantedByCommand is LevelWanted for one command that is not a transaction. Only commands
+// whose cost depends on the data (not isBounded) need a budget.
 func levelWantedByCommand(c *Command) uint8 {
 	cmd, args := c.Resolve(), c.Args
 	switch {

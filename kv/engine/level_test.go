@@ -15,6 +15,8 @@ func parseCommand(text string) Command { return Command{Proto: 2, Args: args(str
 // level2Command returns a command of log format version 2.
 func level2Command() Command { return parseCommand("PINGD.REMOVED k") }
 
+// A command is unknown in an entry whose log format version (level) is older than the command,
+// however it is wrapped. Level 0 stands for the newest version.
 func TestAnEntryFindsNoCommandOfAHigherLevel(t *testing.T) {
 	cmd := level2Command()
 	for name, c := range map[string]Command{
@@ -53,7 +55,7 @@ func TestAnEntryKnowsNoOptionOfAHigherLevel(t *testing.T) {
 			}
 		}
 	}
-	for _, line := range []string{"SET k IFEQ", "XADD s 1 KEEPREF v", "XADD s * f ACKED", "XREADGROUP GROUP claim + STREAMS s >", "XREAD STREAMS + 0"} {
+	for _, line := range []string{"SET k IFEQ", "XADD s 1 KEEPREF v", "XADD s * f ACKED", "XREADGROUP GROUP claim + STREAMS s >", "XREAD STREAMS + 0"} { // here the same words are not options
 		if level := LevelOf([]Command{parseCommand(line)}); level > 4 {
 			t.Errorf("%s needs log format version %d", line, level)
 		}
@@ -61,7 +63,7 @@ func TestAnEntryKnowsNoOptionOfAHigherLevel(t *testing.T) {
 }
 
 // An entry from an older release may carry a value of a newer type. Newer releases must refuse it
-// with the same text, or replicas would differ.
+// with the same text, or replicas would differ. Lists were introduced by log format version 3.
 func TestAnEntryCreatesNoTypeOfAHigherLevel(t *testing.T) {
 	list := value.NewList()
 	list.Insert(0, []byte("a"))
@@ -99,6 +101,8 @@ func TestAnEntryCreatesNoTypeOfAHigherLevel(t *testing.T) {
 	}
 }
 
+// Each row has a command and the lowest log format version that can carry it. Commands that the
+// engine does not run need only version 1.
 func TestLevelOf(t *testing.T) {
 	cmd := level2Command()
 	for _, c := range []struct {

@@ -10,7 +10,7 @@ import (
 
 var listCommands = commandFuncs{
 	"blmove":     cmdLMove,
-	"blmpop":     func(c *Call) { popMany(c, 2, popListKey) },
+	"blmpop":     func(c *Call) { popMany(c, 2 /* index of numkeys */, popListKey) },
 	"blpop":      func(c *Call) { popFirstList(c, leftEnd) },
 	"brpop":      func(c *Call) { popFirstList(c, rightEnd) },
 	"brpoplpush": cmdRPopLPush,
@@ -18,19 +18,19 @@ var listCommands = commandFuncs{
 	"linsert":    cmdLInsert,
 	"llen":       cmdLLen,
 	"lmove":      cmdLMove,
-	"lmpop":      func(c *Call) { popMany(c, 1, popListKey) },
+	"lmpop":      func(c *Call) { popMany(c, 1 /* index of numkeys */, popListKey) },
 	"lpop":       func(c *Call) { popList(c, leftEnd) },
 	"lpos":       cmdLPos,
-	"lpush":      func(c *Call) { pushList(c, leftEnd, true) },
-	"lpushx":     func(c *Call) { pushList(c, leftEnd, false) },
+	"lpush":      func(c *Call) { pushList(c, leftEnd, true /* create */) },
+	"lpushx":     func(c *Call) { pushList(c, leftEnd, false /* create */) },
 	"lrange":     cmdLRange,
 	"lrem":       cmdLRem,
 	"lset":       cmdLSet,
 	"ltrim":      cmdLTrim,
 	"rpop":       func(c *Call) { popList(c, rightEnd) },
 	"rpoplpush":  cmdRPopLPush,
-	"rpush":      func(c *Call) { pushList(c, rightEnd, true) },
-	"rpushx":     func(c *Call) { pushList(c, rightEnd, false) },
+	"rpush":      func(c *Call) { pushList(c, rightEnd, true /* create */) },
+	"rpushx":     func(c *Call) { pushList(c, rightEnd, false /* create */) },
 }
 
 // listEnd is the left or right end of a list.
@@ -183,23 +183,23 @@ func popFirstList(c *Call, end listEnd) {
 }
 
 // popMany implements LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count], ZMPOP with MIN|MAX, and
-// their blocking variants. i is the index of numkeys, which is 2 if a timeout precedes it. popMany
-// calls pop for each key until one is found or pop fails.
-func popMany(c *Call, i int, pop func(c *Call, key, where []byte, count int64) (found, ok bool)) {
-	if i == 2 && !c.argTimeout(1) {
+// their blocking variants. numKeysAt is the index of numkeys, which is 2 if a timeout precedes it.
+// popMany calls pop for each key until one is found or pop fails.
+func popMany(c *Call, numKeysAt int, pop func(c *Call, key, where []byte, count int64) (found, ok bool)) {
+	if numKeysAt == 2 && !c.argTimeout(1) {
 		return
 	}
-	n, ok := value.ParseInt(c.Args[i])
+	n, ok := value.ParseInt(c.Args[numKeysAt])
 	if !ok || n <= 0 {
 		c.Fail("ERR numkeys should be greater than 0")
 		return
 	}
-	where := i + 1 + int(min(n, int64(len(c.Args))))
+	where := numKeysAt + 1 + int(min(n, int64(len(c.Args)))) // the index of LEFT, RIGHT, MIN or MAX
 	if where >= len(c.Args) || !validEnd(c, c.Args[where]) {
 		c.Fail(msgSyntax)
 		return
 	}
-	count := int64(-1)
+	count := int64(-1) // until COUNT is given
 	for j := where + 1; j < len(c.Args); j += 2 {
 		if count != -1 || !isWord(c.Args[j], "COUNT") || j+1 == len(c.Args) {
 			c.Fail(msgSyntax)
@@ -210,7 +210,7 @@ func popMany(c *Call, i int, pop func(c *Call, key, where []byte, count int64) (
 			return
 		}
 	}
-	for _, key := range c.Args[i+1 : where] {
+	for _, key := range c.Args[numKeysAt+1 : where] {
 		if found, ok := pop(c, key, c.Args[where], max(count, 1)); found || !ok {
 			return
 		}
@@ -428,7 +428,7 @@ func cmdLRem(c *Call) {
 	removed := 0
 	ok = edit(c, c.Args[1], "lrem", func(l *value.List) bool {
 		c.chargeListSearch(l, c.Args[3])
-		removed = l.DeleteValue(c.Args[3], limit, count < 0)
+		removed = l.DeleteValue(c.Args[3], limit, count < 0 /* from the end */)
 		c.charge(removed * 2 * elementSteps)
 		return removed > 0
 	})
@@ -519,7 +519,9 @@ func replyPositions(c *Call, l *value.List, rank, count, maxLen int64) {
 			}
 			at += step
 			seen++
-			return (maxLen == 0 || seen < maxLen) && (count == 0 || int64(len(found)) < max(count, 1))
+			mayCompareMore := maxLen == 0 || seen < maxLen
+			wantsMore := count == 0 || int64(len(found)) < max(count, 1)
+			return mayCompareMore && wantsMore
 		}
 		if rank > 0 {
 			l.Each(0, walk)

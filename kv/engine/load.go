@@ -6,9 +6,11 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// cmdLoad implements PINGD.LOAD payload. It sets the keys that package loadfmt has encoded, or none
-// if the payload is malformed. The reply has three numbers: the keys that were set, the keys that
-// were skipped because they have expired, and the parts of large values whose key does not exist.
+// cmdLoad implements PINGD.LOAD payload, with which imports and restores write many keys at once.
+// It sets the keys that package loadfmt has encoded, or none if the payload is malformed. A large
+// value is split: its first record sets the key, and records of the kind loadfmt.More add to it.
+// The reply has three numbers: the keys that were set, the keys that were skipped because they have
+// expired, and the parts of large values whose key does not exist.
 func cmdLoad(c *Call) {
 	records, err := loadfmt.Decode(c.Args[1], c.Level)
 	if err != nil {
@@ -45,7 +47,7 @@ func cmdLoad(c *Call) {
 
 // loadKey sets a key, replacing any value.
 func loadKey(c *Call, r *loadfmt.Record) {
-	c.SetExpire(c.SetKey(r.Name, r.Value, false), r.ExpireAt)
+	c.SetExpire(c.SetKey(r.Name, r.Value, false /* keepTTL */), r.ExpireAt)
 	c.Notify(ClassGeneric, "restore", r.Name)
 }
 
@@ -59,7 +61,7 @@ func appendLoadedPart(c *Call, r *loadfmt.Record) bool {
 	}
 	v, before := c.Store.Edit(c.DB, ent)
 	merged, _ := value.Merge(v, r.Value)
-	if merged != v {
+	if merged != v { // the value has changed its representation
 		c.Touch(ent)
 		c.Replace(ent, merged)
 	} else {

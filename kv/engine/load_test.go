@@ -35,10 +35,12 @@ func hashValue(pairs ...string) *value.Hash {
 	return h
 }
 
+// TestLoad loads a payload that replaces a key, has expired keys, and splits values into parts. It
+// then checks the data with ordinary commands.
 func TestLoad(t *testing.T) {
 	e := New(Options{})
-	applyAt(e, 1000, "HSET", "old", "f", "v")
-	applyAt(e, 1000, "SET", "kept", "1", "PX", "5000")
+	applyAtMillis(e, 1000, "HSET", "old", "f", "v")
+	applyAtMillis(e, 1000, "SET", "kept", "1", "PX", "5000")
 	got := applyPayload(e, 1000, func(p *loadfmt.Payload) {
 		p.Key(0, []byte("old"), 0, stringValue("new"))
 		p.Key(0, []byte("number"), 9000, stringValue("41"))
@@ -73,12 +75,14 @@ func TestLoad(t *testing.T) {
 	}
 }
 
+// A malformed payload, or a part whose type differs from its key's type, gets an error and changes
+// nothing.
 func TestLoadRefusesInvalidPayloads(t *testing.T) {
 	e := New(Options{})
-	applyAt(e, 1000, "SET", "s", "1")
-	applyAt(e, 1000, "HSET", "h", "f", "v")
+	applyAtMillis(e, 1000, "SET", "s", "1")
+	applyAtMillis(e, 1000, "HSET", "h", "f", "v")
 	before := e.Digest()
-	if got := applyAt(e, 1000, "PINGD.LOAD", "garbage"); !strings.HasPrefix(got, "-ERR PINGD.LOAD: malformed bulk payload") {
+	if got := applyAtMillis(e, 1000, "PINGD.LOAD", "garbage"); !strings.HasPrefix(got, "-ERR PINGD.LOAD: malformed bulk payload") {
 		t.Errorf("garbage: %q", got)
 	}
 	if e.Digest() != before {
@@ -101,9 +105,9 @@ func TestLoadRefusesInvalidPayloads(t *testing.T) {
 // A flush removes all keys except the listed keys of database 0, in the same step as the load.
 func TestLoadFlush(t *testing.T) {
 	e := New(Options{})
-	applyAt(e, 1000, "SET", "lease", "me", "PX", "5000")
-	applyAt(e, 1000, "SET", "data", "1")
-	apply(e, 1000, resp2, 9, "SET", "lease", "of another database")
+	applyAtMillis(e, 1000, "SET", "lease", "me", "PX", "5000")
+	applyAtMillis(e, 1000, "SET", "data", "1")
+	apply(e, 1000, resp2, 9 /* db */, "SET", "lease", "of another database")
 	var events []string
 	e.OnEvents(func(list []Event) {
 		for _, ev := range list {
@@ -117,13 +121,13 @@ func TestLoadFlush(t *testing.T) {
 	if got != "*3\r\n:1\r\n:0\r\n:0\r\n" {
 		t.Errorf("reply %q", got)
 	}
-	if got := applyAt(e, 1000, "PTTL", "lease"); got != ":5000\r\n" {
+	if got := applyAtMillis(e, 1000, "PTTL", "lease"); got != ":5000\r\n" {
 		t.Errorf("the lease that was to be kept: PTTL %q", got)
 	}
-	if got := applyAt(e, 1000, "EXISTS", "data"); got != ":0\r\n" {
+	if got := applyAtMillis(e, 1000, "EXISTS", "data"); got != ":0\r\n" {
 		t.Errorf("EXISTS data = %q", got)
 	}
-	if got := apply(e, 1000, resp2, 9, "DBSIZE"); got != ":0\r\n" {
+	if got := apply(e, 1000, resp2, 9 /* db */, "DBSIZE"); got != ":0\r\n" {
 		t.Errorf("DBSIZE of 9 = %q", got)
 	}
 	if want := "[flushall  restore new]"; fmt.Sprint(events) != want {
@@ -154,8 +158,8 @@ func TestEventsOfLoad(t *testing.T) {
 // A snapshot holds the state from before a load that runs while it is written.
 func TestLoadDuringSnapshot(t *testing.T) {
 	e := New(Options{})
-	applyAt(e, 1000, "HSET", "h", "f", "old")
-	applyAt(e, 1000, "SET", "s", "old")
+	applyAtMillis(e, 1000, "HSET", "h", "f", "old")
+	applyAtMillis(e, 1000, "SET", "s", "old")
 	before := e.Digest()
 	snap := e.Snapshot()
 	defer snap.Close()
@@ -188,7 +192,7 @@ func TestLoadCountsBytes(t *testing.T) {
 		p.More(0, []byte("h"), hashValue("f", "22", "g", "3"))
 	})
 	for _, c := range []string{"SET s abc", "APPEND s def", "HSET h f 1", "HSET h f 22 g 3"} {
-		applyAt(built, 1, strings.Fields(c)...)
+		applyAtMillis(built, 1, strings.Fields(c)...)
 	}
 	if a, b := loaded.Stats(), built.Stats(); a.Bytes != b.Bytes || a.Keys != b.Keys {
 		t.Errorf("loaded %+v, built %+v", a, b)
@@ -205,7 +209,7 @@ func TestWalk(t *testing.T) {
 		apply(e, 1000, resp2, db, "SET", key, fmt.Sprint(i), "PXAT", fmt.Sprint(10_000+i))
 		want[fmt.Sprintf("%d/%s", db, key)] = fmt.Sprintf("%d until %d", i, 10_000+i)
 	}
-	applyAt(e, 1000, "ONCE", "t", "1000", "PING") // stores a token, which is counted separately from the keys
+	applyAtMillis(e, 1000, "ONCE", "t", "1000", "PING") // stores a token, which is counted separately from the keys
 	snap := e.Snapshot()
 	defer snap.Close()
 	var buf bytes.Buffer

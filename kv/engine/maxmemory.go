@@ -28,14 +28,14 @@ var Policies = []string{
 	"noeviction", "allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",
 }
 
-func (l *Limit) evicts() bool { return l.Policy != "" && l.Policy != Policies[0] }
+func (l *Limit) evicts() bool { return l.Policy != "" && l.Policy != "noeviction" }
 
 // memoryLimit holds the engine's limit and the current size of the data.
 type memoryLimit struct {
 	limit          atomic.Pointer[Limit] // the limit in effect
 	used           atomic.Int64          // Stats.Bytes after the latest Apply
 	nothingToEvict atomic.Bool           // Evictions has found no key to remove
-	keep           []string              // prefixes of keys in database 0 that are never removed
+	keep           []string              // prefixes of keys in database 0 that are never evicted
 	candidates     []candidate           // the best keys from earlier samples, for Evictions
 
 	capacity atomic.Int64 // see SetCapacity

@@ -10,6 +10,7 @@ import (
 	"pingd/kv/engine/value"
 )
 
+// ParseBytes accepts Redis's units. In the table, -1 means that the text is invalid.
 func TestParseBytes(t *testing.T) {
 	for in, want := range map[string]int64{
 		"0": 0, "1": 1, "1b": 1, "1k": 1000, "1kb": 1024, "2MB": 2 << 20, "3m": 3e6, "1gb": 1 << 30, "1G": 1e9,
@@ -30,7 +31,7 @@ func makeRoom(t *testing.T, e *Engine, now int64) int {
 	t.Helper()
 	before := e.Counters().Evicted
 	for seed := uint64(1); ; seed++ {
-		cmds := e.Evictions(now, 0, seed)
+		cmds := e.Evictions(now, 0 /* entrySize */, seed)
 		if len(cmds) == 0 {
 			return int(e.Counters().Evicted - before)
 		}
@@ -53,13 +54,13 @@ func TestPoliciesKeepTheRightKeys(t *testing.T) {
 	skipIfShort(t)
 	const start = int64(1_700_000_000_000)
 	keys := testkit.Cases(2000, 4000)
-	for _, policy := range Policies[1:] {
+	for _, policy := range Policies[1:] { // all but noeviction
 		t.Run(policy, func(t *testing.T) {
 			e := New(Options{Keep: []string{"/mine/"}})
 			e.SetLimit(Limit{Policy: policy, Samples: 5})
 			protected := []string{"/app/servers/a", "/pingd/nodes/a", "/mine/a"}
 			for _, key := range protected {
-				applyAt(e, start, "SET", key, "x", "EX", "7200")
+				applyAtMillis(e, start, "SET", key, "x", "EX", "7200")
 			}
 			name := func(i int) string { return fmt.Sprintf("key:%d", i) }
 			for i := range keys {
@@ -120,7 +121,7 @@ func TestPoliciesKeepTheRightKeys(t *testing.T) {
 				t.Errorf("%d of %d keys in use are left, and %d others", usedLeft, keys/10, unusedLeft)
 			}
 			for _, key := range protected {
-				if applyAt(e, now, "EXISTS", key) != ":1\r\n" {
+				if applyAtMillis(e, now, "EXISTS", key) != ":1\r\n" {
 					t.Errorf("%s was evicted", key)
 				}
 			}
@@ -138,12 +139,12 @@ func TestEvictionInOlderVersions(t *testing.T) {
 		}
 	})
 	for _, e := range []*Engine{current, old} {
-		apply(e, 1, resp2, 3, "SET", "a", "1")
-		apply(e, 1, resp2, 3, "SET", "b", "1")
-		apply(e, 1, resp2, 3, "SET", "b", "2")
+		apply(e, 1, resp2, 3 /* db */, "SET", "a", "1")
+		apply(e, 1, resp2, 3 /* db */, "SET", "b", "1")
+		apply(e, 1, resp2, 3 /* db */, "SET", "b", "2")
 	}
 	events = nil
-	cmds := []Command{evictionCommand(3, []byte("a"), 1), evictionCommand(3, []byte("b"), 2)} // b has changed since
+	cmds := []Command{evictionCommand(3, []byte("a"), 1 /* version */), evictionCommand(3, []byte("b"), 2)} // b has changed since
 	var got, want Replies
 	current.Apply(Stamp{UnixMilli: 2}, cmds, &got)
 	for i := range cmds {
@@ -161,13 +162,16 @@ func TestEvictionInOlderVersions(t *testing.T) {
 	}
 }
 
+// Over the memory limit, the leader refuses the commands that may need more memory and admits the
+// others. The entries have log format version 3, in which a script is judged by the commands that
+// it names.
 func TestRefusalsOverTheLimit(t *testing.T) {
 	const oom = "-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 	e := New(Options{})
-	applyAt(e, 1, "SET", "a", strings.Repeat("x", 1000))
-	applyAt(e, 1, "ONCE", "token", "1000", "SET", "a", "1")
-	applyAt(e, 1, "ONCEINCR", "n", "1000", "token")
-	sum := strings.TrimSpace(strings.SplitN(applyAt(e, 1, "SCRIPT", "LOAD", "redis.call('SET', 'a', 1)"), "\n", 2)[1])
+	applyAtMillis(e, 1, "SET", "a", strings.Repeat("x", 1000))
+	applyAtMillis(e, 1, "ONCE", "token", "1000", "SET", "a", "1")
+	applyAtMillis(e, 1, "ONCEINCR", "n", "1000", "token")
+	sum := strings.TrimSpace(strings.SplitN(applyAtMillis(e, 1, "SCRIPT", "LOAD", "redis.call('SET', 'a', 1)"), "\n", 2)[1])
 	txn := func(words ...string) Command {
 		return Command{Proto: 2, Txn: &Txn{Cmds: []Command{{Proto: 2, Args: args("GET", "a")}, {Proto: 2, Args: args(words...)}}}}
 	}
@@ -195,24 +199,24 @@ func TestRefusalsOverTheLimit(t *testing.T) {
 		{command("EVAL", "#!lua flags=allow-oom\nreturn redis.call('set', KEYS[1], 1)", "1", "a"), ""},
 	} {
 		e.SetLimit(Limit{})
-		if e.Admit([]Command{test.cmd}, 3).Changed {
+		if e.Admit([]Command{test.cmd}, 3 /* level */).Changed {
 			t.Errorf("%q is refused without a limit", test.cmd.Args)
 		}
 		e.SetLimit(Limit{Bytes: 100})
-		a := e.Admit([]Command{test.cmd, command("GET", "a")}, 3)
+		a := e.Admit([]Command{test.cmd, command("GET", "a")}, 3 /* level */)
 		if len(a.Cmds) != 2 || string(a.Cmds[0].Literal) != test.reply || a.Refused != min(1, len(test.reply)) || a.Changed != (test.reply != "") {
 			t.Errorf("%q: %d refused, reply %q, want %q", test.cmd.Args, a.Refused, a.Cmds[0].Literal, test.reply)
 		}
 	}
 	// With a policy, writes are refused only if there is nothing to evict.
 	e.SetLimit(Limit{Bytes: 100, Policy: "volatile-lru", Samples: 5})
-	if e.Admit([]Command{command("SET", "a", "1")}, 3).Changed {
+	if e.Admit([]Command{command("SET", "a", "1")}, 3 /* level */).Changed {
 		t.Error("a write is refused before evictions were tried")
 	}
-	if got := e.Evictions(1, 0, 1); len(got) != 0 {
+	if got := e.Evictions(1 /* now */, 0 /* entrySize */, 1 /* seed */); len(got) != 0 {
 		t.Errorf("%d keys without an expiry are to be evicted", len(got))
 	}
-	if e.Admit([]Command{command("SET", "a", "1")}, 3).Refused != 1 {
+	if e.Admit([]Command{command("SET", "a", "1")}, 3 /* level */).Refused != 1 {
 		t.Error("a write is admitted though nothing can be evicted")
 	}
 }
@@ -222,7 +226,7 @@ func TestRefusalsOverTheLimit(t *testing.T) {
 func TestScriptsOverTheLimit(t *testing.T) {
 	const oom = "-OOM command not allowed when used memory > 'maxmemory'."
 	e := New(Options{})
-	applyAt(e, 1, "RPUSH", "jobs", "a", "b", "c", "d")
+	applyAtMillis(e, 1, "RPUSH", "jobs", "a", "b", "c", "d")
 	e.SetLimit(Limit{Bytes: 1})
 	for _, c := range []struct {
 		words []string
@@ -237,17 +241,17 @@ func TestScriptsOverTheLimit(t *testing.T) {
 		{[]string{"ONCE", "t", "1000", "EVAL", "return redis.call('LPOP', 'jobs', redis.call('RPUSH', 'x'))", "0"}, "-ERR Wrong number of args"},
 		{[]string{"SET", "k", "1"}, oom + "\r\n"},
 	} {
-		a := e.Admit([]Command{{Proto: 2, Args: args(c.words...)}, {Proto: 2, Txn: &Txn{Cmds: []Command{{Proto: 2, Args: args(c.words...)}}}}}, 4)
-		if again := e.Admit(a.Cmds, 4); again.Changed || LevelOf(a.Cmds) > 4 {
+		a := e.Admit([]Command{{Proto: 2, Args: args(c.words...)}, {Proto: 2, Txn: &Txn{Cmds: []Command{{Proto: 2, Args: args(c.words...)}}}}}, scriptLevel)
+		if again := e.Admit(a.Cmds, scriptLevel); again.Changed || LevelOf(a.Cmds) > scriptLevel {
 			t.Errorf("%q is changed by a second admission, or needs a newer log format", c.words)
 		}
 		var out Replies
-		e.Apply(Stamp{UnixMilli: 1, Level: 4}, a.Cmds[:1], &out)
+		e.Apply(Stamp{UnixMilli: 1, Level: scriptLevel}, a.Cmds[:1], &out)
 		if !strings.HasPrefix(string(out.Buf), c.want) {
 			t.Errorf("%q: %q", c.words, out.Buf)
 		}
 	}
-	if got := applyAt(e, 1, "ONCE", "u", "1000", "PINGD.FULL", "FLUSHALL"); !strings.HasPrefix(got, "-ERR ONCE cannot") {
+	if got := applyAtMillis(e, 1, "ONCE", "u", "1000", "PINGD.FULL", "FLUSHALL"); !strings.HasPrefix(got, "-ERR ONCE cannot") {
 		t.Errorf("ONCE with PINGD.FULL: %q", got)
 	}
 }
@@ -257,19 +261,21 @@ func TestScriptsOverTheLimit(t *testing.T) {
 func TestExpiredKeysMakeRoom(t *testing.T) {
 	e := New(Options{})
 	for i := range 2000 {
-		applyAt(e, 1, "SET", fmt.Sprint(i), "value", "PX", "1000")
+		applyAtMillis(e, 1, "SET", fmt.Sprint(i), "value", "PX", "1000")
 	}
-	for _, policy := range Policies[1:] {
+	for _, policy := range Policies[1:] { // all but noeviction
 		e.SetLimit(Limit{Bytes: 1000, Policy: policy, Samples: 5})
-		if got := e.Evictions(5000, 0, 1); len(got) != 0 {
+		if got := e.Evictions(5000 /* now */, 0 /* entrySize */, 1 /* seed */); len(got) != 0 {
 			t.Errorf("%s: %d expired keys are to be evicted", policy, len(got))
 		}
-		if e.Admit([]Command{{Proto: 2, Args: args("SET", "a", "1")}}, 3).Changed {
+		if e.Admit([]Command{{Proto: 2, Args: args("SET", "a", "1")}}, 3 /* level */).Changed {
 			t.Errorf("%s: a write is refused while expired keys are there", policy)
 		}
 	}
 }
 
+// OBJECT IDLETIME and OBJECT FREQ report the statistics of the current policy, LRU or LFU. A
+// frequency starts at 5, grows logarithmically, and falls by one each minute.
 func TestObjectIdleTimeAndFreq(t *testing.T) {
 	e := New(Options{})
 	const start = int64(1_700_000_000_000)
@@ -278,7 +284,7 @@ func TestObjectIdleTimeAndFreq(t *testing.T) {
 		e.Read(at, []Command{{Proto: 2, Args: args(words...)}}, &out)
 		return strings.TrimSpace(string(out.Buf))
 	}
-	applyAt(e, start, "SET", "a", "1")
+	applyAtMillis(e, start, "SET", "a", "1")
 	if got := read(start+10_500, "OBJECT", "IDLETIME", "a"); got != ":10" {
 		t.Errorf("idle for %s", got)
 	}
@@ -290,7 +296,7 @@ func TestObjectIdleTimeAndFreq(t *testing.T) {
 	if got := read(start+23_000, "OBJECT", "IDLETIME", "a"); got != ":2" {
 		t.Errorf("idle for %s after GET", got)
 	}
-	if got := applyAt(e, start+23_000, "EVAL", "return redis.call('object', 'idletime', 'a')", "0"); got != ":0\r\n" {
+	if got := applyAtMillis(e, start+23_000, "EVAL", "return redis.call('object', 'idletime', 'a')", "0"); got != ":0\r\n" {
 		t.Errorf("a script that all replicas run reads %q", got)
 	}
 	if got := read(start, "OBJECT", "FREQ", "a"); !strings.HasPrefix(got, "-ERR An LFU maxmemory policy is not selected") {
@@ -300,7 +306,7 @@ func TestObjectIdleTimeAndFreq(t *testing.T) {
 	if got := read(start, "OBJECT", "IDLETIME", "a"); !strings.HasPrefix(got, "-ERR An LFU maxmemory policy is selected") {
 		t.Errorf("IDLETIME with LFU: %s", got)
 	}
-	applyAt(e, start+23_000, "SET", "b", "1")
+	applyAtMillis(e, start+23_000, "SET", "b", "1")
 	if got := read(start+23_000, "OBJECT", "FREQ", "b"); got != ":5" {
 		t.Errorf("frequency of a new key: %s", got)
 	}
@@ -321,7 +327,7 @@ func TestObjectIdleTimeAndFreq(t *testing.T) {
 func TestIdleTimeAfterRestore(t *testing.T) {
 	from, e := New(Options{}), New(Options{})
 	for i := range 3 * minPages * pageSlots {
-		applyAt(from, 1_000_000, "SET", fmt.Sprint(i), "1")
+		applyAtMillis(from, 1_000_000, "SET", fmt.Sprint(i), "1")
 	}
 	restoreFrom(t, e, from)
 	if e.usage.size() < 3*minPages*pageSlots {
@@ -352,6 +358,7 @@ func TestUsageTableGrowsIncrementally(t *testing.T) {
 		store.Create(0, fmt.Append(nil, i), &value.Number{N: 1})
 	}
 	steps := 0
+	// Overestimate the keys to make grow count them, and then call it until all pages are split.
 	for u.keyEstimate = u.size() + 1; u.split < len(u.pages) || steps == 0; steps++ {
 		u.grow(store)
 		for i, h := range hashes {

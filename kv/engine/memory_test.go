@@ -10,8 +10,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// TestMemoryOfKeys bounds the memory of a key. For comparison, the third column is the growth of
-// used_memory in Redis 7.0.15.
+// TestMemoryOfKeys requires that a key takes at most 1.2 times as much memory as in Redis. Each row
+// has the number of keys to create, the growth of used_memory per key in Redis 7.0.15, and the
+// command that creates a key.
 func TestMemoryOfKeys(t *testing.T) {
 	skipIfShort(t)
 	for _, test := range []struct {
@@ -27,9 +28,9 @@ func TestMemoryOfKeys(t *testing.T) {
 	} {
 		e := New(Options{})
 		before := liveHeap()
-		keys := test.keys / testkit.Cases(4, 1)
+		keys := test.keys / testkit.Cases(4, 1) // only the deep tests create all keys
 		for i := range keys {
-			applyAt(e, 1, test.command(fmt.Sprintf("%07d", i))...)
+			applyAtMillis(e, 1, test.command(fmt.Sprintf("%07d", i))...)
 		}
 		got := int(liveHeap()-before) / keys
 		t.Logf("%s: %d bytes, Redis %d", test.name, got, test.redis)
@@ -76,14 +77,15 @@ func restoreFrom(t *testing.T, e, from *Engine) {
 }
 
 // TestRandomMembersAfterRestore takes random members from a set that was once larger, both on a
-// replica that saw it shrink and on a replica that was restored from a snapshot.
+// replica that saw it shrink and on a replica that was restored from a snapshot. Their tables
+// differ in size, but they must choose the same members.
 func TestRandomMembersAfterRestore(t *testing.T) {
 	a, b := New(Options{}), New(Options{})
 	for i := range 3000 {
-		applyAt(a, 1, "SADD", "s", strconv.Itoa(i), "m"+strconv.Itoa(i))
+		applyAtMillis(a, 1, "SADD", "s", strconv.Itoa(i), "m"+strconv.Itoa(i))
 	}
 	for i := range 2800 {
-		applyAt(a, 1, "SREM", "s", strconv.Itoa(i), "m"+strconv.Itoa(i))
+		applyAtMillis(a, 1, "SREM", "s", strconv.Itoa(i), "m"+strconv.Itoa(i))
 	}
 	restoreFrom(t, b, a)
 	for i := range 100 {

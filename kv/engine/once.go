@@ -59,6 +59,7 @@ func cmdOnce(c *Call) {
 		c.Fail("ERR ONCE cannot run PINGD.FULL")
 		return
 	}
+	// ONCE must not let a script run a command that scripts may not run directly.
 	if c.inScript && c.Level >= accessLevel && cmd != nil && cmd.Is(spec.NoScript) && !cmd.Is(spec.Blocking) {
 		c.Fail(msgNotFromScript)
 		return
@@ -76,7 +77,7 @@ func cmdOnce(c *Call) {
 	c.inOnce, c.access.refused = true, false
 	c.Execute(inner)
 	c.inOnce = false
-	if c.access.refused {
+	if c.access.refused { // the client lacks a permission, so nothing ran and the token stays unused
 		return
 	}
 	reply := c.Out[start:]
@@ -84,7 +85,7 @@ func cmdOnce(c *Call) {
 		return
 	}
 	if c.TooLarge() {
-		reply = nil
+		reply = nil // a retry gets msgReplyGone
 	}
 	c.Store.PutToken(token, due, reply)
 }
@@ -109,7 +110,7 @@ func cmdOnceIncr(c *Call) {
 		mark := len(c.Out)
 		sum, ok := addToKey(c, key, 1)
 		if !ok {
-			c.Out = append(c.Out[:start], c.Out[mark:]...)
+			c.Out = append(c.Out[:start], c.Out[mark:]...) // keep only the error
 			return
 		}
 		c.Int(sum)

@@ -9,6 +9,9 @@ import (
 	"pingd/integration/testkit"
 )
 
+// Status pages must not hang while a long entry locks the store. RecentStats gives up after
+// statsWait and returns the previous numbers, and is current again after the entry. The test runs
+// in fake time.
 func TestRecentStatsWhileAnEntryRuns(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		e := New(Options{})
@@ -39,6 +42,7 @@ func TestRecentStatsWhileAnEntryRuns(t *testing.T) {
 	})
 }
 
+// WaitsForRead is true exactly while Apply waits for a lock that a reader holds.
 func TestWaitsForRead(t *testing.T) {
 	e := New(Options{})
 	e.store.RLock()

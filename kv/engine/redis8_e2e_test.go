@@ -10,8 +10,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// redis8StringTemplates are string commands that Redis 8 introduced. The words in braces are
-// placeholders for arguments.
+// redis8StringTemplates are string commands that Redis 8 introduced, separated by | or a newline.
+// The words in braces are placeholders for random arguments.
 var redis8StringTemplates = strings.Split(strings.TrimSpace(`
 SET {key} {val}|SET {key} {val}|SET {key} {val} {if} {val}|SET {key} {val} {if} {val}|SET {key} {val} {if} {digest}|SET {key} {val} {equal} {val} GET|SET {key} {val} GET {equal} {val}|SET {key} {val} {if} {val} {expiry} {at}|SET {key} {val} {option} {equal} {val}|SET {key} {val} {equal} {val} {option}|SET {key} {val} {if} {val} {if} {val}|SET {key} {val} {if}|GET {key}|GET {key}|TTL {key}
 DELEX {key}|DELEX {key} {if} {val}|DELEX {key} {if} {val}|DELEX {key} {if} {digest}|DELEX {key} foo 1|DELEX {key} {if}|DELEX {key} {if} {val} x|DIGEST {key}|DIGEST {key}|RPUSH {key} a|TYPE {key}|DEL {key}
@@ -94,13 +94,15 @@ HSETEX h NX EX 100 FIELDS 1 a {n}|HSETEX h XX FIELDS 1 b {n}|HSETEX h XX FNX FIE
 SET s {n}|DELIFEQ s {n}|DELIFEQ {key} {n}|GET s|ZSCAN {key} 0 NOSCORES COUNT 1000
 `), "\n")
 
-// TestLikeRedis8 is TestLikeRedis for the commands and options that came after Redis 7.0.
+// TestLikeRedis8 sends the same random commands to the engine and to a real Redis 8, and compares
+// the replies. It covers the commands and options that came after Redis 7.0. divisor reduces the
+// number of commands of a group.
 func TestLikeRedis8(t *testing.T) {
 	skipIfShort(t)
 	compareGroupsWithRedis(t, startRedis8(t), redis8Level, []commandGroup{
-		{"strings", 2, generator.redis8StringCommand},
-		{"streams", 2, generator.redis8StreamCommand},
-		{"options", 5, generator.redis8OptionCommand},
+		{name: "strings", divisor: 2, next: generator.redis8StringCommand},
+		{name: "streams", divisor: 2, next: generator.redis8StreamCommand},
+		{name: "options", divisor: 5, next: generator.redis8OptionCommand},
 	})
 }
 
@@ -113,7 +115,7 @@ func startRedis8(t *testing.T) *redisConn {
 // TestLikeValkey is TestLikeRedis for valkeyTemplates.
 func TestLikeValkey(t *testing.T) {
 	bin := testkit.Need(t, "valkey-server", "Valkey 9")
-	compareWithRedis(t, startServer(t, bin), Stamp{Seed: 1, Level: redis8Level}, 2, 5, func(g generator) []string { return g.geoCommandFrom(valkeyTemplates) })
+	compareWithRedis(t, startServer(t, bin), Stamp{Seed: 1, Level: redis8Level}, resp2, 5 /* divisor */, func(g generator) []string { return g.geoCommandFrom(valkeyTemplates) })
 }
 
 // A stream with released entries and idempotent IDs can be copied between Redis 8.8 and the engine,
@@ -121,7 +123,7 @@ func TestLikeValkey(t *testing.T) {
 func TestNewerStreamsMoveToRedisAndBack(t *testing.T) {
 	server := startRedis8(t)
 	e := New(Options{})
-	inEngine := func(line string) string { return applyAt(e, time.Now().UnixMilli(), strings.Fields(line)...) }
+	inEngine := func(line string) string { return applyAtMillis(e, time.Now().UnixMilli(), strings.Fields(line)...) }
 	inRedis := func(line string) string { return server.do(t, strings.Fields(line)...) }
 	for _, line := range []string{
 		"XADD s 9999999999999-1 f v", "XADD s IDMP p one * f v", "XADD s IDMP p two * f v", "XADD s IDMP q one * f v", "XGROUP CREATE s g 0",
@@ -146,7 +148,7 @@ func TestNewerStreamsMoveToRedisAndBack(t *testing.T) {
 		}
 		return all
 	}
-	move(inRedis("DUMP s"), func(words ...string) string { return applyAt(e, time.Now().UnixMilli(), words...) })
+	move(inRedis("DUMP s"), func(words ...string) string { return applyAtMillis(e, time.Now().UnixMilli(), words...) })
 	ours, want := inEngine("DUMP s"), state(inRedis)
 	if got := state(inEngine); got != want {
 		t.Errorf("moved to the engine\n%q, want\n%q", got, want)

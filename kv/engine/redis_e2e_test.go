@@ -49,7 +49,7 @@ func startServer(t *testing.T, bin string) *redisConn {
 		return err
 	})
 	t.Cleanup(func() { conn.Close() })
-	return &redisConn{conn, bufio.NewReader(conn)}
+	return &redisConn{conn: conn, r: bufio.NewReader(conn)}
 }
 
 // do sends a command and returns the raw reply.
@@ -67,6 +67,7 @@ func (c *redisConn) do(t *testing.T, words ...string) string {
 	return b.String()
 }
 
+// read appends one complete reply to b, including the elements of an array, map or set.
 func (c *redisConn) read(t *testing.T, b *strings.Builder) {
 	t.Helper()
 	line, err := c.r.ReadString('\n')
@@ -150,11 +151,11 @@ func TestLikeRedis(t *testing.T) {
 	server := startRedis(t)
 	server.do(t, "CONFIG", "SET", "hash-max-listpack-entries", strconv.Itoa(value.HashSmallFields))
 	compareGroupsWithRedis(t, server, redis8Level-1, []commandGroup{ // a log format version without the newer options
-		{"strings, hashes, keys", 1, func(g generator) []string { return g.command(templates) }},
-		{"lists, sets, sorted sets", 1, func(g generator) []string { return g.command(containerTemplates) }},
-		{"streams", 2, generator.streamCommand},
-		{"geo", 2, generator.geoCommand},
-		{"HyperLogLog", 10, generator.hyperloglogCommand},
+		{name: "strings, hashes, keys", divisor: 1, next: func(g generator) []string { return g.command(templates) }},
+		{name: "lists, sets, sorted sets", divisor: 1, next: func(g generator) []string { return g.command(containerTemplates) }},
+		{name: "streams", divisor: 2, next: generator.streamCommand},
+		{name: "geo", divisor: 2, next: generator.geoCommand},
+		{name: "HyperLogLog", divisor: 10, next: generator.hyperloglogCommand},
 	})
 }
 
@@ -210,7 +211,7 @@ func TestHashGrowsLikeRedis(t *testing.T) {
 	r := rand.New(rand.NewSource(1))
 	check := func(words ...string) {
 		t.Helper()
-		got, want := apply(e, 1, 3, 0, words...), server.do(t, words...)
+		got, want := apply(e, 1, resp3, 0 /* db */, words...), server.do(t, words...)
 		if got != want {
 			t.Fatalf("%q: got %q, want %q", words, got, want)
 		}
@@ -221,7 +222,7 @@ func TestHashGrowsLikeRedis(t *testing.T) {
 		check("OBJECT", "ENCODING", "h")
 		check("HLEN", "h")
 		check("HDEL", "h", strconv.Itoa(r.Intn(1000)))
-		if strings.Contains(apply(e, 1, 3, 0, "OBJECT", "ENCODING", "h"), "listpack") {
+		if strings.Contains(apply(e, 1, resp3, 0 /* db */, "OBJECT", "ENCODING", "h"), "listpack") {
 			check("HGETALL", "h")
 		}
 	}

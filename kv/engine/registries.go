@@ -35,7 +35,9 @@ type registryList struct {
 func (e *Engine) registryPrefixes() []string {
 	cache := &e.reserve.registries
 	now, systemKeys := e.store.Now, min(e.store.SystemKeys(0), maxTrackedSystemKeys)
-	if list := cache.Load(); list != nil && list.systemKeys == systemKeys && list.readAt <= now && now < list.readAt+registriesMaxAge {
+	list := cache.Load()
+	isFresh := list != nil && list.readAt <= now && now < list.readAt+registriesMaxAge
+	if isFresh && list.systemKeys == systemKeys {
 		return list.prefixes
 	}
 	prefixes := slices.Clone(e.memory.keep)

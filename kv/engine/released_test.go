@@ -12,8 +12,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// releasedLines are commands of log format version 1. Single letters are placeholders for random
-// words: k a key, h the key of a hash, f a field, n a number, t a time in ms, v a value.
+// releasedLines are commands of log format version 1, separated by | or a newline. Single letters
+// are placeholders for random words: k a key, h the key of a hash, f a field, n a number, t a time
+// in ms, v a value.
 const releasedLines = `SET k v|SET k v PX t|SET k v NX GET|SET k v KEEPTTL|GETSET k v|SETNX k v|SETEX k n v|MSET k v k v|MSETNX k v k v
 APPEND k v|SETRANGE k 7 v|GETEX k PX t|GETEX k PERSIST|GETDEL k|INCR k|DECRBY k n|INCRBYFLOAT k 1.5|HSET h f v f v|HMSET h f v|HSETNX h f v
 HDEL h f f f|HINCRBY h f n|HINCRBYFLOAT h f 0.1|HSET h f v|HSET h f v|DEL k|UNLINK k h|RENAME k k|RENAMENX k k|RENAME h h|COPY k k REPLACE|COPY h h
@@ -32,7 +33,7 @@ func TestAReleasedLogLeadsToTheSameState(t *testing.T) {
 		for batch := range 200 {
 			cmds := make([]Command, 100)
 			for i := range cmds {
-				words := strings.Fields(lines[r.Intn(len(lines)-1)])
+				words := strings.Fields(lines[r.Intn(len(lines)-1)]) // without the last line, FLUSHDB, which must be rare
 				if r.Intn(1000) == 0 {
 					words = []string{"FLUSHDB"}
 				}

@@ -29,9 +29,13 @@ const (
 	msgReadOnly  = "ERR a command that writes cannot be answered by a read"
 )
 
+// maxIntDigits is the length of the longest int64 in decimal, including its sign. A buffer of this
+// size lets value.Bytes format a string that is stored as an integer without an allocation.
+const maxIntDigits = 20
+
 // replyString replies with a string value.
 func (c *Call) replyString(v value.Value) {
-	var buf [20]byte
+	var buf [maxIntDigits]byte
 	c.Bulk(value.Bytes(v, buf[:]))
 }
 

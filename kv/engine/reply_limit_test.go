@@ -22,18 +22,19 @@ func newEngineWithLargeValues(t *testing.T) *Engine {
 	t.Helper()
 	e, large := New(Options{}), strings.Repeat("x", 50_000)
 	for _, words := range [][]string{{"SET", "a", large}, {"HSET", "h", "f", large, "g", large}} {
-		if got := applyAt(e, 1000, words...); got[0] == '-' {
+		if got := applyAtMillis(e, 1000, words...); got[0] == '-' {
 			t.Fatal(got)
 		}
 	}
 	for i := range 2000 {
-		applyAt(e, 1000, "SET", fmt.Sprintf("key %050d", i), "1")
+		applyAtMillis(e, 1000, "SET", fmt.Sprintf("key %050d", i), "1")
 	}
 	return e
 }
 
 // A small request that asks for the same large values many times must not exhaust the memory. For a
-// write, that would happen on every node at once.
+// write, that would happen on every node at once. These tests lower Replies.Limit from 512 MB to
+// 80,000 bytes, which is enough for one value of 50,000 bytes but not for two.
 func TestRepliesAreLimited(t *testing.T) {
 	many := func(name string, key ...string) [][]byte {
 		return args(append(append([]string{name}, key...), strings.Fields(strings.Repeat(" a f", testkit.Cases(20, 500)))...)...)
@@ -95,9 +96,9 @@ func TestWorkIsLimited(t *testing.T) {
 		members = append(members, fmt.Sprint("m", i))
 		scored = append(scored, "1", fmt.Sprint("m", i))
 	}
-	applyAt(e, 1000, members...)
-	applyAt(e, 1000, scored...)
-	applyAt(e, 1000, "SETRANGE", "text", "50000000", "x")
+	applyAtMillis(e, 1000, members...)
+	applyAtMillis(e, 1000, scored...)
+	applyAtMillis(e, 1000, "SETRANGE", "text", "50000000", "x")
 	many := func(words, key string) []string { return strings.Fields(words + strings.Repeat(" "+key, 1000)) }
 	for _, words := range [][]string{
 		many("SUNIONSTORE d", "s"),
@@ -111,7 +112,7 @@ func TestWorkIsLimited(t *testing.T) {
 		{"SRANDMEMBER", "s", "-2147483648"},
 		{"ZRANDMEMBER", "z", "-2147483648", "WITHSCORES"},
 	} {
-		if got := applyAt(e, 1000, words...); got[0] != '-' {
+		if got := applyAtMillis(e, 1000, words...); got[0] != '-' {
 			t.Errorf("%.50q: %.100q", words, got)
 		}
 	}
@@ -121,7 +122,7 @@ func TestWorkIsLimited(t *testing.T) {
 	for command, tooMuch := range map[string]bool{
 		"'DBSIZE'": false, "'SUNIONSTORE', 'd', 's', 's'": true, "'BITCOUNT', 'text'": true, "'SORT', 's', 'BY', 'nosort', 'STORE', 'd'": true,
 	} {
-		got := applyAt(e, 1000, "EVAL", prologue+"for i = 1, 200 do redis.call("+command+") end", "0")
+		got := applyAtMillis(e, 1000, "EVAL", prologue+"for i = 1, 200 do redis.call("+command+") end", "0")
 		if strings.Contains(got, "limit of steps") != tooMuch {
 			t.Errorf("%s in a loop: %.200q", command, got)
 		}
@@ -145,9 +146,9 @@ func TestScriptsGetCompleteReplies(t *testing.T) {
 // A command runs once per token even if its reply is too large to keep.
 func TestOnceWithALargeReply(t *testing.T) {
 	e := newEngineWithLargeValues(t)
-	applyAt(e, 1000, "SET", "huge", strings.Repeat("x", dedup.MaxReply))
-	applyAt(e, 1000, "ONCEINCR", "n", "60000", "visit")
-	first := applyAt(e, 1000, "ONCE", "whole", "5000", "GETSET", "huge", "other")
+	applyAtMillis(e, 1000, "SET", "huge", strings.Repeat("x", dedup.MaxReply))
+	applyAtMillis(e, 1000, "ONCEINCR", "n", "60000", "visit")
+	first := applyAtMillis(e, 1000, "ONCE", "whole", "5000", "GETSET", "huge", "other")
 	if len(first) < dedup.MaxReply {
 		t.Errorf("the first time: %.100q", first)
 	}
@@ -175,7 +176,7 @@ func TestOnceWithALargeReply(t *testing.T) {
 			{"ONCE cut 5000 HMGET h f g", replyOnceNotKept},
 			{"ONCEINCR n 60000 visit", "*1\r\n:1\r\n"},
 		} {
-			if got := applyAt(e, 1000, strings.Fields(step.command)...); got != step.reply {
+			if got := applyAtMillis(e, 1000, strings.Fields(step.command)...); got != step.reply {
 				t.Errorf("%s: %s: got %.100q, want %q", name, step.command, got, step.reply)
 			}
 		}

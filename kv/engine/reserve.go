@@ -22,7 +22,8 @@ const (
 	// maxRenewalsPerSecond limits the writes to one registration while the disk is nearly full.
 	// A renewal does not grow the data, but it does grow the log.
 	maxRenewalsPerSecond = 10
-	// maxSwapTokenLife is the longest time, in milliseconds, for which the reserve keeps a ONCE token.
+	// maxSwapTokenLife is the longest lifetime, in milliseconds, that the ONCE token of a write to
+	// the reserve may have. Proxies use ONCE when they swap the lease of a virtual address.
 	maxSwapTokenLife = 10_000
 
 	// keyOverhead is at least the memory that a key with an expiry needs besides its name and value.
@@ -52,6 +53,7 @@ const (
 // Only the leader keeps this account. It is not part of the replicated state, and each process that
 // leads has its own.
 type reserve struct {
+	// caches the prefixes under which backends register
 	registries atomic.Pointer[registryList]
 	used       atomic.Bool // a write was admitted since ResetReserve
 
@@ -101,7 +103,7 @@ func (p *reservePool) charge(store *keyspace.Store, key []byte, length, limit in
 	if growth <= 0 {
 		return true
 	}
-	if p.total+growth > limit && p.recounted/1000 != store.Now/1000 {
+	if p.total+growth > limit && p.recounted/1000 != store.Now/1000 { // at most once per second
 		p.recount(store)
 	}
 	if p.total+growth > limit {
@@ -150,7 +152,8 @@ func (r *reserve) countRenewal(now int64, key []byte) bool {
 }
 
 // reservePairs returns the keys and values, alternating, of a command that may use the reserve, or
-// nil. The caller holds the store's lock.
+// nil. Such a command only assigns strings (assignedPairs), and each of its keys is under /pingd/
+// or is a small registration. The caller holds the store's lock.
 func (e *Engine) reservePairs(c *Command) [][]byte {
 	pairs := assignedPairs(c)
 	if pairs == nil {
@@ -211,8 +214,11 @@ func (e *Engine) keepsReservedKey(db uint8, cmd *spec.Command, args [][]byte) bo
 	key := args[1]
 	e.store.RLock()
 	defer e.store.RUnlock()
-	if db != 0 || isStateKey(key) {
-		return db == 0
+	if db != 0 {
+		return false
+	}
+	if isStateKey(key) {
+		return true
 	}
 	if !e.isRegistration(key) {
 		return false

@@ -7,6 +7,8 @@ import (
 	"pingd/kv/spec"
 )
 
+// A full store keeps a reserve for commands that do nothing but assign strings to system keys. Each
+// row has a database, a command, and whether assignedPairs recognizes it as such a command.
 func TestAssignedPairsOfSystemKeys(t *testing.T) {
 	const backend, lease = "/app/servers/a", "/pingd/vip/10.0.0.1"
 	for _, tt := range []struct {

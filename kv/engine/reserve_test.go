@@ -33,6 +33,7 @@ func forEachShortage(t *testing.T, test func(t *testing.T, l *leader)) {
 	}
 }
 
+// run admits cmds and applies the result as one log entry.
 func (l *leader) run(cmds ...Command) *Replies {
 	var out Replies
 	l.Apply(Stamp{UnixMilli: l.now}, l.AdmitWithDisk(cmds, spec.Level, l.disk).Cmds, &out)
@@ -75,6 +76,9 @@ func (l *leader) flood(prefix, value string) (n int) {
 	return n
 }
 
+// A full store must keep accepting the writes that keep sites running: registrations under the
+// default prefix, under Options.Keep and under prefixes that a proxy has declared, as well as
+// pingd's own state. It refuses other keys, even in a transaction with a registration.
 func TestFullStoreAcceptsWritesOfSystemKeys(t *testing.T) {
 	forEachShortage(t, func(t *testing.T, l *leader) {
 		l.mustRefuse("SET", "/app/cart/a", "127.0.0.1:80")
@@ -88,7 +92,7 @@ func TestFullStoreAcceptsWritesOfSystemKeys(t *testing.T) {
 		}
 		l.mustAccept("SET", "/pingd/proxy/acme/certificates/example.org", strings.Repeat("c", 8000))
 		l.mustAccept("ONCE", "vip-1", "5000", "EVAL", SwapScript, "1", "/pingd/vip/10.0.0.1", "", "h1")
-		if got := applyAt(l.Engine, l.now, "GET", "/pingd/vip/10.0.0.1"); got != "$2\r\nh1\r\n" {
+		if got := applyAtMillis(l.Engine, l.now, "GET", "/pingd/vip/10.0.0.1"); got != "$2\r\nh1\r\n" {
 			t.Errorf("the lease is %q", got)
 		}
 
@@ -108,6 +112,8 @@ func TestFullStoreAcceptsWritesOfSystemKeys(t *testing.T) {
 	})
 }
 
+// System keys cannot fill the machine. Registrations and the keys under /pingd/ each have a limited
+// pool. When a pool is used up, renewals and the other pool still work.
 func TestReserveIsBounded(t *testing.T) {
 	skipIfShort(t)
 	forEachShortage(t, func(t *testing.T, l *leader) {
@@ -163,6 +169,7 @@ func TestReserveCountsWritesInFlight(t *testing.T) {
 	})
 }
 
+// Renewals grow the log, so on a full disk each registration has a limit of writes per second.
 func TestRenewalsCannotFloodAFullDisk(t *testing.T) {
 	l := &leader{Engine: New(Options{}), t: t, now: 1000, disk: Disk{Policy: OnlyDeletes, Error: noSpace}}
 	l.run()
@@ -176,6 +183,7 @@ func TestRenewalsCannotFloodAFullDisk(t *testing.T) {
 	l.mustAccept("SET", "/app/servers/eager", "x")
 }
 
+// Each disk policy admits fewer commands than the previous one.
 func TestDiskPolicies(t *testing.T) {
 	for _, tt := range []struct {
 		words []string
@@ -200,12 +208,13 @@ func TestDiskPolicies(t *testing.T) {
 	}
 }
 
+// Eviction spares the registrations under a prefix that a proxy has declared.
 func TestDeclaredRegistrationsAreNotEvicted(t *testing.T) {
 	e := New(Options{})
-	applyAt(e, 1, "SET", RegistriesPrefix+"proxy1", "/app/cart/")
-	applyAt(e, 1, "SET", "/app/cart/a", "127.0.0.1:80")
+	applyAtMillis(e, 1, "SET", RegistriesPrefix+"proxy1", "/app/cart/")
+	applyAtMillis(e, 1, "SET", "/app/cart/a", "127.0.0.1:80")
 	e.SetLimit(Limit{Bytes: 1, Policy: "allkeys-random"})
-	if evictions := e.Evictions(1, 0, 1); len(evictions) > 0 {
+	if evictions := e.Evictions(1 /* now */, 0 /* entrySize */, 1 /* seed */); len(evictions) > 0 {
 		t.Errorf("%s is evicted", evictions[0].Txn.Watch[0].Key)
 	}
 }
@@ -214,13 +223,13 @@ func TestDeclaredRegistrationsAreNotEvicted(t *testing.T) {
 func TestLeasesOutlastAStall(t *testing.T) {
 	const began, hour = 1000, 3_600_000
 	e := New(Options{})
-	applyAt(e, began, "SET", RegistriesPrefix+"proxy1", "/app/[cart]/", "PX", "10000")
-	wantTTL := map[string]int{ // remaining milliseconds after the stall
+	applyAtMillis(e, began, "SET", RegistriesPrefix+"proxy1", "/app/[cart]/", "PX", "10000")
+	wantTTL := map[string]int{ // remaining milliseconds after the stall, or -2 if the key is gone
 		"/app/servers/a": 30_000, "/app/[cart]/a": 30_000, "/pingd/options/app/servers/a": 30_000, "/pingd/nodes/h1": 30_000,
 		"/pingd/sessions/s": -2, "lock": -2,
 	}
 	for key := range wantTTL {
-		applyAt(e, began, "SET", key, "x", "PX", "30000")
+		applyAtMillis(e, began, "SET", key, "x", "PX", "30000")
 	}
 	read := func(words ...string) string {
 		var out Replies
@@ -241,7 +250,7 @@ func TestLeasesOutlastAStall(t *testing.T) {
 
 	e.Apply(Stamp{UnixMilli: began, Level: 1}, e.LeaseExtensions(began+hour), &Replies{})
 	for key, ttl := range wantTTL {
-		if got, want := applyAt(e, began+hour, "PTTL", key), fmt.Sprintf(":%d\r\n", ttl); got != want {
+		if got, want := applyAtMillis(e, began+hour, "PTTL", key), fmt.Sprintf(":%d\r\n", ttl); got != want {
 			t.Errorf("after the stall, PTTL %s is %q, want %q", key, got, want)
 		}
 	}

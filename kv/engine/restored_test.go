@@ -10,7 +10,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// readInScripts are more templates of commands whose replies a script may store.
+// readInScripts are templates for generator.command, separated by | or a newline. Their replies
+// could reveal how a value is laid out in memory, or the history of a node, and a script may store
+// them.
 const readInScripts = `MEMORY USAGE l1|MEMORY USAGE s1|MEMORY USAGE z1|MEMORY USAGE ha|MEMORY USAGE a|SCAN 0 COUNT 3|RANDOMKEY|DBSIZE|HSCAN ha 0 COUNT 5|SSCAN s1 0 COUNT 5|ZSCAN z1 0 COUNT 4
 HRANDFIELD ha|HRANDFIELD ha -5 WITHVALUES|SRANDMEMBER s1|SRANDMEMBER s1 -4|SRANDMEMBER s1 3|SPOP s1|SPOP s1 2|ZRANDMEMBER z1|ZRANDMEMBER z1 3|DUMP l1|DUMP s1|DUMP z1|DUMP ha
 PINGD.VERSION a|PINGD.REMOVED a|PINGD.SIZES|OBJECT IDLETIME a|OBJECT FREQ a|OBJECT REFCOUNT a|PTTL a|TIME|APPEND k v|INCRBYFLOAT k v`
@@ -35,6 +37,7 @@ func (g generator) bulkAddCommand() []string {
 // the other. A script may store the reply of a command, so that reply must not depend on the
 // history of the engine or of a value.
 func TestScriptsAgreeAfterRestore(t *testing.T) {
+	// The script runs the command in its arguments, and returns the reply as text.
 	const source = `local r = redis.pcall(unpack(ARGV)) return type(r) == 'table' and cjson.encode(r) or tostring(r)`
 	g := generator{rand.New(rand.NewSource(1))}
 	list := slices.Concat(templates, containerTemplates)
@@ -78,10 +81,10 @@ func TestEmptyStringsAfterRestore(t *testing.T) {
 	for _, create := range [][]string{{"SET", "k", ""}, {"APPEND", "k", ""}} {
 		for _, change := range [][]string{{"INCRBYFLOAT", "k", "1"}, {"INCR", "k"}, {"APPEND", "k", ""}, {"SETRANGE", "k", "0", ""}} {
 			a, b := New(Options{}), New(Options{})
-			applyAt(a, 1, create...)
-			applyAt(a, 1, "APPEND", "k", "")
+			applyAtMillis(a, 1, create...)
+			applyAtMillis(a, 1, "APPEND", "k", "")
 			restoreFrom(t, b, a)
-			if x, y := applyAt(a, 1, change...), applyAt(b, 1, change...); x != y || a.Digest() != b.Digest() {
+			if x, y := applyAtMillis(a, 1, change...), applyAtMillis(b, 1, change...); x != y || a.Digest() != b.Digest() {
 				t.Errorf("%q after %q: %q, from a snapshot %q", change, create, x, y)
 			}
 		}

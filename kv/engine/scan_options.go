@@ -8,6 +8,11 @@ import (
 	"pingd/kv/engine/keyspace"
 )
 
+const (
+	defaultScanCount = 10      // as in Redis
+	maxScanCount     = 1 << 20 // a larger COUNT is reduced to this
+)
+
 // scanOptions are the options of SCAN, HSCAN, SSCAN and ZSCAN.
 type scanOptions struct {
 	Count int
@@ -22,8 +27,9 @@ func isNoScores(arg []byte) bool { return isWord(arg, "NOSCORES") }
 
 // parseScan parses the options from argument i on. Only SCAN, which sets withType, accepts TYPE.
 func (c *Call) parseScan(i int, withType bool) (o scanOptions, ok bool) {
-	o.Count = 10
+	o.Count = defaultScanCount
 	for ; i < len(c.Args); i += 2 {
+		// Each of these two options is unknown in log entries from before its introduction.
 		noValues := isWord(c.Args[i], "NOVALUES") && c.Spec.Name == "hscan" && (!c.Writes || c.Level >= fieldExpiryLevel)
 		noScores := isNoScores(c.Args[i]) && c.Spec.Name == "zscan" && c.Level >= redis8Level
 		if noValues || noScores {
@@ -42,7 +48,7 @@ func (c *Call) parseScan(i int, withType bool) (o scanOptions, ok bool) {
 				c.Fail(msgSyntax)
 				return o, false
 			}
-			o.Count = int(min(n, 1<<20))
+			o.Count = int(min(n, maxScanCount))
 		case !last && isWord(c.Args[i], "MATCH"):
 			o.Match = c.Args[i+1]
 			if string(o.Match) == "*" {

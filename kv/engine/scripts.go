@@ -12,10 +12,10 @@ import (
 )
 
 var scriptCommands = commandFuncs{
-	"eval":          func(c *Call) { eval(c, false, false) },
-	"eval_ro":       func(c *Call) { eval(c, false, true) },
-	"evalsha":       func(c *Call) { eval(c, true, false) },
-	"evalsha_ro":    func(c *Call) { eval(c, true, true) },
+	"eval":          func(c *Call) { eval(c, false /* bySHA */, false /* readOnly */) },
+	"eval_ro":       func(c *Call) { eval(c, false /* bySHA */, true /* readOnly */) },
+	"evalsha":       func(c *Call) { eval(c, true /* bySHA */, false /* readOnly */) },
+	"evalsha_ro":    func(c *Call) { eval(c, true /* bySHA */, true /* readOnly */) },
 	"script|exists": cmdScriptExists,
 	"script|show":   cmdScriptShow,
 	"script|flush":  cmdScriptFlush,
@@ -56,7 +56,8 @@ func eval(c *Call, bySHA, readOnly bool) {
 	if !bySHA && c.Writes {
 		c.Store.Scripts.Add(sum, source)
 	}
-	host := c.newScriptHost(flags, len(body) < len(source), readOnly)
+	hasShebang := len(body) < len(source)
+	host := c.newScriptHost(flags, hasShebang, readOnly)
 	if host == nil {
 		return
 	}
@@ -191,7 +192,8 @@ type scriptHost struct {
 	before struct{ steps, bytes int64 } // the meter when the script began
 }
 
-// Permits implements lua.Host.
+// Permits implements lua.Host, for redis.acl_check_cmd. It reports whether the user may run a
+// command, and whether the command exists.
 func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 	cmd := spec.Find(args)
 	if cmd != nil && cmd.Level >= accessLevel && cmd.Level > h.call.Level { // 0.2 does not know the command
@@ -206,8 +208,9 @@ func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 	return cmd.ArityOK(len(args)) && h.user.Check(cmd, args).Reason == acl.Permitted, true
 }
 
-// Stop implements lua.Host. A script in a log entry may be killed on one node alone only if it
-// neither reads nor changes data (isolated), and its reply is not stored by ONCE.
+// Stop implements lua.Host. The interpreter calls it every few milliseconds, and it returns true to
+// kill the script. A script in a log entry may be killed on one node alone only if it neither reads
+// nor changes data (isolated), and its reply is not stored by ONCE.
 func (h *scriptHost) Stop(isolated bool) bool {
 	c := h.call
 	c.meter.readTurn.takeIfLarge(largeRead) // a script that has run this long may allocate a lot
@@ -238,7 +241,8 @@ const scriptReplyMax = 128 << 20
 // workSteps is the number of steps that correspond to one unit of Call.work.
 const workSteps = 10
 
-// Command implements lua.Host.
+// Command implements lua.Host. It runs one redis.call, and builds the reply in the unused space
+// after the client's reply.
 func (h *scriptHost) Command(args [][]byte, proto uint8) (reply []byte, cost lua.Cost) {
 	c := h.call
 	outer := c.Writer // its size limit applies to the client's reply
@@ -284,6 +288,8 @@ func (h *scriptHost) reportCaughtError(reply []byte) {
 
 // checkCommand returns the error reply if the script may not run a command, and otherwise "".
 func (h *scriptHost) checkCommand(cmd *spec.Command, args [][]byte) string {
+	// PUBLISH counts as a write, except in log entries before scriptLevel.
+	publishWrites := !h.call.Writes || h.call.Level >= scriptLevel
 	switch {
 	case cmd == nil || cmd.Level > h.call.Level: // reply as an older release would
 		return "ERR Unknown Redis command called from script"
@@ -293,7 +299,7 @@ func (h *scriptHost) checkCommand(cmd *spec.Command, args [][]byte) string {
 		return msgNotFromScript
 	case h.user != nil && h.user.Check(cmd, args).Reason != acl.Permitted:
 		return h.user.Check(cmd, args).InScript()
-	case h.readOnly && (cmd.Writes() || (cmd.Name == "publish" && (!h.call.Writes || h.call.Level >= scriptLevel))):
+	case h.readOnly && (cmd.Writes() || (cmd.Name == "publish" && publishWrites)):
 		return "ERR Write commands are not allowed from read-only scripts."
 	case !Runs(cmd) && !emulatedCommands[cmd.Name] && !isDebugProtocol(cmd, args):
 		return msgNotFromScript
@@ -328,7 +334,7 @@ func (h *scriptHost) runEmulated(cmd *spec.Command, args [][]byte) bool {
 	case "publish": // replies with 0, because the number of receivers differs between replicas
 		c.meter.bytes += int64(eventBytes + len(args[1]) + len(args[2]))
 		if c.messages != nil {
-			*c.messages = append(*c.messages, Message{bytes.Clone(args[1]), bytes.Clone(args[2])})
+			*c.messages = append(*c.messages, Message{Channel: bytes.Clone(args[1]), Payload: bytes.Clone(args[2])})
 		}
 		c.Int(0)
 	case "ping":

@@ -66,14 +66,15 @@ func (h *scriptHost) beginCommand() (replyLimit int) {
 // interpreter puts short arguments in one allocation, which a single key keeps alive.
 const keptArguments = 1024
 
-// endCommand returns the cost of the command that the script has just run.
+// endCommand returns the cost of the command that the script has just run, which is the amount by
+// which the meter is now ahead of the interpreter's count.
 func (h *scriptHost) endCommand(cmd *spec.Command, args [][]byte) lua.Cost {
 	c, m := h.call, &h.call.meter
 	if !m.hasBudget() {
 		return lua.Cost{Steps: c.work * workSteps}
 	}
 	if c.TooLarge() {
-		if m.remaining().Bytes/replyCopies < scriptReplyMax {
+		if m.remaining().Bytes/replyCopies < scriptReplyMax { // the budget was the tighter limit
 			c.abort(msgMemory)
 		}
 		c.charge(int(m.Steps / 4)) // the command may have gone through a value of any size
@@ -87,7 +88,7 @@ func (h *scriptHost) endCommand(cmd *spec.Command, args [][]byte) lua.Cost {
 }
 
 // runFunction runs function i of a library. It also charges for loading the library, unless this
-// log entry has already paid for that.
+// log entry has already paid for that and the function has left the library's state unchanged.
 func (h *scriptHost) runFunction(lib *lua.Library, i int, call lua.Call) {
 	c := h.call
 	first := c.chargeCompilation(lib, len(lib.Source))

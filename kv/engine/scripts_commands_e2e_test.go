@@ -71,7 +71,7 @@ func TestScriptCommandsLikeRedis(t *testing.T) {
 		{"EVAL", "return 9007199254740993", "0"},
 		{"EVAL", "return {1e100, -1e100, 0/0}", "0"},
 	} {
-		got := applyAt(e, 1_000_000, words...)
+		got := applyAtMillis(e, 1_000_000, words...)
 		if want := server.do(t, words...); got != want {
 			t.Errorf("%q\n got %.300q\nwant %.300q", words, got, want)
 		}
@@ -125,7 +125,7 @@ func TestScriptRepliesLikeRedis(t *testing.T) {
 		} {
 			for _, setup := range []string{"", "redis.setresp(3) "} {
 				words := []string{"EVAL", setup + "return " + body, "0"}
-				got := apply(e, 1_000_000, proto, 0, words...)
+				got := apply(e, 1_000_000, proto, 0 /* db */, words...)
 				if want := server.do(t, words...); got != want {
 					t.Errorf("RESP%d %q\n got %.300q\nwant %.300q", proto, words[1], got, want)
 				}

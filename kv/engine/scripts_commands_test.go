@@ -8,7 +8,7 @@ import (
 )
 
 // TestScriptsFindNoCommandOfAHigherLevel checks that a script gets the same error from releases
-// that know a command and from releases that do not.
+// that know a command and from releases that do not. LPUSH is newer than log format version 2.
 func TestScriptsFindNoCommandOfAHigherLevel(t *testing.T) {
 	h := scriptHost{call: &Call{Level: 2}}
 	refuse := func(words ...string) string { return h.checkCommand(spec.Find(args(words...)), args(words...)) }

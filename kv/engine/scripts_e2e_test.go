@@ -20,7 +20,7 @@ func TestScriptsLikeRedis(t *testing.T) {
 			if rest == "" {
 				words = append(words, "0")
 			}
-			got := apply(e, 1_000_000, proto[0]-'0', 0, words...)
+			got := apply(e, 1_000_000, proto[0]-'0' /* RESP version */, 0 /* db */, words...)
 			if want := server.do(t, words...); got != want {
 				t.Errorf("RESP%s %s\n got %q\nwant %q", proto, line, got, want)
 			}

@@ -28,13 +28,13 @@ func TestScriptLibrariesLikeRedis(t *testing.T) {
 		p := grammarWriter{rand.New(rand.NewSource(seed)), grammar}
 		script := luaStart + p.expand("block", 0) + "\n" + luaEnd
 		call := []string{"EVAL", script, "0"}
-		if seed%4 == 0 {
+		if seed%4 == 0 { // run every fourth program as a function instead of a script
 			library := "#!lua name=l\nredis.register_function('f', function(KEYS, ARGV) " + script + " end)"
-			applyAt(e, 1_000_000, "FUNCTION", "LOAD", "REPLACE", library)
+			applyAtMillis(e, 1_000_000, "FUNCTION", "LOAD", "REPLACE", library)
 			server.do(t, "FUNCTION", "LOAD", "REPLACE", library)
 			call = []string{"FCALL", "f", "0"}
 		}
-		got := applyAt(e, 1_000_000, call...)
+		got := applyAtMillis(e, 1_000_000, call...)
 		if want := server.do(t, call...); normalizeScriptReply(got) != normalizeScriptReply(want) && !knownDifference(got, want) {
 			t.Errorf("-scripts.seed=%d\n%s\n got %q\nwant %q", seed, script, got, want)
 		}
@@ -82,8 +82,11 @@ func parseGrammar(text string) map[string]*rule {
 // placeholder matches a reference to a grammar symbol in a template.
 var placeholder = regexp.MustCompile(`@[a-z]+`)
 
+// maxProgramDepth is the depth from which expand prefers templates without placeholders, so that
+// programs end.
 const maxProgramDepth = 9
 
+// expand picks a random template of a symbol, and expands the placeholders in it.
 func (p grammarWriter) expand(kind string, depth int) string {
 	r := p.grammar[kind]
 	list := r.all
@@ -120,7 +123,9 @@ local g = function(a, b) return b, a end
 
 const luaEnd = `put(n, m, s, r, b, t, u) return out`
 
-// luaGrammar has a grammar symbol and one template for it on each line.
+// luaGrammar has a grammar symbol and one template for it on each line. @name stands for another
+// symbol, and repeating a line makes it more likely. The symbol wrong has expressions that are
+// meant to fail, and lib has calls of the standard libraries.
 const luaGrammar = `
 block @stat
 block @stat @block

@@ -13,7 +13,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// scriptGenerator makes random scripts.
+// scriptGenerator makes random Lua scripts. They use the variables a, b, c and t and the functions
+// f and S, which the prologue in TestRandomScriptsLikeRedis defines. S converts a value to a string
+// without an address. A depth argument limits the nesting.
 type scriptGenerator struct{ generator }
 
 func (p scriptGenerator) expr(depth int) string {
@@ -118,13 +120,13 @@ local function f(x, y) return y, x end local a, b, c, t, r = 1, 'two', {3}, {4, 
 		}
 		source += "r[#r + 1] = S(a) .. ' ' .. S(b) .. ' ' .. S(c) .. ' ' .. #t for k, v in ipairs(t) do r[#r + 1] = S(v) end return r"
 		call := []string{"EVAL", prologue + source, "0", "arg", "2"}
-		if i%3 == 0 {
+		if i%3 == 0 { // run every third script as a function
 			library := "#!lua name=l\n" + prologue + "redis.register_function('f', function(...) " + source + " end)"
-			applyAt(e, 1000, "FUNCTION", "LOAD", "REPLACE", library)
+			applyAtMillis(e, 1000, "FUNCTION", "LOAD", "REPLACE", library)
 			server.do(t, "FUNCTION", "LOAD", "REPLACE", library)
 			call[0], call[1] = "FCALL", "f"
 		}
-		got, want := applyAt(e, 1000, call...), server.do(t, call...)
+		got, want := applyAtMillis(e, 1000, call...), server.do(t, call...)
 		if normalizeScriptReply(got) != normalizeScriptReply(want) {
 			t.Errorf("%s of %s\n got %.300q\nwant %.300q", call[0], prologue+source, got, want)
 			failed++
@@ -158,7 +160,7 @@ func TestSyntaxErrorsLikeRedis(t *testing.T) {
 	p := scriptGenerator{generator{rand.New(rand.NewSource(1))}}
 	for range 1500 {
 		source := p.almostValidScript()
-		if got, want := applyAt(e, 1000, "SCRIPT", "LOAD", source), server.do(t, "SCRIPT", "LOAD", source); got != want {
+		if got, want := applyAtMillis(e, 1000, "SCRIPT", "LOAD", source), server.do(t, "SCRIPT", "LOAD", source); got != want {
 			t.Fatalf("%q\n got %.300q\nwant %.300q", source, got, want)
 		}
 	}

@@ -20,7 +20,8 @@ func (k *killingObserver) Working(started *ScriptRun, mayEnd bool) bool {
 }
 
 // A script in the log can be killed only if it cannot have read or changed data, because it keeps
-// running on the other nodes.
+// running on the other nodes. The first four scripts provably use no data, and are killed. The
+// others might, and must run to their end.
 func TestScriptIsKilledOnlyIfReplicasStayEqual(t *testing.T) {
 	const killed, longLoop = "-ERR Script killed by user with SCRIPT KILL.", " for i = 1, 200000 do end return 1"
 	k := &killingObserver{}
@@ -38,11 +39,11 @@ func TestScriptIsKilledOnlyIfReplicasStayEqual(t *testing.T) {
 		{"local r = _G['re' .. 'dis']" + longLoop, ":1\r\n"},
 		{"loadstring('x = 1')" + longLoop, ":1\r\n"},
 	} {
-		if got := applyAt(e, 1000, "EVAL", c.source, "0"); !strings.HasPrefix(got, c.want) {
+		if got := applyAtMillis(e, 1000, "EVAL", c.source, "0"); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s: %q", c.source, got)
 		}
 	}
-	if got := applyAt(e, 1000, "ONCE", "t", "1000", "EVAL", longLoop, "0"); got != ":1\r\n" {
+	if got := applyAtMillis(e, 1000, "ONCE", "t", "1000", "EVAL", longLoop, "0"); got != ":1\r\n" {
 		t.Errorf("with a reply that is kept: %q", got)
 	}
 	var out Replies

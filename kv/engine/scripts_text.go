@@ -38,11 +38,13 @@ func (e *Engine) programOf(cmd *spec.Command, args [][]byte) (p scriptProgram) {
 		e.store.RLock()
 		defer e.store.RUnlock()
 		if lib, i := e.store.Functions.Find(string(args[1])); lib != nil {
-			p = scriptProgram{[]byte(lib.Source), lib.Functions[i].Flags, true}
+			p = scriptProgram{source: []byte(lib.Source), flags: lib.Functions[i].Flags, declared: true}
 		}
 		return p
 	}
 	flags, body, _ := parseShebang(p.source)
+	// The body is shorter than the source exactly if there is a shebang line, which declares the
+	// flags.
 	p.flags, p.declared = flags, len(body) < len(p.source)
 	return p
 }
@@ -66,7 +68,9 @@ func (e *Engine) ScriptWrites(cmd *spec.Command, args [][]byte) bool {
 	return mentionsCommand(p.source, spec.Write) || computedCall.Match(p.source)
 }
 
-// mayGrow reports whether a script may run a command that needs more memory.
+// mayGrow reports whether a script may run a command that needs more memory. Scripts with the flag
+// no-writes or allow-oom are exempt. Any other script with declared flags is assumed to need
+// memory, as in Redis.
 func (p scriptProgram) mayGrow() bool {
 	return p.flags&(lua.NoWrites|lua.AllowOOM) == 0 && (p.declared || mentionsCommand(p.source, spec.DenyOOM))
 }

@@ -120,7 +120,7 @@ func cmdSMove(c *Call) {
 	c.Int(1)
 }
 
-// cmdSPop implements SPOP key [count].
+// cmdSPop implements SPOP key [count]. count is -1 if it was not given.
 func cmdSPop(c *Call) {
 	count, ok := c.argPopCount(func() { c.Fail(msgSyntax) })
 	if !ok {
@@ -177,7 +177,7 @@ func cmdSRandMember(c *Call) {
 	count := int64(1)
 	if len(c.Args) == 3 {
 		var ok bool
-		if count, _, ok = c.argRandomCount(""); !ok {
+		if count, _, ok = c.argRandomCount("" /* no WITH option */); !ok {
 			return
 		}
 	}
@@ -232,7 +232,8 @@ func viewSetOperands(c *Call, keys [][]byte) ([]setOperand, bool) {
 }
 
 // unionOf, differenceOf and intersectionOf call emit for each member of the result until emit
-// returns false.
+// returns false. Their callbacks have the form "skip || emit(m)", which continues the iteration
+// after a skipped member.
 func unionOf(sets []setOperand, emit func(m []byte) bool) {
 	seen := value.NewSet()
 	for _, s := range sets {

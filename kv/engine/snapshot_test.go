@@ -16,8 +16,8 @@ import (
 	"pingd/kv/spec"
 )
 
-// resp2 is the protocol version that these tests pass to apply.
-const resp2 = 2
+// These are the protocol versions that tests pass to apply.
+const resp2, resp3 = 2, 3
 
 // randomBatch returns n random commands.
 func randomBatch(g generator, n int) []Command {
@@ -199,9 +199,11 @@ func (w *hookWriter) Write(p []byte) (int, error) {
 	return w.Buffer.Write(p)
 }
 
+// Only one snapshot is open at a time: a new snapshot closes the previous one. Closing twice is
+// harmless.
 func TestSnapshotClosed(t *testing.T) {
 	e := New(Options{})
-	applyAt(e, 1, "SET", "a", "1")
+	applyAtMillis(e, 1, "SET", "a", "1")
 	first, second := e.Snapshot(), e.Snapshot()
 	var buf bytes.Buffer
 	if _, err := first.WriteTo(&buf); !errors.Is(err, ErrSnapshotClosed) {
@@ -283,12 +285,13 @@ func FuzzRestore(f *testing.F) {
 		restored := New(Options{})
 		if restored.Restore(bytes.NewReader(data)) == nil {
 			restored.Digest()
-			applyAt(restored, 1<<40, "KEYS", "*")
+			applyAtMillis(restored, 1<<40, "KEYS", "*")
 		}
 	})
 }
 
-// FuzzApply applies arbitrary commands.
+// FuzzApply runs an arbitrary command twice, then in a transaction, and then as a read. Each run
+// must give one reply, without a panic. Zero bytes separate the arguments in the input.
 func FuzzApply(f *testing.F) {
 	g := generator{rand.New(rand.NewSource(3))}
 	for range 200 {
@@ -329,6 +332,8 @@ func BenchmarkApplyIncr(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/64, "ns/incr")
 }
 
+// newEngineWithKeys returns an engine with the string keys key:0 to key:n-1. n is a multiple of
+// 100.
 func newEngineWithKeys(n int) *Engine {
 	e := New(Options{})
 	var out Replies

@@ -12,13 +12,17 @@ import (
 
 // sortOptions are the options of SORT.
 type sortOptions struct {
-	by            []byte
-	unsorted      bool // BY a pattern without *: the elements keep their order
+	// the pattern of BY, or nil
+	by       []byte
+	unsorted bool // BY a pattern without *: the elements keep their order
+	// LIMIT; a negative count means no limit
 	offset, count int64
-	gets          [][]byte
-	descending    bool
-	alphabetic    bool
-	store         []byte
+	// the patterns of GET
+	gets       [][]byte
+	descending bool
+	alphabetic bool
+	// the destination key, or nil
+	store []byte
 }
 
 // cmdSort implements SORT key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]]
@@ -120,7 +124,8 @@ func sortedElements(c *Call, o *sortOptions) ([][]byte, bool) {
 			return true
 		})
 	}
-	if _, isSet := valueOf(ent).(*value.Set); isSet && o.unsorted && (o.store != nil || c.inScript) {
+	_, isSet := valueOf(ent).(*value.Set)
+	if isSet && o.unsorted && (o.store != nil || c.inScript) {
 		// As in Redis, a result that is stored or passed to a script must not depend on the
 		// internal order of a set.
 		o.unsorted = false

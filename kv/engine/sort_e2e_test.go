@@ -40,7 +40,7 @@ func TestSortLikeRedis(t *testing.T) {
 		{"SORT", "none", "STORE", "to"},
 		{"EXISTS", "to"},
 	} {
-		got := applyAt(e, 1000, words...)
+		got := applyAtMillis(e, 1000, words...)
 		if want := server.do(t, words...); got != want {
 			t.Errorf("%q: got %q, want %q", words, got, want)
 		}

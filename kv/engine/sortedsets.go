@@ -11,20 +11,20 @@ import (
 )
 
 var sortedSetCommands = commandFuncs{
-	"bzmpop":      func(c *Call) { popMany(c, 2, popScoredKey) },
+	"bzmpop":      func(c *Call) { popMany(c, 2 /* index of numkeys */, popScoredKey) },
 	"bzpopmax":    func(c *Call) { popFirstSorted(c, highest) },
 	"bzpopmin":    func(c *Call) { popFirstSorted(c, lowest) },
 	"zadd":        cmdZAdd,
 	"zcard":       cmdZCard,
 	"zincrby":     cmdZIncrBy,
-	"zmpop":       func(c *Call) { popMany(c, 1, popScoredKey) },
+	"zmpop":       func(c *Call) { popMany(c, 1 /* index of numkeys */, popScoredKey) },
 	"zmscore":     cmdZMScore,
 	"zpopmax":     func(c *Call) { popScored(c, highest) },
 	"zpopmin":     func(c *Call) { popScored(c, lowest) },
 	"zrandmember": cmdZRandMember,
-	"zrank":       func(c *Call) { replyRank(c, false) },
+	"zrank":       func(c *Call) { replyRank(c, false /* reverse */) },
 	"zrem":        cmdZRem,
-	"zrevrank":    func(c *Call) { replyRank(c, true) },
+	"zrevrank":    func(c *Call) { replyRank(c, true /* reverse */) },
 	"zscan":       cmdZScan,
 	"zscore":      cmdZScore,
 }
@@ -97,6 +97,8 @@ func addScored(c *Call, pairs [][]byte, o zaddOptions) {
 	}
 	change := func(z *value.SortedSet) bool {
 		for i, score := range scores {
+			// The callback gets the member's current score, and returns the new score and whether
+			// to store it.
 			isNew := z.Update(pairs[2*i+1], func(old float64, has bool) (float64, bool) {
 				if o.incr && has {
 					score += old
@@ -161,12 +163,14 @@ func strtod(b []byte) (f float64, inRange, ok bool) {
 	case strings.Contains(s, "_"):
 		return 0, false, false
 	case strings.HasPrefix(digits, "0x") && !strings.Contains(s, "p"):
-		s += "p0"
+		s += "p0" // Go requires an exponent in a hexadecimal float
 	}
 	f, err := strconv.ParseFloat(s, 64)
 	if errors.Is(err, strconv.ErrRange) {
 		return f, false, true
 	}
+	// Go does not report an underflow. It shows as a result of 0 although the mantissa has other
+	// digits.
 	mantissa, _, _ := strings.Cut(digits, "e")
 	return f, f != 0 || !strings.ContainsAny(mantissa, "123456789"), err == nil
 }
@@ -320,7 +324,9 @@ func randomRank(c *Call, z *value.SortedSet) int { return int(c.Random() % uint6
 // replyScannedScore replies with a score for ZSCAN, which is a string even in RESP3. Like Redis, it
 // writes all digits of an integer if the set is small.
 func (c *Call) replyScannedScore(z *value.SortedSet, score float64) {
-	if n := int64(score); z.Encoding() == "listpack" && float64(n) == score && n > -1<<62 && n < 1<<62 {
+	n := int64(score)
+	isInteger := float64(n) == score && n > -1<<62 && n < 1<<62
+	if isInteger && z.Encoding() == "listpack" {
 		c.Bulk(strconv.AppendInt(nil, n, 10))
 		return
 	}
@@ -343,7 +349,7 @@ func beginMembers(c *Call, n int, scores bool) memberWriter {
 		n *= 2
 	}
 	c.Array(n)
-	return memberWriter{c, scores}
+	return memberWriter{call: c, scores: scores}
 }
 
 func (p memberWriter) add(name []byte, score float64) {

@@ -7,6 +7,7 @@ import (
 	"pingd/kv/spec"
 )
 
+// In sortedSetCombineCommands, the last argument of combineCommand is the index of numkeys.
 var sortedSetCombineCommands = commandFuncs{
 	"zdiff":       func(c *Call) { combineCommand(c, differenceOfScored, 1) },
 	"zdiffstore":  func(c *Call) { combineCommand(c, differenceOfScored, 2) },
@@ -216,31 +217,32 @@ func differenceOfScored(c *Call, list []zsetOperand, _ aggregate) *value.SortedS
 }
 
 // combineCommand implements ZUNION numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE
-// SUM|MIN|MAX|COUNT] [WITHSCORES], as well as ZINTER, ZDIFF and the STORE variants. i is the index
-// of numkeys, which is 2 if a destination precedes it.
-func combineCommand(c *Call, combine func(*Call, []zsetOperand, aggregate) *value.SortedSet, i int) {
-	list, rest, ok := argZSetOperands(c, i)
+// SUM|MIN|MAX|COUNT] [WITHSCORES], as well as ZINTER, ZDIFF and the STORE variants. numKeysAt is
+// the index of numkeys, which is 2 if a destination precedes it.
+func combineCommand(c *Call, combine func(*Call, []zsetOperand, aggregate) *value.SortedSet, numKeysAt int) {
+	list, rest, ok := argZSetOperands(c, numKeysAt)
 	if !ok {
 		return
 	}
-	join, scores, ok := parseCombineOptions(c, list, rest, i == 2)
+	store := numKeysAt == 2
+	join, scores, ok := parseCombineOptions(c, list, rest, store)
 	if !ok {
 		return
 	}
 	result := combine(c, list, join)
-	if i == 2 {
+	if store {
 		storeResult(c, c.Args[1], result, c.Spec.Name)
 		return
 	}
-	p := beginMembers(c, result.Len(), scores)
+	members := beginMembers(c, result.Len(), scores)
 	result.Each(0, func(name []byte, score float64) bool {
-		p.add(name, score)
+		members.add(name, score)
 		return !c.TooLarge()
 	})
 }
 
-// hasAggregateCount reports whether a call contains the words AGGREGATE COUNT. Keys with these
-// names are a harmless false positive.
+// hasAggregateCount reports whether a call contains the words AGGREGATE COUNT, and therefore needs
+// a newer log format version. Keys with these names are a harmless false positive.
 func hasAggregateCount(_ *spec.Command, args [][]byte) bool {
 	for i, arg := range args[1:] {
 		if isWord(arg, "COUNT") && isWord(args[i], "AGGREGATE") {

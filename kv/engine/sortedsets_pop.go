@@ -12,22 +12,22 @@ const (
 	highest zsetEnd = true
 )
 
-func (e zsetEnd) event() string {
-	if e == highest {
+func (end zsetEnd) event() string {
+	if end == highest {
 		return "zpopmax"
 	}
 	return "zpopmin"
 }
 
 // pop removes count members from this end of z and calls reply with each.
-func (e zsetEnd) pop(z *value.SortedSet, count int, reply func(name []byte, score float64)) {
+func (end zsetEnd) pop(z *value.SortedSet, count int, reply func(name []byte, score float64)) {
 	left := count
 	step := func(name []byte, score float64) bool {
 		reply(name, score)
 		left--
 		return left > 0
 	}
-	if e == highest {
+	if end == highest {
 		z.EachBack(z.Len()-1, step)
 		z.DeleteRange(z.Len()-count, z.Len())
 	} else {
@@ -44,7 +44,7 @@ func (c *Call) requireRemoval(z *value.SortedSet, count int64) {
 }
 
 // popScored implements ZPOPMIN and ZPOPMAX key [count].
-func popScored(c *Call, e zsetEnd) {
+func popScored(c *Call, end zsetEnd) {
 	if len(c.Args) > 3 {
 		c.Fail(msgSyntax)
 		return
@@ -63,17 +63,17 @@ func popScored(c *Call, e zsetEnd) {
 		c.Array(0)
 	default:
 		c.requireRemoval(z, count)
-		edit(c, c.Args[1], e.event(), func(z *value.SortedSet) bool {
+		edit(c, c.Args[1], end.event(), func(z *value.SortedSet) bool {
 			n := int(min(count, int64(z.Len())))
 			if len(c.Args) == 2 { // one flat pair, also in RESP3
 				c.Array(2)
-				e.pop(z, 1, func(name []byte, score float64) {
+				end.pop(z, 1, func(name []byte, score float64) {
 					c.Bulk(name)
 					c.Double(score)
 				})
 				return true
 			}
-			e.pop(z, n, beginMembers(c, n, true).add)
+			end.pop(z, n, beginMembers(c, n, true /* scores */).add)
 			return true
 		})
 	}
@@ -81,7 +81,7 @@ func popScored(c *Call, e zsetEnd) {
 
 // popFirstSorted implements BZPOPMIN and BZPOPMAX key [key ...] timeout, without blocking. It pops
 // a member from the first sorted set that exists.
-func popFirstSorted(c *Call, e zsetEnd) {
+func popFirstSorted(c *Call, end zsetEnd) {
 	if !c.argTimeout(len(c.Args) - 1) {
 		return
 	}
@@ -91,10 +91,10 @@ func popFirstSorted(c *Call, e zsetEnd) {
 			return
 		}
 		if z != nil {
-			edit(c, key, e.event(), func(z *value.SortedSet) bool {
+			edit(c, key, end.event(), func(z *value.SortedSet) bool {
 				c.Array(3)
 				c.Bulk(key)
-				e.pop(z, 1, func(name []byte, score float64) {
+				end.pop(z, 1, func(name []byte, score float64) {
 					c.Bulk(name)
 					c.Double(score)
 				})
@@ -106,20 +106,21 @@ func popFirstSorted(c *Call, e zsetEnd) {
 	c.NullArray()
 }
 
-// popScoredKey is the step of ZMPOP for one key.
+// popScoredKey is the step of ZMPOP for one key. where is the argument MIN or MAX. If the key
+// exists, popScoredKey replies with up to count members and found is true.
 func popScoredKey(c *Call, key, where []byte, count int64) (found, ok bool) {
 	z, ok := view[*value.SortedSet](c, key)
 	if z == nil {
 		return false, ok
 	}
 	c.requireRemoval(z, count)
-	e := zsetEnd(isWord(where, "MAX"))
-	edit(c, key, e.event(), func(z *value.SortedSet) bool {
+	end := zsetEnd(isWord(where, "MAX"))
+	edit(c, key, end.event(), func(z *value.SortedSet) bool {
 		n := int(min(count, int64(z.Len())))
 		c.Array(2)
 		c.Bulk(key)
 		c.Array(n)
-		e.pop(z, n, func(name []byte, score float64) {
+		end.pop(z, n, func(name []byte, score float64) {
 			c.Array(2)
 			c.Bulk(name)
 			c.Double(score)

@@ -7,6 +7,8 @@ import (
 	"pingd/kv/engine/value"
 )
 
+// sortedSetRangeCommands first convert their bounds to a range of ranks, in which rank 0 is the
+// member with the lowest score. The last argument of rangeCommand is the index of the source key.
 var sortedSetRangeCommands = commandFuncs{
 	"zcount":           func(c *Call) { countRange(c, byScore) },
 	"zlexcount":        func(c *Call) { countRange(c, byLex) },
@@ -82,6 +84,7 @@ func scoreBounds(c *Call, low, high []byte) (rankRangeFunc, bool) {
 		return nil, false
 	}
 	return func(z *value.SortedSet) (from, to int) {
+		// Search returns the rank of the first member for which its function is true.
 		from = z.Search(func(_ []byte, score float64) bool {
 			return score > lower.score || (score == lower.score && !lower.exclusive)
 		})
@@ -293,6 +296,6 @@ func rangeCommand(c *Call, r rangeArgs, keyIndex int) {
 		storeResult(c, c.Args[1], result, "zrangestore")
 		return
 	}
-	p := beginMembers(c, n, r.scores)
-	r.each(z, from, n, p.add)
+	members := beginMembers(c, n, r.scores)
+	r.each(z, from, n, members.add)
 }

@@ -14,6 +14,8 @@ import (
 	"pingd/kv/engine/keyspace"
 )
 
+// stateHash returns the hash of e's state, which nodes compare to detect that replicas have
+// diverged. Unlike Engine.Digest, it does not depend on how values are stored.
 func stateHash(t testing.TB, e *Engine) keyspace.StateHash {
 	t.Helper()
 	frozen := e.Freeze()
@@ -30,7 +32,7 @@ func engineAfter(t *testing.T, commands string) *Engine {
 	t.Helper()
 	e := New(Options{})
 	for line := range strings.SplitSeq(commands, "|") {
-		if reply := applyAt(e, 1000, strings.Fields(line)...); reply[0] == '-' {
+		if reply := applyAtMillis(e, 1000, strings.Fields(line)...); reply[0] == '-' {
 			t.Fatalf("%s: %s", line, reply)
 		}
 	}
@@ -42,7 +44,7 @@ func engineAfter(t *testing.T, commands string) *Engine {
 func TestStateHashOfVersion1(t *testing.T) {
 	e := newEngineWithEachKind()
 	for _, line := range []string{"XADD x 1-1 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g c STREAMS x >", "HPEXPIRE h 9000 FIELDS 1 f"} {
-		apply(e, 2, resp2, 3, strings.Fields(line)...)
+		apply(e, 2, resp2, 3 /* db */, strings.Fields(line)...)
 	}
 	want := keyspace.StateHash{Sum: 0x1b193c6e39d29eb6, Keys: 12}
 	if got := stateHash(t, e); got != want || keyspace.HashVersion != 1 {
@@ -50,7 +52,8 @@ func TestStateHashOfVersion1(t *testing.T) {
 	}
 }
 
-// Both sides of a pair make the same number of changes, so that the version counters alone do not
+// The two command sequences of each pair lead to slightly different states, and must have different
+// hashes. Most pairs make the same number of changes, so that the version counters alone do not
 // distinguish them.
 func TestStateHashSeesEveryDifference(t *testing.T) {
 	const stream = "XADD x 1-1 f v|XADD x 2-1 f v|XGROUP CREATE x g 0|"
@@ -83,10 +86,11 @@ func TestStateHashSeesEveryDifference(t *testing.T) {
 	}
 }
 
+// FUNCTION LOAD and FUNCTION DELEGATE load the same code for operators and for applications.
 func TestStateHashSeesTheOwnerOfALibrary(t *testing.T) {
 	hashAfter := func(subcommand string) keyspace.StateHash {
 		e := New(Options{})
-		wantReply(t, applyAs(e, 6, "", "FUNCTION", subcommand, forwardingLibrary("ops", "f")), "$3\r\nops")
+		wantReply(t, applyAs(e, accessLevel, "", "FUNCTION", subcommand, forwardingLibrary("ops", "f")), "$3\r\nops")
 		return stateHash(t, e)
 	}
 	if hashAfter("LOAD") == hashAfter("DELEGATE") {
@@ -94,6 +98,7 @@ func TestStateHashSeesTheOwnerOfALibrary(t *testing.T) {
 	}
 }
 
+// The two command sequences of each pair lead to the same data in different representations.
 func TestStateHashIgnoresHowValuesAreStored(t *testing.T) {
 	long := strings.Repeat("x", 100) // converts a container to its large form permanently
 	for _, pair := range [][2]string{
@@ -183,11 +188,13 @@ func (w *changingWriter) Write(p []byte) (int, error) {
 	return w.Buffer.Write(p)
 }
 
+// Hashing one large value must pause several times, so that it does not block writes for long, and
+// must stop when a pause returns an error.
 func TestStateHashPausesWithinLargeValues(t *testing.T) {
 	for _, add := range []string{"SETRANGE k %d0 v", "RPUSH k m%d", "SADD k m%d", "HSET k m%d v", "ZADD k 1 m%d", "XADD k 1-%d f v"} {
 		e := New(Options{})
 		for i := range 5000 {
-			applyAt(e, 1, strings.Fields(strings.Replace(add, "%d", strconv.Itoa(200_000+i), 1))...)
+			applyAtMillis(e, 1, strings.Fields(strings.Replace(add, "%d", strconv.Itoa(200_000+i), 1))...)
 		}
 		pauses, stop := 0, errors.New("stop")
 		frozen := e.Freeze()
@@ -222,7 +229,7 @@ func BenchmarkStateHash(b *testing.B) {
 			e := New(Options{})
 			for i := 0; e.Stats().Bytes < 100e6; {
 				for range 1 + min(i/8, 10_000) {
-					applyAt(e, 1, strings.Fields(strings.ReplaceAll(shape.command, "#", strconv.Itoa(i)))...)
+					applyAtMillis(e, 1, strings.Fields(strings.ReplaceAll(shape.command, "#", strconv.Itoa(i)))...)
 					i++
 				}
 			}

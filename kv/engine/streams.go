@@ -8,6 +8,9 @@ import (
 	"pingd/kv/engine/value"
 )
 
+// streamCommands add, read and delete the entries of a stream. Throughout the files for streams, v
+// is the stream and g is a consumer group. v.Last is the last ID that was generated, v.Top() is the
+// ID of the last entry that still exists, and v.Added counts all entries that were ever added.
 var streamCommands = commandFuncs{
 	"xackdel":   cmdXAckDel,
 	"xadd":      cmdXAdd,
@@ -15,8 +18,8 @@ var streamCommands = commandFuncs{
 	"xdel":      cmdXDel,
 	"xdelex":    cmdXDelEX,
 	"xlen":      cmdXLen,
-	"xrange":    func(c *Call) { replyRange(c, c.Args[2], c.Args[3], false) },
-	"xrevrange": func(c *Call) { replyRange(c, c.Args[3], c.Args[2], true) },
+	"xrange":    func(c *Call) { replyRange(c, c.Args[2], c.Args[3], false /* reverse */) },
+	"xrevrange": func(c *Call) { replyRange(c, c.Args[3], c.Args[2], true /* reverse */) },
 	"xsetid":    cmdXSetID,
 	"xtrim":     cmdXTrim,
 }
@@ -25,7 +28,7 @@ const msgStreamID = "ERR Invalid stream ID specified as stream command argument"
 
 // replyStreamID replies with an ID.
 func (c *Call) replyStreamID(id value.StreamID) {
-	var buf [41]byte
+	var buf [2*maxIntDigits + 1]byte // ms-seq
 	c.Bulk(id.AppendText(buf[:0]))
 }
 
@@ -53,7 +56,7 @@ func parseUint(b []byte) (uint64, bool) {
 
 // argStreamID parses argument i as an ID.
 func (c *Call) argStreamID(i int) (id value.StreamID, ok bool) {
-	if id, ok = parseStreamID(c.Args[i], 0); !ok {
+	if id, ok = parseStreamID(c.Args[i], 0 /* default seq */); !ok {
 		c.Fail(msgStreamID)
 	}
 	return id, ok
@@ -112,7 +115,8 @@ type streamTrim struct {
 	minID       value.StreamID
 	approximate bool  // the ~ option: remove only complete blocks of entries, as Redis does
 	limit       int64 // LIMIT; -1 until checkTrim sets the default
-	refs        referencePolicy
+	// KEEPREF, DELREF or ACKED
+	refs referencePolicy
 }
 
 // trimStrategy is MAXLEN, MINID or neither.
@@ -171,7 +175,7 @@ options:
 				c.Fail("ERR The LIMIT argument must be >= 0.")
 				return t, 0, false
 			}
-		case c.Level >= redis8Level && t.refs.parse(arg):
+		case c.Level >= redis8Level && t.refs.parse(arg): // parse has recorded the option
 		default:
 			switch words := other(i); {
 			case words == 0:
@@ -263,14 +267,15 @@ func missingFromFirstBlock(v *value.Stream) int {
 // cmdXAdd implements XADD key [NOMKSTREAM] [KEEPREF|DELREF|ACKED] [IDMPAUTO producer|IDMP producer name]
 // [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value [field value ...].
 func cmdXAdd(c *Call) {
-	a, ok := c.parseXAdd()
+	args, ok := c.parseXAdd()
 	if !ok {
 		return
 	}
 	trimmed := 0
 	add := func(v *value.Stream) bool {
-		c.requireTrim(v, &a.trim)
-		if id, has := v.Producers.Find(a.producer, a.idempotentID, c.Now); has && a.producer != nil {
+		c.requireTrim(v, &args.trim)
+		// A retry of XADD with IDMP gets the ID of the entry that the first attempt added.
+		if id, has := v.Producers.Find(args.producer, args.idempotentID, c.Now); has && args.producer != nil {
 			c.replyStreamID(id)
 			return false
 		}
@@ -278,23 +283,23 @@ func cmdXAdd(c *Call) {
 			c.Fail("ERR The stream has exhausted the last possible ID, unable to add more items")
 			return false
 		}
-		id := a.requested.after(v.Last, c.Now)
+		id := args.requested.after(v.Last, c.Now)
 		if id.Compare(v.Last) <= 0 {
 			c.Fail("ERR The ID specified in XADD is equal or smaller than the target stream top item")
 			return false
 		}
-		v.Append(id, a.fields)
+		v.Append(id, args.fields)
 		v.Last = id
 		v.Added++
-		if a.producer != nil {
-			v.Producers.Add(a.producer, a.idempotentID, id, c.Now)
+		if args.producer != nil {
+			v.Producers.Add(args.producer, args.idempotentID, id, c.Now)
 		}
-		trimmed = a.trim.apply(c, v)
+		trimmed = args.trim.apply(c, v)
 		c.replyStreamID(id)
 		return true
 	}
 	key := c.Args[1]
-	if a.noCreate {
+	if args.noCreate {
 		v, ok := view[*value.Stream](c, key)
 		if !ok {
 			return
@@ -336,6 +341,8 @@ func (c *Call) parseXAdd() (a xaddArgs, ok bool) {
 		if a.requested, ok = c.parseRequestedID(c.Args[at]); !ok {
 			return a, false
 		}
+		// The Redis server that is being copied sends the IDs that it generated, so its commands
+		// are exempt.
 		if a.producer != nil && (a.requested.complete || a.requested.timeOnly) && !c.fromSource {
 			c.Fail("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs")
 			return a, false
@@ -367,35 +374,35 @@ type requestedID struct {
 	timeOnly bool // ms-*
 }
 
-func (c *Call) parseRequestedID(arg []byte) (n requestedID, ok bool) {
+func (c *Call) parseRequestedID(arg []byte) (req requestedID, ok bool) {
 	if string(arg) == "*" {
-		return n, true
+		return req, true
 	}
 	if ms, isTime := bytes.CutSuffix(arg, []byte("-*")); isTime {
-		n.timeOnly = true
-		n.id.MS, ok = parseUint(ms)
+		req.timeOnly = true
+		req.id.MS, ok = parseUint(ms)
 	} else {
-		n.complete = true
-		n.id, ok = parseStreamID(arg, 0)
+		req.complete = true
+		req.id, ok = parseStreamID(arg, 0)
 	}
 	if !ok {
 		c.Fail(msgStreamID)
 	}
-	return n, ok
+	return req, ok
 }
 
 // after returns the ID for the entry that follows last. If no such ID matches the request, the
 // result is not greater than last.
-func (n *requestedID) after(last value.StreamID, now int64) value.StreamID {
+func (req *requestedID) after(last value.StreamID, now int64) value.StreamID {
 	switch {
-	case n.complete:
-		return n.id
-	case n.timeOnly && n.id.MS != last.MS:
-		return n.id
-	case !n.timeOnly && uint64(now) > last.MS:
+	case req.complete:
+		return req.id
+	case req.timeOnly && req.id.MS != last.MS:
+		return req.id
+	case !req.timeOnly && uint64(now) > last.MS:
 		return value.StreamID{MS: uint64(now)}
 	}
-	if n.timeOnly && last.Seq == value.MaxStreamID.Seq {
+	if req.timeOnly && last.Seq == value.MaxStreamID.Seq {
 		return last
 	}
 	next, _ := last.Next()

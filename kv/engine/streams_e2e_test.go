@@ -58,12 +58,12 @@ func TestStreamsMoveToRedisAndBack(t *testing.T) {
 	for _, key := range []string{"s", "empty"} {
 		read := []string{"XINFO", "STREAM", key, "FULL", "COUNT", "0"}
 		want := server.do(t, read...)
-		if got := applyAt(e, now, "RESTORE", key, "0", bulkOf(t, server.do(t, "DUMP", key))); got != "+OK\r\n" {
+		if got := applyAtMillis(e, now, "RESTORE", key, "0", bulkOf(t, server.do(t, "DUMP", key))); got != "+OK\r\n" {
 			t.Fatalf("RESTORE of Redis's dump: %s", got)
 		}
-		expectSame("in the engine", applyAt(e, now, read...), want)
+		expectSame("in the engine", applyAtMillis(e, now, read...), want)
 		server.do(t, "DEL", key)
-		if got := server.do(t, "RESTORE", key, "0", bulkOf(t, applyAt(e, now, "DUMP", key))); got != "+OK\r\n" {
+		if got := server.do(t, "RESTORE", key, "0", bulkOf(t, applyAtMillis(e, now, "DUMP", key))); got != "+OK\r\n" {
 			t.Fatalf("RESTORE of our dump: %s", got)
 		}
 		expectSame("in Redis", server.do(t, read...), want)

@@ -8,6 +8,10 @@ import (
 	"pingd/kv/resp"
 )
 
+// streamGroupCommands manage consumer groups. A group g has delivered the entries up to the ID
+// g.Last, and g.Read counts them. A delivered entry is pending until its consumer acknowledges it.
+// The charges of len/16 pay for inserting into, or deleting from, the sorted list of groups or
+// consumers.
 var streamGroupCommands = commandFuncs{
 	"xack":                  cmdXAck,
 	"xautoclaim":            cmdXAutoClaim,
@@ -21,7 +25,8 @@ var streamGroupCommands = commandFuncs{
 	"xpending":              cmdXPending,
 }
 
-// parseGroupOptions parses the options of XGROUP CREATE and SETID from argument 5 on.
+// parseGroupOptions parses the options of XGROUP CREATE and SETID from argument 5 on. read is the
+// value of ENTRIESREAD, and create is set by MKSTREAM.
 func (c *Call) parseGroupOptions() (read int64, create, ok bool) {
 	read = value.UnknownRead
 	for i := 5; i < len(c.Args); i++ {
@@ -54,7 +59,7 @@ func (c *Call) argGroupID(v *value.Stream) (id value.StreamID, ok bool) {
 	case arg == "$":
 		return id, true
 	case (arg == "-" || arg == "+") && c.Spec.Name == "xgroup|setid":
-		return c.parseIDBound(c.Args[4], "", 0, nil)
+		return c.parseIDBound(c.Args[4], "", 0, nil) // "-" and "+" need none of the other parameters
 	}
 	return c.argStreamID(4)
 }
@@ -186,7 +191,7 @@ func cmdXAck(c *Call) {
 		return
 	}
 	n := 0
-	edit(c, c.Args[1], "", func(v *value.Stream) bool {
+	edit(c, c.Args[1], noEvent, func(v *value.Stream) bool {
 		g := v.Group(c.Args[2])
 		for _, id := range ids {
 			if g.Acknowledge(id) {
@@ -248,7 +253,7 @@ func cmdXClaim(c *Call) {
 	if !c.parseClaim(&o, optionsAt) {
 		return
 	}
-	edit(c, c.Args[1], "", func(v *value.Stream) bool {
+	edit(c, c.Args[1], noEvent, func(v *value.Stream) bool {
 		c.requireElements(v, int64(optionsAt-5))
 		g := v.Group(c.Args[2])
 		if o.last.Compare(g.Last) > 0 {
@@ -358,7 +363,7 @@ func cmdXAutoClaim(c *Call) {
 			o.justID = true
 		case isWord(c.Args[i], "COUNT") && i+1 < len(c.Args):
 			i++
-			if count, ok = value.ParseInt(c.Args[i]); !ok || count < 1 || count > noLimit/16 {
+			if count, ok = value.ParseInt(c.Args[i]); !ok || count < 1 || count > noLimit/16 { // as in Redis; count*10 cannot overflow
 				c.Fail("ERR COUNT must be > 0")
 				return
 			}
@@ -370,13 +375,15 @@ func cmdXAutoClaim(c *Call) {
 	if c.viewGroup() == nil {
 		return
 	}
-	edit(c, c.Args[1], "", func(v *value.Stream) bool {
+	edit(c, c.Args[1], noEvent, func(v *value.Stream) bool {
 		c.autoClaim(v, start, count, &o)
 		return true
 	})
 }
 
-// autoClaim claims up to count entries. Like Redis, it examines at most ten times that many.
+// autoClaim claims up to count entries. Like Redis, it examines at most ten times that many. It
+// replies with the ID at which the next call continues, the claimed entries, and the IDs of pending
+// entries that no longer exist.
 func (c *Call) autoClaim(v *value.Stream, start value.StreamID, count int64, o *claimOptions) {
 	g := v.Group(c.Args[2])
 	left, attempts := count, count*10
@@ -453,7 +460,7 @@ func replyPendingSummary(c *Call, g *value.StreamGroup) {
 
 // replyPending implements XPENDING with a range.
 func replyPending(c *Call) {
-	at, idle, ok := 3, int64(0), true
+	at, idle, ok := 3, int64(0), true // at is the index of the argument start
 	if isWord(c.Args[3], "IDLE") {
 		if idle, ok = c.ArgInt(4); !ok {
 			return
@@ -487,7 +494,7 @@ func replyPending(c *Call) {
 			c.Array(4)
 			c.replyStreamID(p.ID)
 			c.BulkString(p.Consumer())
-			if p.Released() {
+			if p.Released() { // XNACK has taken the entry from its consumer
 				c.Int(-1)
 			} else {
 				c.Int(max(c.Now-p.Delivered, 0))
@@ -496,7 +503,7 @@ func replyPending(c *Call) {
 		}
 		return true
 	}
-	if at+3 == len(c.Args) {
+	if at+3 == len(c.Args) { // no consumer was named
 		g.EachPending(start, reply)
 	} else if consumer := g.Consumer(c.Args[at+3]); consumer != nil {
 		consumer.EachPending(start, func(id value.StreamID) bool {

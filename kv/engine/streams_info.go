@@ -116,7 +116,7 @@ func cmdXInfoStream(c *Call) {
 	if v == nil {
 		return
 	}
-	full, count := len(c.Args) > 3, int64(10)
+	full, count := len(c.Args) > 3, int64(10) // a negative COUNT keeps the default, and 0 means no limit
 	if full {
 		validLength := len(c.Args) == 4 || (len(c.Args) == 6 && isWord(c.Args[4], "COUNT"))
 		if !isWord(c.Args[3], "FULL") || !validLength {
@@ -152,7 +152,7 @@ func cmdXInfoStream(c *Call) {
 	c.replyNamedID("recorded-first-entry-id", v.First())
 	if full {
 		c.BulkString("entries")
-		c.replyEntries(v, value.StreamID{}, value.MaxStreamID, count, false)
+		c.replyEntries(v, value.StreamID{}, value.MaxStreamID, count, false /* reverse */)
 		c.BulkString("groups")
 		c.Array(len(v.Groups()))
 		for _, g := range v.Groups() {
@@ -173,7 +173,7 @@ func (c *Call) replyNamedEntry(name string, v *value.Stream, id value.StreamID) 
 }
 
 // replyFullGroup replies with one group of XINFO STREAM FULL. count limits each list of pending
-// entries.
+// entries, which Redis calls the PEL.
 func (c *Call) replyFullGroup(v *value.Stream, g *value.StreamGroup, count int64) {
 	c.Map(7)
 	c.BulkString("name")

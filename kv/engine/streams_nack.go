@@ -26,13 +26,13 @@ func cmdXNack(c *Call) {
 	}
 	ids := make([]value.StreamID, len(o.ids))
 	for i, word := range o.ids {
-		if ids[i], ok = parseStreamID(word, 0); !ok {
+		if ids[i], ok = parseStreamID(word, 0 /* default seq */); !ok {
 			c.Fail(msgStreamID)
 			return
 		}
 	}
 	n := 0
-	edit(c, c.Args[1], "", func(v *value.Stream) bool {
+	edit(c, c.Args[1], noEvent, func(v *value.Stream) bool {
 		g := v.Group(c.Args[2])
 		for _, id := range ids {
 			if p, pending := g.FindPending(id); pending || (o.force && v.Has(id)) {
@@ -43,11 +43,14 @@ func cmdXNack(c *Call) {
 		return n > 0
 	})
 	if n > 0 {
-		c.Notify(ClassSilent, "xnack", c.Args[1])
+		c.Notify(ClassSilent, "xnack", c.Args[1]) // wakes blocked clients, but is not published
 	}
 	c.Int(int64(n))
 }
 
+// parseNack parses the arguments of XNACK. The mode sets the delivery count: SILENT takes back the
+// latest delivery, FAIL keeps the count, and FATAL sets it to the maximum. RETRYCOUNT overrides the
+// mode.
 func (c *Call) parseNack() (o nackArgs, ok bool) {
 	switch mode := c.Args[3]; {
 	case isWord(mode, "SILENT"):

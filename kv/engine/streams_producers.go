@@ -88,7 +88,6 @@ func cmdXCfgSet(c *Call) {
 			return
 		}
 	}
-	const noEvent = "" // XCFGSET causes no keyspace event
 	edit(c, c.Args[1], noEvent, func(v *value.Stream) bool {
 		v.Producers.Configure(seconds, maxIDs)
 		return true

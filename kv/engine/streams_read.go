@@ -11,6 +11,9 @@ import (
 	"pingd/kv/spec"
 )
 
+// streamReadCommands deliver the entries of streams. v.Top() is the ID of a stream's last entry,
+// and g.Last is the last ID that a group has delivered, so a group has unread entries while v.Top()
+// is greater.
 var streamReadCommands = commandFuncs{
 	"pingd.stream": cmdStream,
 	"xread":        cmdXRead,
@@ -149,7 +152,7 @@ func (c *Call) parseStreamRead() (r streamRead, ok bool) {
 			if r.count, ok = c.ArgInt(i); !ok {
 				return r, false
 			}
-			r.count = cmp.Or(max(r.count, 0), -1)
+			r.count = cmp.Or(max(r.count, 0), -1) // zero and negative counts mean no limit
 		case isWord(arg, "STREAMS") && more > 0:
 			names := c.Args[i+1:]
 			if len(names)%2 != 0 {
@@ -270,7 +273,7 @@ func cmdXRead(c *Call) {
 		n++
 		c.beginStreamReply(r.keys[i])
 		start, _ := after[i].Next()
-		c.replyEntries(v, start, value.MaxStreamID, r.count, false)
+		c.replyEntries(v, start, value.MaxStreamID, r.count, false /* reverse */)
 	}
 	c.finishStreamsReply(begin, n)
 }
@@ -310,7 +313,7 @@ func cmdXReadGroup(c *Call) {
 	}
 	begin, n := len(c.Out), 0
 	for i, key := range r.keys {
-		edit(c, key, "", func(v *value.Stream) bool {
+		edit(c, key, noEvent, func(v *value.Stream) bool {
 			g := v.Group(r.group)
 			isNew := after[i] == value.MaxStreamID
 			var claimed []value.Pending
@@ -421,7 +424,7 @@ func (c *Call) deliver(v *value.Stream, g *value.StreamGroup, consumer *value.St
 		}
 		g.Last = e.ID
 		if r.claims {
-			c.replyClaimedEntry(e, 0, 0)
+			c.replyClaimedEntry(e, 0 /* idle */, 0 /* deliveries */)
 		} else {
 			c.replyEntry(e)
 		}
@@ -498,6 +501,8 @@ func entriesAddedUpTo(v *value.Stream, id value.StreamID) int64 {
 	case comparedWithLast > 0:
 		return value.UnknownRead
 	}
+	// Without deletions after the first entry, the position of that entry is known, and so is the
+	// position just before it.
 	if first := v.First(); v.MaxDeleted.IsZero() || v.MaxDeleted.Compare(first) < 0 {
 		switch before := int64(v.Added) - int64(v.Len()); id.Compare(first) {
 		case -1:

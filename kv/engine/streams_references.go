@@ -65,8 +65,9 @@ func (c *Call) requireTrim(v *value.Stream, t *streamTrim) {
 	}
 }
 
-// applyWithReferences is like apply for DELREF and ACKED, which must examine each entry. With ~,
-// the limit still counts complete blocks, but the trim itself is exact.
+// applyWithReferences is like streamTrim.apply for DELREF and ACKED, which must examine each entry.
+// It returns how many entries it removed. With ~, the limit still counts complete blocks of
+// trimBlock entries, as Redis counts its nodes, but the trim itself is exact.
 func (t *streamTrim) applyWithReferences(c *Call, v *value.Stream) int {
 	excess := math.MaxInt
 	if t.by == trimToLen {
@@ -76,7 +77,7 @@ func (t *streamTrim) applyWithReferences(c *Call, v *value.Stream) int {
 		return 0
 	}
 	var ids []value.StreamID
-	first := 0                          // ids[:first] are the first entries of the stream, without gaps
+	leading := 0                        // ids[:leading] are the first entries of the stream, without gaps, and can be deleted at once
 	inBlock := missingFromFirstBlock(v) // position of the current entry within its block
 	examined := 0
 	v.Each(value.StreamID{}, func(e *value.StreamEntry) bool {
@@ -92,20 +93,20 @@ func (t *streamTrim) applyWithReferences(c *Call, v *value.Stream) int {
 		inBlock = (inBlock + 1) % trimBlock
 		if t.refs == dropReferences || !v.IsPending(e.ID) {
 			ids = append(ids, e.ID)
-			if examined == first {
-				first++
+			if examined == leading {
+				leading++
 			}
 		}
 		examined++
 		return len(ids) < excess
 	})
-	c.charge(examined*elementSteps*(1+len(v.Groups())) + (len(ids)-first)*slowArgumentSteps["xdel"])
-	v.DeleteFirst(first)
+	c.charge(examined*elementSteps*(1+len(v.Groups())) + (len(ids)-leading)*slowArgumentSteps["xdel"])
+	v.DeleteFirst(leading)
 	for i, id := range ids {
 		if t.refs == dropReferences {
 			v.Acknowledge(id)
 		}
-		if i >= first {
+		if i >= leading {
 			v.Delete(id)
 		}
 	}
@@ -202,7 +203,7 @@ func (c *Call) deleteEntries(v *value.Stream, group []byte, refs referencePolicy
 		c.require(len(ids)*len(v.Groups())*elementSteps, 0)
 	}
 	deleted := 0
-	edit(c, c.Args[1], "", func(v *value.Stream) bool {
+	edit(c, c.Args[1], noEvent, func(v *value.Stream) bool {
 		changed := false
 		for _, id := range ids {
 			if group != nil && !v.Group(group).Acknowledge(id) {
@@ -221,7 +222,7 @@ func (c *Call) deleteEntries(v *value.Stream, group []byte, refs referencePolicy
 			case deleteEntry(v, id):
 				deleted++
 				c.Int(entryDeleted)
-			case group != nil:
+			case group != nil: // XACKDEL has acknowledged an entry that was deleted earlier
 				c.Int(entryDeleted)
 			default:
 				c.Int(entryAbsent)

@@ -5,7 +5,9 @@ import (
 	"strings"
 )
 
-// streamTemplates are stream commands. The words in braces are placeholders for arguments.
+// streamTemplates are stream commands for the tests that run random commands, such as the
+// comparison with Redis. Commands are separated by | or a newline, and some are invalid on purpose.
+// The words in braces are placeholders for arguments.
 var streamTemplates = strings.Split(strings.TrimSpace(`
 XADD {key} {new} f {val}|XADD {key} {new} f {val} g {val}|XADD {key} {new} f {val}|XADD {key} {new} {val} {val}|XADD {key} {new} f|XADD {key} {trim} {new} f v|XADD {key} {trim} LIMIT {n} {new} f v|XADD {key} NOMKSTREAM {new} f v|XADD {key} {trim} NOMKSTREAM {new} f v|XADD {key} LIMIT {n} {new} f v
 XRANGE {key} - +|XRANGE {key} - +|XRANGE {key} {bound} {bound}|XRANGE {key} {bound} {bound} COUNT {n}|XREVRANGE {key} + -|XREVRANGE {key} {bound} {bound}|XREVRANGE {key} {bound} {bound} COUNT {n}|XRANGE {key} - + COUNT|XRANGE {key} - + foo 1

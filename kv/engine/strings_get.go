@@ -103,7 +103,7 @@ func cmdGetRange(c *Call) {
 		c.Bulk(nil)
 		return
 	}
-	var buf [20]byte // room for the digits of a value that is stored as an integer
+	var buf [maxIntDigits]byte
 	b := value.Bytes(ent.Val, buf[:])
 	n := int64(len(b))
 	if start < 0 {
@@ -161,7 +161,7 @@ func (c *Call) parseLCSOptions(from int) (o lcsOptions, ok bool) {
 // cmdLCS implements LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]. It replies with
 // the longest common subsequence, its length, or the positions of its runs.
 func cmdLCS(c *Call) {
-	var bufs [2][20]byte // room for the digits of values that are stored as integers
+	var bufs [2][maxIntDigits]byte
 	var strs [2][]byte
 	for i := range strs {
 		if ent := c.Get(c.Args[1+i]); ent != nil {

@@ -44,21 +44,21 @@ func comparisonOf(word []byte) comparison {
 
 // parse sets the condition from an option and its argument. It returns false if word is not a
 // comparison, or conflicts with an earlier comparison.
-func (w *stringCondition) parse(word, arg []byte) bool {
+func (cond *stringCondition) parse(word, arg []byte) bool {
 	kind := comparisonOf(word)
-	if kind == noComparison || (w.comparison != noComparison && w.comparison != kind) {
+	if kind == noComparison || (cond.comparison != noComparison && cond.comparison != kind) {
 		return false
 	}
-	w.comparison, w.arg = kind, arg
+	cond.comparison, cond.arg = kind, arg
 	return true
 }
 
 // checkCondition reports whether the condition holds for an entry, which is nil for an absent key.
 // If ok is false, it has replied with an error.
-func (c *Call) checkCondition(w *stringCondition, ent *keyspace.Entry) (holds, ok bool) {
-	negated := w.comparison == ifNotEqual || w.comparison == ifDigestNotEqual
+func (c *Call) checkCondition(cond *stringCondition, ent *keyspace.Entry) (holds, ok bool) {
+	negated := cond.comparison == ifNotEqual || cond.comparison == ifDigestNotEqual
 	switch {
-	case w.comparison == noComparison:
+	case cond.comparison == noComparison:
 		return true, true
 	case ent == nil:
 		return negated, true
@@ -67,16 +67,16 @@ func (c *Call) checkCondition(w *stringCondition, ent *keyspace.Entry) (holds, o
 		c.Fail(msgWrongType)
 		return false, false
 	}
-	var buf [20]byte
+	var buf [maxIntDigits]byte
 	old := value.Bytes(ent.Val, buf[:])
-	if w.comparison == ifEqual || w.comparison == ifNotEqual {
-		return bytes.Equal(old, w.arg) != negated, true
+	if cond.comparison == ifEqual || cond.comparison == ifNotEqual {
+		return bytes.Equal(old, cond.arg) != negated, true
 	}
-	if len(w.arg) != digestLength {
+	if len(cond.arg) != digestLength {
 		c.Fail("ERR must be exactly 16 hexadecimal characters")
 		return false, false
 	}
-	return bytes.EqualFold(c.digest(old), w.arg) != negated, true
+	return bytes.EqualFold(c.digest(old), cond.arg) != negated, true
 }
 
 // digestLength is the number of hexadecimal digits in the reply of DIGEST.
@@ -98,7 +98,7 @@ func cmdDigest(c *Call) {
 	case ent == nil:
 		c.Null()
 	default:
-		var buf [20]byte
+		var buf [maxIntDigits]byte
 		c.Bulk(c.digest(value.Bytes(ent.Val, buf[:])))
 	}
 }
@@ -109,29 +109,29 @@ func cmdDelEX(c *Call) {
 		c.failWrongArity()
 		return
 	}
-	ent, w := c.Get(c.Args[1]), stringCondition{}
+	ent, cond := c.Get(c.Args[1]), stringCondition{}
 	if ent != nil && len(c.Args) == 4 {
 		if ent.Val.Type().Name != "string" {
 			c.Fail("ERR Key should be of string type if conditions are specified")
 			return
 		}
-		if !w.parse(c.Args[2], c.Args[3]) {
+		if !cond.parse(c.Args[2], c.Args[3]) {
 			c.Fail("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")
 			return
 		}
 	}
-	c.removeIf(ent, &w)
+	c.removeIf(ent, &cond)
 }
 
 // cmdDelIfEq implements Valkey's DELIFEQ key value.
 func cmdDelIfEq(c *Call) {
-	c.removeIf(c.Get(c.Args[1]), &stringCondition{ifEqual, c.Args[2]})
+	c.removeIf(c.Get(c.Args[1]), &stringCondition{comparison: ifEqual, arg: c.Args[2]})
 }
 
 // removeIf removes a key if it exists and the condition holds. It replies with the number of
 // removed keys.
-func (c *Call) removeIf(ent *keyspace.Entry, w *stringCondition) {
-	holds, ok := c.checkCondition(w, ent)
+func (c *Call) removeIf(ent *keyspace.Entry, cond *stringCondition) {
+	holds, ok := c.checkCondition(cond, ent)
 	if !ok {
 		return
 	}

@@ -5,7 +5,9 @@ import (
 	"testing"
 )
 
-// The expected hashes come from other implementations of XXH3. The lengths cover every branch of the algorithm.
+// DIGEST must return the same hash as in Redis, which is XXH3. The table maps the length of a
+// generated input to its hash, computed by other implementations. The lengths cover every branch of
+// the algorithm.
 func TestStringDigestIsXXH3(t *testing.T) {
 	for n, want := range map[int]uint64{
 		0: 0x2d06800538d394c2, 1: 0xc44bdff4074eecdb, 2: 0x9093381c8763d62e, 3: 0xc18747dd6a92c907, 4: 0xd5edf422017ffc22,

@@ -49,7 +49,7 @@ func addToKey(c *Call, key []byte, delta int64) (sum int64, ok bool) {
 		}
 	}
 	sum = old + delta
-	if (sum > old) != (delta > 0) && delta != 0 {
+	if (sum > old) != (delta > 0) && delta != 0 { // the sum has wrapped around
 		c.Fail(msgOverflow)
 		return 0, false
 	}
@@ -59,6 +59,7 @@ func addToKey(c *Call, key []byte, delta int64) (sum int64, ok bool) {
 	}
 	// Change the number in place, which needs no allocation.
 	c.Touch(ent)
+	// Own copies the value first if a snapshot still reads it.
 	c.Store.Own(c.DB, ent).(*value.Number).N = sum
 	c.Notify(ClassString, "incrby", key)
 	return sum, true
@@ -82,7 +83,7 @@ func cmdIncrByFloat(c *Call) {
 		return
 	}
 	var old []byte
-	var buf [20]byte
+	var buf [maxIntDigits]byte
 	if ent != nil {
 		old = value.Bytes(ent.Val, buf[:])
 	}

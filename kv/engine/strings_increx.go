@@ -16,11 +16,11 @@ type increxArgs struct {
 	lowArg, highArg int        // argument indexes of the bounds, or 0 if absent
 	saturate        bool       // clamp the sum to the bounds instead of leaving the value unchanged
 
-	expiryArg int // argument index of the expiry time, or 0 if absent
-	unit      expireUnit
-	enx       bool // set the expiry time only if the key has none
-	persist   bool
-	at        int64 // the parsed expiry time in unix ms, or 0
+	expiryArg      int // argument index of the expiry time, or 0 if absent
+	unit           expireUnit
+	onlyIfNoExpiry bool // ENX: set the expiry time only if the key has none
+	persist        bool
+	at             int64 // the parsed expiry time in unix ms, or 0
 }
 
 // cmdIncrEX implements INCREX key [BYFLOAT|BYINT increment] [SATURATE] [LBOUND n] [UBOUND n]
@@ -38,6 +38,8 @@ func cmdIncrEX(c *Call) {
 	}
 }
 
+// parseIncrEX parses the options of INCREX. Each may appear once, and PERSIST excludes both an
+// expiry time and ENX. The bounds are parsed later, when it is known whether they are integers.
 func (c *Call) parseIncrEX() (o increxArgs, ok bool) {
 	o.by = 1
 	for i := 2; i < len(c.Args); i++ {
@@ -47,9 +49,9 @@ func (c *Call) parseIncrEX() (o increxArgs, ok bool) {
 		switch {
 		case isWord(arg, "SATURATE") && !o.saturate:
 			o.saturate = true
-		case isWord(arg, "ENX") && !o.enx && !o.persist:
-			o.enx = true
-		case isWord(arg, "PERSIST") && o.expiryArg == 0 && !o.persist && !o.enx:
+		case isWord(arg, "ENX") && !o.onlyIfNoExpiry && !o.persist:
+			o.onlyIfNoExpiry = true
+		case isWord(arg, "PERSIST") && o.expiryArg == 0 && !o.persist && !o.onlyIfNoExpiry:
 			o.persist = true
 		case isExpiry && more && o.expiryArg == 0 && !o.persist:
 			i++
@@ -118,7 +120,7 @@ func (c *Call) incrIntWithin(o *increxArgs) {
 		sum = old
 	}
 	added := sum - old
-	if (added > 0) != (sum > old) {
+	if (added > 0) != (sum > old) { // the difference has wrapped around
 		c.Fail("ERR applied increment would overflow")
 		return
 	}
@@ -190,7 +192,7 @@ func (c *Call) floatOf(ent *keyspace.Entry) (f *big.Float, ok bool) {
 	if ent == nil {
 		return new(big.Float), true
 	}
-	var buf [20]byte
+	var buf [maxIntDigits]byte
 	c.chargeFloat(value.Bytes(ent.Val, buf[:]))
 	if f, ok = value.ParseFloat(value.Bytes(ent.Val, buf[:])); !ok {
 		c.Fail(msgNotFloat)
@@ -208,7 +210,7 @@ func (c *Call) prepareIncrement(o *increxArgs, crossed bool) (ent *keyspace.Entr
 		c.Fail("ERR LBOUND can't be greater than UBOUND")
 		return nil, false
 	}
-	if o.enx && o.expiryArg == 0 {
+	if o.onlyIfNoExpiry && o.expiryArg == 0 {
 		c.Fail("ERR ENX flag requires an expiration")
 		return nil, false
 	}
@@ -225,7 +227,7 @@ func (c *Call) storeIncrement(o *increxArgs, ent *keyspace.Entry, sum value.Valu
 	key := c.Args[1]
 	ent = putString(c, ent, key, sum, event)
 	switch {
-	case o.at != 0 && o.enx && ent.ExpireAt != 0:
+	case o.at != 0 && o.onlyIfNoExpiry && ent.ExpireAt != 0: // keep the existing expiry time
 	case o.at != 0 && c.hasPassed(o.at):
 		c.Remove(ent)
 		c.Notify(ClassGeneric, "del", key)

@@ -10,9 +10,10 @@ import (
 // setOptions are the options of SET, MSETEX and GETEX.
 type setOptions struct {
 	nx, xx, get, keepTTL, persist bool
-	when                          stringCondition
-	expiryArg                     int // argument index of the expiry time, or 0 if absent
-	unit                          expireUnit
+	// IFEQ, IFNE, IFDEQ or IFDNE
+	when      stringCondition
+	expiryArg int // argument index of the expiry time, or 0 if absent
+	unit      expireUnit
 }
 
 // parseExpiryUnit returns the unit of the option EX, PX, EXAT or PXAT. ok is false for any other
@@ -55,7 +56,8 @@ const (
 	syntaxGetEX
 )
 
-// parseSet parses the options of SET, MSETEX or GETEX, starting at argument from.
+// parseSet parses the options of SET, MSETEX or GETEX, starting at argument from. An option that
+// conflicts with an earlier option matches no case, and is a syntax error.
 func parseSet(c *Call, from int, syntax setSyntax) (o setOptions, ok bool) {
 	setsValue := syntax != syntaxGetEX
 	for i := from; i < len(c.Args); i++ {
@@ -63,11 +65,12 @@ func parseSet(c *Call, from int, syntax setSyntax) (o setOptions, ok bool) {
 		u, isExpiry := parseExpiryUnit(arg)
 		hasValue := i+1 < len(c.Args)
 		expiryAllowed := o.expiryArg == 0 || (u == o.unit && c.Level >= repeatedExpiryLevel)
+		comparisonAllowed := syntax == syntaxSet && !o.nx && !o.xx && c.Level >= redis8Level
 		switch {
 		case isExpiry && hasValue && expiryAllowed && !o.keepTTL && !o.persist:
 			i++
 			o.unit, o.expiryArg = u, i
-		case syntax == syntaxSet && !o.nx && !o.xx && c.Level >= redis8Level && hasValue && o.when.parse(arg, c.Args[i+1]):
+		case comparisonAllowed && hasValue && o.when.parse(arg, c.Args[i+1]):
 			i++
 		case setsValue && !o.xx && isWord(arg, "NX"):
 			o.nx = true
@@ -159,7 +162,7 @@ func setEX(c *Call, unit expireUnit) {
 	if !ok {
 		return
 	}
-	ent := c.SetString(c.Args[1], c.Args[3], false)
+	ent := c.SetString(c.Args[1], c.Args[3], false /* keepTTL */)
 	c.SetExpire(ent, at)
 	c.Notify(ClassString, "set", c.Args[1])
 	c.Notify(ClassGeneric, "expire", c.Args[1])
@@ -176,7 +179,7 @@ func cmdGetSet(c *Call) {
 	} else {
 		c.replyString(ent.Val)
 	}
-	c.SetString(c.Args[1], c.Args[2], false)
+	c.SetString(c.Args[1], c.Args[2], false /* keepTTL */)
 	c.Notify(ClassString, "set", c.Args[1])
 }
 
@@ -204,9 +207,10 @@ func cmdMSetNX(c *Call) {
 	c.Int(1)
 }
 
+// msetAll sets the keys of MSET or MSETNX, whose arguments are keys and values, alternating.
 func msetAll(c *Call) {
 	for i := 1; i < len(c.Args); i += 2 {
-		c.SetString(c.Args[i], c.Args[i+1], false)
+		c.SetString(c.Args[i], c.Args[i+1], false /* keepTTL */)
 		c.Notify(ClassString, "set", c.Args[i])
 	}
 }
@@ -268,7 +272,7 @@ func cmdAppend(c *Call) {
 		c.Fail(msgTooLong)
 		return
 	}
-	length := editString(c, ent, key, "append", func(b []byte) { copy(b[before:], tail) }, byteRange{before, before + len(tail)})
+	length := editString(c, ent, key, "append", func(b []byte) { copy(b[before:], tail) }, byteRange{from: before, to: before + len(tail)})
 	c.Int(int64(length))
 }
 
@@ -298,6 +302,6 @@ func cmdSetRange(c *Call) {
 		c.Fail(msgTooLong)
 		return
 	}
-	length := editString(c, ent, key, "setrange", func(b []byte) { copy(b[offset:], patch) }, byteRange{int(offset), int(offset) + len(patch)})
+	length := editString(c, ent, key, "setrange", func(b []byte) { copy(b[offset:], patch) }, byteRange{from: int(offset), to: int(offset) + len(patch)})
 	c.Int(int64(length))
 }

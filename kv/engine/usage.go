@@ -72,10 +72,12 @@ func usageTime(ms int64) uint32 { return max(1, uint32(ms>>usageUnit)) }
 // counter.
 func usageMinutes(ms int64) uint32 { return uint32(ms/60_000) & (1<<24 - 1) }
 
+// slot returns the slot of a key, given its hash. The leading bits of the hash select the page, and
+// the next pageBits bits select the slot in it.
 func (u *usageTable) slot(db uint8, hash uint64) *uint32 {
-	hash += uint64(db) * 0x9e3779b97f4a7c15
+	hash += uint64(db) * 0x9e3779b97f4a7c15 // the same name gets a different slot in each database
 	i, shift := int(hash>>(u.shift&63)), u.shift-pageBits
-	if i >= u.split {
+	if i >= u.split { // a shared page serves two indexes, so the last bit of the index selects its half
 		shift++
 	}
 	return &u.pages[i][hash>>(shift&63)%pageSlots]
@@ -111,6 +113,7 @@ func (c *Call) countUse(old uint32, exists bool) uint32 {
 		c.uses++
 		random := mixBits(c.Seed + c.uses*0x9e3779b97f4a7c15)
 		above := max(n, newFrequency) - newFrequency
+		// Count the use with a probability of 1/(above*frequencyFactor+1).
 		if (random>>32)*(above*frequencyFactor+1) < 1<<32 {
 			n++
 		}
@@ -184,6 +187,7 @@ func (u *usageTable) countKeys(s *keyspace.Store) {
 	}
 }
 
+// resized sets split, and derives shift from the number of pages, which is a power of two.
 func (u *usageTable) resized(split int) {
 	u.split, u.shift = split, uint8(64-bits.TrailingZeros(uint(len(u.pages))))
 }

@@ -2,6 +2,8 @@ package engine
 
 import "pingd/kv/engine/keyspace"
 
+// userCommands store the ACL users. PINGD.USERS replies with their version, which grows with each
+// change.
 var userCommands = commandFuncs{
 	"pingd.user":  cmdUser,
 	"pingd.users": func(c *Call) { c.Int(int64(c.Store.Users.Version)) },

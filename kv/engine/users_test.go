@@ -5,11 +5,14 @@ import (
 	"testing"
 )
 
-// TestUsersAreKept checks that users survive a snapshot and FLUSHALL.
+// TestUsersAreKept checks that ACL users survive a snapshot and FLUSHALL. PINGD.USER name rules
+// before sets the rules of a user if they currently equal before, and replies with the new version
+// of the users. Otherwise it replies with the current rules. Empty rules mean that the user does
+// not exist.
 func TestUsersAreKept(t *testing.T) {
 	e, changes := New(Options{}), 0
 	e.OnUsers(func() { changes++ })
-	do := func(words ...string) string { return applyAt(e, 1_000_000, words...) }
+	do := func(words ...string) string { return applyAtMillis(e, 1_000_000, words...) }
 	for _, c := range []struct{ name, rules, before, want string }{
 		{"a", "on\n+get", "", ":1\r\n"},
 		{"a", "off", "", "$7\r\non\n+get\r\n"}, // another client changed the user first
@@ -42,7 +45,7 @@ func TestUsersAreKept(t *testing.T) {
 	if e.Digest() == restored.Digest() {
 		t.Error("the digest does not include the users")
 	}
-	if got := applyAt(restored, 1_000_000, "PINGD.USERS"); got != ":4\r\n" {
+	if got := applyAtMillis(restored, 1_000_000, "PINGD.USERS"); got != ":4\r\n" {
 		t.Errorf("PINGD.USERS: %q", got)
 	}
 }
