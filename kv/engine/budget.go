@@ -102,16 +102,14 @@ func (e *entryMeter) forgetCompiled() {
 // meter counts the cost of the command, script or transaction that is running.
 type meter struct {
 	Budget
-	// the total of the log entry that the command belongs to
-	entry *entryMeter
+	entry *entryMeter // the total of the log entry that the command belongs to
 
 	steps, bytes int64
 	temporary    int64  // bytes that are garbage once the innermost command ends
 	allocated    int64  // the value of keyspace.Store.Allocated that bytes already includes
 	exceeded     string // the error reply, once the budget is exceeded
 
-	// makes a read that needs much memory wait for other such reads
-	readTurn readTurn
+	readTurn readTurn // makes a read that needs much memory wait for other such reads
 }
 
 // hasBudget reports whether the log entry or the read is limited by a Budget.

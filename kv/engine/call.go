@@ -44,8 +44,7 @@ type Call struct {
 	savepointMark outputMark // the output at the start of the savepoint
 	readMeter     entryMeter // meter.entry points here during a read
 	nesting       int        // the depth of Execute calls
-	// the command is part of MULTI ... EXEC
-	inTransaction bool
+	inTransaction bool       // the command is part of MULTI ... EXEC
 
 	scriptHost scriptHost // the host of the running script
 
@@ -55,9 +54,8 @@ type Call struct {
 	newKeys        bool     // also record an event for each new key
 	scriptObserver ScriptObserver
 
-	implementations []func(*Call) // the package's variable of the same name
-	// counts for Engine.Counters, which receives them when the call finishes
-	hits, misses, expired int64
+	implementations       []func(*Call) // the package's variable of the same name
+	hits, misses, expired int64         // counts for Engine.Counters, which receives them when the call finishes
 	expiredFields         int64
 
 	usage   *usageTable // the access statistics for LRU and LFU eviction; nil if uses of keys are not recorded

@@ -97,8 +97,7 @@ func parseCostSamples() (samples []costSample) {
 // costFixture is an engine with values of n elements.
 type costFixture struct {
 	*Engine
-	// the replacements for the placeholders in costSamples
-	payloads map[string]string
+	payloads map[string]string // the replacements for the placeholders in costSamples
 }
 
 // costTime is the log time of all samples, in unix ms.

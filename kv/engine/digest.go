@@ -121,7 +121,6 @@ func (d *DatasetDigest) Add(k keyspace.Stored, now int64) {
 
 // DigestOfDump returns the Digest of a value from the reply of DUMP.
 func DigestOfDump(dump []byte, expires bool) (d Digest, err error) {
-	// accept every type
 	r := dumpLoader{call: &Call{Level: math.MaxUint8}} // the highest log format version accepts every type
 	if err := rdb.ReadDump(dump, &r); err != nil {
 		return d, err

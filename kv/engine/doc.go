@@ -24,7 +24,7 @@
 // command computes its cost in steps and bytes, and is aborted when it exceeds the Budget of its
 // entry. A step is a unit of CPU work, comparable to one instruction of a script. A command calls
 // Call.require(steps, bytes) before its first change, and Call.charge(steps) for work that it
-// cannot refuse. Work that was counted before budgets existed has a coarser unit of ten steps:
+// cannot refuse. Some work on elements is counted in a coarser unit of ten steps:
 // Call.requireWork checks it, and Call.work accumulates it. Constants such as elementSteps and
 // scannedPerStep (bytes per step) are the prices, and the small factors next to them are estimates.
 // All of these numbers are part of the log format. Scripts and transactions run in a savepoint,

@@ -64,8 +64,7 @@ type Engine struct {
 	usage  usageTable // access statistics for eviction; guarded by the store's lock
 	memory memoryLimit
 
-	// the account of the system keys that a full store has admitted
-	reserve reserve
+	reserve reserve // the account of the system keys that a full store has admitted
 
 	store *keyspace.Store // its lock is taken once by each Apply and each Read
 }
@@ -202,7 +201,6 @@ func (e *Engine) ReadSettled(now int64, cmds []Command, out *Replies) {
 func (e *Engine) Overdue(now int64) time.Duration {
 	e.store.RLock()
 	defer e.store.RUnlock()
-	// just before the oldest expiry that is still pending, or now
 	settled := e.store.Settled(now) // 1 ms before the oldest expiry that is still pending, or now
 	if settled == now {
 		return 0

@@ -32,8 +32,7 @@ func cmdDump(c *Call) {
 type dumpLoader struct {
 	call *Call
 	val  value.Value
-	// bytes of the elements so far
-	size int
+	size int // bytes of the elements so far
 }
 
 var errDumpKind = errors.New("ERR RESTORE: this store has no such type")

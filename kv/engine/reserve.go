@@ -53,9 +53,8 @@ const (
 // Only the leader keeps this account. It is not part of the replicated state, and each process that
 // leads has its own.
 type reserve struct {
-	// caches the prefixes under which backends register
-	registries atomic.Pointer[registryList]
-	used       atomic.Bool // a write was admitted since ResetReserve
+	registries atomic.Pointer[registryList] // caches the prefixes under which backends register
+	used       atomic.Bool                  // a write was admitted since ResetReserve
 
 	mu       sync.Mutex // guards the fields below; taken after the store's lock
 	registry reservePool

@@ -12,17 +12,13 @@ import (
 
 // sortOptions are the options of SORT.
 type sortOptions struct {
-	// the pattern of BY, or nil
-	by       []byte
-	unsorted bool // BY a pattern without *: the elements keep their order
-	// LIMIT; a negative count means no limit
-	offset, count int64
-	// the patterns of GET
-	gets       [][]byte
-	descending bool
-	alphabetic bool
-	// the destination key, or nil
-	store []byte
+	by            []byte   // the pattern of BY, or nil
+	unsorted      bool     // BY a pattern without *: the elements keep their order
+	offset, count int64    // LIMIT; a negative count means no limit
+	gets          [][]byte // the patterns of GET
+	descending    bool
+	alphabetic    bool
+	store         []byte // the destination key, or nil
 }
 
 // cmdSort implements SORT key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]]

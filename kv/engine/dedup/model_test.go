@@ -17,7 +17,7 @@ type modelRecord struct {
 	id    int
 	due   int64
 	reply string
-	slot  int64
+	slot  int64 // due / slotMillis; the records of a slot are removed only when all have expired
 }
 
 // model is a simple model of Table: a list of all records that it must contain, oldest first.
@@ -48,7 +48,7 @@ func (m *model) put(id int, due int64, reply string) {
 	if len(m.list) >= m.max {
 		m.drop()
 	}
-	m.list = append(m.list, modelRecord{id, due, reply, due / slotMillis})
+	m.list = append(m.list, modelRecord{id: id, due: due, reply: reply, slot: due / slotMillis})
 }
 
 func (m *model) expire(now int64, limit int) {
@@ -150,7 +150,7 @@ func TestChunksFillUp(t *testing.T) {
 				t.Fatalf("%s: token %d is lost", name, i)
 			}
 		}
-		table.Expire(1<<40, n-1)
+		table.Expire(1<<40, n-1) // long after the expiry, remove all records but one
 		if _, ok := table.Get(token(n-1), 0); !ok || table.Len() != 1 || len(table.chunks) != 1 {
 			t.Errorf("%s: %d records in %d chunks are left, want only the last record", name, table.Len(), len(table.chunks))
 		}

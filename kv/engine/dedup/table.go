@@ -21,8 +21,9 @@ const (
 	maxShortReply = 64
 	maxLongBytes  = 192 << 20
 
-	slotMillis = 1 << 13 // tokens that expire within the same 8 s share a slot
-	chunkMax   = 1 << 12 // records in a chunk; must fit in the low bits of a location
+	slotMillis    = 1 << 13 // tokens that expire within the same 8 s share a slot
+	chunkMax      = 1 << 12 // records in a chunk; must fit in the low bits of a location
+	chunkMaxBytes = 1 << 20 // a chunk with this many bytes of replies takes no further record
 )
 
 // Token identifies one operation: 128 bits of a hash of the client's token and its context.
@@ -47,11 +48,11 @@ func Hash(parts ...[]byte) Token {
 // New. It is not safe for concurrent use, but a View of it is.
 type Table struct {
 	max       int
-	index     map[Token]location
-	chunks    map[uint32]*chunk
+	index     map[Token]location // the latest record of each token
+	chunks    map[uint32]*chunk  // by ID
 	lastID    uint32
 	slots     slotMap // keyed by the time at which all records of the slot have expired
-	n         int
+	count     int
 	bytes     int
 	longBytes int // total size of the replies that are longer than maxShortReply
 }
@@ -98,7 +99,7 @@ func New(max int) *Table {
 }
 
 // Len returns the number of records, including expired ones that were not removed yet.
-func (t *Table) Len() int { return t.n }
+func (t *Table) Len() int { return t.count }
 
 // Bytes returns the size of all stored replies.
 func (t *Table) Bytes() int { return t.bytes }
@@ -122,7 +123,7 @@ func (t *Table) Get(token Token, now int64) (reply []byte, ok bool) {
 // the records that expire first. If there is no room for the reply, Put stores only the token,
 // because a retry must not run the operation again.
 func (t *Table) Put(token Token, due int64, reply []byte) {
-	for t.n > 0 && t.n >= t.max {
+	for t.count > 0 && t.count >= t.max {
 		t.dropFirst()
 	}
 	if !t.fits(len(reply)) {
@@ -143,9 +144,9 @@ func (t *Table) Put(token Token, due int64, reply []byte) {
 	}
 	t.index[token] = location(c.id)<<32 | location(len(c.records))
 	c.replies = append(c.replies, reply...)
-	c.records = append(c.records, record{token, due, len(c.replies)})
-	t.n++
-	t.addReplySize(len(reply), 1)
+	c.records = append(c.records, record{token: token, due: due, end: len(c.replies)})
+	t.count++
+	t.addReplySize(len(reply), +1 /* sign */)
 }
 
 // fits reports whether a reply of size bytes is stored. It depends only on the size of the
@@ -184,10 +185,11 @@ func (t *Table) NextDue() (due int64, ok bool) {
 func (t *Table) dropFirst() {
 	end, s, _ := t.slots.Min()
 	c, i := s.chunks[0], s.from
+	// If the token was stored again later, the index refers to the newer record and must stay.
 	if here := location(c.id)<<32 | location(i); t.index[c.records[i].token] == here {
 		delete(t.index, c.records[i].token)
 	}
-	t.n--
+	t.count--
 	t.addReplySize(len(c.reply(i)), -1)
 	s.from++
 	if s.from < len(c.records) {
@@ -205,7 +207,7 @@ func (s *slot) tail() *chunk {
 	if len(s.chunks) == 0 {
 		return nil
 	}
-	if c := s.chunks[len(s.chunks)-1]; len(c.records) < chunkMax && len(c.replies) < 1<<20 {
+	if c := s.chunks[len(s.chunks)-1]; len(c.records) < chunkMax && len(c.replies) < chunkMaxBytes {
 		return c
 	}
 	return nil
@@ -222,7 +224,7 @@ func (c *chunk) reply(i int) []byte {
 // View is the state of a table at the time of Freeze. It can be read while the table changes.
 type View struct {
 	parts []part
-	n     int
+	count int
 }
 
 // part is one chunk of a View. Its records before index from have been removed.
@@ -233,7 +235,7 @@ type part struct {
 
 // Freeze returns a View of the current state, in time proportional to the number of chunks.
 func (t *Table) Freeze() View {
-	v := View{n: t.n}
+	v := View{count: t.count}
 	t.slots.Scan(func(_ int64, s *slot) bool {
 		for i, c := range s.chunks {
 			p := part{chunk: *c}
@@ -248,7 +250,7 @@ func (t *Table) Freeze() View {
 }
 
 // Len returns the number of records.
-func (v View) Len() int { return v.n }
+func (v View) Len() int { return v.count }
 
 // Each calls fn for every record until fn returns an error, which Each returns. Calling Put in
 // this order rebuilds the table.

@@ -7,8 +7,11 @@ import (
 	"testing"
 )
 
+// token returns the i-th test token.
 func token(i int) Token { return Hash([]byte(fmt.Sprint(i))) }
 
+// A reply can be read until its expiry time, and the token can then be stored again. Removing the
+// expired records leaves nothing behind. The times are in milliseconds.
 func TestGetPut(t *testing.T) {
 	table := New(0)
 	table.Put(token(1), 1000, []byte("one"))
@@ -37,6 +40,7 @@ func TestHashDependsOnPartBoundaries(t *testing.T) {
 	}
 }
 
+// A full table removes the tokens that expire first.
 func TestBounds(t *testing.T) {
 	table := New(100)
 	for i := range 1000 {
@@ -53,6 +57,7 @@ func TestBounds(t *testing.T) {
 	}
 }
 
+// Expire removes no more records than its limit, here 30, even if more have expired.
 func TestExpireIsBounded(t *testing.T) {
 	table := New(0)
 	for i := range 100 {

@@ -15,7 +15,7 @@ type owner struct{ _ byte }
 // with writes.
 func (t *Table[T]) Clone() *Table[T] {
 	t.owner = new(owner)
-	return &Table[T]{dir: slices.Clone(t.dir), depth: t.depth, n: t.n, owner: new(owner)}
+	return &Table[T]{dir: slices.Clone(t.dir), depth: t.depth, count: t.count, owner: new(owner)}
 }
 
 // ownBucket returns the bucket of hash h for modification. It first copies a bucket that is shared

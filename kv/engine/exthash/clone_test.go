@@ -29,7 +29,7 @@ func (k *keyValue) Name() []byte { return []byte(k.name) }
 func TestClonesAgainstMaps(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tables, models := []*Table[*keyValue]{New[*keyValue]()}, []map[string]string{{}}
-		spread := rapid.SampledFrom([]int{10, 1000, 3000}).Draw(t, "spread")
+		spread := rapid.SampledFrom([]int{10, 1000, 3000}).Draw(t, "spread") // the number of different names
 		for round := range rapid.IntRange(1, 10).Draw(t, "rounds") {
 			i := rapid.IntRange(0, len(tables)-1).Draw(t, "which")
 			table, want := tables[i], models[i]
@@ -69,13 +69,14 @@ func TestClonesAgainstMaps(t *testing.T) {
 }
 
 // TestCloneOfManyPages changes a table with many pages and its clone at random. Neither may see the
-// other's changes. Names with a common prefix crowd one part of the directory.
+// other's changes. Hashes with a common prefix crowd one part of the directory.
 func TestCloneOfManyPages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a long computation in one goroutine")
 	}
 	changes := testkit.Cases(8000, 40_000)
 	r := rand.New(rand.NewSource(1))
+	// skewedHash gives a third of the names the same leading 12 bits.
 	skewedHash := func(name string) uint64 {
 		h := hash(name)
 		if h%3 > 0 {

@@ -2,6 +2,9 @@ package exthash
 
 import "slices"
 
+// maxDepth is the most leading bits of a hash that the directory distinguishes.
+const maxDepth = 40
+
 // pageBits limits a page to 1<<pageBits buckets.
 const pageBits = 6
 
@@ -19,7 +22,8 @@ func newPage[T Item](buckets []*bucket[T], depth, bits uint8) *page[T] {
 	return &page[T]{buckets: buckets, depth: depth, bits: bits}
 }
 
-// index returns the index in p.buckets for hash h.
+// index returns the index in p.buckets for hash h. It drops the common prefix, and keeps the next
+// p.bits bits.
 func (p *page[T]) index(h uint64) uint64 { return h << p.depth >> (64 - p.bits) }
 
 // page returns the page that h belongs to.
@@ -31,7 +35,11 @@ func (t *Table[T]) bucketFor(h uint64) *bucket[T] {
 	return p.buckets[p.index(h)]
 }
 
-// setPage points the directory to p for the range of hashes that begins at start.
+// rangeStart returns the first hash of the range of p, the page of hash h.
+func (p *page[T]) rangeStart(h uint64) uint64 { return h &^ (^uint64(0) >> p.depth) }
+
+// setPage points the directory to p for the range of hashes that begins at start. A page with a
+// shorter prefix than the directory's occupies several adjacent entries.
 func (t *Table[T]) setPage(p *page[T], start uint64) {
 	p.owner = t.owner
 	first := int(start >> (64 - t.depth))
@@ -48,7 +56,7 @@ func (t *Table[T]) ownPage(h uint64) *page[T] {
 		return p
 	}
 	copied := newPage(slices.Clone(p.buckets), p.depth, p.bits)
-	t.setPage(copied, h&^(^uint64(0)>>p.depth))
+	t.setPage(copied, p.rangeStart(h))
 	return copied
 }
 
@@ -67,10 +75,10 @@ func (t *Table[T]) setBucket(b *bucket[T], start uint64) {
 func (t *Table[T]) growDirectory(b *bucket[T], h uint64) bool {
 	p := t.page(h)
 	depth := p.depth + p.bits
-	if b.depth < depth {
+	if b.depth < depth { // b occupies several entries of the page, which its halves can share out
 		return true
 	}
-	if depth >= 40 || 1<<depth > 16+t.n/8 {
+	if depth >= maxDepth || 1<<depth > 16+t.count/8 {
 		return false
 	}
 	if p.bits == pageBits {
@@ -88,7 +96,7 @@ func (t *Table[T]) splitPage(p *page[T], h uint64) {
 		t.dir, t.depth = repeatEach(t.dir), t.depth+1
 	}
 	half := len(p.buckets) / 2
-	start, bit := h&^(^uint64(0)>>p.depth), uint64(1)<<(63-p.depth)
+	start, bit := p.rangeStart(h), uint64(1)<<(63-p.depth) // bit is set in the upper half
 	t.setPage(newPage(slices.Clone(p.buckets[:half]), p.depth+1, p.bits-1), start)
 	t.setPage(newPage(slices.Clone(p.buckets[half:]), p.depth+1, p.bits-1), start|bit)
 }

@@ -27,7 +27,7 @@ const bucketStep = 16
 type Table[T Item] struct {
 	dir   []*page[T] // indexed by the leading bits of the hash
 	depth uint8      // number of bits that index dir
-	n     int        // number of items
+	count int        // of items
 	owner *owner     // marks the pages and buckets that no clone shares
 }
 
@@ -42,7 +42,7 @@ type bucket[T Item] struct {
 
 // New returns an empty table.
 func New[T Item]() *Table[T] {
-	return &Table[T]{dir: []*page[T]{newPage([]*bucket[T]{{}}, 0, 0)}}
+	return &Table[T]{dir: []*page[T]{newPage([]*bucket[T]{{}}, 0 /* depth */, 0 /* bits */)}}
 }
 
 // Len returns the number of items.
@@ -50,13 +50,15 @@ func (t *Table[T]) Len() int {
 	if t == nil {
 		return 0
 	}
-	return t.n
+	return t.count
 }
 
 // search returns the index of the first hash in b that is at least h. Hashes are evenly
 // distributed, so interpolation lands close to the result.
 func (b *bucket[T]) search(h uint64) int {
 	n := len(b.hashes)
+	// The 32 bits after the common prefix are the hash's position in the bucket's range, as a
+	// fraction. Scale it to n.
 	i := int((h << b.depth >> 32) * uint64(n) >> 32)
 	for i < n && b.hashes[i] < h {
 		i++
@@ -98,7 +100,7 @@ func (t *Table[T]) Put(h uint64, item T) {
 	}
 	b.hashes = slices.Insert(b.hashes, i, h)
 	b.items = slices.Insert(b.items, i, item)
-	t.n++
+	t.count++
 }
 
 // Delete removes the item with the given name, if there is one. h is the hash of the name.
@@ -111,7 +113,7 @@ func (t *Table[T]) Delete(h uint64, name []byte) {
 			if n := len(b.hashes); n+2*bucketStep < cap(b.hashes) {
 				b.resize(n + bucketStep)
 			}
-			t.n--
+			t.count--
 			return
 		}
 	}
@@ -129,7 +131,7 @@ func (t *Table[T]) split(b *bucket[T], h uint64) bool {
 	if !t.growDirectory(b, h) {
 		return false
 	}
-	bit := uint64(1) << (63 - b.depth)
+	bit := uint64(1) << (63 - b.depth) // the first bit after the common prefix
 	start, _ := b.bounds(h)
 	mid := sort.Search(len(b.hashes), func(i int) bool { return b.hashes[i]&bit != 0 })
 	b.depth++
@@ -232,7 +234,7 @@ func (t *Table[T]) Random(random func() uint64) (item T, ok bool) {
 	// Rejection sampling: divide the hashes into ranges of equal width that hold, on average,
 	// between a quarter and half of randomSlots items. Pick a range and a slot, and try again if
 	// the slot is empty. Each range then wins in proportion to its number of items.
-	depth := bits.Len(uint(t.n) / (randomSlots / 2))
+	depth := bits.Len(uint(t.count) / (randomSlots / 2))
 	for range 1000 {
 		rest := ^uint64(0) >> depth
 		start := random() &^ rest
@@ -241,6 +243,8 @@ func (t *Table[T]) Random(random func() uint64) (item T, ok bool) {
 			return item, true
 		}
 	}
+	// All tries have failed, which happens only with colliding names. Take the first item after a
+	// random hash.
 	items, _ := t.Scan(nil, random(), 1)
 	if len(items) == 0 {
 		items, _ = t.Scan(nil, 0, 1)

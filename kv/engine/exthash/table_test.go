@@ -17,6 +17,7 @@ func (i *item) Name() []byte { return []byte(i.name) }
 
 func hash(name string) uint64 { return xxhash.Sum64String(name) }
 
+// names returns the names of the items in table order.
 func names(t *Table[*item]) (list []string) {
 	t.Each(func(i *item) bool { list = append(list, i.name); return true })
 	return list
@@ -70,8 +71,8 @@ func TestSameOrder(t *testing.T) {
 	}
 }
 
-// TestScan scans with a cursor while other items are added and removed. Items that are present
-// throughout must be seen exactly once.
+// TestScan scans with a cursor while other items are added. Items that are present throughout must
+// be seen exactly once.
 func TestScan(t *testing.T) {
 	table := New[*item]()
 	for i := range 3000 {
@@ -129,6 +130,7 @@ func TestCollisions(t *testing.T) {
 	}
 }
 
+// Random chooses every item about equally often.
 func TestRandomIsFair(t *testing.T) {
 	table, r := New[*item](), rand.New(rand.NewSource(1))
 	for i := range 1000 {
@@ -180,6 +182,7 @@ func TestRandomDoesNotDependOnHistory(t *testing.T) {
 	}
 }
 
+// A nil table can be read like an empty table.
 func TestNilTable(t *testing.T) {
 	var table *Table[*item]
 	if _, ok := table.Get(1, nil); ok || table.Len() != 0 {

@@ -12,12 +12,13 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// blockWriter groups the records of a snapshot into checksummed blocks.
+// blockWriter groups the records of a snapshot into checksummed blocks. A block begins with its
+// length and its xxhash64, 8 bytes each, little endian.
 type blockWriter struct {
-	w   io.Writer
-	n   int64  // bytes written
-	buf []byte // space for the block header, followed by the records
-	err error
+	w       io.Writer
+	written int64  // in bytes
+	buf     []byte // space for the block header, followed by the records
+	err     error
 }
 
 // begin starts a new block.
@@ -29,7 +30,7 @@ func (b *blockWriter) writeRaw(p []byte) {
 		return
 	}
 	n, err := b.w.Write(p)
-	b.n += int64(n)
+	b.written += int64(n)
 	if err != nil {
 		b.err = fmt.Errorf("write snapshot: %w", err)
 	}
@@ -51,7 +52,7 @@ func (b *blockWriter) flush(size int) error {
 // writeLargeEntry writes an entry as a block of its own without buffering it. The length and the
 // checksum precede the data, so it encodes the entry twice.
 func (b *blockWriter) writeLargeEntry(ent *Entry) error {
-	if err := b.flush(1); err != nil {
+	if err := b.flush(1); err != nil { // write the pending records, if any
 		return err
 	}
 	size, sum := 0, xxhash.New()
@@ -68,6 +69,9 @@ func (b *blockWriter) writeLargeEntry(ent *Entry) error {
 	write.Close()
 	return b.err
 }
+
+// maxBlock is the length beyond which the header of a block must be corrupt.
+const maxBlock = 1 << 40
 
 // blockReader reads the blocks of a snapshot and verifies their checksums.
 type blockReader struct {
@@ -87,7 +91,7 @@ func (b *blockReader) next() (*value.Decoder, error) {
 	}
 	size := binary.LittleEndian.Uint64(header[:])
 	b.sum, b.digest = binary.LittleEndian.Uint64(header[8:]), nil
-	if size == 0 || size > 1<<40 {
+	if size == 0 || size > maxBlock {
 		return nil, fmt.Errorf("%w: block of %d bytes", ErrSnapshotCorrupt, size)
 	}
 	if size > largeBlock {

@@ -30,6 +30,7 @@ func (ent *Entry) append(dst []byte) []byte {
 	return e.B
 }
 
+// encode writes the snapshot record of the entry.
 func (ent *Entry) encode(e *value.Encoder) {
 	e.Byte(recordKey)
 	val := ent.value()
@@ -40,12 +41,14 @@ func (ent *Entry) encode(e *value.Encoder) {
 	val.Encode(e)
 }
 
+// appendHeader appends the first record of a snapshot.
 func appendHeader(dst []byte, now int64, version uint64) []byte {
 	dst = append(dst, recordHeader)
 	dst = binary.AppendVarint(dst, now)
 	return binary.AppendUvarint(dst, version)
 }
 
+// appendToken appends the snapshot record of a token that expires at due.
 func appendToken(dst []byte, token dedup.Token, due int64, reply []byte) []byte {
 	dst = append(dst, recordToken)
 	dst = append(dst, token[:]...)

@@ -51,6 +51,8 @@ func newDatabase() *database {
 	return &database{table: exthash.New[*Entry](), expiries: newExpiryQueue()}
 }
 
+// newExpiryQueue returns an empty queue. Keys that expire at the same time are ordered by name, so
+// that all replicas remove them in the same order.
 func newExpiryQueue() expiryQueue {
 	less := func(a, b expiry) bool {
 		if a.at != b.at {
@@ -76,6 +78,7 @@ func (d *database) nextKeyExpiry() (expiry, bool) {
 	return d.expiries.Min()
 }
 
+// lookup returns the entry of key, or nil. h is the hash of the key.
 func (d *database) lookup(h uint64, key []byte) *Entry {
 	if d == nil {
 		return nil
@@ -111,17 +114,17 @@ func (d *database) insert(ent *Entry) {
 	d.bytes += ent.Size()
 	d.weight += ent.weight()
 	if ent.ExpireAt != 0 {
-		d.queueFor(ent).Set(expiry{ent.ExpireAt, ent})
+		d.queueFor(ent).Set(expiry{at: ent.ExpireAt, ent: ent})
 	}
-	d.updateFieldExpiry(ent, false)
+	d.updateFieldExpiry(ent, false /* removed */)
 }
 
 // delete removes an entry. The caller must have called saveForSnapshots.
 func (d *database) delete(ent *Entry) {
 	delete(d.systemKeys, ent)
-	d.updateFieldExpiry(ent, true)
+	d.updateFieldExpiry(ent, true /* removed */)
 	if ent.ExpireAt != 0 {
-		d.queueFor(ent).Delete(expiry{ent.ExpireAt, ent})
+		d.queueFor(ent).Delete(expiry{at: ent.ExpireAt, ent: ent})
 	}
 	d.bytes -= ent.Size()
 	d.weight -= ent.weight()
@@ -134,12 +137,12 @@ func (d *database) setExpire(ent *Entry, at int64) {
 		return
 	}
 	if ent.ExpireAt != 0 {
-		d.queueFor(ent).Delete(expiry{ent.ExpireAt, ent})
+		d.queueFor(ent).Delete(expiry{at: ent.ExpireAt, ent: ent})
 		d.bytes -= expiryOverhead
 	}
 	ent.ExpireAt = at
 	if at != 0 {
-		d.queueFor(ent).Set(expiry{at, ent})
+		d.queueFor(ent).Set(expiry{at: at, ent: ent})
 		d.bytes += expiryOverhead
 	}
 }

@@ -20,4 +20,11 @@
 //
 // pingd keeps backend registrations and cluster state in ordinary keys under SystemPrefixes. Each
 // database indexes these keys, so that commands such as FLUSHDB and DBSIZE can leave them out.
+//
+// # Other terms
+//
+// Log time is the latest time in any applied log entry; all times are in unix milliseconds. A token
+// identifies a request that is safe to retry (ONCE), and is stored with its reply. The source is the
+// Redis server that the store copies during a migration; meanwhile the expiry of user keys is
+// suspended. The weight of a key is an estimate of its memory that is the same on every replica.
 package keyspace

@@ -20,7 +20,7 @@ func (d *database) updateFieldExpiry(ent *Entry, removed bool) {
 		return
 	}
 	if old != 0 {
-		d.fieldExpiries.Delete(expiry{old, ent})
+		d.fieldExpiries.Delete(expiry{at: old, ent: ent})
 		delete(d.fieldExpiryOf, ent)
 	}
 	if at == 0 {
@@ -29,7 +29,7 @@ func (d *database) updateFieldExpiry(ent *Entry, removed bool) {
 	if d.fieldExpiryOf == nil {
 		d.fieldExpiries, d.fieldExpiryOf = newExpiryQueue(), map[*Entry]int64{}
 	}
-	d.fieldExpiries.Set(expiry{at, ent})
+	d.fieldExpiries.Set(expiry{at: at, ent: ent})
 	d.fieldExpiryOf[ent] = at
 }
 

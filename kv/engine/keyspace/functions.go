@@ -16,7 +16,7 @@ import (
 type Functions struct {
 	libraries map[string]*lua.Library
 	byName    map[string]functionRef // keyed by function name in lower case, as in Redis
-	functions int
+	functions int                    // in all libraries
 	bytes     int
 }
 
@@ -57,7 +57,7 @@ func (f *Functions) Add(libs ...*lua.Library) (taken string) {
 			name := strings.ToLower(fn.Name)
 			switch next.byName[name].lib {
 			case nil:
-				next.byName[name] = functionRef{lib, i}
+				next.byName[name] = functionRef{lib: lib, i: i}
 			case lib: // two names in one library differ only in case: the first wins
 			default:
 				return fn.Name
@@ -115,7 +115,7 @@ func (f *Functions) Bytes() int { return f.bytes }
 // appendLibrary appends the snapshot record of a library.
 func appendLibrary(dst []byte, lib *lua.Library) []byte {
 	record := byte(recordLibrary)
-	if lib.Delegated {
+	if lib.Delegated { // the library belongs to applications, not to operators
 		record = recordDelegatedLibrary
 	}
 	dst = value.AppendBytes(append(dst, record), []byte(lib.Name))

@@ -41,7 +41,7 @@ func TestLargeValuesAreStoredAsOneBlock(t *testing.T) {
 			t.Fatal(err)
 		}
 		body := d.B
-		if blocks.digest != nil {
+		if blocks.digest != nil { // a large block, which is verified only after all of it has been read
 			body = d.Take(uint64(largeBlock)) // the block starts with the value's record
 			d.Take(uint64(len(d.B)))
 			for d.More() && !d.Bad {
@@ -51,7 +51,7 @@ func TestLargeValuesAreStoredAsOneBlock(t *testing.T) {
 		if err := blocks.finishBlock(d); blocks.digest != nil && err != nil {
 			t.Fatal(err)
 		}
-		foundHash = foundHash || bytes.HasPrefix(body, append([]byte{recordKey, byte(value.KindHash), 4}, "hash"...))
+		foundHash = foundHash || bytes.HasPrefix(body, append([]byte{recordKey, byte(value.KindHash), byte(len("hash"))}, "hash"...))
 	}
 	if !foundHash {
 		t.Error("no block begins with the large hash")
@@ -75,7 +75,8 @@ func TestLargeValuesAreStoredAsOneBlock(t *testing.T) {
 	}
 }
 
-// TestLargeValuesNeedNoMemoryToWrite measures what writing a snapshot allocates.
+// A large value is written as it is encoded. Writing a snapshot must not allocate a buffer of the
+// value's size.
 func TestLargeValuesNeedNoMemoryToWrite(t *testing.T) {
 	s := New(0)
 	s.Create(0, []byte("hash"), largeHash(16<<20))

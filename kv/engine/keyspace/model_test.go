@@ -42,7 +42,7 @@ func readModel(t *rapid.T, s *Store) (model modelStore) {
 		model[db] = map[string]modelKey{}
 		size, expires, next := int64(0), 0, int64(0)
 		s.Each(db, func(ent *Entry) bool {
-			model[db][string(ent.Name())] = modelKey{string(value.Append([]byte{byte(ent.Val.Kind())}, ent.Val)), ent.ExpireAt}
+			model[db][string(ent.Name())] = modelKey{val: storedForm(ent.Val), expireAt: ent.ExpireAt}
 			size += ent.Size()
 			weight += ent.weight()
 			if ent.ExpireAt != 0 {
@@ -91,7 +91,8 @@ func storedForm(val value.Value) string {
 	return string(value.Append([]byte{byte(val.Kind())}, val))
 }
 
-// change makes one random change.
+// change makes one random change. op selects the kind of change, and n is its value or expiry time.
+// n also makes flushes and swaps rare.
 func (m *modelChecker) change() {
 	db := uint8(rapid.IntRange(0, 2).Draw(m.t, "db"))
 	key := fmt.Sprint("k", rapid.IntRange(0, 300).Draw(m.t, "key"))
@@ -115,7 +116,7 @@ func (m *modelChecker) change() {
 	case op < 11:
 		m.store.Touch(db, ent)
 		m.store.SetExpire(db, ent, int64(n))
-		m.model[db][key] = modelKey{m.model[db][key].val, int64(n)}
+		m.model[db][key] = modelKey{val: m.model[db][key].val, expireAt: int64(n)}
 	case op < 13:
 		m.store.Touch(db, ent)
 		if n%2 == 0 {
@@ -123,7 +124,7 @@ func (m *modelChecker) change() {
 		} else {
 			m.store.ReplaceString(db, ent, fmt.Append(nil, "text", n))
 		}
-		m.model[db][key] = modelKey{storedForm(ent.Val), m.model[db][key].expireAt}
+		m.model[db][key] = modelKey{val: storedForm(ent.Val), expireAt: m.model[db][key].expireAt}
 	default:
 		m.changeInPlace(db, key, ent, n)
 	}
@@ -181,13 +182,13 @@ func (m *modelChecker) changeInPlace(db uint8, key string, ent *Entry, n int) {
 		}
 		m.store.Edited(db, ent, before)
 	}
-	m.model[db][key] = modelKey{storedForm(ent.Val), m.model[db][key].expireAt}
+	m.model[db][key] = modelKey{val: storedForm(ent.Val), expireAt: m.model[db][key].expireAt}
 }
 
 // step makes one change, or several within a savepoint that is committed or rolled back.
 func (m *modelChecker) step() {
 	changes := rapid.IntRange(-40, 20).Draw(m.t, "changes in a savepoint")
-	if changes <= 0 {
+	if changes <= 0 { // about two of three steps have no savepoint
 		m.change()
 		return
 	}

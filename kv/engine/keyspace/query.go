@@ -4,7 +4,8 @@ package keyspace
 // yet.
 func (s *Store) Size(db uint8) int { return s.databases[db].len() }
 
-// Expires returns the number of keys that have an expiry.
+// Expires returns the number of keys that have an expiry time, including those whose expiry is
+// suspended during a migration.
 func (s *Store) Expires(db uint8) int {
 	if s.databases[db] == nil {
 		return 0

@@ -27,6 +27,7 @@ func (r *removals) slotFor(db uint8, hash uint64) (*removal, uint64) {
 	return &r.slots[hash%uint64(len(r.slots))], hash
 }
 
+// record notes that the key with the given hash was removed at a version of the store.
 func (r *removals) record(db uint8, hash, version uint64) {
 	slot, hash := r.slotFor(db, hash)
 	if slot.hash != hash {
@@ -35,6 +36,7 @@ func (r *removals) record(db uint8, hash, version uint64) {
 	slot.version = version
 }
 
+// recordAll makes every key count as removed at the version.
 func (r *removals) recordAll(version uint64) { r.all = version }
 
 // recordDatabase records a removal from database number db for every key of d. It is used when d

@@ -39,19 +39,20 @@ func (s *Store) Restore(r io.Reader) error {
 	l.Functions = scanned.Functions
 	l.Source = scanned.Source
 	if l.Source.State != "" {
-		l.setExpirySuspended(true)
+		l.setExpirySuspended(true) // a migration was running
 	}
 	s.Lock()
 	s.state = l.state
-	s.removed.recordAll(l.version)
+	s.removed.recordAll(l.version) // the removals before the snapshot are unknown
 	s.Unlock()
 	return nil
 }
 
-// loader is the recordSink that builds a state from a snapshot.
+// loader is the recordSink that builds a state from a snapshot: scan calls its methods with each
+// key, token and script.
 type loader struct {
 	state
-	epoch uint32
+	epoch uint32 // the store's snapshot epoch; the new values are marked as unshared since then
 }
 
 func (l *loader) key(k Stored) error {

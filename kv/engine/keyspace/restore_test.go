@@ -22,7 +22,9 @@ func snapshotOfRecords(t testing.TB, records []byte) *bytes.Buffer {
 	return &out
 }
 
-// hashRecord returns the record of a hash with the given encoded value.
+// hashRecord returns the record of a hash with the key h, no expiry time and version 1. body is the
+// encoded value: 0 for packed or 1 for large, the number of fields, and length-prefixed names and
+// values.
 func hashRecord(body ...byte) []byte {
 	return append([]byte{recordKey, byte(value.KindHash), 1, 'h', 0, 1}, body...)
 }
@@ -36,15 +38,16 @@ func keyRecord(dst []byte, key string, val value.Value, version uint64, expireAt
 
 // validRecords returns the records of a small, complete state.
 func validRecords() []byte {
-	buf := appendHeader(nil, 1000, 9)
+	buf := appendHeader(nil, 1000 /* log time */, 9 /* version */)
 	buf = append(buf, recordDB, 2)
 	for key, val := range map[string]value.Value{"n": &value.Number{N: -5}, "t": &value.Text{B: []byte("text"), Grown: true}} {
-		buf = keyRecord(buf, key, val, 3, 5000)
+		buf = keyRecord(buf, key, val, 3 /* version */, 5000 /* expireAt */)
 	}
 	buf = appendToken(buf, dedup.Hash([]byte("x")), 7000, []byte(":1\r\n"))
-	return append(buf, recordEnd, 2, 1)
+	return append(buf, recordEnd, 2 /* keys */, 1 /* tokens */)
 }
 
+// The valid records, which the next test damages, restore to the expected state.
 func TestRestoreRecords(t *testing.T) {
 	s := New(0)
 	if err := s.Restore(snapshotOfRecords(t, validRecords())); err != nil {
@@ -58,14 +61,15 @@ func TestRestoreRecords(t *testing.T) {
 	}
 }
 
-// TestRestoreRefusesInvalidRecords restores invalid records that have valid checksums.
+// TestRestoreRefusesInvalidRecords restores invalid records that have valid checksums. Each case is
+// a list of records. An end record has the numbers of keys and tokens.
 func TestRestoreRefusesInvalidRecords(t *testing.T) {
 	good := validRecords()
 	end := good[len(good)-3:]
 	key := keyRecord(nil, "n", &value.Number{}, 3, 0)
 	header := appendHeader(nil, 1000, 9)
 	for name, list := range map[string][][]byte{
-		"no header":         {good[4:]},
+		"no header":         {good[len(header):]},
 		"two headers":       {header, good},
 		"after the end":     {good, end},
 		"key twice":         {header, key, key, {recordEnd, 2, 0}},
@@ -86,7 +90,8 @@ func TestRestoreRefusesInvalidRecords(t *testing.T) {
 	}
 }
 
-// FuzzRecords restores arbitrary records that have a valid checksum.
+// FuzzRecords restores arbitrary records that have a valid checksum. A state that is accepted must
+// survive another snapshot.
 func FuzzRecords(f *testing.F) {
 	f.Add(validRecords())
 	header := appendHeader(nil, 1000, 9)

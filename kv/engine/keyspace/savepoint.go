@@ -33,11 +33,11 @@ type savepoint struct {
 	source    Source
 
 	log     []undo
-	entries []Entry      // one for each undoChanged in log
-	texts   []textUndo   // one for each undoText in log
-	tokens  []savedToken // stored by Commit
-	byToken map[dedup.Token][]byte
-	garbage []*Entry // created and removed since the savepoint; see DropGarbage
+	entries []Entry                // one for each undoChanged in log
+	texts   []textUndo             // one for each undoText in log
+	tokens  []savedToken           // stored by Commit
+	byToken map[dedup.Token][]byte // the replies of tokens, for lookups
+	garbage []*Entry               // created and removed since the savepoint; see DropGarbage
 
 	// shared is the weight that cloned values still share with their originals. Each change
 	// copies some of it.
@@ -69,6 +69,8 @@ type textUndo struct {
 	old    []byte // the bytes that are overwritten
 }
 
+// savedToken is a token that was stored since the savepoint. It enters the table only on Commit, so
+// a rollback has nothing to undo.
 type savedToken struct {
 	token dedup.Token
 	due   int64
@@ -122,7 +124,7 @@ func (s *Store) Rollback() {
 	entries, texts := p.entries, p.texts
 	for i := len(p.log) - 1; i >= 0; i-- {
 		u := p.log[i]
-		// DropGarbage has freed the value
+		// DropGarbage has freed the value of a key that was created and removed again.
 		dropped := u.entry.Val == nil
 		switch u.kind {
 		case undoCreated:
@@ -193,7 +195,7 @@ func emptied[T any](list []T) []T {
 // record adds a record to the undo log, if there is a savepoint.
 func (s *Store) record(kind undoKind, db uint8, ent *Entry) {
 	if p := &s.savepoint; p.active {
-		p.log = append(p.log, undo{kind, s.databases[db], ent})
+		p.log = append(p.log, undo{kind: kind, database: s.databases[db], entry: ent})
 		s.allocated += undoBytes
 		switch {
 		case kind == undoCreated:
@@ -277,7 +279,7 @@ func (s *Store) PutToken(token dedup.Token, due int64, reply []byte) {
 		p.byToken = map[dedup.Token][]byte{}
 	}
 	reply = bytes.Clone(reply)
-	p.tokens = append(p.tokens, savedToken{token, due, reply})
+	p.tokens = append(p.tokens, savedToken{token: token, due: due, reply: reply})
 	p.byToken[token] = reply
 	s.allocated += int64(2*tokenBytes + len(reply))
 }

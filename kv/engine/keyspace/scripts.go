@@ -72,7 +72,7 @@ func appendScript(dst, source []byte) []byte {
 	return value.AppendBytes(append(dst, recordScript), source)
 }
 
-// script implements recordSink.
+// script implements recordSink for Store.Restore. It adds a script that was read from a snapshot.
 func (l *loader) script(source []byte) { l.Scripts.Add(lua.Sum(source), source) }
 
 // script implements recordSink. Walk ignores scripts.

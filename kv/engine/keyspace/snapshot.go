@@ -44,7 +44,7 @@ type Snapshot struct {
 	older   *Snapshot // the next in the list of open snapshots, which begins at Store.snap
 	closed  bool
 
-	epoch     uint32
+	epoch     uint32 // the epoch that this snapshot began
 	now       int64
 	version   uint64
 	databases [Databases]frozenDatabase
@@ -53,7 +53,7 @@ type Snapshot struct {
 	users     Users
 	functions Functions
 	source    Source
-	scratch   []Entry
+	scratch   []Entry // reused by copySpan
 }
 
 // purpose says what a snapshot is used for. One snapshot of each purpose can be open, so that
@@ -82,6 +82,7 @@ type frozenDatabase struct {
 // one.
 func (s *Store) Snapshot() *Snapshot { return s.freeze(forWriting) }
 
+// freeze opens a snapshot, and closes any open snapshot with the same purpose.
 func (s *Store) freeze(p purpose) *Snapshot {
 	s.Lock()
 	defer s.Unlock()
@@ -173,7 +174,7 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	for db := range s.databases {
 		n, err := s.writeDatabase(b, uint8(db))
 		if err != nil {
-			return b.n, err
+			return b.written, err
 		}
 		keys += n
 	}
@@ -200,11 +201,12 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 		b.buf = binary.AppendUvarint(b.buf, uint64(s.tokens.Len()))
 		err = b.flush(0)
 	}
-	return b.n, err
+	return b.written, err
 }
 
 // writeDatabase writes the keys of one database.
 func (s *Snapshot) writeDatabase(b *blockWriter, db uint8) (keys uint64, err error) {
+	// A position of 0 is both the start and the end of the table.
 	for pos, first := uint64(0), true; first || pos != 0; first = false {
 		batch, next, err := s.copySpan(db, pos)
 		if err != nil {

@@ -50,8 +50,8 @@ func (d *database) suspendExpiry() {
 	d.suspended, d.expiries = d.expiries, newExpiryQueue()
 	for ent := range d.systemKeys {
 		if ent.ExpireAt != 0 {
-			d.suspended.Delete(expiry{ent.ExpireAt, ent})
-			d.expiries.Set(expiry{ent.ExpireAt, ent})
+			d.suspended.Delete(expiry{at: ent.ExpireAt, ent: ent})
+			d.expiries.Set(expiry{at: ent.ExpireAt, ent: ent})
 		}
 	}
 }

@@ -87,7 +87,8 @@ type hasher struct {
 	number [20]byte // for the digits of a value.Number
 }
 
-// combine returns a hash of two numbers that depends on their order.
+// combine returns a hash of two numbers that depends on their order. The last three lines are the
+// output function of SplitMix64.
 func combine(a, b uint64) uint64 {
 	x := bits.RotateLeft64(a*0x9e3779b97f4a7c15, 29) + b + 1
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -104,6 +105,7 @@ func (h *hasher) charge(work int) {
 	}
 }
 
+// bytes hashes a string. It pauses within a long one.
 func (h *hasher) bytes(b []byte) uint64 {
 	if len(b) <= workPerPause {
 		h.charge(itemWork + len(b))
@@ -119,6 +121,7 @@ func (h *hasher) bytes(b []byte) uint64 {
 	return digest.Sum64()
 }
 
+// database returns the hash and the number of the keys of one database.
 func (h *hasher) database(s *Snapshot, db uint8) (sum, keys uint64) {
 	for pos := uint64(0); h.err == nil; {
 		batch, next, err := s.copySpan(db, pos)

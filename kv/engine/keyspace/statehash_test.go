@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A rollback reinserts entries that both open snapshots have saved. Neither snapshot may see them
-// twice.
+// Freeze and Snapshot each open a view of the state, and each view saves an entry before it
+// changes. A rollback puts those entries back in the table. Neither view may then see them twice.
 func TestRollbackDuringHashAndSnapshot(t *testing.T) {
 	hash := func(f *Frozen) StateHash {
 		defer f.Close()

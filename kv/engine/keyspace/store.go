@@ -66,6 +66,8 @@ func (s *Store) CreateString(db uint8, key, b []byte) *Entry {
 	return ent
 }
 
+// newEntry returns an entry with the next version. Its mark says that no open snapshot refers to
+// its value.
 func (s *Store) newEntry() *Entry {
 	s.version++
 	return &Entry{Version: s.version, text: value.Text{Mark: s.epoch}}
@@ -112,7 +114,7 @@ func (s *Store) Edited(db uint8, ent *Entry, before ValueSize) {
 // ValueSize is the size of a value before a change.
 type ValueSize struct{ bytes, weight int }
 
-func sizeOf(v value.Value) ValueSize { return ValueSize{v.Size(), value.Weight(v)} }
+func sizeOf(v value.Value) ValueSize { return ValueSize{bytes: v.Size(), weight: value.Weight(v)} }
 
 // accountResize updates the size of the database after the value of an entry has changed. It
 // returns the change in weight.
@@ -121,7 +123,7 @@ func (s *Store) accountResize(db uint8, ent *Entry, before ValueSize) (grown int
 	grown = int64(after.weight - before.weight)
 	d.bytes += int64(after.bytes - before.bytes)
 	d.weight += grown
-	d.updateFieldExpiry(ent, false)
+	d.updateFieldExpiry(ent, false /* removed */)
 	return grown
 }
 
@@ -141,7 +143,8 @@ func (s *Store) OwnText(ent *Entry) *value.Text { return s.unshare(ent).(*value.
 
 // unshare clones the value if a running snapshot may refer to it, or if it shares memory with the key.
 func (s *Store) unshare(ent *Entry) value.Value {
-	if ent.isInline() || (ent.text.Mark != s.epoch && s.snap != nil) {
+	mayBeInSnapshot := ent.text.Mark != s.epoch && s.snap != nil // not cloned or replaced since the latest snapshot
+	if ent.isInline() || mayBeInSnapshot {
 		s.clone(ent)
 	}
 	ent.text.Mark = s.epoch
@@ -171,6 +174,7 @@ func (s *Store) ReplaceString(db uint8, ent *Entry, b []byte) {
 	s.accountReplacement(db, ent, before)
 }
 
+// accountReplacement does the bookkeeping for a new value. All of its weight counts as allocated.
 func (s *Store) accountReplacement(db uint8, ent *Entry, before ValueSize) {
 	ent.text.Mark = s.epoch
 	s.allocated += s.accountResize(db, ent, before) + int64(before.weight)

@@ -64,6 +64,7 @@ func (s *Store) takeSystemKeys(db uint8) []*Entry {
 	return list
 }
 
+// putSystemKeys adds the entries that takeSystemKeys returned to a database.
 func (s *Store) putSystemKeys(db uint8, list []*Entry) {
 	for _, ent := range list {
 		s.Move(ent, db, ent.Name())

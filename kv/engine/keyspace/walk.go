@@ -148,7 +148,8 @@ func (s *scanner) record(d *value.Decoder) {
 		s.libraries = append(s.libraries, decodeLibrary(d, tag))
 	case recordEnd:
 		s.ended = true
-		if d.Uvarint() != s.Keys || d.Uvarint() != s.Tokens || s.Functions.Add(s.libraries...) != "" {
+		countsMatch := d.Uvarint() == s.Keys && d.Uvarint() == s.Tokens
+		if !countsMatch || s.Functions.Add(s.libraries...) != "" { // Add returns a function name that occurs twice
 			d.Fail()
 		}
 	default:
@@ -156,6 +157,7 @@ func (s *scanner) record(d *value.Decoder) {
 	}
 }
 
+// key reads the record of a key and passes it to the sink.
 func (s *scanner) key(d *value.Decoder) {
 	kind := value.Kind(d.Byte())
 	k := Stored{DB: s.db, Name: d.Bytes()}

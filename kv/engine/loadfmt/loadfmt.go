@@ -31,7 +31,7 @@ const (
 	Key   Op = 'k' // set the key's value and expiry, and replace any previous value
 	More  Op = 'm' // add Value to the key's value: bytes to a string, elements to other types
 
-	selectDB = 'd'
+	selectDB = 'd' // sets the database of the following records; Decode returns no Record for it
 )
 
 // Record is one operation of a payload. Its slices share memory with the payload; Value does
@@ -42,7 +42,7 @@ type Record struct {
 	Name     []byte
 	ExpireAt int64 // unix milliseconds, 0 = never
 	Value    value.Value
-	Keep     [][]byte
+	Keep     [][]byte // for Flush
 }
 
 // ErrFormat is wrapped by the errors of Decode.
@@ -50,39 +50,41 @@ var ErrFormat = errors.New("malformed bulk payload")
 
 // Payload is a payload being built. The zero value is empty and ready to use.
 type Payload struct {
-	b  []byte
-	db uint8
+	encoded []byte
+	db      uint8 // the database that is selected at the end of the payload
 }
 
 // Len returns the size in bytes.
-func (p *Payload) Len() int { return len(p.b) }
+func (p *Payload) Len() int { return len(p.encoded) }
 
 // Bytes returns the encoded payload, which is valid until the next change.
-func (p *Payload) Bytes() []byte { return p.b }
+func (p *Payload) Bytes() []byte { return p.encoded }
 
 // Reset empties the payload and keeps its buffer.
-func (p *Payload) Reset() { p.b, p.db = p.b[:0], 0 }
+func (p *Payload) Reset() { p.encoded, p.db = p.encoded[:0], 0 }
 
+// begin starts a record. Before the first record it writes the version byte, which later records
+// may raise.
 func (p *Payload) begin(op Op) {
-	if len(p.b) == 0 {
-		p.b = append(p.b, firstVersion)
+	if len(p.encoded) == 0 {
+		p.encoded = append(p.encoded, firstVersion)
 	}
-	p.b = append(p.b, byte(op))
+	p.encoded = append(p.encoded, byte(op))
 }
 
 func (p *Payload) selectDB(db uint8) {
 	if db != p.db {
 		p.begin(selectDB)
-		p.b, p.db = append(p.b, db), db
+		p.encoded, p.db = append(p.encoded, db), db
 	}
 }
 
 // Flush adds a record that removes all keys, except the keys of database 0 that are listed in keep.
 func (p *Payload) Flush(keep [][]byte) {
 	p.begin(Flush)
-	p.b = binary.AppendUvarint(p.b, uint64(len(keep)))
+	p.encoded = binary.AppendUvarint(p.encoded, uint64(len(keep)))
 	for _, k := range keep {
-		p.b = value.AppendBytes(p.b, k)
+		p.encoded = value.AppendBytes(p.encoded, k)
 	}
 }
 
@@ -90,17 +92,17 @@ func (p *Payload) Flush(keep [][]byte) {
 func (p *Payload) Key(db uint8, name []byte, expireAt int64, v value.Value) {
 	p.selectDB(db)
 	p.begin(Key)
-	p.b[0] = max(p.b[0], v.Type().Level)
-	p.b = value.AppendBytes(append(p.b, byte(v.Kind())), name)
-	p.b = value.Append(binary.AppendVarint(p.b, expireAt), v)
+	p.encoded[0] = max(p.encoded[0], v.Type().Level)
+	p.encoded = value.AppendBytes(append(p.encoded, byte(v.Kind())), name)
+	p.encoded = value.Append(binary.AppendVarint(p.encoded, expireAt), v)
 }
 
 // More adds a further part of a key's value, which must have the type of the first part.
 func (p *Payload) More(db uint8, name []byte, v value.Value) {
 	p.selectDB(db)
 	p.begin(More)
-	p.b[0] = max(p.b[0], v.Type().Level)
-	p.b = value.Append(value.AppendBytes(append(p.b, byte(v.Kind())), name), v)
+	p.encoded[0] = max(p.encoded[0], v.Type().Level)
+	p.encoded = value.Append(value.AppendBytes(append(p.encoded, byte(v.Kind())), name), v)
 }
 
 // Decode decodes a payload from a log entry with the given log format version. It allocates memory

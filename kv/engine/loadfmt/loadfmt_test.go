@@ -29,6 +29,7 @@ func formatRecord(r Record) string {
 	return s
 }
 
+// TestRoundTrip encodes random records and expects the same records from Decode.
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.SliceOf(rapid.Byte())
@@ -121,6 +122,8 @@ func TestTypesHaveLevels(t *testing.T) {
 	}
 }
 
+// Decode refuses each kind of damage with ErrFormat. The bytes of a 'k' record are the kind, the
+// length and name of the key, the expiry time as a zigzag varint (1 is -1), and the value.
 func TestMalformed(t *testing.T) {
 	var p Payload
 	p.Key(3, []byte("k"), 7, value.NewString([]byte("v")))
@@ -145,6 +148,8 @@ func TestMalformed(t *testing.T) {
 	}
 }
 
+// FuzzDecode checks that any input is either refused with ErrFormat, or can be encoded and decoded
+// again.
 func FuzzDecode(f *testing.F) {
 	var p Payload
 	p.Flush([][]byte{[]byte("a")})

@@ -2,6 +2,10 @@ package ranktree
 
 import "slices"
 
+// A node is either a leaf with items, or an inner node with children. It counts the elements in its
+// subtree, and positions are relative to the node's first element. A tree may modify only the nodes
+// that it owns, and copies the others first, because a clone shares them.
+
 // asChild returns the entry for n in its parent.
 func (n *node[T]) asChild() child[T] {
 	k := child[T]{node: n, count: n.count}
@@ -43,12 +47,12 @@ func (n *node[T]) findItem(pos int) (i, before int) {
 
 // own returns n if it belongs to the given owner. Otherwise it returns a copy of n that belongs to
 // that owner.
-func (n *node[T]) own(by *owner) *node[T] {
-	if n.owner == by {
+func (n *node[T]) own(treeOwner *owner) *node[T] {
+	if n.owner == treeOwner {
 		return n
 	}
 	c := *n
-	c.owner = by
+	c.owner = treeOwner
 	if n.children != nil {
 		c.children = append(make([]child[T], 0, len(n.children)+1), n.children...)
 	} else {
@@ -71,8 +75,8 @@ func (n *node[T]) recount() {
 }
 
 // split moves the second half of n to a new node.
-func (n *node[T]) split(by *owner) *node[T] {
-	right := &node[T]{owner: by}
+func (n *node[T]) split(treeOwner *owner) *node[T] {
+	right := &node[T]{owner: treeOwner}
 	if n.children != nil {
 		at := len(n.children) / 2
 		right.children = append(make([]child[T], 0, maxNode+1), n.children[at:]...)
@@ -89,9 +93,9 @@ func (n *node[T]) split(by *owner) *node[T] {
 	return right
 }
 
-// insert adds an item at pos within the subtree. n must belong to the owner by, as must every node
+// insert adds an item at pos within the subtree. n must belong to treeOwner, as must every node
 // that is modified.
-func (n *node[T]) insert(pos int, item T, by *owner) {
+func (n *node[T]) insert(pos int, item T, treeOwner *owner) {
 	if n.children == nil {
 		i, _ := n.findItem(pos)
 		n.items = slices.Insert(n.items, i, item)
@@ -102,15 +106,16 @@ func (n *node[T]) insert(pos int, item T, by *owner) {
 	n.count += item.Count()
 	n.size += item.Size()
 	i, before := n.findChild(pos)
-	k := n.children[i].own(by)
-	k.insert(pos-before, item, by)
+	k := n.children[i].own(treeOwner)
+	k.insert(pos-before, item, treeOwner)
 	if len(k.items) > maxNode || len(k.children) > maxNode {
-		n.children = slices.Insert(n.children, i+1, k.split(by).asChild())
+		n.children = slices.Insert(n.children, i+1, k.split(treeOwner).asChild())
 	}
 	n.children[i] = k.asChild()
 }
 
-func (n *node[T]) replace(pos int, item T, by *owner) {
+// replace stores item in place of the item that holds the element at pos.
+func (n *node[T]) replace(pos int, item T, treeOwner *owner) {
 	if n.children == nil {
 		i, _ := n.findItem(pos)
 		n.count += item.Count() - n.items[i].Count()
@@ -119,10 +124,10 @@ func (n *node[T]) replace(pos int, item T, by *owner) {
 		return
 	}
 	i, before := n.findChild(pos)
-	k := n.children[i].own(by)
+	k := n.children[i].own(treeOwner)
 	n.count -= k.count
 	n.size -= k.size
-	k.replace(pos-before, item, by)
+	k.replace(pos-before, item, treeOwner)
 	n.count += k.count
 	n.size += k.size
 	n.children[i] = k.asChild()
@@ -130,7 +135,7 @@ func (n *node[T]) replace(pos int, item T, by *owner) {
 
 // delete removes the items that hold the elements in [from, to). A child that lies completely
 // within the range is dropped in one step, so the cost does not depend on the number of items.
-func (n *node[T]) delete(from, to int, by *owner) {
+func (n *node[T]) delete(from, to int, treeOwner *owner) {
 	if n.children == nil {
 		i, _ := n.findItem(from)
 		j, _ := n.findItem(to)
@@ -146,9 +151,9 @@ func (n *node[T]) delete(from, to int, by *owner) {
 		case from <= first && first+count <= to: // the complete child
 			first += count
 			continue
-		case from < first+count && first < to:
-			owned := k.own(by)
-			owned.delete(max(from-first, 0), min(to-first, count), by)
+		case from < first+count && first < to: // a part of the child
+			owned := k.own(treeOwner)
+			owned.delete(max(from-first, 0), min(to-first, count), treeOwner)
 			k = owned.asChild()
 		}
 		kept = append(kept, k)
@@ -156,13 +161,13 @@ func (n *node[T]) delete(from, to int, by *owner) {
 	}
 	clear(n.children[len(kept):])
 	n.children = kept
-	n.mergeSmallChildren(by)
+	n.mergeSmallChildren(treeOwner)
 	n.recount()
 }
 
 // mergeSmallChildren merges each child that is below minNode with a neighbour, where the result
 // fits in one node.
-func (n *node[T]) mergeSmallChildren(by *owner) {
+func (n *node[T]) mergeSmallChildren(treeOwner *owner) {
 	for i := 0; i+1 < len(n.children); {
 		a, b := n.children[i].node, n.children[i+1].node
 		small := min(len(a.items)+len(a.children), len(b.items)+len(b.children)) < minNode
@@ -170,7 +175,7 @@ func (n *node[T]) mergeSmallChildren(by *owner) {
 			i++
 			continue
 		}
-		a = a.own(by)
+		a = a.own(treeOwner)
 		a.items = append(a.items, b.items...)
 		a.children = append(a.children, b.children...)
 		a.recount()

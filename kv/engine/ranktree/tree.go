@@ -158,6 +158,8 @@ func (t *Tree[T]) Ascend(pos int, fn func(item T, first int) bool) {
 	}
 }
 
+// ascend is Ascend for a subtree whose first element is at the position first. It returns false
+// once fn has.
 func (n *node[T]) ascend(pos, first int, fn func(T, int) bool) bool {
 	for _, k := range n.children {
 		if pos < first+k.count && !k.ascend(pos, first, fn) {
@@ -181,6 +183,7 @@ func (t *Tree[T]) Descend(pos int, fn func(item T, first int) bool) {
 	}
 }
 
+// descend is Descend for a subtree that ends before the position end. It returns false once fn has.
 func (n *node[T]) descend(pos, end int, fn func(T, int) bool) bool {
 	for _, k := range slices.Backward(n.children) {
 		end -= k.count

@@ -22,6 +22,7 @@ type elementRun struct{ value, count int }
 func (r elementRun) Count() int { return r.count }
 func (r elementRun) Size() int  { return 10 * r.count }
 
+// items returns the items of a tree in order.
 func items(t *Tree[elementRun]) (list []elementRun) {
 	t.Ascend(0, func(r elementRun, _ int) bool {
 		list = append(list, r)
@@ -30,6 +31,7 @@ func items(t *Tree[elementRun]) (list []elementRun) {
 	return list
 }
 
+// elements expands items into one value for each element.
 func elements(list []elementRun) (all []int) {
 	for _, r := range list {
 		for range r.count {
@@ -93,8 +95,8 @@ func checkShape(t *rapid.T, n *node[elementRun], depth int, depths map[int]bool)
 	}
 }
 
-// TestTreeAgainstModel inserts, replaces, deletes and clones at random. Clones must be independent
-// of each other.
+// TestTreeAgainstModel inserts, replaces, deletes and clones at random. The model of each tree is a
+// slice of its items. Clones must be independent of each other.
 func TestTreeAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		trees, models := []*Tree[elementRun]{{}}, [][]elementRun{nil}
@@ -110,14 +112,14 @@ func TestTreeAgainstModel(t *testing.T) {
 			for j := range rapid.IntRange(0, maxInserts).Draw(t, "inserted") {
 				at += step
 				k := at % (len(m) + 1)
-				r := elementRun{round*10_000 + j, 1 + j%3}
+				r := elementRun{value: round*10_000 + j, count: 1 + j%3}
 				tree.Insert(count(m[:k]), r)
 				m = slices.Insert(m, k, r)
 			}
 			for j := range rapid.IntRange(0, min(len(m), 50)).Draw(t, "replaced") {
 				at += step
 				k := at % len(m)
-				r := elementRun{-j, 1 + j%5}
+				r := elementRun{value: -j, count: 1 + j%5}
 				tree.Replace(count(m[:k])+m[k].count-1, r)
 				m[k] = r
 			}
@@ -135,10 +137,12 @@ func TestTreeAgainstModel(t *testing.T) {
 	})
 }
 
+// Search returns a position in elements, not in items. The items have the values 0, 10, 20 and so
+// on, and two elements each.
 func TestSearch(t *testing.T) {
 	var tree Tree[elementRun]
 	for i := range 5000 {
-		tree.Insert(2*i, elementRun{i * 10, 2})
+		tree.Insert(2*i, elementRun{value: i * 10, count: 2})
 	}
 	for value := -5; value < 50_010; value += 7 {
 		want := min(max((value+9)/10, 0), 5000) * 2
@@ -154,11 +158,11 @@ func TestSearch(t *testing.T) {
 func BenchmarkInsertAndDelete(b *testing.B) {
 	var tree Tree[elementRun]
 	for i := range 1_000_000 {
-		tree.Insert(i, elementRun{i, 1})
+		tree.Insert(i, elementRun{value: i, count: 1})
 	}
 	for i := range b.N {
 		pos := int(uint32(i*2654435761) % 1_000_000)
-		tree.Insert(pos, elementRun{i, 1})
+		tree.Insert(pos, elementRun{value: i, count: 1})
 		tree.Delete(pos, pos+1)
 	}
 }

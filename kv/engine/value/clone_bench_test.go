@@ -39,6 +39,8 @@ func BenchmarkWriteAfterClone(b *testing.B) {
 				original := v
 				worst := time.Duration(0)
 				for i := range 2000 {
+					// The primes in this benchmark only scatter the writes. Every second name is
+					// new.
 					m := name(buf[:0], (i*104_729+round)%elements+elements*(i%2))
 					start := time.Now()
 					if i == 0 {

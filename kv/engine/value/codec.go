@@ -18,7 +18,7 @@ func AppendBytes(dst, b []byte) []byte {
 
 // Encoder writes the stored form of values.
 type Encoder struct {
-	B []byte
+	B []byte // the output that has not been flushed
 	// Flush, if not nil, is called with B whenever B has grown to bufferSize bytes, so that a large
 	// value is never buffered completely. The bytes are valid only during the call.
 	Flush func([]byte)
@@ -66,6 +66,7 @@ func (e *Encoder) String(s string) {
 	e.flush()
 }
 
+// flush passes B to Flush once it has reached bufferSize.
 func (e *Encoder) flush() {
 	if e.Flush != nil && len(e.B) >= bufferSize {
 		e.Flush(e.B)

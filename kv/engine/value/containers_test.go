@@ -51,7 +51,7 @@ func roundTrip(t *rapid.T, v Value) Value {
 	return c
 }
 
-// word returns strings of various kinds: small and large numbers, short and long text.
+// word returns the n-th test string. Most are short, and some are long or empty.
 func word(n int) string {
 	switch n % 11 {
 	case 9:
@@ -71,6 +71,7 @@ func listElements(v *List, from int) (all []string) {
 	return all
 }
 
+// checkList compares a list with its model m: forwards, backwards, and at some positions.
 func checkList(t *rapid.T, v *List, m []string) {
 	if v.Len() != len(m) || !slices.Equal(listElements(v, 0), m) {
 		t.Fatalf("list %.300q, want %.300q", listElements(v, 0), m)
@@ -160,7 +161,9 @@ func TestListAgainstModel(t *testing.T) {
 	})
 }
 
-// TestSetAgainstModel adds, deletes and clones at random.
+// TestSetAgainstModel adds, deletes and clones at random, and compares each set with a map. The
+// forms of the members lead to every representation: integers of 2, 4 and 8 bytes, packed strings
+// and a table.
 func TestSetAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sets, models := []*Set{NewSet()}, []map[string]bool{{}}
@@ -200,6 +203,7 @@ func TestSetAgainstModel(t *testing.T) {
 	})
 }
 
+// checkSet compares a set with its model m, through every way of reading it.
 func checkSet(t *rapid.T, v *Set, m map[string]bool) {
 	seen := map[string]bool{}
 	v.Each(func(s []byte) bool {
@@ -294,6 +298,8 @@ func TestSortedSetAgainstModel(t *testing.T) {
 	})
 }
 
+// checkSortedSet compares a sorted set with the expected members, in both directions and by rank,
+// name and score.
 func checkSortedSet(t *rapid.T, v *SortedSet, want []scoredName) {
 	var got, back []scoredName
 	v.Each(0, func(name []byte, score float64) bool {

@@ -2,7 +2,8 @@ package value
 
 import "math/big"
 
-// ParseFloat parses a number with the precision of AddFloat. The result may be infinite.
+// ParseFloat parses a number with the precision of the x87 long double, which Redis uses for
+// INCRBYFLOAT and INCREX. The result may be infinite.
 func ParseFloat(b []byte) (f *big.Float, ok bool) {
 	f, _, ok = parseFloat(b)
 	return f, ok
@@ -11,7 +12,7 @@ func ParseFloat(b []byte) (f *big.Float, ok bool) {
 // FormatFloat formats a number as AddFloat does.
 func FormatFloat(f *big.Float) []byte { return formatFloat(f) }
 
-// LargestFloat returns the largest finite long double.
+// LargestFloat returns the largest finite long double: (1 - 2^-floatPrec) * 2^maxFloatExp.
 func LargestFloat() *big.Float {
 	one := new(big.Float).SetPrec(floatPrec).SetInt64(1)
 	below := new(big.Float).SetPrec(floatPrec).SetMantExp(one, -floatPrec)
@@ -37,7 +38,8 @@ func AddFloatClamped(old, delta, low, high *big.Float) (sum *big.Float, outside 
 // AddIntClamped is like AddFloatClamped for integers. A sum that overflows is clamped too.
 func AddIntClamped(old, delta, low, high int64) (sum int64, outside bool) {
 	sum = old + delta
-	switch overflow := (sum > old) != (delta > 0) && delta != 0; {
+	overflow := (sum > old) != (delta > 0) && delta != 0 // the sum has wrapped around
+	switch {
 	case overflow && delta > 0, !overflow && sum > high:
 		return high, true
 	case overflow, sum < low:

@@ -56,17 +56,17 @@ func (f field) Name() []byte {
 
 func (f field) unpack() Field {
 	name, val := packedString(f)
-	return Field{name, val}
+	return Field{name: name, val: val}
 }
 
 func (f field) size() int { return fieldOverhead + len(f) }
 
 // Hash is a Redis hash. Create it with NewHash. It is safe for concurrent reading.
 type Hash struct {
-	small    []byte                // packed names and values, alternating; used while table is nil
-	table    *exthash.Table[field] // nil while the hash is small
-	n        int                   // small: the number of fields; large: the total size of the fields
-	expiries *expiries             // nil unless fields expire
+	small       []byte                // packed names and values, alternating; used while table is nil
+	table       *exthash.Table[field] // nil while the hash is small
+	countOrSize int                   // small: the number of fields; large: the total size of the fields
+	expiries    *expiries             // nil unless fields expire; in a view from At, it also hides the expired fields
 }
 
 // NewHash returns an empty hash.
@@ -115,14 +115,14 @@ func (v *Hash) Clone() Value {
 func (v *Hash) Size() int {
 	size := hashOverhead + len(v.small) + v.expiries.size()
 	if v.table != nil {
-		size += v.n
+		size += v.countOrSize
 	}
 	return size
 }
 
 // Len returns the number of fields.
 func (v *Hash) Len() int {
-	n := v.n
+	n := v.countOrSize
 	if v.table != nil {
 		n = v.table.Len()
 	}
@@ -186,9 +186,9 @@ func (v *Hash) Update(name, val []byte) (added bool) {
 			v.replaceSmall(at, to, val)
 			return false
 		}
-		if v.n < HashSmallFields {
+		if v.countOrSize < HashSmallFields {
 			v.small = insertPacked(v.small, to, name, val)
-			v.n++
+			v.countOrSize++
 			return true
 		}
 		v.MakeLarge()
@@ -207,11 +207,12 @@ func (v *Hash) replaceSmall(from, to int, val []byte) {
 	copy(v.small[from:], val)
 }
 
+// setLarge sets a field of a large hash, and reports whether it is new.
 func (v *Hash) setLarge(name, val []byte) (added bool) {
 	h, f := xxhash.Sum64(name), newField(name, val)
-	v.n += f.size()
+	v.countOrSize += f.size()
 	if old, ok := v.table.Get(h, name); ok {
-		v.n -= old.size()
+		v.countOrSize -= old.size()
 		v.table.Replace(h, f)
 		return false
 	}
@@ -228,7 +229,7 @@ func (v *Hash) Delete(name []byte) bool {
 		h := xxhash.Sum64(name)
 		f, ok := v.table.Get(h, name)
 		if ok {
-			v.n -= f.size()
+			v.countOrSize -= f.size()
 			v.table.Delete(h, name)
 		}
 		return ok
@@ -238,7 +239,7 @@ func (v *Hash) Delete(name []byte) bool {
 		return false
 	}
 	v.small = deletePacked(v.small, from, to)
-	v.n--
+	v.countOrSize--
 	return true
 }
 
@@ -248,7 +249,7 @@ func (v *Hash) MakeLarge() {
 		return
 	}
 	small := v.small
-	v.small, v.n, v.table = nil, 0, exthash.New[field]()
+	v.small, v.countOrSize, v.table = nil, 0, exthash.New[field]()
 	for len(small) > 0 {
 		var name, val []byte
 		name, small = packedString(small)
@@ -260,7 +261,7 @@ func (v *Hash) MakeLarge() {
 // Each calls fn for every field in order. fn must not change the hash.
 func (v *Hash) Each(fn func(Field)) {
 	v.each(func(name, val []byte) bool {
-		fn(Field{name, val})
+		fn(Field{name: name, val: val})
 		return true
 	})
 }
@@ -295,18 +296,18 @@ func (v *Hash) Random(random func() uint64) Field {
 		return f.unpack()
 	}
 	rest := v.small
-	for range 2 * (random() % uint64(v.n)) {
+	for range 2 * (random() % uint64(v.countOrSize)) {
 		_, rest = packedString(rest)
 	}
 	name, rest := packedString(rest)
 	val, _ := packedString(rest)
-	return Field{name, val}
+	return Field{name: name, val: val}
 }
 
 // Sample returns n distinct, uniformly chosen fields. If the hash has no more than n fields, it
 // returns all of them in order.
 func (v *Hash) Sample(n int, random func() uint64) []Field {
-	if n > v.Len()/3 {
+	if n > v.Len()/3 { // random picks would often repeat, so shuffle a list of all fields
 		fields := make([]Field, 0, v.Len())
 		v.Each(func(f Field) { fields = append(fields, f) })
 		if n >= len(fields) {
@@ -384,7 +385,8 @@ func (v *Hash) merge(part *Hash) {
 	})
 }
 
-// Encode implements Value.
+// Encode implements Value. It writes whether the hash is large, the number of fields, and each name
+// and value, followed by its expiry time if any field expires.
 func (v *Hash) Encode(e *Encoder) {
 	large := byte(0)
 	if v.table != nil {

@@ -23,14 +23,17 @@ const (
 	treeExpiryOverhead = 48  // per field in the trees
 )
 
+// expiryTimeSize is the number of bytes before the name in an expiry.
+const expiryTimeSize = 8
+
 // expiry is the expiry time of a field (8 bytes, big endian), followed by the field's name. Sorting
 // these strings sorts them by time.
 type expiry string
 
 func newExpiry(at int64, name []byte) expiry {
 	var b strings.Builder
-	b.Grow(8 + len(name))
-	var head [8]byte
+	b.Grow(expiryTimeSize + len(name))
+	var head [expiryTimeSize]byte
 	binary.BigEndian.PutUint64(head[:], uint64(at))
 	b.Write(head[:])
 	b.Write(name)
@@ -38,12 +41,12 @@ func newExpiry(at int64, name []byte) expiry {
 }
 
 func (e expiry) at() int64 {
-	var head [8]byte
+	var head [expiryTimeSize]byte
 	copy(head[:], e)
 	return int64(binary.BigEndian.Uint64(head[:]))
 }
 
-func (e expiry) name() string { return string(e[8:]) }
+func (e expiry) name() string { return string(e[expiryTimeSize:]) }
 
 // expiries holds the expiry times of the fields of a hash. A nil *expiries is empty.
 type expiries struct {
@@ -90,7 +93,7 @@ func (e *expiries) clone() *expiries {
 // find returns the expiry of a field.
 func (e *expiries) find(name []byte) (found expiry, ok bool) {
 	if e.byName != nil {
-		return e.byName.Get(newExpiry(0, name))
+		return e.byName.Get(newExpiry(0, name)) // byName ignores the time
 	}
 	for _, found := range e.few {
 		if found.name() == string(name) {
@@ -144,7 +147,7 @@ func (e *expiries) set(name []byte, at int64) {
 func (e *expiries) convertToTrees() {
 	options := btree.Options{NoLocks: true}
 	e.byTime = btree.NewBTreeGOptions(func(a, b expiry) bool { return a < b }, options)
-	e.byName = btree.NewBTreeGOptions(func(a, b expiry) bool { return a[8:] < b[8:] }, options)
+	e.byName = btree.NewBTreeGOptions(func(a, b expiry) bool { return a[expiryTimeSize:] < b[expiryTimeSize:] }, options)
 	for _, old := range e.few {
 		e.byTime.Set(old)
 		e.byName.Set(old)

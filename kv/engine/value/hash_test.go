@@ -39,7 +39,7 @@ type modelHash struct {
 }
 
 func (m *modelHash) clone() *modelHash {
-	c := &modelHash{slices.Clone(m.names), map[string]string{}, m.large}
+	c := &modelHash{names: slices.Clone(m.names), vals: map[string]string{}, large: m.large}
 	for k, v := range m.vals {
 		c.vals[k] = v
 	}
@@ -133,6 +133,8 @@ func TestHashAgainstModel(t *testing.T) {
 	})
 }
 
+// Sample returns as many distinct fields as requested, or all of them, from packed and from large
+// hashes.
 func TestHashGetAndSample(t *testing.T) {
 	for _, size := range []int{1, 20, testkit.Cases(300, 1000)} {
 		h := NewHash()
@@ -146,7 +148,7 @@ func TestHashGetAndSample(t *testing.T) {
 			t.Error("Get found an absent field")
 		}
 		seed := uint64(1)
-		random := func() uint64 { seed = seed*6364136223846793005 + 1442695040888963407; return seed ^ seed>>33 }
+		random := func() uint64 { seed = seed*6364136223846793005 + 1442695040888963407; return seed ^ seed>>33 } // a linear congruential generator
 		for n := range size + 2 {
 			seen := map[string]bool{}
 			for _, f := range h.Sample(n, random) {
@@ -159,7 +161,8 @@ func TestHashGetAndSample(t *testing.T) {
 	}
 }
 
-// TestSampleIsFair repeatedly takes small and large samples of the fields.
+// TestSampleIsFair repeatedly takes small and large samples of the fields. Each field must be
+// chosen about equally often.
 func TestSampleIsFair(t *testing.T) {
 	h := NewHash()
 	for i := range 30 {

@@ -20,33 +20,33 @@ const listOverhead = 192
 // because pointers to empty structs may be equal.
 type owner struct{ _ byte }
 
-// listChunk is a packed run of list elements. The struct is immutable. The bytes of b may be
+// listChunk is a packed run of list elements. The struct is immutable. The bytes of packed may be
 // modified only by the list that owns the chunk.
 type listChunk struct {
-	b     []byte
-	n     int // number of elements
-	owner *owner
+	packed   []byte
+	elements int
+	owner    *owner
 }
 
 // Count implements ranktree.Item.
-func (c *listChunk) Count() int { return c.n }
+func (c *listChunk) Count() int { return c.elements }
 
 // Size implements ranktree.Item. The overhead of a chunk counts as one byte for each element, so
 // that the size of a list does not depend on where its chunks end.
-func (c *listChunk) Size() int { return len(c.b) + c.n }
+func (c *listChunk) Size() int { return len(c.packed) + c.elements }
 
-// offset returns the offset of element i in c.b.
+// offset returns the offset of element i in c.packed.
 func (c *listChunk) offset(i int) int {
-	rest := c.b
+	rest := c.packed
 	for ; i > 0; i-- {
 		_, rest = packedString(rest)
 	}
-	return len(c.b) - len(rest)
+	return len(c.packed) - len(rest)
 }
 
 // each calls fn for the elements from i on, until it returns false.
 func (c *listChunk) each(i int, fn func([]byte) bool) bool {
-	for rest := c.b[c.offset(i):]; len(rest) > 0; {
+	for rest := c.packed[c.offset(i):]; len(rest) > 0; {
 		var s []byte
 		s, rest = packedString(rest)
 		if !fn(s) {
@@ -59,7 +59,7 @@ func (c *listChunk) each(i int, fn func([]byte) bool) bool {
 // eachBack calls fn for the elements from i down to the first.
 func (c *listChunk) eachBack(i int, fn func([]byte) bool) bool {
 	list := make([][]byte, 0, chunkElements)
-	for rest := c.b; len(list) <= i; {
+	for rest := c.packed; len(list) <= i; {
 		var s []byte
 		s, rest = packedString(rest)
 		list = append(list, s)
@@ -94,7 +94,7 @@ func (v *List) Encoding() string { return "quicklist" }
 
 // Clone implements Value.
 func (v *List) Clone() Value {
-	v.owner = nil
+	v.owner = nil // from now on v shares its chunks too, and must copy them before a change
 	return &List{chunks: v.chunks.Clone()}
 }
 
@@ -111,15 +111,15 @@ func (v *List) own(c *listChunk) ([]byte, *owner) {
 		v.owner = new(owner)
 	}
 	if c.owner == v.owner {
-		return c.b, v.owner
+		return c.packed, v.owner
 	}
-	return slices.Clone(c.b), v.owner
+	return slices.Clone(c.packed), v.owner
 }
 
 // At returns element i, which must exist.
 func (v *List) At(i int) (s []byte) {
 	c, first := v.chunks.Find(i)
-	s, _ = packedString(c.b[c.offset(i-first):])
+	s, _ = packedString(c.packed[c.offset(i-first):])
 	return s
 }
 
@@ -154,10 +154,10 @@ func (v *List) Insert(i int, s []byte) {
 	}
 	if !hasRoom(c, s) {
 		switch {
-		case i == first || i == first+c.n:
+		case i == first || i == first+c.elements: // at an edge of the full chunk
 			v.insertChunk(i, s)
 			return
-		case c.n > 1:
+		case c.elements > 1:
 			v.split(first, c, i-first)
 			v.Insert(i, s)
 			return
@@ -165,12 +165,12 @@ func (v *List) Insert(i int, s []byte) {
 	}
 	b, chunkOwner := v.own(c)
 	b = insertPacked(b, c.offset(i-first), s)
-	v.chunks.Replace(first, &listChunk{b: b, n: c.n + 1, owner: chunkOwner})
+	v.chunks.Replace(first, &listChunk{packed: b, elements: c.elements + 1, owner: chunkOwner})
 }
 
 // hasRoom reports whether s can be added to a chunk.
 func hasRoom(c *listChunk, s []byte) bool {
-	return c.n < chunkElements && len(c.b)+len(s) <= chunkBytes
+	return c.elements < chunkElements && len(c.packed)+len(s) <= chunkBytes
 }
 
 // insertChunk inserts a new chunk with the single element s at position i.
@@ -178,14 +178,14 @@ func (v *List) insertChunk(i int, s []byte) {
 	if v.owner == nil {
 		v.owner = new(owner)
 	}
-	v.chunks.Insert(i, &listChunk{b: insertPacked(nil, 0, s), n: 1, owner: v.owner})
+	v.chunks.Insert(i, &listChunk{packed: insertPacked(nil, 0, s), elements: 1, owner: v.owner})
 }
 
 // split divides the chunk that begins at position first before its element i.
 func (v *List) split(first int, c *listChunk, i int) {
 	at := c.offset(i)
-	right := &listChunk{b: slices.Clone(c.b[at:]), n: c.n - i, owner: v.owner}
-	v.chunks.Replace(first, &listChunk{b: slices.Clone(c.b[:at]), n: i, owner: v.owner})
+	right := &listChunk{packed: slices.Clone(c.packed[at:]), elements: c.elements - i, owner: v.owner}
+	v.chunks.Replace(first, &listChunk{packed: slices.Clone(c.packed[:at]), elements: i, owner: v.owner})
 	v.chunks.Insert(first+i, right)
 }
 
@@ -201,12 +201,12 @@ func (v *List) Delete(from, to int) {
 		return
 	}
 	c, first := v.chunks.Find(from)
-	if end := min(first+c.n, to); first < from || end < first+c.n { // part of the first chunk stays
+	if end := min(first+c.elements, to); first < from || end < first+c.elements { // part of the first chunk stays
 		v.deleteFromChunk(first, c, from-first, end-first)
 		to -= end - from
 	}
 	if from < to {
-		if c, first := v.chunks.Find(to - 1); first+c.n > to {
+		if c, first := v.chunks.Find(to - 1); first+c.elements > to {
 			v.deleteFromChunk(first, c, 0, to-first)
 			to = first
 		}
@@ -225,7 +225,7 @@ func (v *List) deleteFromChunk(first int, c *listChunk, i, j int) {
 	} else {
 		b = deletePacked(b, from, to)
 	}
-	v.chunks.Replace(first, &listChunk{b: b, n: c.n - (j - i), owner: chunkOwner})
+	v.chunks.Replace(first, &listChunk{packed: b, elements: c.elements - (j - i), owner: chunkOwner})
 }
 
 // mergeAround merges the chunk at pos with the next chunk, if it is at most half full and both fit
@@ -235,10 +235,10 @@ func (v *List) mergeAround(pos int) {
 		return
 	}
 	c, first := v.chunks.Find(min(pos, v.Len()-1))
-	if c.n > chunkElements/2 {
+	if c.elements > chunkElements/2 {
 		return
 	}
-	if end := first + c.n; end < v.Len() {
+	if end := first + c.elements; end < v.Len() {
 		next, _ := v.chunks.Find(end)
 		v.mergeChunks(first, c, next)
 	} else if first > 0 {
@@ -249,13 +249,13 @@ func (v *List) mergeAround(pos int) {
 
 // mergeChunks appends the chunk next to c, the chunk before it, if there is room.
 func (v *List) mergeChunks(first int, c, next *listChunk) {
-	if c.n+next.n > chunkElements || len(c.b)+len(next.b) > chunkBytes {
+	if c.elements+next.elements > chunkElements || len(c.packed)+len(next.packed) > chunkBytes {
 		return
 	}
 	b, chunkOwner := v.own(c)
-	end := first + c.n
-	v.chunks.Delete(end, end+next.n)
-	v.chunks.Replace(first, &listChunk{b: append(b, next.b...), n: c.n + next.n, owner: chunkOwner})
+	end := first + c.elements
+	v.chunks.Delete(end, end+next.elements)
+	v.chunks.Replace(first, &listChunk{packed: append(b, next.packed...), elements: c.elements + next.elements, owner: chunkOwner})
 }
 
 // Each calls fn for the elements from position i on, until it returns false.
@@ -265,7 +265,7 @@ func (v *List) Each(i int, fn func([]byte) bool) {
 
 // EachBack calls fn for the elements from position i down to the first.
 func (v *List) EachBack(i int, fn func([]byte) bool) {
-	v.chunks.Descend(i, func(c *listChunk, first int) bool { return c.eachBack(min(i-first, c.n-1), fn) })
+	v.chunks.Descend(i, func(c *listChunk, first int) bool { return c.eachBack(min(i-first, c.elements-1), fn) })
 }
 
 // DeleteValue removes up to limit elements equal to s and returns their number. If back is set, it
@@ -321,7 +321,7 @@ func (v *List) Encode(e *Encoder) {
 }
 
 // decodeList reads what List.Encode wrote.
-func decodeList(d *Decoder) Value { return decodeElements(d, NewList(), 1) }
+func decodeList(d *Decoder) Value { return decodeElements(d, NewList(), 1 /* strings */) }
 
 // decodeElements reads a count and that many elements into the empty container v. strings is the
 // number of strings in an element: 1 or 2.

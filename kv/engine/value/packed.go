@@ -12,7 +12,7 @@ import (
 // packedString returns the first string of b and the bytes after it.
 func packedString(b []byte) (s, rest []byte) {
 	n, prefixSize := uint64(b[0]), 1
-	if n >= 0x80 {
+	if n >= 0x80 { // the varint has more than one byte
 		n, prefixSize = binary.Uvarint(b)
 	}
 	end := prefixSize + int(n)
@@ -22,7 +22,7 @@ func packedString(b []byte) (s, rest []byte) {
 // packedSize returns the packed size of a string of n bytes.
 func packedSize(n int) int {
 	size := n + 1
-	for ; n >= 0x80; n >>= 7 {
+	for ; n >= 0x80; n >>= 7 { // each byte of the varint holds seven bits
 		size++
 	}
 	return size

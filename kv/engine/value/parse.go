@@ -10,7 +10,7 @@ import (
 // ParseInt parses a 64-bit integer as Redis's string2ll does. It rejects spaces, a plus sign,
 // leading zeros and -0.
 func ParseInt(b []byte) (int64, bool) {
-	if len(b) == 0 || len(b) > 20 {
+	if len(b) == 0 || len(b) > 20 { // the length of the smallest int64
 		return 0, false
 	}
 	digits, neg := b, false
@@ -95,7 +95,7 @@ func hasBoundedExponent(b []byte) bool {
 		switch b[i] {
 		case 'e', 'E', 'p', 'P':
 			n, err := strconv.Atoi(string(b[i+1:]))
-			isHexDigit := isHexadecimal(b) && b[i]|0x20 == 'e'
+			isHexDigit := isHexadecimal(b) && b[i]|0x20 == 'e' // in either case
 			return isHexDigit || err != nil || (n < 10000 && n > -10000)
 		}
 	}

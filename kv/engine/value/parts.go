@@ -78,7 +78,8 @@ func Merge(v, part Value) (Value, bool) {
 // Redis. Unlike Size, it depends only on the elements, so it is the same on every replica. Scripts
 // can store the result, so it must never change.
 func Estimate(v Value) int {
-	const samples, overhead = 5, 16
+	const samples = 5   // elements that are measured
+	const overhead = 16 // bytes that are added for each element
 	n, size := 0, 0
 	v.EachElement(func(a, b []byte) bool {
 		n++

@@ -20,6 +20,7 @@ const (
 	setSmallBytes = 64
 )
 
+// These are approximate sizes in bytes, without the members' own bytes.
 const (
 	setOverhead    = 80
 	memberOverhead = 48 // per member of a large set
@@ -34,12 +35,12 @@ func (m member) Name() []byte { return m }
 // Set is a Redis set. Create it with NewSet. It is safe for concurrent reading. Slices that it
 // passes to callbacks are valid until the set changes.
 type Set struct {
-	ints  []byte // sorted integers of width bytes each, while all members are integers
-	width int8   // 2, 4 or 8; 0 if the set is not stored in ints
-	small []byte // packed members, while table is nil
-	n     int    // number of members in small
-	table *exthash.Table[member]
-	size  int // total size of the members in table
+	ints       []byte // sorted integers of width bytes each, while all members are integers
+	width      int8   // 2, 4 or 8; 0 if the set is not stored in ints
+	small      []byte // packed members, while table is nil
+	smallCount int    // number of members in small
+	table      *exthash.Table[member]
+	size       int // total size of the members in table
 }
 
 // NewSet returns an empty set.
@@ -80,7 +81,7 @@ func (v *Set) Len() int {
 	case v.table != nil:
 		return v.table.Len()
 	}
-	return v.n
+	return v.smallCount
 }
 
 // intAt returns the integer at index i.
@@ -94,6 +95,7 @@ func (v *Set) intAt(i int) int64 {
 	return int64(binary.LittleEndian.Uint64(v.ints[8*i:]))
 }
 
+// appendInt appends n in the current width.
 func (v *Set) appendInt(dst []byte, n int64) []byte {
 	switch v.width {
 	case 2:
@@ -164,9 +166,9 @@ func (v *Set) Add(m []byte) bool {
 		if from, to := v.findSmall(m); from < to {
 			return false
 		}
-		if len(m) <= setSmallBytes && v.n < setSmall {
+		if len(m) <= setSmallBytes && v.smallCount < setSmall {
 			v.small = insertPacked(v.small, len(v.small), m)
-			v.n++
+			v.smallCount++
 			return true
 		}
 		v.makeLarge()
@@ -180,6 +182,8 @@ func (v *Set) Add(m []byte) bool {
 	return true
 }
 
+// addInt adds an integer and reports whether it is new. It first widens all integers if n needs
+// more bytes.
 func (v *Set) addInt(n int64) bool {
 	width := int8(8)
 	switch {
@@ -201,7 +205,7 @@ func (v *Set) addInt(n int64) bool {
 	}
 	at := i * int(v.width)
 	v.ints = openGap(v.ints, at, int(v.width))
-	v.appendInt(v.ints[:at], n)
+	v.appendInt(v.ints[:at], n) // writes into the gap
 	return true
 }
 
@@ -218,7 +222,7 @@ func (v *Set) convertToStrings() {
 // makeLarge converts a packed set to a hash table, regardless of its size.
 func (v *Set) makeLarge() {
 	small := v.small
-	v.small, v.n, v.table = nil, 0, exthash.New[member]()
+	v.small, v.smallCount, v.table = nil, 0, exthash.New[member]()
 	for len(small) > 0 {
 		var m []byte
 		m, small = packedString(small)
@@ -253,11 +257,12 @@ func (v *Set) Delete(m []byte) bool {
 		return false
 	}
 	v.small = deletePacked(v.small, from, to)
-	v.n--
+	v.smallCount--
 	return true
 }
 
-// Each calls fn for every member in order until it returns false.
+// Each calls fn for every member in order until it returns false. At most one of the three
+// representations holds members.
 func (v *Set) Each(fn func(m []byte) bool) {
 	var buf [20]byte
 	for i := range len(v.ints) / max(int(v.width), 1) {
@@ -361,7 +366,8 @@ func decodeSet(d *Decoder) Value {
 	default:
 		d.Fail()
 	}
-	decodeElements(d, v, 1)
+	decodeElements(d, v, 1 /* strings */)
+	// The members must fit in the representation that the first byte claims.
 	if (form == storedInts && v.width == 0) || (form == storedSmall && v.table != nil) {
 		d.Fail()
 	}

@@ -46,10 +46,10 @@ func (s *scoredMember) Size() int { return scoredOverhead + len(s.name) }
 // NewSortedSet. It is safe for concurrent reading. Slices that it returns or passes to callbacks
 // are valid until the set changes.
 type SortedSet struct {
-	small []byte                        // packed scores and members, alternating; used while names is nil
-	n     int                           // number of members in small
-	names *exthash.Table[*scoredMember] // finds a member of a large set by name
-	order ranktree.Tree[*scoredMember]  // finds a member of a large set by rank or score
+	small      []byte                        // packed scores and members, alternating; used while names is nil
+	smallCount int                           // number of members in small
+	names      *exthash.Table[*scoredMember] // finds a member of a large set by name
+	order      ranktree.Tree[*scoredMember]  // finds a member of a large set by rank or score
 }
 
 // NewSortedSet returns an empty sorted set.
@@ -71,7 +71,7 @@ func (v *SortedSet) Encoding() string {
 
 // Clone implements Value.
 func (v *SortedSet) Clone() Value {
-	c := &SortedSet{small: slices.Clone(v.small), n: v.n}
+	c := &SortedSet{small: slices.Clone(v.small), smallCount: v.smallCount}
 	if v.names != nil {
 		c.names, c.order = v.names.Clone(), v.order.Clone()
 	}
@@ -86,12 +86,15 @@ func (v *SortedSet) Len() int {
 	if v.names != nil {
 		return v.names.Len()
 	}
-	return v.n
+	return v.smallCount
 }
 
 // A score is packed in one of two forms. An integer is zigzag-encoded, shifted left by one bit and
 // written as a varint, so its first byte is even. Any other score is the byte 1, followed by the
 // eight bytes of the float.
+
+// floatScoreTag is the first byte of a score that is packed as a float.
+const floatScoreTag = 1
 
 func appendScore(dst []byte, score float64) []byte {
 	n := int64(score)
@@ -100,12 +103,12 @@ func appendScore(dst []byte, score float64) []byte {
 	if isInteger && !isNegativeZero {
 		return binary.AppendUvarint(dst, uint64(n<<1^n>>63)<<1)
 	}
-	return binary.LittleEndian.AppendUint64(append(dst, 1), math.Float64bits(score))
+	return binary.LittleEndian.AppendUint64(append(dst, floatScoreTag), math.Float64bits(score))
 }
 
 // packedScore returns the score at the start of b and the bytes after it.
 func packedScore(b []byte) (score float64, rest []byte) {
-	if b[0] == 1 {
+	if b[0] == floatScoreTag {
 		return math.Float64frombits(binary.LittleEndian.Uint64(b[1:])), b[9:]
 	}
 	u, n := uint64(b[0]&0x7f), 1 // a varint; this is quicker than binary.Uvarint
@@ -114,7 +117,7 @@ func packedScore(b []byte) (score float64, rest []byte) {
 		n++
 	}
 	u >>= 1
-	return float64(int64(u>>1) ^ -int64(u&1)), b[n:]
+	return float64(int64(u>>1) ^ -int64(u&1)), b[n:] // undo the zigzag encoding
 }
 
 // sortsBefore reports whether the first member sorts before the second.
@@ -127,11 +130,12 @@ func sortsBefore(score float64, name []byte, score2 float64, name2 []byte) bool 
 func (v *SortedSet) findSmall(name []byte) (from, to int, score float64) {
 	b := v.small
 	for at := 0; at < len(b); {
+		// Skip the score without decoding it: a varint, or the tag and the eight bytes of a float.
 		lengthAt := at + 1
 		for b[lengthAt-1] >= 0x80 {
 			lengthAt++
 		}
-		if b[at] == 1 {
+		if b[at] == floatScoreTag {
 			lengthAt += 8
 		}
 		to = lengthAt + 1 + int(b[lengthAt]) // the length of a member fits in one byte
@@ -175,12 +179,12 @@ func (v *SortedSet) Update(name []byte, next func(old float64, has bool) (score 
 		near := 0 // the member belongs at this offset or later
 		if from < to {
 			v.small = deletePacked(v.small, from, to)
-			v.n--
+			v.smallCount--
 			if score > old {
 				near = from
 			}
 		}
-		if len(name) <= SortedSetSmallBytes && v.n < SortedSetSmall {
+		if len(name) <= SortedSetSmallBytes && v.smallCount < SortedSetSmall {
 			v.insertSmall(near, name, score)
 		} else {
 			v.makeLarge()
@@ -205,7 +209,7 @@ func (v *SortedSet) Update(name []byte, next func(old float64, has bool) (score 
 	}
 	at := v.rankOf(m)
 	v.order.Delete(at, at+1)
-	m = &scoredMember{slices.Clone(name), score}
+	m = &scoredMember{name: slices.Clone(name), score: score}
 	v.names.Replace(h, m)
 	v.order.Insert(v.rankOf(m), m)
 	return false
@@ -213,7 +217,7 @@ func (v *SortedSet) Update(name []byte, next func(old float64, has bool) (score 
 
 // insertLarge adds a new member to a large set.
 func (v *SortedSet) insertLarge(name []byte, score float64) {
-	m := &scoredMember{slices.Clone(name), score}
+	m := &scoredMember{name: slices.Clone(name), score: score}
 	v.names.Put(xxhash.Sum64(name), m)
 	v.order.Insert(v.rankOf(m), m)
 }
@@ -237,7 +241,7 @@ func (v *SortedSet) insertSmall(near int, name []byte, score float64) {
 	at += copy(v.small[at:], packed)
 	at += binary.PutUvarint(v.small[at:], uint64(len(name)))
 	copy(v.small[at:], name)
-	v.n++
+	v.smallCount++
 }
 
 // makeLarge converts a packed set to a table and a tree, regardless of its size.
@@ -246,7 +250,7 @@ func (v *SortedSet) makeLarge() {
 		return
 	}
 	small := v.small
-	v.small, v.n, v.names = nil, 0, exthash.New[*scoredMember]()
+	v.small, v.smallCount, v.names = nil, 0, exthash.New[*scoredMember]()
 	for len(small) > 0 {
 		var score float64
 		var name []byte
@@ -271,7 +275,7 @@ func (v *SortedSet) Delete(name []byte) bool {
 			return false
 		}
 		v.small = deletePacked(v.small, from, to)
-		v.n--
+		v.smallCount--
 		return true
 	}
 	h := xxhash.Sum64(name)
@@ -291,7 +295,7 @@ func (v *SortedSet) DeleteRange(from, to int) {
 	}
 	if v.names == nil {
 		v.small = deletePacked(v.small, v.offset(from), v.offset(to))
-		v.n -= to - from
+		v.smallCount -= to - from
 		return
 	}
 	v.order.Ascend(from, func(m *scoredMember, at int) bool {
@@ -367,7 +371,7 @@ func (v *SortedSet) Each(rank int, fn func(name []byte, score float64) bool) {
 		v.order.Ascend(rank, func(m *scoredMember, _ int) bool { return fn(m.name, m.score) })
 		return
 	}
-	if rank >= v.n {
+	if rank >= v.smallCount {
 		return
 	}
 	for rest := v.small[v.offset(rank):]; len(rest) > 0; {
@@ -457,7 +461,7 @@ func (v *SortedSet) Encode(e *Encoder) {
 // decodeSortedSet reads what SortedSet.Encode wrote.
 func decodeSortedSet(d *Decoder) Value {
 	v := NewSortedSet()
-	switch d.Byte() {
+	switch d.Byte() { // 0 for a packed set, 1 for a large set
 	case 0:
 	case 1:
 		v.makeLarge()
@@ -482,7 +486,7 @@ func decodeSortedSet(d *Decoder) Value {
 func (d *Decoder) score() float64 {
 	u := d.Uvarint()
 	switch {
-	case u == 1:
+	case u == floatScoreTag:
 		if b := d.Take(8); len(b) == 8 {
 			return math.Float64frombits(binary.LittleEndian.Uint64(b))
 		}

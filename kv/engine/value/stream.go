@@ -33,7 +33,7 @@ type Stream struct {
 	groupBytes int            // their total size in bytes
 	released   int            // pending entries without a consumer
 
-	Producers Producers
+	Producers Producers // the idempotent IDs of XADD's option IDMP
 }
 
 // NewStream returns an empty stream.
@@ -81,39 +81,41 @@ func (v *Stream) Clone() Value {
 }
 
 // streamChunk is a packed run of entries. The struct is immutable. Only the stream that owns the
-// chunk may append to b.
+// chunk may append to packed.
 //
-// Each entry starts with its ID, relative to base. If the entry has the same field names as the
-// chunk's first entry, only its values follow. Otherwise the lowest bit of the first varint is set,
-// and the number of fields follows, and then names and values, alternating.
+// Each entry starts with its ID as two varints. The first is the milliseconds since base, shifted
+// left by one bit. The second is the sequence number, relative to base if the milliseconds are the
+// same. If the entry has the same field names as the chunk's first entry, only its values follow.
+// Otherwise the lowest bit of the first varint is set, and the number of fields follows, and then
+// names and values, alternating.
 type streamChunk struct {
 	base, last StreamID
 	names      []byte // packed field names of the first entry
 	fields     int    // number of names
-	b          []byte // packed entries
-	n          int    // number of entries
+	packed     []byte // the entries
+	entries    int    // number of entries
 	weight     int    // total weight of the entries; see Weight
 	owner      *owner
 }
 
 // Count implements ranktree.Item.
-func (c *streamChunk) Count() int { return c.n }
+func (c *streamChunk) Count() int { return c.entries }
 
 // Size implements ranktree.Item.
-func (c *streamChunk) Size() int { return streamChunkOverhead + len(c.names) + len(c.b) }
+func (c *streamChunk) Size() int { return streamChunkOverhead + len(c.names) + len(c.packed) }
 
 // StreamEntry is an entry of a stream, valid until the stream changes.
 type StreamEntry struct {
 	ID     StreamID
 	Fields int
 
-	names []byte // packed field names; nil if b has each name before its value
-	b     []byte
+	names  []byte // packed field names; nil if packed has each name before its value
+	packed []byte
 }
 
 // EachField calls fn with the name and the value of each field.
 func (e *StreamEntry) EachField(fn func(name, value []byte)) {
-	names, b := e.names, e.b
+	names, b := e.names, e.packed
 	for range e.Fields {
 		var name, value []byte
 		if e.names == nil {
@@ -126,14 +128,14 @@ func (e *StreamEntry) EachField(fn func(name, value []byte)) {
 	}
 }
 
-// decodeEntry decodes the entry at the start of b, which is a suffix of c.b. It also returns the
-// bytes after the entry.
+// decodeEntry decodes the entry at the start of b, which is a suffix of c.packed. It also returns
+// the bytes after the entry.
 func (c *streamChunk) decodeEntry(b []byte) (e StreamEntry, rest []byte) {
 	ms, n := binary.Uvarint(b)
 	b = b[n:]
 	seq, n := binary.Uvarint(b)
 	b = b[n:]
-	e.ID = StreamID{c.base.MS + ms>>1, seq}
+	e.ID = StreamID{MS: c.base.MS + ms>>1, Seq: seq}
 	if ms>>1 == 0 {
 		e.ID.Seq += c.base.Seq
 	}
@@ -149,18 +151,18 @@ func (c *streamChunk) decodeEntry(b []byte) (e StreamEntry, rest []byte) {
 	for range strings {
 		_, rest = packedString(rest)
 	}
-	e.b = b[:len(b)-len(rest)]
+	e.packed = b[:len(b)-len(rest)]
 	return e, rest
 }
 
 // first returns the ID of the first entry.
 func (c *streamChunk) first() StreamID {
-	ms, n := binary.Uvarint(c.b)
-	seq, _ := binary.Uvarint(c.b[n:])
+	ms, n := binary.Uvarint(c.packed)
+	seq, _ := binary.Uvarint(c.packed[n:])
 	if ms>>1 == 0 {
 		seq += c.base.Seq
 	}
-	return StreamID{c.base.MS + ms>>1, seq}
+	return StreamID{MS: c.base.MS + ms>>1, Seq: seq}
 }
 
 // appendEntry appends the encoding of an entry to b. fields has names and values, alternating.
@@ -201,9 +203,10 @@ func (c *streamChunk) hasNames(fields [][]byte) bool {
 	return true
 }
 
-// fits reports whether another entry may be appended.
+// fits reports whether another entry of size bytes may be appended. Its distance from base must
+// survive the shift in the encoding.
 func (c *streamChunk) fits(id StreamID, size int) bool {
-	return c.n < streamChunkEntries && len(c.b)+size <= streamChunkBytes && id.MS-c.base.MS < 1<<62
+	return c.entries < streamChunkEntries && len(c.packed)+size <= streamChunkBytes && id.MS-c.base.MS < 1<<62
 }
 
 // Len returns the number of entries.
@@ -242,11 +245,11 @@ func (v *Stream) Append(id StreamID, fields [][]byte) {
 		c, _ := v.chunks.Find(n - 1)
 		changed := *c
 		if c.owner != v.owner || !c.fits(id, size) { // unshare the chunk, or trim the capacity of a full one
-			changed.b, changed.owner = slices.Clip(slices.Clone(c.b)), v.owner
+			changed.packed, changed.owner = slices.Clip(slices.Clone(c.packed)), v.owner
 		}
 		if c.fits(id, size) {
-			changed.b = c.appendEntry(changed.b, id, fields)
-			changed.n++
+			changed.packed = c.appendEntry(changed.packed, id, fields)
+			changed.entries++
 			changed.weight += weight
 			changed.last = id
 			v.chunks.Replace(n-1, &changed)
@@ -254,11 +257,11 @@ func (v *Stream) Append(id StreamID, fields [][]byte) {
 		}
 		v.chunks.Replace(n-1, &changed)
 	}
-	c := &streamChunk{base: id, last: id, n: 1, weight: weight, owner: v.owner, fields: len(fields) / 2}
+	c := &streamChunk{base: id, last: id, entries: 1, weight: weight, owner: v.owner, fields: len(fields) / 2}
 	for i := 0; i < len(fields); i += 2 {
 		c.names = AppendBytes(c.names, fields[i])
 	}
-	c.b = c.appendEntry(nil, id, fields)
+	c.packed = c.appendEntry(nil, id, fields)
 	v.chunks.Insert(n, c)
 }
 
@@ -275,7 +278,7 @@ func (v *Stream) Rank(id StreamID) int {
 		return pos
 	}
 	c, _ := v.chunks.Find(pos)
-	for b := c.b; ; pos++ {
+	for b := c.packed; ; pos++ {
 		var e StreamEntry
 		e, b = c.decodeEntry(b)
 		if e.ID.Compare(id) >= 0 {
@@ -304,7 +307,7 @@ func (v *Stream) Has(id StreamID) (has bool) {
 // Each calls fn for the entries from an ID on, until it returns false.
 func (v *Stream) Each(from StreamID, fn func(*StreamEntry) bool) {
 	v.chunks.Ascend(v.findChunk(from), func(c *streamChunk, _ int) bool {
-		for b := c.b; len(b) > 0; {
+		for b := c.packed; len(b) > 0; {
 			var e StreamEntry
 			e, b = c.decodeEntry(b)
 			if e.ID.Compare(from) >= 0 && !fn(&e) {
@@ -320,7 +323,7 @@ func (v *Stream) EachBack(from StreamID, fn func(*StreamEntry) bool) {
 	entries := make([]StreamEntry, 0, streamChunkEntries)
 	v.chunks.Descend(min(v.findChunk(from), v.Len()-1), func(c *streamChunk, _ int) bool {
 		entries = entries[:0]
-		for b := c.b; len(b) > 0; {
+		for b := c.packed; len(b) > 0; {
 			var e StreamEntry
 			e, b = c.decodeEntry(b)
 			if e.ID.Compare(from) > 0 {
@@ -357,8 +360,8 @@ func (v *Stream) DeleteFirst(n int) {
 	rest := *c
 	for ; first < n; first++ {
 		var deleted StreamEntry
-		deleted, rest.b = c.decodeEntry(rest.b)
-		rest.n--
+		deleted, rest.packed = c.decodeEntry(rest.packed)
+		rest.entries--
 		rest.weight -= deleted.weight()
 	}
 	v.entryWeight -= c.weight - rest.weight
@@ -374,13 +377,13 @@ func (v *Stream) Delete(id StreamID) bool {
 	c, _ := v.chunks.Find(pos)
 	remaining := streamChunk{base: c.base, names: c.names, fields: c.fields, owner: v.owner}
 	found := false
-	for b := c.b; len(b) > 0; {
+	for b := c.packed; len(b) > 0; {
 		e, rest := c.decodeEntry(b)
 		if e.ID == id {
 			found = true
 		} else {
-			remaining.b = append(remaining.b, b[:len(b)-len(rest)]...)
-			remaining.n++
+			remaining.packed = append(remaining.packed, b[:len(b)-len(rest)]...)
+			remaining.entries++
 			remaining.weight += e.weight()
 			remaining.last = e.ID
 		}
@@ -389,7 +392,7 @@ func (v *Stream) Delete(id StreamID) bool {
 	switch {
 	case !found:
 		return false
-	case remaining.n == 0:
+	case remaining.entries == 0:
 		v.chunks.Delete(pos, pos+1)
 	default:
 		v.chunks.Replace(pos, &remaining)

@@ -20,7 +20,7 @@ type modelStream struct {
 }
 
 func (m *modelStream) clone() *modelStream {
-	return &modelStream{slices.Clone(m.ids), maps.Clone(m.fields), maps.Clone(m.pending)}
+	return &modelStream{ids: slices.Clone(m.ids), fields: maps.Clone(m.fields), pending: maps.Clone(m.pending)}
 }
 
 func formatFields(e *StreamEntry) string {
@@ -29,8 +29,11 @@ func formatFields(e *StreamEntry) string {
 	return b.String()
 }
 
+// checkStream compares the entries and the group g of a stream with its model.
 func checkStream(t *rapid.T, v *Stream, m *modelStream) {
-	if v.Len() != len(m.ids) || v.Elements() != 1+len(m.ids)+len(v.Groups())+len(m.pending)+len(v.Group([]byte("g")).Consumers()) {
+	// The elements are the state, the entries, the groups, the pending entries and the consumers.
+	wantElements := 1 + len(m.ids) + len(v.Groups()) + len(m.pending) + len(v.Group([]byte("g")).Consumers())
+	if v.Len() != len(m.ids) || v.Elements() != wantElements {
 		t.Fatalf("%d entries, %d elements, want %d entries and %d pending ones", v.Len(), v.Elements(), len(m.ids), len(m.pending))
 	}
 	var ids, back []StreamID
@@ -118,7 +121,7 @@ func TestStreamAgainstModel(t *testing.T) {
 					id.Seq = uint64(j)
 				}
 				fields := [][]byte{[]byte("name"), []byte(word(j)), []byte("n"), []byte(fmt.Sprint(j))}
-				if j%7 == 0 {
+				if j%7 == 0 { // field names that differ from those of the chunk
 					fields = append(fields[:2:2], []byte(word(j)), nil)
 				}
 				v.Append(id, fields)

@@ -7,9 +7,10 @@ import (
 	"pingd/kv/engine/ranktree"
 )
 
-// delivery is an item of a group's index of pending entries by delivery time.
+// delivery is an item of a group's index of pending entries by delivery time. XREADGROUP with CLAIM
+// uses the index to take the entries that have been idle longest.
 type delivery struct {
-	at int64
+	at int64 // unix ms
 	id StreamID
 }
 
@@ -23,7 +24,7 @@ func (d delivery) compare(other delivery) int {
 	return cmp.Or(cmp.Compare(d.at, other.at), d.id.Compare(other.id))
 }
 
-func (p *Pending) delivery() delivery { return delivery{p.Delivered, p.ID} }
+func (p *Pending) delivery() delivery { return delivery{at: p.Delivered, id: p.ID} }
 
 // deliveryIndex returns the pending entries ordered by delivery time. It builds the index on first
 // use, so it counts as a modification of the group.
@@ -71,13 +72,14 @@ const firstRelease = -1 << 62
 func (g *StreamGroup) Release(id StreamID, deliveries uint64) {
 	p := Pending{ID: id, Delivered: firstRelease, Deliveries: deliveries}
 	index := g.deliveryIndex()
-	if n := index.Search(func(d delivery) bool { return d.at >= 0 }); n > 0 {
+	if n := index.Search(func(d delivery) bool { return d.at >= 0 }); n > 0 { // n entries were released earlier
 		last, _ := index.Find(n - 1)
 		p.Delivered = last.at + 1
 	}
 	g.release(p)
 }
 
+// release stores a pending entry without a consumer, and counts it unless it was released before.
 func (g *StreamGroup) release(p Pending) {
 	if g.putPending(p) {
 		g.stream.released++

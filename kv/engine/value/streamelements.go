@@ -9,6 +9,10 @@ import (
 // This file converts a stream to and from the elements that package rdb defines. The state comes
 // first, then the entries, then each group with its consumers and pending entries, and finally the
 // idempotent producers.
+//
+// An element is a pair (a, b). a is a tag byte, followed by the ID of an entry or by
+// length-prefixed names, such as a group and a consumer. b has the fields of an entry, or else a
+// list of varints.
 
 // Elements implements Value. Even an empty stream has one element, its state. Unlike other
 // containers, an empty stream can be the value of a key.
@@ -48,7 +52,7 @@ func (v *Stream) EachElement(fn func(a, b []byte) bool) {
 		return more
 	})
 	for _, g := range v.groups {
-		setNumbers(g.Last.MS, g.Last.Seq, uint64(g.Read+1))
+		setNumbers(g.Last.MS, g.Last.Seq, uint64(g.Read+1)) // UnknownRead is stored as 0
 		if !more || !emit(rdb.StreamGroup, g.Name) {
 			return
 		}
@@ -112,7 +116,7 @@ func (v *Stream) AddElement(a, b []byte) bool {
 			return false
 		}
 	case rdb.StreamProduced:
-		record := namedEntry{string(names.Bytes()), string(names.Bytes()), d.streamID()}
+		record := namedEntry{producer: string(names.Bytes()), name: string(names.Bytes()), entry: d.streamID()}
 		if _, has := v.Producers.find(record); has {
 			return false
 		}
@@ -149,8 +153,10 @@ func greaterID(a, b StreamID) StreamID {
 	return b
 }
 
-func (d *Decoder) streamID() StreamID { return StreamID{d.Uvarint(), d.Uvarint()} }
+func (d *Decoder) streamID() StreamID { return StreamID{MS: d.Uvarint(), Seq: d.Uvarint()} }
 
+// addEntry appends the entry whose fields d holds. It returns false if the entry is malformed or
+// out of order.
 func (v *Stream) addEntry(id []byte, d *Decoder) bool {
 	var fields [][]byte
 	for d.More() {
@@ -168,6 +174,8 @@ func (v *Stream) addEntry(id []byte, d *Decoder) bool {
 	return true
 }
 
+// addPending adds a pending entry. If kind is rdb.StreamReleased, the entry has no consumer, and
+// its delivery time is only its position in the order of release.
 func (v *Stream) addPending(kind byte, names, d *Decoder) bool {
 	g := v.ensureGroup(names)
 	var c *StreamConsumer
@@ -200,4 +208,4 @@ func (v *Stream) Encode(e *Encoder) {
 	})
 }
 
-func decodeStream(d *Decoder) Value { return decodeElements(d, NewStream(), 2) }
+func decodeStream(d *Decoder) Value { return decodeElements(d, NewStream(), 2 /* strings */) }

@@ -15,7 +15,7 @@ type StreamGroup struct {
 
 	stream     *Stream
 	pending    ranktree.Tree[Pending]
-	byDelivery *ranktree.Tree[delivery] // see deliveryIndex; nil until first used
+	byDelivery *ranktree.Tree[delivery] // the pending entries by delivery time; nil until first used
 	consumers  []*StreamConsumer        // sorted by name
 }
 
@@ -40,7 +40,7 @@ type Pending struct {
 	Delivered  int64 // time of the last delivery, unix ms
 	Deliveries uint64
 
-	consumer *string // nil if the entry was released
+	consumer *string // nil if the entry was released: XNACK has taken it from its consumer
 }
 
 // Consumer returns the name of the consumer, "" if the entry was released.
@@ -79,7 +79,7 @@ func (g *StreamGroup) clone(stream *Stream) *StreamGroup {
 	}
 	c.consumers = make([]*StreamConsumer, len(g.consumers))
 	for i, consumer := range g.consumers {
-		c.consumers[i] = &StreamConsumer{consumer.Seen, consumer.name, consumer.pending.Clone()}
+		c.consumers[i] = &StreamConsumer{Seen: consumer.Seen, name: consumer.name, pending: consumer.pending.Clone()}
 	}
 	return &c
 }
@@ -173,7 +173,7 @@ func (g *StreamGroup) DeleteConsumer(name []byte) (pending int, ok bool) {
 	c := g.consumers[i]
 	c.EachPending(StreamID{}, func(id StreamID) bool {
 		pos, _ := seekID(&g.pending, id)
-		g.updateDeliveryIndex(pos, nil)
+		g.updateDeliveryIndex(pos, nil /* removed */)
 		g.pending.Delete(pos, pos+1)
 		return true
 	})
@@ -235,7 +235,7 @@ func (g *StreamGroup) SetPending(c *StreamConsumer, p Pending) {
 func (g *StreamGroup) putPending(p Pending) bool {
 	pos, has := seekID(&g.pending, p.ID)
 	if !has {
-		g.updateDeliveryIndex(-1, &p)
+		g.updateDeliveryIndex(-1 /* inserted */, &p)
 		g.pending.Insert(pos, p)
 		g.stream.accountGroupItems(1, pendingOverhead)
 		return true
@@ -264,7 +264,7 @@ func (g *StreamGroup) Acknowledge(id StreamID) bool {
 	pos, has := seekID(&g.pending, id)
 	if has {
 		p, _ := g.pending.Find(pos)
-		g.updateDeliveryIndex(pos, nil)
+		g.updateDeliveryIndex(pos, nil /* removed */)
 		g.pending.Delete(pos, pos+1)
 		g.unassign(p)
 		g.stream.accountGroupItems(-1, pendingOverhead)

@@ -11,7 +11,7 @@ import (
 type StreamID struct{ MS, Seq uint64 }
 
 // MaxStreamID is the greatest ID.
-var MaxStreamID = StreamID{math.MaxUint64, math.MaxUint64}
+var MaxStreamID = StreamID{MS: math.MaxUint64, Seq: math.MaxUint64}
 
 // Compare returns -1, 0 or 1 if id is less than, equal to or greater than other.
 func (id StreamID) Compare(other StreamID) int {
@@ -49,6 +49,7 @@ func (id StreamID) AppendText(b []byte) []byte {
 	return strconv.AppendUint(b, id.Seq, 10)
 }
 
+// append appends the binary form of the ID: both numbers, big endian.
 func (id StreamID) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, id.MS), id.Seq)
 }
@@ -56,8 +57,9 @@ func (id StreamID) append(b []byte) []byte {
 // streamIDSize is the size of an ID in binary form.
 const streamIDSize = 16
 
+// streamIDOf decodes the binary form of an ID.
 func streamIDOf(b []byte) StreamID {
-	return StreamID{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}
+	return StreamID{MS: binary.BigEndian.Uint64(b), Seq: binary.BigEndian.Uint64(b[8:])}
 }
 
 // Count implements ranktree.Item. A consumer keeps its pending IDs in a tree.
@@ -66,4 +68,5 @@ func (id StreamID) Count() int { return 1 }
 // Size implements ranktree.Item.
 func (id StreamID) Size() int { return streamIDSize }
 
+// id lets seekID search trees of IDs in the same way as trees of pending entries.
 func (id StreamID) id() StreamID { return id }

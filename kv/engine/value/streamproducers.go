@@ -59,6 +59,7 @@ func (p namedEntry) compareAges(other namedEntry) int {
 	return cmp.Or(cmp.Compare(p.producer, other.producer), p.entry.Compare(other.entry))
 }
 
+// seekNamedEntry returns the position of the first record in t that does not sort before p.
 func seekNamedEntry(t *ranktree.Tree[namedEntry], p namedEntry, compare func(a, b namedEntry) int) int {
 	return t.Search(func(other namedEntry) bool { return compare(other, p) >= 0 })
 }
@@ -74,6 +75,8 @@ func (p *Producers) isZero() bool { return !p.hasCustomLimits() && p.byName.Coun
 // size is the approximate size in bytes.
 func (p *Producers) size() int { return 2 * p.byName.Size() }
 
+// expired reports whether the name of an entry has expired at now. Its age follows from the time in
+// the entry's ID.
 func (p *Producers) expired(entry StreamID, now int64) bool {
 	return int64(entry.MS)+1000*cmp.Or(p.Seconds, defaultSeconds) <= now
 }
@@ -96,7 +99,7 @@ func (p *Producers) find(record namedEntry) (found namedEntry, ok bool) {
 // Add records the name of a new entry and prunes the producer's old names. It also prunes the next
 // producer in the tree, so that the names of idle producers are eventually removed.
 func (p *Producers) Add(producer, name []byte, entry StreamID, now int64) {
-	record := namedEntry{string(producer), string(name), entry}
+	record := namedEntry{producer: string(producer), name: string(name), entry: entry}
 	if old, has := p.find(record); has {
 		p.remove(old)
 	}

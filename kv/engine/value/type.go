@@ -12,20 +12,20 @@ type Type struct {
 }
 
 var (
-	stringType = Type{"string", rdb.String, 1, func() Value { return &Text{} }}
-	hashType   = Type{"hash", rdb.Hash, 1, func() Value { return NewHash() }}
+	stringType = Type{Name: "string", RDB: rdb.String, Level: 1, New: func() Value { return &Text{} }}
+	hashType   = Type{Name: "hash", RDB: rdb.Hash, Level: 1, New: func() Value { return NewHash() }}
 
-	listType      = Type{"list", rdb.List, 3, func() Value { return NewList() }}
-	setType       = Type{"set", rdb.Set, 3, func() Value { return NewSet() }}
-	sortedSetType = Type{"zset", rdb.SortedSet, 3, func() Value { return NewSortedSet() }}
+	listType      = Type{Name: "list", RDB: rdb.List, Level: 3, New: func() Value { return NewList() }}
+	setType       = Type{Name: "set", RDB: rdb.Set, Level: 3, New: func() Value { return NewSet() }}
+	sortedSetType = Type{Name: "zset", RDB: rdb.SortedSet, Level: 3, New: func() Value { return NewSortedSet() }}
 
-	streamType = Type{"stream", rdb.Stream, 4, func() Value { return NewStream() }}
+	streamType = Type{Name: "stream", RDB: rdb.Stream, Level: 4, New: func() Value { return NewStream() }}
 
 	// A hash is of this type while some of its fields expire.
-	expiringHashType = Type{"hash", rdb.HashTTL, 4, func() Value { return newExpiringHash() }}
+	expiringHashType = Type{Name: "hash", RDB: rdb.HashTTL, Level: 4, New: func() Value { return newExpiringHash() }}
 
 	// A stream is of this type while it has state that Redis 8 introduced.
-	redis8StreamType = Type{"stream", rdb.NewerStream, 5, func() Value { return NewStream() }}
+	redis8StreamType = Type{Name: "stream", RDB: rdb.NewerStream, Level: 5, New: func() Value { return NewStream() }}
 )
 
 var types = []*Type{&stringType, &hashType, &listType, &setType, &sortedSetType, &streamType, &expiringHashType, &redis8StreamType}

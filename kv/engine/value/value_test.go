@@ -5,6 +5,7 @@ import (
 	"testing"
 )
 
+// ParseInt accepts exactly the integers that Redis does: the range of int64, in canonical form.
 func TestParseInt(t *testing.T) {
 	for s, want := range map[string]int64{
 		"0": 0, "7": 7, "-7": -7, "9223372036854775807": 1<<63 - 1, "-9223372036854775808": -1 << 63,
@@ -23,6 +24,8 @@ func TestParseInt(t *testing.T) {
 	}
 }
 
+// AddFloat gives the digits of Redis's INCRBYFLOAT, and tells an invalid old value from an invalid
+// increment.
 func TestAddFloat(t *testing.T) {
 	for _, test := range []struct {
 		old, delta, want string
@@ -51,12 +54,13 @@ func TestAddFloat(t *testing.T) {
 	}
 }
 
+// FuzzAddFloat checks that every sum can be parsed again, unless it is too long.
 func FuzzAddFloat(f *testing.F) {
 	f.Add([]byte("1.5"), []byte("-2e10"))
 	f.Add([]byte("0x1p-3"), []byte("1e4931"))
 	f.Fuzz(func(t *testing.T, a, b []byte) {
 		if sum, err := AddFloat(a, b); err == nil {
-			if _, err := AddFloat(sum, []byte("0")); err != nil && len(sum) < 5*1024 {
+			if _, err := AddFloat(sum, []byte("0")); err != nil && len(sum) < MaxFloatText {
 				t.Errorf("%q + %q = %q, which is not a number: %v", a, b, sum, err)
 			}
 		}

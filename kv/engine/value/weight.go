@@ -10,17 +10,19 @@ package value
 func Weight(v Value) int {
 	switch v := v.(type) {
 	case *Hash:
+		// The expiry times count as if they were always in trees, although a few are kept in a
+		// slice.
 		weight := v.Size() - v.expiries.size()
 		if v.expiries != nil {
 			weight += v.expiries.stringBytes + treeExpiryOverhead*v.expiries.len()
 		}
 		return weight
 	case *Set:
-		if v.width > 0 {
+		if v.width > 0 { // a set of integers counts as if each had the largest width
 			return setOverhead + 8*v.Len()
 		}
 	case *Stream:
-		return v.Size() - v.chunks.Size() + v.entryWeight
+		return v.Size() - v.chunks.Size() + v.entryWeight // count the entries instead of the chunks
 	}
 	return v.Size()
 }
@@ -42,4 +44,4 @@ const streamEntryOverhead = 8
 
 // weight returns the weight of the entry. It includes the field names, although a chunk stores
 // equal names only once, because chunk boundaries differ between replicas.
-func (e *StreamEntry) weight() int { return streamEntryOverhead + len(e.names) + len(e.b) }
+func (e *StreamEntry) weight() int { return streamEntryOverhead + len(e.names) + len(e.packed) }
