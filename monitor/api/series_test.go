@@ -68,7 +68,7 @@ func TestResponseLimits(t *testing.T) {
 			end := out.From + int64(out.Points)*out.Step
 			// The response must cover the whole hour. Rounding to the step may add two points to
 			// each series.
-			if out.From > newest-3590 || end < newest || len(out.Avg)*out.Points > maxValues+2*maxNames {
+			if out.From > newest-3590 || end < newest || len(out.Avg)*out.Points*tc.values > maxValues+2*maxNames*tc.values {
 				t.Errorf("%s: %d points of %d s from %d s ago, %d series", tc.query, out.Points, out.Step, newest-out.From, len(out.Avg))
 			}
 			if strings.Contains(tc.query, "s000") && (out.Step != 1 || out.Points != 3600) {
