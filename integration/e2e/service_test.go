@@ -132,6 +132,14 @@ func TestSystemdUnit(t *testing.T) {
 
 // The commands in docs/repair.md repair a service that runs under docs/pingd.service. A script
 // stands in for systemctl and imitates StateDirectory and DynamicUser.
+//
+// The test runs the page's blocks of shell commands, and increments a counter between them to see
+// which data has survived. In the order of the page, the blocks are:
+//
+// 0 replaces the node's data with an empty directory. 1 copies the directory and recovers the node
+// as a new cluster. 2 undoes that by restoring the copy. 3 is a dry run of dropping a log entry,
+// and 4 really drops the entry. 5 empties the directory of another node. 6 restores the log from
+// before block 4.
 func TestRepairPageWithUnit(t *testing.T) {
 	t.Parallel()
 	setpriv := testkit.Need(t, "setpriv", "util-linux")
@@ -216,11 +224,11 @@ esac
 	}
 	shell("systemctl start")
 	checkIncr("1")
-	shell(steps[1]) // recover
+	shell(steps[1]) // recover: the count is kept
 	checkIncr("2")
-	shell(steps[2]) // undo
+	shell(steps[2]) // undo: the count returns to 1
 	checkIncr("2")
-	shell(steps[0]) // replace
+	shell(steps[0]) // replace: the count is lost
 	checkIncr("1")
 	if _, err := os.Stat(filepath.Join(dir, "lib/pingd.damaged/stable.db")); err != nil {
 		t.Error(err)
@@ -232,13 +240,13 @@ esac
 	runDropStep := func(step int) { shell(strings.ReplaceAll(steps[step], "1234", index)) }
 	shell("systemctl start")
 	runDropStep(3) // dry run
-	runDropStep(4) // confirm
+	runDropStep(4) // confirm: without the FLUSHALL, the count is 1 again
 	checkIncr("2")
-	runDropStep(6) // start over
+	runDropStep(6) // start over: the FLUSHALL is back in the log
 	shell("systemctl start")
 	checkIncr("1")
 	shell("systemctl stop")
-	runDropStep(5) // another node
+	runDropStep(5) // another node: its directory is empty
 	checkIncr("1")
 }
 

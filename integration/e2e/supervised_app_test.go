@@ -24,7 +24,8 @@ func TestSupervisedApplicationReloads(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)
 	p := startSingle(t, lab, "one", "store,proxy,monitor", "run", "--copies=2", fmt.Sprintf("--app-ports=%d", testkit.Ports(t, 4)), "--",
-		// as if a shell had expanded $PORT to nothing
+		// The address ends in a colon, as if the user's shell had expanded $PORT to nothing. "pingd
+		// run" appends each instance's port to such an argument.
 		pingdPath(t), "--role=proxy", "--admin-addr=off", "--proxy-addr=127.0.0.1:", "--route=/ answer=200:hello")
 	url := "http://" + p.Proxy + "/"
 	awaitBody(t, url, "hello")
@@ -168,6 +169,7 @@ func TestImportedHAProxyStack(t *testing.T) {
 	}
 	oldPIDs := map[int]bool{}
 	var replacementPIDs []int
+	// Kill the three instances in turn, so that at least one instance is always serving.
 	for i, pid := range initialPIDs {
 		if err := syscall.Kill(-pid, syscall.SIGKILL); err != nil { // the instance's process group
 			t.Fatal(err)
@@ -175,9 +177,9 @@ func TestImportedHAProxyStack(t *testing.T) {
 		oldPIDs[pid] = true
 		switch i {
 		case 0:
-			load[0].awaitResponses(t, 20) // two instances are left, and after the next kill only one
+			load[0].awaitResponses(t, 20) // let the other two instances serve some requests
 		case 1:
-			replacementPIDs = awaitServing(oldPIDs)
+			replacementPIDs = awaitServing(oldPIDs) // wait for replacements before killing the last original
 		}
 	}
 	// SIGHUP reloads the application, which replaces every instance.

@@ -20,9 +20,13 @@ type Registration struct {
 	Key, Addr string
 	Options   string // such as "weight=3 check=/healthz"; may be empty
 
-	// InlineOptions reports whether the backend's own key must hold the options too, because a
-	// proxy of an earlier release reads it. The key is first written once known is true, and
-	// InlineOptions is called again whenever changed is closed.
+	// InlineOptions reports whether the backend's own key must hold the options after the address.
+	// That is necessary while the cluster has a proxy of an earlier release, which does not read
+	// the options key.
+	//
+	// known is false until the caller has found that out, and Register does not write the key
+	// before then. The caller closes changed when the result changes, and Register then calls
+	// InlineOptions again.
 	InlineOptions func() (inline, known bool, changed <-chan struct{})
 }
 
@@ -41,6 +45,9 @@ func (c *Client) Register(ctx context.Context, r Registration, ttl time.Duration
 // the options from the backend's options key.
 func (c *Client) WatchServers(ctx context.Context, prefix string, fn func(map[string]string)) error {
 	w := watch{client: c, prefix: prefix, fn: fn, changes: newChangeSet(), withOptions: true}
+	// The watch needs two subscriptions to keyspace events: one for the backends' own keys and one
+	// for their options keys. A change of an options key is reported as a change of the backend's
+	// key. Both subscriptions run in the background for as long as w.run does.
 	options := &subscription{client: c, pattern: true, topic: OptionsPrefix + prefix, report: func(e event) {
 		e.key = strings.TrimPrefix(e.key, OptionsPrefix)
 		w.changes.add(e)

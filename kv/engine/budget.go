@@ -139,8 +139,8 @@ func (c *Call) abort(text string) {
 }
 
 // charge counts work that is bounded by the data or the arguments. It never aborts the command, so
-// it may follow a change. If it takes a script or transaction over the budget, that is aborted
-// after the current command.
+// it may follow a change. If the work takes a script or transaction over the budget, the script or
+// transaction is aborted after the current command.
 func (c *Call) charge(steps int) { c.meter.steps += int64(steps) }
 
 // require counts work and temporary memory before they are spent, and aborts the command if they
@@ -232,8 +232,9 @@ func (c *Call) rollback() {
 // copied for the client or for another node.
 const replyCopies = 3
 
-// serveWithBudget is like serve for a call that has a budget. It commits or rolls back the
-// savepoint, if the command created one. A postponed command gets an empty reply.
+// serveWithBudget runs one client command under its budget and adds the reply to out. The reply may
+// grow the output buffer to at most limit bytes. If the command created a savepoint,
+// serveWithBudget commits it or rolls it back. A postponed command gets an empty reply.
 func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 	m, start := &c.meter, len(c.Out)
 	if m.entry.full {
@@ -243,6 +244,8 @@ func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 	m.steps, m.bytes, m.temporary = 0, 0, 0
 	m.allocated = c.Store.Allocated()
 	m.exceeded = ""
+	// The reply counts replyCopies times against the memory budget. If that allows a smaller reply
+	// than limit does, lower the limit. Begin passes the limit to the reply writer.
 	budgetLimitsReply := m.Bytes/replyCopies < int64(limit-start)
 	if budgetLimitsReply {
 		limit = start + int(m.Bytes/replyCopies)
@@ -265,7 +268,7 @@ func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 		}
 		c.replaceReply(cmd, start)
 	case c.TooLarge() && budgetLimitsReply:
-		c.Finish()
+		c.Finish() // removes the oversized reply
 		c.Fail(msgReplyMemory)
 	default:
 		if inSavepoint {
@@ -326,7 +329,7 @@ func (c *Call) checkPartialReply(start int) {
 	size := len(c.Out) - start
 	c.chargeReply(size)
 	c.checkBudget()
-	c.chargeReply(-size)
+	c.chargeReply(-size) // take the charge back, because the complete reply is charged at the end
 }
 
 // addToEntry adds the cost of a command to its entry, and decides whether another command may run.

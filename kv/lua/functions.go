@@ -16,7 +16,9 @@ type Library struct {
 	Name      string
 	Source    string // includes the shebang line
 	Functions []Function
-	Delegated bool // it belongs to applications, not to operators
+	// Delegated is set if the library belongs to applications rather than to operators. The engine
+	// then runs its functions with no more than an application's permissions, whoever calls them.
+	Delegated bool
 }
 
 // Function describes one function of a library.
@@ -140,11 +142,15 @@ func (r *Runtime) Register(lib *Library, maxSteps int, budget Cost) (steps int, 
 	return r.steps, err
 }
 
+// compileLibrary returns the compiled code of a library from the runtime's cache, and compiles it
+// first if necessary. It does not run the code.
 func (r *Runtime) compileLibrary(lib *Library) (*loadedLibrary, error) {
 	if state := r.libraries[lib]; state != nil {
 		return state, nil
 	}
 	_, body, _ := strings.Cut(lib.Source, "\n")
+	// An empty line replaces the shebang line, so that errors have the right line numbers.
+	// Libraries never use the old parser, which is for log format versions below 4.
 	p, err := compile([]byte("\n"+body), functionChunk, false /* old */)
 	if err != nil {
 		return nil, fmt.Errorf("ERR Error compiling function: %w", err)
@@ -159,6 +165,8 @@ func (r *Runtime) compileLibrary(lib *Library) (*loadedLibrary, error) {
 // share.
 func (r *Runtime) runLibraryCode(lib *Library, state *loadedLibrary, budget Cost, maxSteps int) error {
 	r.begin(budget, maxSteps)
+	// The code sees only the globals for loading, and has no host, so it cannot run commands. Its
+	// calls of redis.register_function add to r.loading and r.registered.
 	r.globals, r.chunk = r.loadGlobals, functionChunk
 	r.old = false
 	r.host = nil
@@ -168,6 +176,7 @@ func (r *Runtime) runLibraryCode(lib *Library, state *loadedLibrary, budget Cost
 	state.functions = r.registered
 	r.registered, r.loading = nil, nil
 	r.top = nil
+	// Report too many steps with the error that Redis gives for a library that loads too slowly.
 	if failure == "ERR "+ErrSteps.Error() {
 		failure, r.exceeded = "ERR FUNCTION LOAD timeout", nil
 	}
@@ -180,7 +189,9 @@ func (r *Runtime) runLibraryCode(lib *Library, state *loadedLibrary, budget Cost
 	}
 	if r.budgeted && state.cost == (Cost{}) {
 		state.cost = r.Spent()
-		r.cachedBytes += state.cost.Bytes / codeBytes // the variables of the library stay in memory too
+		// The variables of the library stay in memory too. The cache is measured in bytes of
+		// source, each of which stands for codeBytes of memory.
+		r.cachedBytes += state.cost.Bytes / codeBytes
 	}
 	return nil
 }
@@ -241,9 +252,12 @@ func markLibraryState(v value) {
 			if v.readOnly {
 				continue
 			}
+			// The table only looks read-only: checkReadOnly clears both marks at its first change.
 			v.readOnly, v.libraryState = true, true
+			// A traversal begins at v.first, and advances it past removed items. Advance it now, so
+			// that the first call of a function costs as many steps as later calls.
 			for v.first < len(v.items) && v.items[v.first].v == nil {
-				v.first++ // otherwise only the first traversal would be charged for this
+				v.first++
 			}
 			v.each(func(key, v value) bool {
 				todo = append(todo, key, v)

@@ -162,7 +162,9 @@ func skipDrop(index uint64, number int) Drop {
 	return Drop{Skip: []CommandRef{{Index: index, Number: number}}}
 }
 
-// writeMistake writes a log with a FLUSHALL among the commands of other clients, in entry 4.
+// writeMistake writes a log with a FLUSHALL among the commands of other clients. Commands are
+// numbered across the groups of an entry, so entry 4 holds 4:1 INCR, 4:2 SET and 4:3 FLUSHALL.
+// Entry 6 holds a retry of that SET and FLUSHALL, which is not applied again, and then 6:3 INCR.
 func writeMistake(w *logWriter) {
 	w.writeEach("SET a 1", "INCR n") // 2, 3
 	flush := w.newGroup("SET b 1", "FLUSHALL")
@@ -289,6 +291,9 @@ func TestRecoveryStartsFromOlderSnapshot(t *testing.T) {
 	})
 }
 
+// Skipping "SET a 1" makes the later RENAME of a fail. It also changes the version of the key w, so
+// the transaction that watches w fails. Both are reported as lost. The first RENAME is not
+// reported, because it failed originally too.
 func TestRecoveryReportsCommandsThatDependOnSkippedOnes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -441,7 +446,9 @@ func TestRecoveryGoesBackBeforeTheNodeJoined(t *testing.T) {
 	})
 }
 
-// The commands after an expensive one may be in the log twice: postponed, and in a later entry.
+// The SETRANGE in entry 2 uses so much of the budget that the INCR after it is postponed, and is
+// proposed again as entry 3. Without the SETRANGE, the INCR would run in both entries. Recovery
+// must therefore refuse to skip the SETRANGE alone, but may skip the complete entry.
 func TestRecoveryDoesNotRunPostponedCommandsTwice(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newLogWriter(t, logstore.Bolt)

@@ -11,6 +11,11 @@ import "math"
 // seen. Each pick re-reads the load of the top member and, in rotation, of refreshPerPick others.
 // An increased load is thus always noticed before the member is picked. A decreased load is noticed
 // within len(members)/refreshPerPick picks.
+//
+// Ties are broken by weighted round robin in a virtual time, which is a counter and not a clock.
+// Each member has the time of its next turn (next), and the member with the earliest turn wins. A
+// pick moves the present (now) to that turn, and schedules the member's next turn one step later.
+// The step is inversely proportional to the weight, so heavier members get more turns.
 type LeastLoad[T comparable] struct {
 	load         func(T) int64
 	members      map[T]*loadMember[T]
@@ -24,7 +29,7 @@ type LeastLoad[T comparable] struct {
 
 // loadMember is a member of a LeastLoad.
 type loadMember[T comparable] struct {
-	turn      // breaks ties between equal loads by weighted round robin, in a virtual time
+	turn      // the member's weight and the virtual time of its next turn
 	item      T
 	seenLoad  int64 // the load when it was last read, or unusableLoad
 	heapIndex int
@@ -136,14 +141,15 @@ func (l *LeastLoad[T]) takeTurn(m *loadMember[T]) {
 // catchUp moves the next turn of m to the present if m has missed turns because it was busy, and
 // reports whether it did. The member thus gets one turn at once, not all that it has missed.
 func (l *LeastLoad[T]) catchUp(m *loadMember[T]) bool {
-	late := int64(l.now-m.next) > 0
+	late := int64(l.now-m.next) > 0 // compared by difference, because virtual times may wrap around
 	if late {
 		m.next = l.now
 	}
 	return late
 }
 
-// before reports whether m should be picked before o.
+// before reports whether m should be picked before o. Usable members come first, then the lower
+// load relative to weight (lighter), and then the earlier turn.
 func (m *loadMember[T]) before(o *loadMember[T]) bool {
 	switch {
 	case m.seenLoad == unusableLoad || o.seenLoad == unusableLoad:

@@ -15,6 +15,16 @@ import (
 
 // h2Conn is the state of a client connection that speaks HTTP/2. Each of its requests is a separate
 // client with an h2Request. Their output is collected, and then encrypted and written in one piece.
+//
+// The embedded Session implements the protocol without doing I/O. Receive takes the decrypted
+// input, and NextReady then returns each stream that is new, has more input, can send again or is
+// lost (canceled by the client). Output returns the frames to write, and Sent confirms them. A
+// stream presents its request, and accepts its response, as HTTP/1.1 text, so each request is
+// served by an ordinary exchange.Machine. After each event, client.runActions performs the I/O that
+// the machine asks for.
+//
+// If the loop cannot serve a request, Session.Detach turns the stream into a net.Conn, and
+// slots.Serve serves that connection in a goroutine.
 type h2Conn struct {
 	*http2.Session
 	owner         *client              // the client that owns the socket
@@ -50,6 +60,7 @@ func (l *loop) newH2Conn(tls *tlsState, slots exchange.StreamSlots) *h2Conn {
 	h2 := &h2Conn{slots: slots}
 	wake := func() { l.post(func(*loop) { h2.flush() }) }
 	h2.Session = http2.NewSession(tls.conn, http2.ServerConfig{FirstRequestTimeout: timeouts.Headers, IdleTimeout: timeouts.KeepAlive, WriteTimeout: timeouts.Body}, wake)
+	// The Gate evicts a connection to make room for other clients.
 	slots.OnEvict(func() { l.post(func(*loop) { h2.startShutdown() }) })
 	if l.env.Stopping {
 		h2.GoAway(http2.AcceptStreamsInFlight)
@@ -295,6 +306,7 @@ func (h2 *h2Conn) handleDeadline() {
 		}
 		c.tightenDeadline(h2.progressAt.After(timeouts.Body))
 	} else {
+		// All output has been written to the socket, so only the idle timeout applies.
 		if len(h2.requests) == 0 && h2.stillReceiving() {
 			h2.Touch() // the connection is not idle yet
 		}
@@ -406,7 +418,7 @@ func (h2 *h2Conn) flush() {
 	if len(tls.unsent) > 0 {
 		mask |= writable
 		c.tightenDeadline(h2.progressAt.After(l.engine.cfg.Exchange.Timeouts.Body))
-	} else if h2.Drained() {
+	} else if h2.Drained() { // the final GOAWAY has been sent, and no request is left
 		if !h2.stillReceiving() {
 			c.close(withoutReset)
 			return
@@ -425,6 +437,7 @@ func (h2 *h2Conn) flush() {
 // if the write fails.
 func (h2 *h2Conn) write(p []byte) bool {
 	c, l, tls := h2.owner, h2.owner.loop, h2.owner.tls
+	// crypto/tls appends the encrypted bytes to l.pipe.out, which reuses the loop's buffer.
 	l.pipe.out = l.ciphertext[:0]
 	_, err := tls.conn.Write(p)
 	out := l.pipe.out

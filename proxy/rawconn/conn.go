@@ -35,6 +35,11 @@ func (i Instant) Time() time.Time { return start.Add(time.Duration(i)) }
 
 // Conn wraps a net.Conn. One goroutine may read while another writes. Any goroutine may call Close
 // and Interrupt.
+//
+// A Conn reads and writes in one of three ways. On a plain socket it makes raw system calls. A TLS
+// connection may run on a Carrier, which is a net.Conn underneath crypto/tls that makes the raw
+// system calls and combines several TLS records into one write. Any other connection, such as an
+// HTTP/2 stream, is used through its own Read and Write methods.
 type Conn struct {
 	net.Conn
 	raw     syscall.RawConn // nil if reads and writes go through the net.Conn
@@ -48,7 +53,8 @@ type Conn struct {
 	readInterrupted  atomic.Bool
 	writeInterrupted atomic.Bool
 
-	// These fields are kept here so that Quiet and ReadLeased do not allocate.
+	// These fields are kept here so that two methods do not allocate: Quiet, which peeks at the
+	// socket to check that it is open and has no input, and ReadLeased.
 	peek      func(fd uintptr)
 	peeked    [1]byte
 	firstByte [1]byte
@@ -82,7 +88,8 @@ type direction struct {
 	deadline  Instant // the deadline that is set on the connection, or 0
 	noWait    bool    // try the system call once, although the deadline has passed
 	partialOK bool    // a write returns as soon as the socket is full
-	// rawRead or rawWrite
+	// call makes the system call with buf, and stores the result in n and err. It returns false if
+	// it has to wait for the socket. It is Conn.rawRead or Conn.rawWrite.
 	call func(fd uintptr) bool
 }
 

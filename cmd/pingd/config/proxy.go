@@ -96,7 +96,8 @@ func (o *Options) TCPListeners() (all []TCPListener) {
 		if err != nil {
 			continue
 		}
-		// Listeners with the same port on different hosts need distinct service names.
+		// A listener with static backends (no Prefix) is named after its port, such as "tcp:5432".
+		// If another host already uses that name, insert the host: "tcp:10.0.0.1:5432".
 		if other, seen := named[s.Name]; seen && other != addr && s.Prefix == "" {
 			s.Name = "tcp:" + addr[:strings.LastIndexByte(addr, ':')] + strings.TrimPrefix(s.Name, "tcp")
 		}
@@ -141,6 +142,7 @@ func (v *validator) checkProxy() {
 	for _, b := range o.Backend {
 		var parseErr *upstream.ParseError
 		backend, err := upstream.Parse("", b)
+		// For a list such as --backend=a:1,b:2, the hint shows one flag for each backend.
 		if all := strings.Split(b, ","); errors.As(err, &parseErr) && len(all) > 1 && !strings.Contains(b, "=") {
 			for i := range all {
 				all[i] = v.format("backend", all[i])
@@ -386,6 +388,8 @@ func (v *validator) checkRouteListeners(text string, s *router.Spec) {
 			continue
 		}
 		missing := ":8081 name=" + name
+		// The hint adds the missing listener: on that port if name is a port, otherwise on port
+		// 8081.
 		if checkPort(name, 1 /* lowest */) == "" {
 			missing = ":" + name
 		}

@@ -9,9 +9,11 @@ import (
 	"pingd/kv/engine/value"
 )
 
-// firstVersion is the version of payloads that contain only strings and hashes. The version is the
-// first byte of a payload. It is the highest value.Type.Level among the values, so that an older
-// program rejects types that it does not support.
+// firstVersion is the version of payloads that contain only strings and hashes.
+//
+// The first byte of a payload is its version, which is a log format version. Each data type was
+// introduced in some log format version (value.Type.Level), and a payload has the version of its
+// newest type. An older program therefore rejects a payload with a type that it does not support.
 const firstVersion = 1
 
 // Level returns the lowest log format version (see spec.Level) that can carry the payload.
@@ -111,7 +113,9 @@ func Decode(b []byte, level uint8) ([]Record, error) {
 	d := value.Decoder{B: b}
 	version := d.Byte()
 	if d.Bad || version < firstVersion || version > level {
-		if level == 2 { // Version 2 added no type, so a release with that version supports only firstVersion.
+		// The error names the newest payload version that the entry may carry. Log format version 2
+		// added no data type, so for such an entry that is still firstVersion.
+		if level == 2 {
 			level = firstVersion
 		}
 		return nil, fmt.Errorf("%w: version %d, known is %d", ErrFormat, version, level)

@@ -22,8 +22,11 @@ func Check(path string, std Streams) error {
 	if !info.IsDir() {
 		return checkFile(path, std)
 	}
+	// Follow a symbolic link, so that the commands in hints name the directory itself.
 	path = dataowner.Resolve(path)
 	report, err := logstore.Check(path)
+	// Opening the directory can create files, such as the lock. If root runs the check, KeepOwner
+	// gives them to the directory's owner, so that the service can still use them.
 	err = errors.Join(err, dataowner.KeepOwner(path))
 	if report.Kind != "" { // the kind of the log is known, so there is something to print even after an error
 		fmt.Fprintf(std.Out, "%s: term %d, cluster %s\n", path, report.Term, cmp.Or(report.Cluster, "-"))
