@@ -104,7 +104,10 @@ func normalizeScriptReply(reply string) string {
 	return reply
 }
 
-// TestRandomScriptsLikeRedis runs random scripts here and in a real Redis.
+// TestRandomScriptsLikeRedis runs random scripts here and in a real Redis, and compares the
+// replies. Each script runs five random blocks under pcall, so that an error ends only its own
+// block. The script returns the list r, which holds the error message of each block (or "nil"),
+// followed by the final values of the variables. The test stops after 15 differences.
 func TestRandomScriptsLikeRedis(t *testing.T) {
 	skipIfShort(t)
 	server, e := startRedis(t), New(Options{})

@@ -55,8 +55,12 @@ func (p pendingRecovery) err(dir string) error {
 	return fmt.Errorf("%w in %s\nhint: run the same pingd recover command again", ErrRecoveryInterrupted, dir)
 }
 
-// Decided reports whether an interrupted Commit has already stored its snapshot. The only
-// step left is Finish.
+// Decided reports whether an interrupted Commit has already stored its snapshot. The only step left
+// is then Finish.
+//
+// r.Index is the highest index that OpenRecovery found in the log or in a snapshot. Commit gives
+// its snapshot the next index, and records that in pending.Index. When the directory is opened
+// again, the two are therefore equal only if the snapshot was stored.
 func (r *Recovery) Decided() bool {
 	return r.pending.Index == r.Index && len(r.snapshots) > 0 && r.snapshots[0].Index == r.Index
 }
@@ -69,9 +73,11 @@ func (r *Recovery) Saved() string {
 	return filepath.Join(r.dir, r.pending.Saved)
 }
 
-// Commit replaces the log and the snapshots by the result of Replay, in a new cluster. If
-// anything is dropped, it first copies the old files to Saved. A Commit that was interrupted
-// is either repeated from Plan on, or is Decided.
+// Commit replaces the log and the snapshots by the result of Replay, in a new cluster. If any log
+// entries are dropped, it first copies the old files to the directory that Saved returns.
+//
+// After an interruption, the caller opens the directory again. If Decided is true it calls Finish,
+// and otherwise it repeats Plan, Replay and Commit.
 func (r *Recovery) Commit() error {
 	for _, step := range r.commitSteps() {
 		if err := step(); err != nil {
@@ -102,7 +108,8 @@ func (r *Recovery) markPending() error {
 	return r.store.SetFact(recoveryFact, r.pending)
 }
 
-// renameCluster precedes writeSnapshot, so that the new data never has the old cluster's ID.
+// renameCluster gives the cluster a new random ID. It precedes writeSnapshot, so that the new data
+// never has the old cluster's ID.
 func (r *Recovery) renameCluster() error {
 	return r.store.SetFact("cluster", map[string]string{"id": rand.Text()})
 }
@@ -137,8 +144,8 @@ func (r *Recovery) removeLog() error {
 	return logs.DeleteRange(first, last)
 }
 
-// clearPending removes the marker files, which name entries of the old log, and lets the node start
-// again.
+// clearPending lets the node start again. It also removes the marker files, which record the entry
+// of the old log that a process was applying when it died.
 func (r *Recovery) clearPending() error {
 	for _, name := range []string{NodeMarkerFile, RecoverMarkerFile} {
 		_ = os.Remove(filepath.Join(r.dir, name)) // a leftover names an entry that is gone, and is ignored

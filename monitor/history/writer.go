@@ -8,7 +8,8 @@ import (
 
 const secondsPerMinute = 60
 
-// These are the kinds of frames other than kindBlock.
+// These are the kinds of frames in the write-ahead log, apart from kindBlock, which holds the values
+// of the series.
 const (
 	kindEvent byte = 2 // an event: ID as a uvarint, then its text
 	kindState byte = 3 // state of which only the newest value counts: a tag, then the value
@@ -16,6 +17,9 @@ const (
 
 // WriteMinute writes the minutes that have ended by unix second now, and archives the hours that
 // have ended. Run calls it every minute.
+//
+// It writes nothing if the history has no directory (archive is nil) or if the disk is nearly full
+// (paused).
 func (h *History) WriteMinute(now int64) {
 	if h.archive == nil {
 		return
@@ -23,11 +27,13 @@ func (h *History) WriteMinute(now int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.drainQueue()
-	// Each minute earns one fsync. Unused fsyncs are not saved up, but a debt is paid off.
+	// syncBudget is the number of fsyncs that are allowed now. It grows by one each minute, but
+	// never beyond one. Archiving makes it negative, and it then takes some minutes to recover.
 	h.syncBudget = min(h.syncBudget+1, 1)
 	currentMinute := now - now%secondsPerMinute
-	// After a start, or after the clock has jumped, continue with the previous or the current
-	// minute.
+	// nextMinute is the start of the first minute that has not been written. Reset it if it is
+	// unset or more than an hour old (to the previous minute), or if the clock has jumped back (to
+	// the current minute).
 	if h.nextMinute == 0 || h.nextMinute > currentMinute || h.nextMinute < currentMinute-secondsPerHour {
 		h.nextMinute = max(h.nextMinute, currentMinute-secondsPerMinute)
 		h.nextMinute = min(h.nextMinute, currentMinute)
@@ -50,6 +56,7 @@ func (h *History) WriteMinute(now int64) {
 		h.reportFailure(err)
 		return
 	}
+	// Move the completed hours from the log to the archive.
 	if err := h.compact(now); err != nil {
 		h.reportFailure(err)
 		return
@@ -57,7 +64,8 @@ func (h *History) WriteMinute(now int64) {
 	h.reportSuccess()
 }
 
-// writeBlock writes the values of some seconds to the log.
+// writeBlock copies the values of all series for some seconds from memory to the log, as one frame.
+// Series that have only gaps are left out.
 func (h *History) writeBlock(start int64, seconds int) error {
 	b := block{start: start, seconds: seconds}
 	for _, name := range h.Ring.Names() {
@@ -88,7 +96,8 @@ func (h *History) syncWAL() error {
 	return h.wal.sync()
 }
 
-// RewriteSeconds writes the seconds from..to to disk again. Call it after Fill has changed them.
+// RewriteSeconds writes the seconds from..to to disk again. Call it after Ring.Fill has filled gaps
+// in those seconds.
 func (h *History) RewriteSeconds(from, to int64) {
 	if h.archive == nil || h.paused.Load() {
 		return

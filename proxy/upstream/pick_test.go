@@ -20,8 +20,8 @@ func hashing(load func(*Server) int64) balance.Balancer[*Server] {
 	return balance.NewHash((*Server).ID)
 }
 
-// picks returns how often each backend is picked for w in n requests, each of which ends at
-// once.
+// picks returns how often each backend is picked in n requests, each of which ends at once. w holds
+// a request's wishes, such as its hash key or the backend that its sticky cookie names.
 func picks(t *testing.T, s *Set, w Want, n int) map[string]int {
 	t.Helper()
 	got := map[string]int{}
@@ -80,6 +80,7 @@ func TestPreferredServer(t *testing.T) {
 		s.Update(parseBackends("a:1", "b:1 maxconn=1", "c:1 weight=0"))
 		synctest.Wait()
 		b, c := s.Servers()[1], s.Servers()[2]
+		// A mark is the value of a sticky cookie. A backend has one for each of the StickyKeys.
 		if s.ServerByMark(b.Mark()[:]) != b || s.ServerByMark(b.stickyMarks[1][:]) != b || s.ServerByMark([]byte("0123456789abcdef")) != nil || s.ServerByMark(nil) != nil {
 			t.Fatal("ServerByMark returns the wrong backend")
 		}
@@ -178,10 +179,13 @@ func TestSlowStart(t *testing.T) {
 	})
 }
 
-// TestVotes: with two other proxies, the majority decides whether a backend is down.
+// TestVotes: with two other proxies, the majority decides whether a backend is down. A backend that
+// only this proxy finds down is Refusing, which means that it is used only as a last resort.
+// DownNames and Config.Changed report this proxy's own checks, whatever the others say.
 func TestVotes(t *testing.T) {
 	changes := 0
 	withFakeTimeSet(t, Config{Changed: func() { changes++ }}, func(t *testing.T, s *Set, n *fakeNetwork) {
+		// votes makes that many of the two other proxies report the backends a and c as down.
 		votes := func(down int) {
 			s.ApplyVotes(func(server string) health.Votes {
 				if server != "b:1" {
@@ -191,7 +195,7 @@ func TestVotes(t *testing.T) {
 			})
 		}
 		l := parseBackends("a:1", "b:1", "c:1")
-		l[2].Local = true
+		l[2].Local = true // from this proxy's own configuration, so votes do not apply
 		s.Update(l)
 		synctest.Wait()
 		a := s.Servers()[0]

@@ -27,6 +27,12 @@ import (
 // testNetwork is a machine and a neighbour, each a network namespace. The goroutine of the test runs
 // in the machine's namespace. The neighbour has the bridge br0 with the addresses 10.0.0.50/24 and
 // fd00::50/64, and the machine's interfaces are plugged into that bridge.
+//
+// The tests play the part of the Keeper, and call the Host as follows. BeginRenewal(address,
+// within) precedes a request to the store, and allows the time within for the reply; replyTimes[0]
+// is the shortest allowance that the Keeper uses. Activate follows the reply, and makes the address
+// answer for at most MaxActiveTime. It returns ErrLate if the reply took too long. A machine that
+// does not hold the address calls Standby regularly instead, to keep the address silent.
 type testNetwork struct {
 	t           *testing.T
 	neighbour   chan func()  // runs functions in the neighbour's namespace
@@ -269,6 +275,7 @@ func TestKernelKeepsDeadline(t *testing.T) {
 			n.must(err)
 		}
 		time.Sleep(time.Until(leaseEnd))
+		// The fence lets packets pass only while its nftables set heldSet contains flagKey.
 		fence := n.host.addresses[n.address].fence
 		for _, table := range fence.tables {
 			if held, err := fence.contains(table, heldSet, flagKey); held || err != nil {
@@ -284,7 +291,9 @@ func TestKernelKeepsDeadline(t *testing.T) {
 	})
 }
 
-// A transaction would make nft and iptables-save start again, so renewals must not use any.
+// Every nftables transaction makes a running nft or iptables-save start its listing again, so
+// renewals must not use transactions. The test watches the ruleset: the first change that it sees
+// must be the table "marker", which the test itself adds after the renewals.
 func TestRenewalIsNoTransaction(t *testing.T) {
 	forBothFamilies(t, func(n *testNetwork, _, virtual string) {
 		n.must(n.open(virtual, HostConfig{}))

@@ -122,8 +122,9 @@ func (o *Options) listenerSettings() []listenerSetting {
 		for _, l := range o.HTTPListeners() {
 			all = append(all, listenerSetting{flag: l.Flag, addr: l.flagAddr, index: l.index, http: true})
 		}
-		// Several --proxy-tcp values may share an address if TLS server names tell them apart. A second
-		// catch-all value for an address is listed again, so that checkListeners reports the conflict.
+		// Several --proxy-tcp values may share one listener. A named value serves only the TLS
+		// server names in its if-sni option, and a catch-all value serves all other connections.
+		// The two maps record which kinds each address has had so far.
 		hasNamed, hasCatchAll := map[string]bool{}, map[string]bool{}
 		for _, l := range o.TCPListeners() {
 			if l.Direct.IsValid() { // direct server return
@@ -131,6 +132,8 @@ func (o *Options) listenerSettings() []listenerSetting {
 			}
 			named := len(l.ServerNames) > 0
 			isNew := !hasNamed[l.Addr] && !hasCatchAll[l.Addr]
+			// List each address once. A second catch-all value is a mistake: list the address
+			// again, so that checkListeners reports the conflict.
 			if isNew || (!named && hasCatchAll[l.Addr]) {
 				all = append(all, listenerSetting{flag: "proxy-tcp", addr: l.Addr})
 			}

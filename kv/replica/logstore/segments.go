@@ -103,15 +103,20 @@ func (s sealRepairer) Load(dir string) (types.PersistentState, error) {
 	return state, s.CommitState(state)
 }
 
-// segmentFiler creates and opens segments for raft-wal.
+// segmentFiler creates and opens segments for raft-wal. It wraps raft-wal's own filer, for three
+// reasons.
 //
-// When the uncommitted entries of a deposed leader are truncated, their segment is marked as sealed
-// although it has no table of offsets (see tailSegment). raft-wal cannot open such a segment, so
-// segmentFiler scans it like an unsealed segment after a crash. The log's index says which of its
-// entries are valid.
+// First, it can open a truncated segment. When a deposed leader's uncommitted entries are
+// truncated, the log's index marks their segment as sealed, but no table of offsets is written (see
+// tailSegment). raft-wal cannot open a sealed segment without that table. segmentFiler therefore
+// scans the segment, as raft-wal scans the last segment after a crash. The log's index says which
+// of the entries are valid.
 //
-// segmentFiler also makes sure that the entries in the last segment are on disk (see
-// rewriteSegment).
+// Second, it makes sure that the entries in the last segment are on disk (see rewriteSegment).
+//
+// Third, it returns segments that read entries from the file themselves, which is faster (see
+// sealedSegment). raft-wal does not expose the file of a segment, so segmentFiler takes it from
+// reads.lastOpened just after raft-wal has opened it.
 type segmentFiler struct {
 	types.SegmentFiler
 	dir       string
@@ -253,6 +258,7 @@ func rewriteAndSync(f types.WritableFile, info types.SegmentInfo) error {
 	if err != nil {
 		return err
 	}
+	// end.At is the end of the last complete write. Overwrite everything after it with zeros.
 	if end.TornWrite {
 		if _, err := f.WriteAt(make([]byte, dataEnd-end.At), end.At); err != nil {
 			return err

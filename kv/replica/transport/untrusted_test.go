@@ -16,7 +16,11 @@ import (
 	"pingd/integration/testkit"
 )
 
-// Connections that stay in their handshakes do not lock nodes out.
+// Connections that never finish their handshakes do not lock nodes out. The bus allows
+// maxHandshakes at a time, and closes older connections to make room.
+//
+// In these tests, startBus(t, identity, secret) runs a bus that responds to a request of kind 1
+// with the sender's name, a colon and the payload.
 func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		_, addr := startBus(t, Identity{Cluster: "c", Name: "n1", Instance: "i"}, "secret", func(c *Config) { c.HandshakeTimeout = time.Minute })
@@ -136,7 +140,9 @@ func (s *scriptedConn) Close() error                    { return nil }
 func (s *scriptedConn) RemoteAddr() net.Addr            { return &net.TCPAddr{} }
 func (s *scriptedConn) SetReadDeadline(time.Time) error { return nil }
 
-// maxHelloLen is how many bytes a peer may send before it is authenticated.
+// maxHelloLen is how many bytes a peer may send before it is authenticated: the fixed start of its
+// first message (the hello), the three fields of its identity with a length byte each, a nonce and
+// a proof.
 const maxHelloLen = helloMinimum + 3*(1+maxField) + nonceLen + sha256.Size
 
 // FuzzHandshake: no input passes a handshake without the secret, and no more bytes are
@@ -160,6 +166,7 @@ func FuzzHandshake(f *testing.F) {
 			t.Errorf("%d bytes read, %v", c.read, err)
 		}
 		c = &scriptedConn{in: bytes.NewReader(b)}
+		// Now the input plays the listener, which also sends two status bytes.
 		if _, err := dialHandshake(c, "secret", []string{"secret"}, self, Raft, time.Time{}); err == nil || c.read > maxHelloLen+2 {
 			t.Errorf("dialing: %d bytes read, %v", c.read, err)
 		}
@@ -212,6 +219,8 @@ func TestListenerProvesNothingToStrangers(t *testing.T) {
 			if want := []byte{statusUnproven}; !c.proof && !bytes.Equal(got, want) {
 				t.Errorf("%s got %d bytes: %x", c.name, len(got), got)
 			}
+			// A complete response is a status byte, the listener's identity ("c", "n" and "i", each
+			// after a length byte), a nonce and the proof.
 			if want := 1 + 3 + len("cni") + nonceLen + sha256.Size; c.proof && len(got) != want {
 				t.Errorf("%s got %d bytes, want %d with a proof", c.name, len(got), want)
 			}
