@@ -47,6 +47,7 @@ func cmdOnce(c *Call) {
 	if !ok {
 		return
 	}
+	// inner holds the words of the wrapped command. cmd is nil if that command is unknown.
 	inner := c.Spec.Unwrap(c.Args)
 	cmd := spec.Find(inner)
 	for _, name := range []string{"ONCE", "ONCEINCR", "PINGD.USER"} {
@@ -55,15 +56,20 @@ func cmdOnce(c *Call) {
 			return
 		}
 	}
+	// implementationOf is nil for a command that is newer than the log entry. In such an entry,
+	// PINGD.FULL must fail as an unknown command, as it did when the entry was first applied.
 	if c.implementationOf(cmd) != nil && cmd == fullCommand {
 		c.Fail("ERR ONCE cannot run PINGD.FULL")
 		return
 	}
-	// ONCE must not let a script run a command that scripts may not run directly.
+	// ONCE must not let a script run a command that scripts may not run directly. Blocking commands
+	// are exempt, and so are entries from before log format version accessLevel, which had no such
+	// check.
 	if c.inScript && c.Level >= accessLevel && cmd != nil && cmd.Is(spec.NoScript) && !cmd.Is(spec.Blocking) {
 		c.Fail(msgNotFromScript)
 		return
 	}
+	// If the token is known, this is a retry: send the stored reply.
 	token := dedup.Hash(onceNamespace, c.Args[1])
 	if reply, ok := c.Store.Token(token, c.Now); ok {
 		if len(reply) == 0 {
@@ -81,6 +87,7 @@ func cmdOnce(c *Call) {
 		return
 	}
 	reply := c.Out[start:]
+	// A blocking command that failed or found nothing leaves its token unused.
 	if c.implementationOf(cmd) != nil && cmd.Is(spec.Blocking) && (reply[0] == '-' || resp.IsNull(reply)) {
 		return
 	}

@@ -113,6 +113,8 @@ func (r *Runtime) invoke(v value, args []value, at *callSite) []value {
 		return r.callNative(fn, args, at)
 	}
 	f := &frame{runtime: r, caller: r.top, site: at}
+	// A coroutine cannot yield across Go code. The frame is in that situation if its caller is, or
+	// if a library function (at is nil), a metamethod or an iterator calls it.
 	f.cannotYield = r.top != nil && (r.top.cannotYield || at == nil || at.fromGo)
 	r.top = f
 	stackUsed, bytesHeld := 0, 0 // this frame's share of r.stack and r.bytes
@@ -122,6 +124,9 @@ func (r *Runtime) invoke(v value, args []value, at *callSite) []value {
 		r.bytes -= bytesHeld
 	}()
 	for {
+		// Each iteration runs one function: first fn, and then the target of each tail call. It
+		// counts the frame's depth against maxStack and its memory against the budget. Both are
+		// given back when the function returns or makes a tail call.
 		frameStack := fn.proto.nesting + stackPerCall
 		stackUsed += frameStack
 		r.stack += frameStack
@@ -143,6 +148,7 @@ func (r *Runtime) invoke(v value, args []value, at *callSite) []value {
 		v, args, at = f.tail, f.result, f.tailSite
 		f.tail, f.tailSite = nil, nil
 		f.line = at.line
+		// Only a Lua function can reuse the frame.
 		if !isFunction || next.native != nil {
 			return r.invoke(v, args, at)
 		}
@@ -158,6 +164,8 @@ func (f *frame) enter(fn *function, args []value) {
 	p := fn.proto
 	f.fn, f.varargs, f.result = fn, nil, nil
 	f.runtime.charge(callSteps + p.slots/8)
+	// The argument list becomes the frame's slots. Extra arguments are moved to varargs or dropped,
+	// so that the local variables after the parameters start as nil.
 	if len(args) > p.params {
 		if p.variadic {
 			f.varargs = append([]value(nil), args[p.params:]...)

@@ -32,6 +32,7 @@ const transferAttemptWait = time.Second
 //	wait until this node has become a follower
 func (r *Replica) transferAsLeader(ctx context.Context, name string) error {
 	select {
+	// Only one transfer runs at a time.
 	case r.transferring <- struct{}{}:
 		defer func() { <-r.transferring }()
 	case <-ctx.Done():
@@ -77,18 +78,22 @@ func (r *Replica) transferTo(ctx context.Context, node *raft.Raft, to raft.Serve
 	if err := r.awaitFollowerLog(ctx, node, to, nearlyCaughtUp); err != nil {
 		return err
 	}
-	// An entry that takes longer than this is waiting for this node's disk. It has already been
-	// sent, and the next leader will commit it.
+	// Hold keeps new entries out of the log until release is called. It first waits for the entry
+	// that is being appended, but only for half of the attempt. An entry that takes longer is
+	// waiting for this node's disk. It has already been sent, and the next leader will commit it.
 	appended, cancel := context.WithTimeout(ctx, transferAttemptWait/2)
 	defer cancel()
 	release := r.proposer.Hold(appended)
 	defer release()
-	defer context.AfterFunc(ctx, release)() // TimeoutNow may take longer
+	// TimeoutNow ignores ctx and may block, so also release the entries as soon as ctx ends.
+	defer context.AfterFunc(ctx, release)()
 	if err := r.awaitFollowerLog(ctx, node, to, 0 /* missing */); err != nil {
 		return err
 	}
 	term := node.CurrentTerm()
-	r.readIndex.endLease(term) // the successor is elected without waiting for the lease
+	// Stop serving reads under the leader's lease, because the successor will be elected without
+	// waiting for that lease to expire.
+	r.readIndex.endLease(term)
 	if err := r.raftTransport.TimeoutNow(to.ID, to.Address, r.timeoutNow(), &raft.TimeoutNowResponse{}); err != nil {
 		return fmt.Errorf("ask it to start an election: %w", err)
 	}
@@ -134,8 +139,9 @@ func (r *Replica) timeoutNow() *raft.TimeoutNowRequest {
 }
 
 // successors returns the other voters in the order in which a transfer without a named target tries
-// them. Reachable nodes come first. Among them, nodes that have disk space and are neither yielding
-// nor stopping come first, and then the longest log decides.
+// them. Reachable nodes come first. Among them, nodes that may lead come first: they have disk
+// space, have not asked that another node leads (Yields), and are not stopping. Then the longest
+// log decides.
 func (r *Replica) successors() []string {
 	type candidate struct {
 		name      string

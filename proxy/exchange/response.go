@@ -25,6 +25,11 @@ type responseBody struct {
 
 // BackendData handles bytes from the backend. It may modify p. The caller may overwrite p once it
 // has performed the resulting actions.
+//
+// m.response says how far the response has got. Until the final headers are complete, the bytes
+// collect in m.respBuf. A short response is then held back there until its body is complete, so
+// that the request can still be retried. Once the response is being forwarded, all further bytes
+// are body. Output for the client is appended to m.toClient.
 func (m *Machine) BackendData(p []byte) {
 	if m.stage != stageForwarding {
 		return
@@ -120,11 +125,15 @@ func (m *Machine) startResponse(buf []byte, n int) {
 		Method: req.Method, Minor: req.Minor(), Close: closing,
 		Chunk: body.kind == http1.UntilClose && !http10, Date: env.dates.At(env.Now),
 	}
+	// Add the proxy's own headers, such as the request ID and the sticky cookie.
 	env.extra = m.Plan.FillReply(&env.reply, record, env.extra)
 	if env.Config.Compress != nil {
 		m.startCompression(buf[:n])
 	}
 	m.toClient.buf = resp.Append(m.toClient.buf, buf[:n], &env.reply)
+	// Apply the configured header edits. Then remove the start of the status line if the client has
+	// already received it: the machine may send those bytes early, to find out whether a client
+	// that has closed its sending side is still there. m.statusPrefix records that.
 	m.editResponse(before)
 	m.trimSentPrefix(before)
 	m.response, m.progressAt = responseForwarding, env.Now
@@ -205,6 +214,7 @@ func (m *Machine) handleBadChunk(headerSize int) {
 	}
 	m.toClient.buf = m.toClient.buf[:len(m.toClient.buf)-headerSize]
 	m.response = responseStarted
+	// If the start of the status line was sent early, the 502 must now omit it instead.
 	if m.statusPrefix == prefixOmitted {
 		m.statusPrefix = prefixSent
 	}
@@ -269,6 +279,7 @@ func (m *Machine) completeResponse() {
 	// If the request was not sent completely, the backend would mistake the next request on the
 	// connection for the rest of this one.
 	sent := m.body.done && !m.uploadAborted && m.toBackend.size() == 0
+	// Faulty backends send a body where HTTP forbids one, such as in response to HEAD.
 	strayBodyLikely := m.Bodiless() && m.resp.AnnouncesBody(m.req.Method)
 	if sent && m.respBody.noExcess && m.resp.KeepAlive() && !strayBodyLikely {
 		m.actions |= KeepBackend
@@ -276,6 +287,8 @@ func (m *Machine) completeResponse() {
 		m.actions |= DropBackend
 	}
 	m.toBackend.clear()
+	// Closing a socket with unread input sends a reset, which can destroy the response. If the
+	// client may still send, linger instead: discard its input for a while before closing.
 	clientMaySendMore := m.req.KeepAlive() || len(m.in) > m.headerSize+m.bodyInBuffer
 	if !m.body.done || m.uploadAborted {
 		record.End = EndEarly

@@ -10,11 +10,13 @@ func (m *Machine) startTunnel(buf []byte, n int) {
 	env, record := m.env, &m.Record
 	record.Responded = env.Now
 	record.Server.Responses[1].Add(1) // the class 1xx
+	// env.reply describes how to rewrite the headers for the client. FillReply adds the proxy's own
+	// headers, such as the request ID, and uses env.extra as its buffer.
 	env.reply = http1.Reply{Method: m.req.Method, Minor: 1, Switch: true}
 	env.extra = m.Plan.FillReply(&env.reply, record, env.extra)
 	before := len(m.toClient.buf) // where this response begins in the output
 	m.toClient.buf = m.resp.Append(m.toClient.buf, buf[:n], &env.reply)
-	m.trimSentPrefix(before)
+	m.trimSentPrefix(before) // omits the start of the status line if that was sent early
 	m.toClient.buf = append(m.toClient.buf, buf[n:]...)
 	m.stage, m.deadline = stageTunneling, 0
 	m.response = responseForwarding

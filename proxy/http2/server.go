@@ -46,6 +46,10 @@ func (c ServerConfig) withDefaults() ServerConfig {
 }
 
 // clientConn is a connection from a client, on which this side is the HTTP/2 server.
+//
+// Both Serve and Session use a clientConn. Under Serve, each request gets a goroutine. Under a
+// Session, an event loop serves the requests: wakeLoop is then set, new streams have inLoop set,
+// and markReady queues them for the loop.
 type clientConn struct {
 	connState
 	cfg            ServerConfig
@@ -179,12 +183,13 @@ type requestEvents clientConn
 // Headers handles a request, or trailers.
 func (e *requestEvents) Headers(state *streamState, fields []headerField, end, tooLong bool) {
 	s := (*clientConn)(e)
+	// A second header block on a stream holds its trailers.
 	if st, ok := state.Owner.(*stream); ok {
 		st.addTrailers(fields, end)
 		return
 	}
 	switch {
-	case tooLong:
+	case tooLong: // send a response with status 431, and stop the rest of the request
 		s.machine.AddField(":status", "431", false /* sensitive */)
 		s.machine.Headers(state, true /* end */)
 		s.machine.Reset(state, codeNone)
@@ -195,6 +200,7 @@ func (e *requestEvents) Headers(state *streamState, fields []headerField, end, t
 	}
 	st := s.newRequestStream(state)
 	var err error
+	// Convert the headers to HTTP/1.1 text, which the handler reads from st.in.
 	st.in, st.body, err = httpconv.AppendRequest(st.in, fields, end, httpconv.WebSocketKey(fields))
 	if err != nil {
 		s.machine.CountReset()
@@ -202,6 +208,8 @@ func (e *requestEvents) Headers(state *streamState, fields []headerField, end, t
 		return
 	}
 	st.inputEnded = end
+	// st.out parses the handler's response. It only needs to know whether the method is HEAD,
+	// because the response then has no body.
 	method := http1.GET
 	for i := range fields {
 		if fields[i].Name == ":method" && fields[i].Value == "HEAD" {
@@ -219,6 +227,7 @@ func (e *requestEvents) Headers(state *streamState, fields []headerField, end, t
 	}
 	st.finished = s.requestDone
 	s.handlers.Go(func() {
+		// Grow the new goroutine's stack once, instead of in several steps.
 		rawconn.GrowStack()
 		defer func() { _ = st.Close() }()
 		s.cfg.Handle(st)
@@ -240,6 +249,7 @@ func (s *clientConn) newRequestStream(state *streamState) *stream {
 func (s *clientConn) requestDone() {
 	s.mu.Lock()
 	shouldClose := s.noteRequestEnded()
+	// An event loop closes the connection itself when it next writes, so wake the loop instead.
 	if shouldClose && s.wakeLoop != nil {
 		s.requestWrite()
 		shouldClose = false

@@ -44,12 +44,14 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader,
 	var busy []busyPort
 	if o.ProxyHandover != "" {
 		var err error
+		// In a hot restart, receive the sockets of the previous process.
 		bound.inherited, err = hotrestart.Take(ctx, o.ProxyHandover)
 		if err != nil {
 			return nil, handoverError(o.ProxyHandover, err)
 		}
 	}
 	all := o.Listeners()
+	// After a restart by systemd, receive the sockets that systemd has kept.
 	kept := takeKeptSockets(o, log)
 	defer kept.closeUnused()
 	bound.restarted = kept.restarted
@@ -82,6 +84,9 @@ func listen(ctx context.Context, o config.Options, certificates *certs.Reloader,
 		bound.untaken[l.Key()] = withTLS(ln, l.Flag, o, certificates)
 		bound.addrs[l.Key()] = ln.Addr().String()
 	}
+	// Each of the remaining steps runs only if nothing has failed so far: bind the UDP sockets,
+	// prepare to pass the proxy's sockets to systemd (keeper), and prepare to pass all sockets to
+	// the next process in a hot restart (offer).
 	errs = append(errs, busyPortErrors(busy)...)
 	if errs == nil {
 		errs = bound.listenHTTP3(ctx, o, kept)
