@@ -358,7 +358,9 @@ func TestDisconnectWithdrawsWaitingVisit(t *testing.T) {
 	})
 }
 
-// A connection stays usable after a visit timed out, and the late outcome is discarded.
+// A connection stays usable after a visit timed out, and the late outcome is discarded. The store
+// takes 4 s for the first visit, which is counted as number 1 although its client got 503. The
+// second visit times out before it is sent to the store, so the third gets number 2.
 func TestConnectionSurvivesVisitTimeout(t *testing.T) {
 	var calls atomic.Int32
 	store := &memoryStore{}

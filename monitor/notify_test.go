@@ -22,6 +22,7 @@ import (
 
 // The second argument of fakeHost is the content of /proc/loadavg. A load of 5 raises the host alert
 // "busy" that startMonitor configures, and a load of 0.5 does not.
+
 // recordingChannel is a notify.Channel that records its messages.
 type recordingChannel struct {
 	mu  sync.Mutex

@@ -35,7 +35,8 @@ func TestErrorPages(t *testing.T) {
 		}})
 		clients := clientsByProtocol(t, p, pool)
 		// expectPage sends a request with an optional "Name: value" header in each protocol, and
-		// checks the status, content type and body of the response.
+		// checks the status, content type and body of the response. The keys of clients are base
+		// URLs, and the suffix "/." only tells the HTTP/2 client's key apart.
 		expectPage := func(method, path, header string, status int, contentType, want string) {
 			t.Helper()
 			for base, client := range clients {

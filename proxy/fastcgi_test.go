@@ -54,6 +54,7 @@ func TestFastCGI(t *testing.T) {
 				parseRoute(t, "/plain files="+dir), parseRoute(t, "/strict="+addr+" proto=fastcgi fastcgi-root=/srv"),
 			},
 		})
+		// The keys are base URLs. The suffix "/." only tells the HTTP/2 client's key apart.
 		clients := clientsByProtocol(t, p, pool)
 		for _, c := range []struct {
 			method, path, sent string // sent is the request body

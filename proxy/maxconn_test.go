@@ -24,6 +24,7 @@ import (
 // These tests fill the proxy up to Config.MaxConn. Each client connection, and each further request
 // on an HTTP/2 connection, takes one of MaxConn slots. When all slots are taken and another client
 // is waiting, the proxy evicts clients that are idle or too slow.
+
 // slowBackend returns a backend whose responses take some time, so that fake time advances while
 // clients keep it busy.
 func slowBackend(t *testing.T) Source {

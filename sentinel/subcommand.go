@@ -14,7 +14,9 @@ import (
 	"pingd/kv/resp/glob"
 )
 
-// sentinelCommands holds the subcommands of SENTINEL in Redis 7.0.
+// sentinelCommands holds the subcommands of SENTINEL in Redis 7.0. The arity counts all words of a
+// call, and -n means at least n. A subcommand with operator set is denied to clients that logged in
+// with an application password.
 var sentinelCommands = map[string]command{
 	"ckquorum":                {arity: 3, run: onMaster((*client).ckquorum)},
 	"config":                  {arity: -3, operator: true, run: (*client).config},

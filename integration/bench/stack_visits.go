@@ -10,7 +10,8 @@ import (
 )
 
 // stackVisits is the result of one stack with one number of clients. Rates and times are medians of
-// the rounds.
+// the rounds. A stack is a proxy, applications that count visits, and a replicated store: either
+// pingd or the separate programs that it replaces.
 type stackVisits struct {
 	Stack      string  `json:"stack"`
 	Clients    int     `json:"clients"`

@@ -28,7 +28,9 @@ var (
 )
 
 // TestDrills injects each fault into each position of a cluster under load, and checks what the
-// clients see.
+// clients see. A position says whether the failing machine leads the stores and whether it holds
+// the virtual address. A site is a cluster of three machines with a fourth for the clients, and
+// runs one drill at a time.
 func TestDrills(t *testing.T) {
 	binary := *binaryFlag
 	if binary == "" {

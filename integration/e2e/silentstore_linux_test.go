@@ -101,7 +101,9 @@ func (s *storeMachines) must(err error) {
 }
 
 // The leader's machine stops responding. Writes, PUBLISH and the subcommands keep working, and the
-// machine catches up when it returns.
+// machine catches up when it returns. The subcommands get the silent machine as their first --join
+// address. CheckDuration enforces its limit only with the build tag deep, and otherwise logs the
+// duration.
 func TestStoreWithSilentMachine(t *testing.T) {
 	t.Parallel()
 	// DropFrames takes the percentages of sent and of received packets to drop.

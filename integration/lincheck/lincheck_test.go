@@ -14,7 +14,8 @@ func expectError(t *testing.T, err error, want string) {
 	}
 }
 
-// Counter.Check reports each kind of violation, and accepts a valid history.
+// Counter.Check reports each kind of violation, and accepts a valid history. Its arguments are the
+// counter's final value and the age that a READONLY read may have.
 func TestCounterViolations(t *testing.T) {
 	// Each operation is {Incr, Value, Call, Done}. Every case adds operations to this valid history.
 	valid := []CounterOp{{true, 1, 1, 2}, {true, 2, 3, 5}, {false, 1, 3, 4}, {false, 2, 4, 6}, {true, 3, 7, 8}}

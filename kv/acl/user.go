@@ -11,7 +11,9 @@ import (
 )
 
 // User holds the rules of ACL SETUSER: how a client may log in as the user, and what it may do
-// then. A User is immutable; With returns a changed copy.
+// then. The permissions are in selectors. The first selector, the root selector, holds the rules
+// outside parentheses, and each pair of parentheses adds another. A User is immutable; With returns
+// a changed copy.
 type User struct {
 	On        bool
 	NoPass    bool     // any password is accepted
@@ -22,8 +24,8 @@ type User struct {
 	sanitize  string
 	selectors []selector
 
-	// legacy makes the checks behave as in 0.2. It is set for the scripts in log entries below
-	// Level.
+	// legacy makes the checks behave as in 0.2. It is set for the scripts in log entries whose log
+	// format version is below Level.
 	legacy bool
 }
 

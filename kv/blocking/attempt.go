@@ -178,8 +178,9 @@ func (m *Manager) failAttempt(a *attempt, err error) {
 }
 
 // postponeAttempt ends an attempt that failed with a temporary error. A client that has only just
-// sent its command gets the error, as it would for any other command. A client that was already
-// waiting keeps waiting.
+// sent its command gets the error, as it would for any other command. Such a client still has
+// requestAttempt set, because no attempt has found its keys empty yet. A client that was already
+// waiting keeps waiting, and the next round serves at least one waiter of the queue (minLength).
 func (m *Manager) postponeAttempt(a *attempt, err error) {
 	m.mu.Lock()
 	if a.waiter.deferred.has(requestAttempt) {

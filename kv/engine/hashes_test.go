@@ -149,8 +149,6 @@ func TestHIncrByAtIntegerLimits(t *testing.T) {
 
 // TestHashAgainstGoMap compares random commands with a Go map. It checks replies, order and the
 // count of memory, also across the conversion from the packed form to a hash table.
-// TestHashAgainstGoMap compares random commands with a Go map. It checks replies, order and the
-// count of memory, also across the conversion to a large hash.
 func TestHashAgainstGoMap(t *testing.T) {
 	for seed := range int64(4) {
 		r := rand.New(rand.NewSource(seed))
@@ -289,6 +287,7 @@ func TestHScanFromAnyCursor(t *testing.T) {
 			}
 		}
 	}
+	// The reply has the cursor, and the names and values of the ten fields f409 to f499.
 	if got := bulkStrings(s.do("HSCAN", "large", "0", "COUNT", "1000", "MATCH", "f4?9")); len(got) != 1+2*10 {
 		t.Errorf("matched %q", got)
 	}

@@ -129,7 +129,9 @@ func TestPoliciesKeepTheRightKeys(t *testing.T) {
 	}
 }
 
-// Older releases run an eviction as an ordinary transaction. The result must be the same.
+// An eviction is a transaction that watches the key's version, and holds the fixed reply "+evicted"
+// and a DEL. Older releases do not know that mark, and run it as an ordinary transaction. The
+// result must be the same. The test imitates an older release by changing the mark.
 func TestEvictionInOlderVersions(t *testing.T) {
 	current, old := New(Options{}), New(Options{})
 	var events []string
@@ -340,7 +342,9 @@ func TestIdleTimeAfterRestore(t *testing.T) {
 	}
 }
 
-// While the usage table grows page by page, each key keeps its statistics.
+// While the usage table grows page by page, each key keeps its statistics. For nine pages' worth of
+// keys, the table doubles from 2 pages to 16. The last doubling leaves 8 pages to split, and each
+// call of grow splits splitsPerApply of them.
 func TestUsageTableGrowsIncrementally(t *testing.T) {
 	store := keyspace.New(0)
 	var u usageTable

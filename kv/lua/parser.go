@@ -7,9 +7,9 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// parser builds the syntax tree of a script. It follows the grammar of Lua 5.1 and produces the
-// same error messages as Lua's own parser. Each node carries the line that run-time errors about it
-// report.
+// parser builds the syntax tree of a script, from the node types of gopher-lua's package ast. It
+// follows the grammar of Lua 5.1 and produces the same error messages as Lua's own parser. Each
+// node carries the line that run-time errors about it report.
 type parser struct {
 	lexer
 	token        token  // the current token

@@ -34,7 +34,9 @@ func (s *session) receiveSnapshot(file *os.File) error {
 
 // loadSnapshot replaces all data in the store with the snapshot. It verifies the complete snapshot
 // first, so that the existing data survives if the snapshot is unusable. The keys are loaded in
-// parts, one log entry each. A haltError pauses the migration until an operator acts.
+// parts, one log entry each. Every call of commit also stores s.state in its entry, so the last
+// call, which has no commands, records that the snapshot is complete. A haltError pauses the
+// migration until an operator acts.
 func (s *session) loadSnapshot(ctx context.Context, snapshot *os.File) error {
 	if _, err := snapshot.Seek(0, io.SeekStart); err != nil {
 		return err

@@ -34,7 +34,9 @@ const (
 )
 
 // rebuilder acts on the result of comparisons: it takes a diverged node out of service and has it
-// start again with an empty log. The steps are described at rebuildStep.
+// start again with an empty log. Its progress is kept in a file, the record, so that it can
+// continue after a crash. The steps are waiting (until nothing is in the way), moving (the old
+// files aside), joining (until the new data has been compared) and settled; see rebuildStep.
 //
 // Replacing only the data in memory would be quicker, but the fault may also be in the node's
 // snapshots or log, from where it would return at the next start or spread to other nodes. A node

@@ -120,7 +120,8 @@ func TestForAndDown(t *testing.T) {
 	te.expect("52:a=clear") // 20 s after the last value beyond the level
 }
 
-// Each time an alert returns within an hour, it takes 50 % longer to clear.
+// Each time an alert returns within an hour, it takes 50 % longer to clear: here 100, 150 and 225
+// seconds from the first good value. After a quiet hour, it takes 100 seconds again.
 func TestFlapping(t *testing.T) {
 	te := newTestEngine(t, "a: cpu.busy warn > 80 down 100s")
 	for range 3 {

@@ -67,7 +67,9 @@ func (h *Hash[T]) rebuild() {
 }
 
 // Pick returns the member for key among those that usable accepts. ok is false if there is none. A
-// pick takes a few nanoseconds for each member, or a few in total if the key is cached.
+// pick takes a few nanoseconds for each member, or a few in total if the key is cached. A result is
+// cached only if usable rejected no member, so that a key returns to its own member once that
+// member is usable again.
 func (h *Hash[T]) Pick(key uint64, usable func(T) bool) (item T, ok bool) {
 	if h.changed {
 		h.rebuild()

@@ -76,7 +76,8 @@ func testHalfClosedClient(t *testing.T, eng engine) {
 }
 
 // TestCancelledStream: when an HTTP/2 client cancels its request, the backend notices that or never
-// gets the request, and there is no retry.
+// gets the request, and there is no retry. e.records receives the proxy's record of each request
+// that has ended.
 func TestCancelledStream(t *testing.T) { onEveryEngineWithCases(t, testCancelledStream) }
 
 func testCancelledStream(t *testing.T, eng engine) {

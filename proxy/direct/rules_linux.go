@@ -18,6 +18,7 @@ import (
 // The rules use these maps: open and closing hold the backend of each flow that this proxy has seen,
 // shared the flows that other proxies have published, buckets the backend of each bucket, macs the
 // MAC address of each remote backend, and local the backends on this machine.
+
 // The chains of the table. "nft list ruleset" shows their rules. While a packet passes through them, its
 // mark holds the ID of its backend.
 const (
@@ -97,7 +98,9 @@ func (b *ruleBuilder) ingressRules(active bool) []rule {
 // flowRules returns the rules of the chains that do not depend on the interface.
 func (b *ruleBuilder) flowRules() map[string][]rule {
 	s, tcp, key := b.sets, b.isTCP(), b.clientKey()
-	// An entry is created with the longest timeout that it may get, or else nft cannot load its listing.
+	// A new flow is unconfirmed: its first packet may be forged, so it gets a short timeout until
+	// the client sends another packet. The entry is first created with the longest timeout that it
+	// may get, or else nft cannot load its listing.
 	addUnconfirmed := slices.Concat(changeFlow(unix.NFT_DYNSET_OP_UPDATE, s.open, key, openTimeout), changeFlow(unix.NFT_DYNSET_OP_UPDATE, s.open, key, unconfirmedTimeout))
 	// A SYN replaces an old flow: its client may have reused the port, or its backend may be gone.
 	connect := []rule{

@@ -270,7 +270,8 @@ func (l *loop) dispatch(ev *event) {
 	}
 }
 
-// expire handles the deadline of fd.
+// expire handles the deadline of fd. A listener has a deadline if its registration with epoll has
+// failed and must be retried, or if accepting was paused and should resume.
 func (l *loop) expire(fd int32) {
 	switch entry := &l.fds[fd]; {
 	case entry.client != nil:

@@ -14,7 +14,8 @@ import (
 
 // stream is a net.Conn for one exchange. On the server side the request is read from it and the
 // response is written to it, and on the client side it is the other way round. One goroutine may
-// read while another writes. The connection's mu guards all fields.
+// read while another writes. The connection's mutex, shared.mu, guards all fields. Frames are
+// queued in the output of shared.machine, and shared.flush writes them after the mutex is released.
 type stream struct {
 	shared   *connState
 	state    *streamState // on the client side, nil until the request headers have been written
@@ -118,7 +119,7 @@ func (st *stream) consumeInput(n int) {
 }
 
 // wakeReader notifies the goroutine or the loop that there is more input, or that there will be no
-// more. s.mu must be held.
+// more. The caller holds shared.mu.
 func (st *stream) wakeReader() {
 	if st.inLoop {
 		st.shared.markReady(st)
@@ -127,8 +128,8 @@ func (st *stream) wakeReader() {
 	wake(st.readable)
 }
 
-// wakeWriter notifies the goroutine or the loop that the stream may be able to send. s.mu must be
-// held.
+// wakeWriter notifies the goroutine or the loop that the stream may be able to send. The caller
+// holds shared.mu.
 func (st *stream) wakeWriter() {
 	if st.inLoop {
 		st.shared.markReady(st)
@@ -145,7 +146,7 @@ func (st *stream) credit(n int) {
 	}
 }
 
-// wait waits for a signal on c or for the deadline, and releases s.mu meanwhile. It returns an
+// wait waits for a signal on c or for the deadline, and releases shared.mu meanwhile. It returns an
 // error only if the deadline had already passed, so callers must loop.
 func (st *stream) wait(c chan struct{}, direction int) error {
 	var expired <-chan time.Time
@@ -354,7 +355,7 @@ func (s *connState) addBody(state *streamState, p []byte, end bool) {
 	st.wakeReader()
 }
 
-// addTrailers ends the peer's body. s.mu must be held.
+// addTrailers ends the peer's body. The caller holds shared.mu.
 func (st *stream) addTrailers(fields []headerField, end bool) {
 	if st.lost || st.closed {
 		return
@@ -372,8 +373,8 @@ func (st *stream) addTrailers(fields []headerField, end bool) {
 	st.wakeReader()
 }
 
-// markLost ends a stream that the peer has reset or whose connection has ended. s.mu is
-// held.
+// markLost ends a stream that the peer has reset or whose connection has ended. The caller holds
+// shared.mu.
 func (st *stream) markLost() {
 	if st.lost {
 		return
@@ -389,7 +390,7 @@ func (st *stream) markLost() {
 	}
 }
 
-// resetWith resets the stream. s.mu must be held.
+// resetWith resets the stream. The caller holds shared.mu.
 func (st *stream) resetWith(code errorCode) {
 	if st.state != nil && !st.lost {
 		st.shared.machine.Reset(st.state, code)
@@ -428,7 +429,7 @@ func (st *stream) Close() error {
 	return nil
 }
 
-// close is Close for a caller that holds s.mu.
+// close is Close for a caller that holds shared.mu.
 func (st *stream) close() {
 	st.onGone = nil
 	switch {

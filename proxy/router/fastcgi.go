@@ -10,6 +10,7 @@ import (
 // This file supports routes that combine static files with FastCGI backends, such as a PHP site.
 // The file server sends the static files of a directory, and the backends run the scripts in the
 // same directory. A front controller is the script that handles all paths that match no file.
+
 // withFastCGIRoot adds a default for fastcgi-root= to the options of a FastCGI backend: the
 // directory of the route's static files. It returns the options of other backends unchanged.
 func (s *Spec) withFastCGIRoot(options string) string {

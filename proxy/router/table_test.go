@@ -204,7 +204,8 @@ func TestOpenPathDoesNotBypassGuard(t *testing.T) {
 	}
 }
 
-// TestDisguisedPaths: no alternative spelling of a path bypasses a protected route.
+// TestDisguisedPaths: no alternative spelling of a path bypasses a protected route. The table gives
+// the proxy's own response to each target, or nil if the request goes to a backend.
 func TestDisguisedPaths(t *testing.T) {
 	all, admin, shop := newService(t, "all", "", "a:1"), newService(t, "admin", "", "b:1"), newService(t, "shop", "", "c:1")
 	admin.Rules = &exchange.Rules{Own: &http1.Error{Status: 403}} // as with answer=403

@@ -13,6 +13,7 @@ import (
 // In a cloud, ARP cannot move an address. The machine that takes or releases it must tell the cloud,
 // by running the command of --vip-notify (Config.Notify) with the state "held" or "released". This
 // file makes those calls in the background and retries them, so that they never delay a renewal.
+
 const (
 	// The pause after a failed call of Notify starts at minNotifyPause and doubles up to
 	// maxNotifyPause.

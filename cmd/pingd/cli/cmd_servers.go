@@ -58,6 +58,7 @@ func (e *env) withProxies(ctx context.Context, do func(context.Context, *proxyad
 	return do(ctx, p)
 }
 
+// pingStore returns an error unless a store node responds within queryTimeout.
 func pingStore(ctx context.Context, c *client.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -75,8 +76,8 @@ func anyProxyResponds(ctx context.Context, p *proxyadmin.Client) bool {
 
 var errNotAnnounced = errors.New("no process")
 
-// announcedNodes returns the admin addresses of the processes that have announced this role in the
-// store, sorted by name.
+// announcedNodes returns the admin addresses of the processes that have announced this role, sorted
+// by name. A process announces itself with a key below clusterstatus.Prefix in the store.
 func announcedNodes(ctx context.Context, c clusterstatus.Watcher, role string) (list []proxyadmin.Addr, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()

@@ -33,7 +33,8 @@ func (c completion) writeFish(b *strings.Builder) {
 	}
 }
 
-// writeFishFlag writes the completion of a flag that is offered under the fish condition when.
+// writeFishFlag writes the completion of a flag that is offered under the fish condition when. The
+// value of --role is completed as a comma-separated list.
 func writeFishFlag(b *strings.Builder, when string, f *kong.Flag) {
 	fmt.Fprintf(b, "complete -c pingd -n %s -l %s -d %s", fishQuote(when), f.Name, fishQuote(firstSentence(f.Help)))
 	words, files, dirs := completedValues(f)

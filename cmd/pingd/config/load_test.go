@@ -191,7 +191,9 @@ func TestNoFlagHasAnInjectedName(t *testing.T) {
 }
 
 // The cluster secret is taken from the source with the highest precedence. Each source holds a text
-// that names it; "|" separates several passwords.
+// that names it; "|" separates several passwords. systemd passes a credential as a file in
+// $CREDENTIALS_DIRECTORY. With --check of the service's configuration, /etc/pingd.secret takes the
+// place of that credential.
 func TestSecret(t *testing.T) {
 	tests := []struct {
 		name    string
@@ -229,7 +231,9 @@ func TestSecret(t *testing.T) {
 	}
 }
 
-// A secret file yields the same passwords whatever its encoding and line ends.
+// A secret file yields the same passwords whatever its encoding and line ends. After a UTF-8 byte
+// order mark (BOM), the first password is also accepted with the mark, because older nodes read the
+// mark as part of it.
 func TestSecretFiles(t *testing.T) {
 	for name, tt := range map[string]struct{ text, want string }{
 		"one line":             {"new", "new"},
@@ -259,7 +263,8 @@ func TestSecretFiles(t *testing.T) {
 }
 
 // A short cluster secret causes only a warning, because clusters set up with an earlier version
-// must still start.
+// must still start. A short application or admin secret is refused. Both rules apply only to a
+// process that listens beyond loopback without --insecure. "short" has 15 characters, one too few.
 func TestShortSecret(t *testing.T) {
 	files := map[string]string{"short": "0123456789abcde", "long": "0123456789abcdef", "other": "another long secret", "tiny": "x"}
 	for _, tt := range []struct {

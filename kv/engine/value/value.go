@@ -62,8 +62,8 @@ type Text struct {
 	B     []byte
 	Grown bool // modified in place, for example by APPEND or SETRANGE
 
-	// Package keyspace keeps the bookkeeping of an entry in these fields. This package ignores
-	// them.
+	// Package keyspace uses these fields to record whether a snapshot or a savepoint may still need
+	// a key's value; see keyspace.Entry. This package ignores them.
 	Cloned, Fresh bool
 	Mark          uint32
 }

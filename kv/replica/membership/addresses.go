@@ -96,7 +96,8 @@ func (m *Manager) searchForMovedMembers(ctx context.Context) {
 	m.cfg.Logger.Warn("join addresses lead to another cluster", "own", ownCluster, "other", otherCluster)
 }
 
-// recordMove records the address of a discovered member if it has changed.
+// recordMove records the address of a discovered member if it has changed. The peer must have the
+// member's instance, the ID of its data directory, or run on a copy of that directory (Former).
 func (m *Manager) recordMove(p Peer) {
 	s, ok := m.Server(p.Name)
 	if !ok || p.Name == m.cfg.Self.Name {

@@ -266,6 +266,8 @@ func advance(d time.Duration) {
 // inFakeTime runs f in fake time.
 func inFakeTime(t *testing.T, f func(t *testing.T)) { synctest.Test(t, f) }
 
+// While the first entry is held at the gate, 20 more writes queue up. They all go into the second
+// entry.
 func TestQueuedCommandsShareNextEntry(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
@@ -300,6 +302,8 @@ func TestQueuedCommandsShareNextEntry(t *testing.T) {
 	})
 }
 
+// Without a leader, commands fail after RouteWait, which is 3 s here, or earlier if their context
+// ends.
 func TestNoLeader(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		n := startNode(t, newLog(), "a")
@@ -349,6 +353,8 @@ func TestRaftErrors(t *testing.T) {
 	}
 }
 
+// The first write is applied, but Raft reports a lost leadership, so the proposer sends it again.
+// The state machine ignores the copy: the next INCR returns 2, and there are three entries in all.
 func TestLostEntryIsRetriedAndAppliedOnce(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
@@ -492,6 +498,8 @@ func TestRefusalReachesClient(t *testing.T) {
 	})
 }
 
+// A leader's disk hangs while another node is elected. The former leader forwards the write that
+// was in flight and the waiting write to the new leader, and each is applied once.
 func TestLeaderWithHungDiskForwardsToNextLeader(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		l := newLog()
@@ -533,6 +541,8 @@ func TestLeaderWithHungDiskForwardsToNextLeader(t *testing.T) {
 	})
 }
 
+// When the proposer stops, the write in flight has an unknown outcome. The queued write and all
+// later calls fail with ErrClosed.
 func TestStopFinishesAllCommands(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
 		n := &node{log: newLog()}

@@ -26,6 +26,9 @@ func calmPlan() plan {
 	}
 }
 
+// restartAfterAMinute kills a follower, and writes once it has been down for a minute. The
+// simulation restarts a killed node at its time in w.downUntil. The node then has a second to catch
+// up.
 func restartAfterAMinute(w *world) {
 	leader, down, _ := w.awaitRoles()
 	w.locked(func() {
@@ -53,6 +56,8 @@ func TestNewLeaderIsReplacedAtOnce(t *testing.T) {
 	}
 }
 
+// killNewLeader transfers the leadership, and kills the new leader 20 ms after its election.
+// Another node must lead within 100 ms, which is less than the election timeout of 150 ms.
 func killNewLeader(w *world) {
 	leader, _, _ := w.awaitRoles()
 	time.Sleep(time.Second) // all nodes are connected

@@ -22,7 +22,7 @@ func TestFormerLeaderWithFullDiskAppliesNoUncommittedEntry(t *testing.T) {
 			w.sendRecorded(w.process(former), "INCR", "f")
 		}
 		// The isolated leader appends an increment that it can never commit, and the others elect a
-		// new leader.
+		// new leader. The second call of isolateOnly, without nodes, restores all links.
 		w.isolateOnly(former)
 		w.sendIncrement(former)
 		former.disk.SetFree(0)

@@ -59,8 +59,8 @@ func (s *Session) SetInfo(args [][]byte) {
 // replies is not disconnected when the server needs the memory.
 func (s *Session) SetNoEvict(args [][]byte) { s.parseOnOff(args[2], &s.NoEvict) }
 
-// SetNoTouch implements CLIENT NO-TOUCH on|off. CLIENT LIST shows the mode. It has no other effect,
-// because keys have no access time.
+// SetNoTouch implements CLIENT NO-TOUCH on|off. CLIENT LIST shows the mode, but it has no other
+// effect.
 func (s *Session) SetNoTouch(args [][]byte) { s.parseOnOff(args[2], &s.NoTouch) }
 
 func (s *Session) parseOnOff(arg []byte, set *bool) {

@@ -52,6 +52,8 @@ type Recover struct {
 // Run prints what the recovery means, and carries it out if it is confirmed.
 func (c Recover) Run(ctx context.Context, std Streams) (err error) {
 	c.Dir = dataowner.Resolve(c.Dir)
+	// If root runs this command, the new files must still belong to the owner of the directory, so
+	// that the service can use them.
 	defer func() { err = errors.Join(err, dataowner.KeepOwner(c.Dir)) }()
 	recovery, err := replica.OpenRecovery(c.Dir, c.Name, c.Log)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -63,6 +63,7 @@ func withSlot(ctx context.Context, conn net.Conn) context.Context {
 }
 
 // protectFromEviction protects a request's connection from being replaced until next has responded.
+// It runs after authentication, so a client without credentials cannot hold on to a slot.
 func protectFromEviction(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if slot, ok := r.Context().Value(slotKey{}).(*socket.Slot); ok {

@@ -35,7 +35,8 @@ func (l *logs) String() string {
 	return l.buf.String()
 }
 
-// A program that never responds to the probe still gets requests, but later.
+// A program that accepts connections but never responds to the probe still gets requests. After
+// half of StartTimeout, a successful connect counts as a response.
 func TestSilentProgram(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		addr := testkit.Listen(t).Addr().String()
@@ -52,7 +53,9 @@ func TestSilentProgram(t *testing.T) {
 	})
 }
 
-// A program that proxies cannot reach is distinguished from a program that is slow to respond.
+// A program that proxies cannot reach is distinguished from a program that is slow to respond. The
+// test passes in the error of a probe to the advertised host h1, while ln plays a program that
+// listens only on 127.0.0.1.
 func TestLoopbackOnly(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		ln := testkit.Listen(t)
