@@ -33,7 +33,8 @@ const (
 // never marks a time that is not set.
 const never = time.Duration(-1)
 
-// conn is a client connection.
+// conn is a client connection. Each request on it is represented by a visit, which also holds the
+// reply. The batcher counts the visits of all connections together, in calls to the store.
 //
 // Its goroutine does not wait for a visit to be counted. It keeps reading, so it notices a
 // disconnect at once, and it queues all the visits from one read together. Responses are written by
@@ -385,7 +386,8 @@ func (c *conn) handleReadError(err error) {
 	if !errors.As(err, &bad) {
 		if errors.Is(err, io.EOF) {
 			// A client that has closed only its sending side can still read. Give it the responses
-			// to all requests but the last.
+			// to all requests but the last. The client may also have left, so the last visit is not
+			// awaited, and cleanUp withdraws it if it is still waiting.
 			c.await(func() bool { return len(c.pending) < 2 })
 		}
 		return

@@ -51,6 +51,8 @@ func (m *Monitor) tick(now time.Time) {
 	m.sampler.Read(now, m.spareSample)
 	scanned := m.readProcesses(now)
 	m.mu.Lock()
+	// Rotate the three buffers. The new sample was read into the spare one without the lock, so
+	// that Collect can read m.sample in the meantime.
 	m.previousSample, m.sample, m.spareSample = m.sample, m.spareSample, m.previousSample
 	m.mu.Unlock()
 	m.ticks++
@@ -116,6 +118,8 @@ func (m *Monitor) record(now time.Time) {
 	host.RecordSpaces(&m.rec, machine.Spaces, hours)
 	host.RecordTemperatures(&m.rec, machine.Temperatures)
 	m.self.record(&m.rec, m.processes, now)
+	// The cluster is polled by another goroutine, and each of its states is recorded once. Keep
+	// remembers the recorded values for Repeat.
 	switch every := pollInterval(&state); {
 	case state.Time != m.lastRecorded:
 		m.rec.Keep(func() { cluster.Record(&m.rec, &before, &state) })

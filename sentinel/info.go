@@ -14,9 +14,10 @@ import (
 	"pingd/kv/resp"
 )
 
-// Each section of INFO is a flat list of alternating names and values. Fields that have no meaning
-// here, such as hz and expired_keys, have constant values, because monitoring tools expect them.
 // info implements INFO, with the sections that Redis Sentinel has.
+//
+// Each section is a flat list of alternating names and values. Fields that have no meaning here,
+// such as hz and expired_keys, have constant values, because monitoring tools expect them.
 func (c *client) info(_ context.Context, args [][]byte) {
 	st, _ := c.server.refresh()
 	want := map[string]bool{}

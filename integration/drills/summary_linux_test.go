@@ -35,6 +35,9 @@ type summary struct {
 // summarize evaluates the requests of the clients that must be served.
 func (d *drill) summarize() summary {
 	var s summary
+	// normalAfter usually counts from the fault, and ignores requests after the repair. A fault
+	// that delays packets makes requests late for as long as it lasts, so there it counts from the
+	// repair.
 	from, until := d.injected, d.repaired
 	if d.fault.delaysPackets {
 		from, until = d.repaired, time.Now()
@@ -61,6 +64,8 @@ func (d *drill) summarize() summary {
 			s.normalAfter = max(s.normalAfter, failedOrLateAt.Sub(from))
 		}
 	}
+	// load.blocked has the times at which a client could not send, because too many of its requests
+	// were in flight.
 	for _, blocked := range d.load.blocked {
 		if blocked.Before(until) {
 			s.normalAfter = max(s.normalAfter, blocked.Sub(from))

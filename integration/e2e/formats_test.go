@@ -226,7 +226,8 @@ func checkDataDirectory(t *testing.T, version release, logStore string) {
 	testkit.Await(t, procs.RespondsOK("http://"+p.Admin+"/readyz"))
 	version.check(t, p.Redis)
 	// Tokens that the released program has seen must not be applied again. ONCEINCR increments once
-	// for each new token and returns a number for every token.
+	// for each new token and returns a number for every token. make.sh gave visit-b the number 2
+	// and visit-c the number 3, so only visit-new increments, to 4.
 	for command, want := range map[string]int64{
 		"ONCE order-7 1000 INCR stock":                 42, // the stored reply
 		"ONCEINCR hits 1000 visit-b visit-c visit-new": 4,
@@ -297,7 +298,8 @@ func TestReleasedBackupsAreRestored(t *testing.T) {
 }
 
 // A machine that runs all roles keeps its state through an upgrade: the next visit gets the next
-// number, and a backend keeps the weight that an operator gave it.
+// number, and a backend keeps the weight that an operator gave it. make.sh made three visits and
+// set the weight 7.
 func TestReleasedStackKeepsState(t *testing.T) {
 	t.Parallel()
 	lab := procs.ForTest(t)

@@ -23,7 +23,7 @@ type ExpiringKey struct {
 
 	mu         sync.Mutex
 	call, done time.Duration // when the SET was sent, and when its outcome was known
-	outcome    Outcome       // of the SET
+	outcome    Outcome       // of the SET: Answered (it took effect), Refused (it never does) or Unknown
 	reads      []keyRead
 }
 

@@ -392,7 +392,9 @@ func TestTooLargeElement(t *testing.T) {
 	}
 }
 
-// TestLargeValuesAreOrdered checks that payloads that continue a value are marked as ordered.
+// TestLargeValuesAreOrdered checks that payloads that continue a value are marked as ordered. A
+// payload has about 1 MiB, so a string of 5 MiB needs at least five, and all but the first continue
+// it.
 func TestLargeValuesAreOrdered(t *testing.T) {
 	s := newStore(t)
 	s.do(0, "SET", "a", strings.Repeat("x", 5<<20))
@@ -430,6 +432,8 @@ func TestExpiredLargeValueIsSkippedCompletely(t *testing.T) {
 	current.do(0, "HSET", "h", "f", "new")
 	err := Load(bytes.NewReader(old.backup()), nil, func(payload []byte, ordered bool) error {
 		reply := current.run(0, [][]byte{[]byte("PINGD.LOAD"), payload})
+		// PINGD.LOAD replies with an array of three counts. The second is the number of keys that
+		// it skipped because they have expired.
 		if expiredCount := strings.Split(reply, "\r\n")[2]; ordered && expiredCount != ":0" {
 			return ErrExpired
 		}

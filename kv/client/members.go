@@ -96,8 +96,9 @@ func parseMembers(b []byte) ([]Member, error) {
 }
 
 // rankAddrs returns the addresses to try, best first: the leader, healthy members, other members,
-// and then the seeds, which may reach a node whose advertised address does not work. Nodes that are
-// currently avoided come last, in the order in which they stop being avoided.
+// and then the seeds, which may reach a node whose advertised address does not work. A node is
+// avoided for a while after it has failed (see node.markFailed). Such nodes come last, in the order
+// in which they stop being avoided.
 func rankAddrs(members []Member, seeds []string, avoidUntil func(addr string) time.Time, now time.Time) []string {
 	rank := func(m Member) int {
 		switch {

@@ -87,7 +87,8 @@ func cmdFunctionLoad(c *Call) {
 
 // loadLibrary installs a library, replacing any library with the same name, and replies. A library
 // that belongs to operators is protected: an application cannot change or remove it, not even with
-// FUNCTION FLUSH.
+// FUNCTION FLUSH. If an application loads an exact copy of such a library, withoutProtected leaves
+// the copy out, and the command succeeds without a change.
 func (c *Call) loadLibrary(lib *lua.Library) {
 	libs, ok := c.withoutProtected([]*lua.Library{lib})
 	if !ok {

@@ -9,7 +9,9 @@ import (
 )
 
 // While a script runs, the interpreter counts its cost, including the cost of its commands. The
-// methods in this file keep the meter of the Call in step with that count.
+// methods in this file keep the meter of the Call in step with that count. The meter holds the
+// steps and bytes that the running command or transaction has used. h.before is the meter's reading
+// when the script began, so the current reading is h.before plus the interpreter's count.
 
 // beginCounting returns the budget of the script that is about to run, or the zero Cost if there is
 // no budget.
@@ -53,7 +55,8 @@ func (c *Call) abortIfInterpreterExceeded() {
 	}
 }
 
-// beginCommand must precede each command of the script. It returns the size limit for the reply.
+// beginCommand must precede each command of the script. It returns the size limit for the reply. A
+// node may hold replyCopies copies of a reply, and all of them must fit into the remaining budget.
 func (h *scriptHost) beginCommand() (replyLimit int) {
 	if !h.call.meter.hasBudget() {
 		return scriptReplyMax

@@ -83,7 +83,9 @@ func (s *session) recordFailure(ctx context.Context, err error) {
 	_ = s.commit(ctx, nil) // if this fails, the next session will run into the same problem
 }
 
-// run connects to the source and replicates from it until an error occurs or the migration ends.
+// run connects to the source and replicates from it until an error occurs or the migration ends. A
+// snapshot is first received into a file. While that file is being loaded, the replication stream
+// that follows it accumulates in the spool, from which it is applied afterwards.
 func (s *session) run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -262,8 +264,10 @@ func (s *session) appliedOffset() int64 {
 	return s.applied
 }
 
-// stopSourceWrites begins the switch. If the source cannot be made to reject writes, the switch is
-// cancelled and replication continues.
+// stopSourceWrites begins the switch, which moves the applications from the source to this store.
+// It makes the source reject writes, and records the offset of the source's last write in
+// state.Until. If the source cannot be made to reject writes, the switch is cancelled and
+// replication continues.
 func (s *session) stopSourceWrites(ctx context.Context) {
 	lastOffset, err := s.source().rejectWrites(ctx, s.cfg.Dial)
 	if err != nil {

@@ -159,7 +159,9 @@ func (m *applyMarker) begin(index, term uint64) {
 	m.store(currentRecord+fieldIndex, index)
 }
 
-// end records that the entry of begin has been applied.
+// end records that the entry of begin has been applied. It syncs the file if the cleared record
+// would be a reason to drop the entry: an earlier process exited in it, or it ran for so long that
+// the node counted as stuck.
 func (m *applyMarker) end(index uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

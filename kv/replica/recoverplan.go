@@ -12,8 +12,12 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
-// This file plans a Recovery (the command pingd recover). It checks which entries the operator wants
-// to drop, and finds the snapshot from which the log can be replayed without them.
+// This file plans a Recovery (the command pingd recover). It checks which entries the operator
+// wants to drop, and finds the snapshot from which the log can be replayed without them.
+//
+// r.first and r.last are the entries that are still in the log. r.Index is the last entry of the
+// data directory, which may be in a snapshot. r.Oldest and r.Written are the times of the first and
+// the last command. r.snapshots is sorted newest first.
 
 // CommandRef names one command of a log entry, or the complete entry if Number is 0. The
 // commands of an entry are numbered from 1; a transaction is one command.

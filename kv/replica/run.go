@@ -89,7 +89,8 @@ func (r *Replica) serve(ctx context.Context, busDone <-chan struct{}) error {
 	}
 }
 
-// joinCluster finds or forms the node's cluster and starts Raft in it.
+// joinCluster finds or forms the node's cluster and starts Raft in it. If the data directory is a
+// copy (formerInstance is set), the node must first be admitted again.
 func (r *Replica) joinCluster(ctx context.Context) error {
 	if err := r.bootstrapper.Run(ctx); err != nil {
 		return err
@@ -181,7 +182,7 @@ func (r *Replica) snapshotThreshold() int64 {
 }
 
 // snapshotAndCompact takes a regular snapshot. grown and entries are the growth of the log since
-// the last snapshot.
+// the last snapshot. retainLog makes the compaction keep the entries after that older snapshot.
 func (r *Replica) snapshotAndCompact(grown, entries int64) error {
 	began := time.Now()
 	r.retainLog.Store(true)

@@ -38,8 +38,9 @@ func runTogether(r *Replica, requests ...[]string) []string {
 	return replies
 }
 
-// Start batches some requests and runs others separately. Every request must get its own replies,
-// on the leader and on a follower. want has one element per request.
+// Start batches some requests and runs others separately, such as a request of more than
+// largeRequest (262,144) bytes. Every request must get its own replies, on the leader and on a
+// follower. want has one element per request.
 func TestStart(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -48,7 +48,8 @@ func stateWithProxy(t time.Time, requests uint64) State {
 }
 
 // Record derives the series from two states that lie two seconds apart, so each rate is half of its
-// counter's growth.
+// counter's growth. All fsyncs are in the bucket from 1 to 10 ms, so their median is 5.5 ms.
+// raft.margin is the number of live voters beyond the quorum, which is 0 with s3 dead.
 func TestRecord(t *testing.T) {
 	old, now := stateWithProxy(t0, 100), stateWithProxy(t0.Add(2*time.Second), 300)
 	now.Proxies[0].Errors, now.Proxies[0].Codes = 20, Codes{0, 180, 0, 0, 20}
@@ -84,7 +85,8 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// A leadership transfer is a change of leader, but no failover.
+// A leadership transfer is a change of leader, but no failover. It is recognized by TransferTerm,
+// the term that began with the transfer, so the same change in a later term is a failover.
 func TestRecordLeadershipTransfer(t *testing.T) {
 	old := State{Time: t0, Leader: "s1", LastLeader: "s1", Term: 3}
 	now := State{Time: t0.Add(time.Second), Leader: "s2", Term: 4, Stores: []Store{{Name: "s2", Alive: true, TransferTerm: 4}}}
@@ -94,7 +96,9 @@ func TestRecordLeadershipTransfer(t *testing.T) {
 	expect(t, recorded(t, record), map[string]float64{"raft.leader_changes": 1, "raft.failovers": 1})
 }
 
-// The requests that a proxy counted during a minute of being unreachable cause no spike.
+// The requests that a proxy counted during a minute of being unreachable cause no spike: its 6,100
+// requests are spread over the 61 seconds since it was last seen. A proxy that has restarted, or
+// that was not known before, has the rate 0.
 func TestRecordAfterOutage(t *testing.T) {
 	old, now := stateWithProxy(t0, 100), stateWithProxy(t0.Add(61*time.Second), 6200)
 	old.Time, old.Proxies[0].Alive = t0.Add(60*time.Second), false // as Merge keeps it

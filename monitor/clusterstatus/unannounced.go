@@ -25,7 +25,8 @@ type recentProcess struct {
 	responded    time.Time
 }
 
-// withUnannounced returns the announced processes followed by the recent ones that are no longer announced.
+// withUnannounced returns the announced processes followed by the recent ones that are no longer
+// announced. announced must be sorted by name.
 func (r *recentProcesses) withUnannounced(now time.Time, announced []Announcement) []Announcement {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -190,7 +190,8 @@ func TestSurvivesAKill(t *testing.T) {
 }
 
 // A torn or corrupt log costs only the frames from the damage onward, and the history keeps
-// working.
+// working. A minute is written three seconds after its end. After 600 seconds, the last minute is
+// therefore not written yet and the one before it is torn, so the last two minutes are not checked.
 func TestDamagedLog(t *testing.T) {
 	dir := t.TempDir()
 	h := startHistory(t, Config{Dir: dir}, epoch)

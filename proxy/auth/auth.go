@@ -151,7 +151,8 @@ func (t *Attempt) MayBlock() bool {
 	return t.auth.server != nil || (t.user != nil && !t.cached)
 }
 
-// Admit reports whether the request is authenticated. If it is not, p holds the response.
+// Admit reports whether the request is authenticated. If it is not, p holds the response: p.Own is
+// a response that the proxy sends itself, instead of forwarding the request.
 func (t *Attempt) Admit(q *exchange.Query, p *exchange.Plan, client ratelimit.Client) bool {
 	a := t.auth
 	if a.users != nil {

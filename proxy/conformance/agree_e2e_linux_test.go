@@ -194,8 +194,9 @@ func (x *conversation) transcript() string {
 }
 
 // checkEnginesAgree plays a conversation with every engine, and checks that all transcripts are
-// equal. options are appended to the description of the backend. In play, x.conn(i) is the
-// backend's end of its connection number i.
+// equal. The engine secure is the event loops with a TLS client. options are appended to the
+// description of the backend. In play, x.conn(i) is the backend's end of its connection number i.
+// hello is a complete response, and ok is the beginning of a response: the status line and a Date.
 func checkEnginesAgree(t *testing.T, name, options string, play func(x *conversation)) {
 	t.Run(name, func(t *testing.T) {
 		t.Parallel()

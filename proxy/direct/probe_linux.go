@@ -11,7 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// prober sends the probes of one Balancer and collects the replies. It is not safe for concurrent use.
+// prober sends the probes of one Balancer and collects the replies. A probe is a TCP SYN for the
+// virtual address, sent to the MAC address of one backend machine (a target) over the Balancer's
+// interface (the link). A prober is not safe for concurrent use.
 //
 // It cannot use a TCP socket, because all backends have the same virtual address, which may also be an
 // address of this machine.

@@ -13,7 +13,8 @@ import (
 // response, and unfinished is hello without its last byte. clientRoom and backendRoom are the bytes
 // that each side still accepts, so a small value makes that side slow.
 
-// moments are the states in which a request is interrupted.
+// moments are the states in which a request is interrupted. The proxy holds back a short incomplete
+// response for up to maxHoldBackTime, so the client gets its beginning only after that time.
 var moments = []struct {
 	name  string
 	reach func(w *fakeEngine)
@@ -81,7 +82,7 @@ var interruptions = []struct {
 
 // TestInterruptions combines every moment with every interruption. Each line of the result has the
 // last status that the client received, what happens to the connection ("goes on" if the request is
-// still waiting), and the record of the last request.
+// still waiting), and the record of the last request. The expected lines are in outcomes_test.go.
 func TestInterruptions(t *testing.T) {
 	var got strings.Builder
 	for _, moment := range moments {

@@ -121,6 +121,8 @@ func splitRequest(fields []hpack.HeaderField) (pseudo pseudoHeaders, rest []hpac
 // Content-Length, and ok whether they are valid.
 func appendRequestFields(dst []byte, fields []hpack.HeaderField, pseudo *pseudoHeaders, end bool) (_ []byte, hasLength, ok bool) {
 	cookies := 0
+	// A tunnel has no length. Trailers require a chunked body in HTTP/1.1, which must not have a
+	// Content-Length either.
 	dropLength := pseudo.protocol != "" || (!end && announcesTrailers(fields))
 	for i := range fields {
 		f := &fields[i]

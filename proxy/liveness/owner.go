@@ -1,5 +1,7 @@
 package liveness
 
+// Times are in ticks. A tick is one round of the Watcher, and the timeout has timeoutTicks (ten) of
+// them.
 const (
 	// ownerInterval is the time from an owner's response to the next probe.
 	ownerInterval ticks = 2

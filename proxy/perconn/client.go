@@ -108,8 +108,9 @@ func (c *client) waitForRequest() []byte {
 		c.mu.Lock()
 		c.betweenRequests = false
 		c.mu.Unlock()
-		// A shutdown or an eviction has interrupted the read. A request that has already arrived is
-		// still served.
+		// A shutdown or an eviction has interrupted the read. The connection is closed if it has
+		// nothing to read (Quiet). A request that has already arrived is still served: Resume
+		// undoes the interruption, and the next iteration reads the request.
 		if err != nil && c.conn.Quiet() {
 			return nil
 		}

@@ -67,6 +67,8 @@ func (s *Set) publish() {
 		}
 	}
 	if ramping {
+		// Ramp multiplies a weight by a fixed scale, so that a backend can have a fraction of its
+		// weight. It is therefore applied to all members, including those at their full weight.
 		for i, m := range s.members {
 			upFor, slowStart := now.Sub(m.upSince), orDefault(m.Backend().SlowStart, s.cfg.SlowStart)
 			if m.State() != health.Up || m.upSince.IsZero() {
@@ -180,5 +182,6 @@ func (s *Set) Has(name string) bool {
 	return false
 }
 
-// NeedsGeneralEngine reports whether any backend needs more than HTTP/1.1 over TCP.
+// NeedsGeneralEngine reports whether any backend needs more than HTTP/1.1 over TCP, so that package
+// perconn can use it but an event loop cannot.
 func (s *Set) NeedsGeneralEngine() bool { return s.needsGeneralEngine.Load() }

@@ -30,6 +30,7 @@ func (c *backupCmd) Problems(config.Options) []config.Problem {
 // Run writes a backup.
 func (c *backupCmd) Run(ctx context.Context, e *env) error {
 	std := e.streams()
+	// A backup is binary, so it must bypass e.out, which replaces control characters.
 	std.Out = e.raw
 	return e.withStore(defaultTryTimeout, func(store *client.Client) error { return c.Write(ctx, store, std) })
 }

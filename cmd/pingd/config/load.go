@@ -36,6 +36,9 @@ type Loaded struct {
 // field may have the tag "uses", which lists the settings that the subcommand reads, and the tag
 // "example", which is shown when an argument is missing.
 func Load(args []string, src Sources, commands any) Loaded {
+	// The grammar is the struct that kong fills in. The model wraps kong's parser, and collects all
+	// problems and the source of each setting. checkArgs removes the invalid arguments beforehand,
+	// because kong would stop at the first.
 	gram := newGrammar(commands)
 	m := newModel(gram)
 	cmdLine := checkArgs(m, args)

@@ -32,7 +32,8 @@ func Validate(o Options) []Problem {
 }
 
 // validator collects the problems in a set of options. It has a check method for each group of
-// settings.
+// settings. Options.Given records whether a setting came from a flag, a variable or a file, so that
+// a message can show the setting as the user wrote it.
 type validator struct {
 	options  *Options
 	problems []Problem

@@ -46,6 +46,7 @@ func NewNetwork(t testkit.TB, n int) *Network {
 	if err := nt.create(n, fmt.Sprintf("198.18.%d.", id%256)); err != nil {
 		t.Fatalf("network namespaces are not permitted here: %v", err)
 	}
+	// Try one cut now, so that a missing permission is reported before the test relies on it.
 	if err := errors.Join(nt.Cut(0, n-1), nt.Heal()); err != nil {
 		t.Fatalf("iptables is not permitted in a network namespace here: %v", err)
 	}

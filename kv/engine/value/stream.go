@@ -13,12 +13,20 @@ const (
 	streamChunkBytes   = 4 << 10
 )
 
+// The fixed number of bytes that Size counts for a stream and for each of its chunks.
 const (
 	streamOverhead      = 192
 	streamChunkOverhead = 136
 )
 
 // Stream is a Redis stream: entries in ID order, and the consumer groups that read them.
+//
+// The entries are packed into chunks, in a tree that finds a chunk by the position of an entry. A
+// clone shares the chunks with its original. Clone gives both streams a new owner, so each copies
+// the last chunk before it appends to it.
+//
+// Besides its size, a stream tracks its weight. That is an estimate of the size which depends only
+// on the contents, and is therefore the same on every replica.
 type Stream struct {
 	Last       StreamID // the last ID that XADD generated or XSETID set
 	MaxDeleted StreamID // greatest ID deleted by XDEL
@@ -31,7 +39,7 @@ type Stream struct {
 	groups     []*StreamGroup // sorted by name
 	groupItems int            // number of groups, consumers and pending entries
 	groupBytes int            // their total size in bytes
-	released   int            // pending entries without a consumer
+	released   int            // pending entries that XNACK has taken from their consumer
 
 	Producers Producers // the idempotent IDs of XADD's option IDMP
 }

@@ -14,8 +14,9 @@ func removeMember(r *testFSM, name string, at int64) {
 	r.apply(AppendPayload(nil, KindRemoveMember, engine.Stamp{UnixMilli: at}, []byte(name)))
 }
 
-// A node is removed while one of its groups is sent for the second time, after a change
-// of leader for example.
+// A node is removed while one of its groups is sent for the second time, after a change of leader
+// for example. The node's session, which holds the replies to its recent groups, must outlive the
+// removal, so that the repeated INCR returns 1 again.
 func TestGroupOfRemovedNodeIsAppliedOnce(t *testing.T) {
 	r := newTestFSM(t)
 	o := Origin{Node: "n", Incarnation: 1, Number: 1, Oldest: 1}
@@ -33,7 +34,8 @@ func TestGroupOfRemovedNodeIsAppliedOnce(t *testing.T) {
 	if got, err := other.applyGroup(o, "INCR", "k"); got != ":1" || err != nil {
 		t.Fatalf("sent again after a restore: %q, %v", got, err)
 	}
-	// The sessions are dropped later.
+	// The sessions of n are dropped by the first removal that is applied after sessionTTL. Only m
+	// is then listed as removed.
 	removeMember(other, "m", 1000+sessionTTL.Milliseconds()+1)
 	if len(other.sessions) != 0 || len(other.removed) != 1 {
 		t.Fatalf("sessions %v, removed %v", other.sessions, other.removed)

@@ -17,7 +17,9 @@ const (
 // system call.
 type smallReads struct {
 	types.VFS
-	lastOpened io.ReaderAt // the file that was opened or created most recently
+	// lastOpened is the file that was opened or created most recently. raft-wal does not expose the
+	// file of a segment, so segmentFiler takes it from here just after raft-wal has opened it.
+	lastOpened io.ReaderAt
 }
 
 // OpenReader implements types.VFS.

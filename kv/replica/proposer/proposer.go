@@ -253,7 +253,13 @@ func (pr *Proposer) handleResponses() {
 	pr.frames = slices.DeleteFunc(pr.frames, (*frame).finished)
 }
 
-// handleResponse finishes a frame, or leaves it waiting to be sent again.
+// handleResponse finishes a frame, or leaves it waiting to be sent again. The errors mean:
+//
+//   - errRetry: the frame was not applied, and is sent again after a pause.
+//   - fsm.ErrRepliesGone: an earlier copy was applied, and its replies were too large or too old to
+//     keep.
+//   - errTooLarge: the replies to these reads do not fit into one frame, so the frame is split.
+//   - errConnBusy: the leader dropped the reply, because too many others were waiting to be sent.
 func (pr *Proposer) handleResponse(resp response) {
 	f := resp.f
 	if f.finished() {
@@ -310,7 +316,9 @@ func (pr *Proposer) takeProposals(queue *[]*proposal, limit int) []*proposal {
 	return proposals
 }
 
-// nextOrigin assigns the next frame number and returns the origin of that frame.
+// nextOrigin assigns the next frame number and returns the origin of that frame. The origin also
+// names the oldest frame of writes that is still unfinished. No earlier frame is sent again, so the
+// state machine can drop their stored replies.
 func (pr *Proposer) nextOrigin() fsm.Origin {
 	pr.lastNumber++
 	oldest := pr.lastNumber

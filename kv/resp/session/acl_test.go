@@ -7,6 +7,8 @@ import (
 )
 
 // TestACL checks the exact replies of the ACL subcommands. An empty resp3 means the same as resp2.
+// The replies show zeros in place of the password's hash, because that password is the cluster's
+// secret.
 func TestACL(t *testing.T) {
 	zeros := strings.Repeat("0", 64)
 	const rest = "$8\r\ncommands\r\n$5\r\n+@all\r\n$4\r\nkeys\r\n$2\r\n~*\r\n$8\r\nchannels\r\n$2\r\n&*\r\n$9\r\nselectors\r\n*0\r\n"

@@ -130,7 +130,9 @@ func (t *Table) TurnOff(tracker *Tracker) {
 	tracker.stopHolding()
 }
 
-// beginRead records keys for a tracker and starts to hold back its messages.
+// beginRead records keys for a tracker before its connection reads them. It also starts to hold
+// back the tracker's messages, because an invalidation must reach the client after the reply that
+// it invalidates.
 func (t *Table) beginRead(tracker *Tracker, keys []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -39,8 +39,10 @@ type authenticator struct {
 	secrets []string
 	// keys sign the cookies. Each is derived from a secret, so cookies are valid on all nodes and
 	// after restarts.
-	keys     [][]byte
-	now      func() time.Time
+	keys [][]byte
+	now  func() time.Time
+	// sessions issues session IDs and knows which sessions a logout has ended. A signed cookie
+	// would otherwise stay valid until it expires.
 	sessions sessions
 
 	wrongSecrets prometheus.Counter

@@ -40,7 +40,8 @@ func Take(ctx context.Context, path string) (*Inheritance, error) {
 }
 
 // receive receives the first message, which holds the names and descriptors of the listeners. If
-// its last byte is udpFollows, a second message holds the UDP sockets.
+// its last byte is udpFollows, a second message holds the UDP sockets. That byte is a space after
+// the JSON, so older versions ignore it.
 func (i *Inheritance) receive() error {
 	_ = i.conn.SetReadDeadline(time.Now().Add(messageTimeout))
 	names, fds, last, err := receiveList[string](i.conn, 1 /* fdsPerElement */)
@@ -89,7 +90,8 @@ func receiveList[T any](conn *net.UnixConn, fdsPerElement int) (list []T, fds []
 }
 
 // receivePackets receives the UDP sockets. Each comes with two descriptors: the socket, and one end
-// of the relay to the previous process.
+// of the relay. From now on this process reads all packets, and uses the relay to pass on those
+// that belong to the QUIC connections of the previous process.
 func (i *Inheritance) receivePackets() error {
 	list, fds, _, err := receiveList[offeredUDP](i.conn, 2 /* fdsPerElement */)
 	if err != nil {

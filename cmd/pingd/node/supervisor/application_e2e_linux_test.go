@@ -135,6 +135,8 @@ func startApp(t *testing.T, copies int, stopTimeout time.Duration, args ...strin
 	return a, p, out, stop
 }
 
+// pids returns the process ID of each instance. An Application has one keeper for each instance,
+// which keeps that instance running.
 func pids(a *Application) (list []int) {
 	for _, k := range a.keepers {
 		list = append(list, k.status().PID)
