@@ -105,8 +105,9 @@ func TestStopWithPipelinedVisits(t *testing.T) {
 	})
 }
 
-// A client that sends its requests and half-closes gets all responses but the last. A client that
-// disconnects leaves no state behind.
+// A client that sends its requests and half-closes gets all responses but the last. The last
+// response may be missing, because at EOF the counter waits only for the earlier ones (see
+// handleReadError). A client that disconnects leaves no state behind.
 func TestPipelinedAndHalfClosed(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCounter(t, Config{})

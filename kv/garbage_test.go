@@ -2,7 +2,8 @@ package kv
 
 import "testing"
 
-// The larger the data, the smaller the share of garbage that is allowed on top of it.
+// The larger the data, the smaller the share of garbage that is allowed on top of it. The allowance
+// is 25 % of the data plus 32 MiB, but at most Go's default of 100 %.
 func TestGarbageIsBounded(t *testing.T) {
 	for _, test := range []struct {
 		live uint64 // bytes of live data

@@ -80,6 +80,8 @@ func (c *storeCommand) start(ctx context.Context, env *session, lab *procs.Lab) 
 	return systems, nil
 }
 
+// startPingd starts a cluster for each combination of a binary and a value of --log-store. The
+// binaries are this version of pingd and any others that --beside names.
 func (c *storeCommand) startPingd(ctx context.Context, env *session, lab *procs.Lab) ([]storeSystem, error) {
 	ownBinary, err := env.Binary(ctx, lab)
 	if err != nil {

@@ -17,7 +17,9 @@ import (
 )
 
 // redisClients returns a writer for each node and for the virtual address, and a publisher on each
-// survivor whose subscriber is on the other survivor.
+// survivor whose subscriber is on the other survivor. The requests of a retryable client must
+// succeed in time. A stranded client's requests may fail, and only the numbers that it receives are
+// checked.
 func (d *drill) redisClients() []*client {
 	targetKind := retryable
 	if d.fault.losesMachine {

@@ -52,7 +52,9 @@ func (m *Manager) stopRounds() {
 	}
 }
 
-// planRound starts the attempts of a round: first for the ready queues, then for the due pops.
+// planRound starts the attempts of a round: first for the ready queues, then for the due pops. A
+// queue gets attempts for as many elements as its key has in this node's data, or for q.minLength,
+// the number that the key is known to have had, if that is more.
 func (m *Manager) planRound() []attempt {
 	m.mu.Lock()
 	var queues []*queue

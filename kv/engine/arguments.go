@@ -28,6 +28,9 @@ const maxWork = 10_000_000
 // requireWork accounts for n units of work before they are done. If n exceeds maxWork, it replies
 // with an error and returns false. It is for commands whose work is bounded by neither their
 // arguments nor their reply. Like require, it must precede the command's first change.
+//
+// Here and below, require(0, 0) adds no cost of its own. It counts the work in c.work towards the
+// budget, and aborts the command if the budget is exceeded.
 func (c *Call) requireWork(n int) bool {
 	if n < 0 || n > maxWork {
 		c.failTooMuchWork()

@@ -92,8 +92,13 @@ func (c *Call) execute(cmd *spec.Command, args [][]byte) {
 	}
 }
 
-// runCounted runs a command and counts its cost. Within a savepoint, the budget is checked before
-// each command. The command's temporary memory stops counting when the command returns.
+// runCounted runs a command and counts its cost. The command's temporary memory stops counting when
+// the command returns.
+//
+// A savepoint is open while a script or transaction runs whose changes can still be rolled back
+// (see beginAtomic). Within a savepoint, the budget is checked before each command. A command that
+// may need more memory (DenyOOM) also aborts the script or transaction if that has already taken
+// the data far beyond its limit.
 func (c *Call) runCounted(run func(*Call)) {
 	c.chargeCall(c.Spec, c.Args)
 	if c.Writes && c.Store.InSavepoint() {
@@ -117,7 +122,9 @@ func (c *Call) implementationOf(cmd *spec.Command) func(*Call) {
 	return c.implementations[cmd.Index]
 }
 
-// runTransaction runs a MULTI ... EXEC block, unless a watched key has changed.
+// runTransaction runs a MULTI ... EXEC block, unless a watched key has changed. If the cost of some
+// command does not follow from its arguments alone, the transaction may exceed the budget. It then
+// runs within a savepoint, so that it can be rolled back.
 func (c *Call) runTransaction(txn *Txn) {
 	for _, w := range txn.Watch {
 		if c.Version(w.DB, w.Key) != w.Version {

@@ -224,6 +224,9 @@ func lookupObject(c *Call) (ent *keyspace.Entry, ok bool) {
 	return ent, true
 }
 
+// cmdObjectEncoding implements OBJECT ENCODING. A read reports the encoding that Redis would use
+// with the configured limits (see EncodingLimits). Within a log entry, the reply is the real
+// encoding.
 func cmdObjectEncoding(c *Call) {
 	if ent, ok := lookupObject(c); ok {
 		if c.encodings != nil {

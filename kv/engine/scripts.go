@@ -211,6 +211,11 @@ func (h *scriptHost) Permits(args [][]byte) (yes, known bool) {
 // Stop implements lua.Host. The interpreter calls it every few milliseconds, and it returns true to
 // kill the script. A script in a log entry may be killed on one node alone only if it neither reads
 // nor changes data (isolated), and its reply is not stored by ONCE.
+//
+// The observer makes the decision, for SCRIPT KILL. If a script in an entry with a budget may be
+// killed, Stop marks the entry as full, which postpones the entry's remaining commands. It also
+// counts the progress of a long script, so that the script's client keeps waiting (see
+// Engine.ScriptProgress).
 func (h *scriptHost) Stop(isolated bool) bool {
 	c := h.call
 	c.meter.readTurn.takeIfLarge(largeRead) // a script that has run this long may allocate a lot

@@ -23,6 +23,10 @@ const (
 
 // compact takes a snapshot if that frees disk space or the log has become long, provided that the
 // snapshot fits. Replica.keepSnapshots calls it regularly while the disk is nearly full.
+//
+// A snapshot frees space in two cases. Either the log has segments before its last segment, which
+// can then be deleted, or the data has shrunk to less than half of the previous snapshot. A request
+// by ShortenLog also causes a snapshot.
 func (c *lowDiskCompactor) compact() {
 	r := c.r
 	if time.Now().Before(c.notBefore) {

@@ -22,7 +22,9 @@ func (c *conn) parseLogType(name []byte) (slow, ok bool) {
 	return false, false
 }
 
-// commandLogGet implements COMMANDLOG GET count type.
+// commandLogGet implements COMMANDLOG GET count type. Without the type, the arguments are those of
+// SLOWLOG GET. c.seesText reports whether the client may see an argument, which could name a hidden
+// key.
 func (c *conn) commandLogGet(args [][]byte) {
 	if slow, ok := c.parseLogType(args[3]); slow {
 		c.srv.slowLog.replyGet(&c.Writer, args[:3], c.seesText)

@@ -289,6 +289,10 @@ func (lc *loopConn) handleReplies() {
 
 // writeReplies ends a pass by writing its replies. Output that cannot be written without blocking
 // is left to a goroutine.
+//
+// Afterwards the connection also leaves the loop if it is closing, needs an idle timeout, or has
+// been uncontended for too long. The last reason does not apply if passesToJoin is 0, with which
+// tests keep connections in the loop.
 func (lc *loopConn) writeReplies() {
 	lc.releaseCommands()
 	lc.lastActive = time.Now()

@@ -115,7 +115,8 @@ func (c *conn) cmdMulti([][]byte) {
 	c.OK()
 }
 
-// failWithoutAbort replies with an error that does not make EXEC fail, as in Redis.
+// failWithoutAbort replies with an error that does not make EXEC fail, as in Redis. It restores the
+// state, because an ordinary error reply inside MULTI aborts the transaction.
 func (c *conn) failWithoutAbort(text string) {
 	state := c.multi.state
 	c.Fail(text)

@@ -23,7 +23,7 @@ type builtinRule struct {
 }
 
 // defaults lists the built-in rules. Each row is the definition, the cause, the text and the next
-// step.
+// step. The package comment describes the syntax of a definition.
 var defaults = []builtinRule{
 	{"visitors_cut_off: proxies.alive crit < 1 for 5s", "proxies", "no proxy is responding{}", "run `systemctl start pingd` on a node with the proxy role"},
 	{"address_unheld: vip.*.held crit < 1 for 5s", "addresses", "no machine holds the address {s}{}", "find the reason with `pingd status`, then on each proxy with `journalctl -u pingd -g 'virtual address'`"},

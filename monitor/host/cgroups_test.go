@@ -7,11 +7,12 @@ import (
 	"testing"
 )
 
+// The same container is read with the same values in every cgroup layout, as far as the fixtures
+// agree.
+//
 // The fixtures machineV1, machineV2 and machineHybrid are recorded copies of /proc and /sys, which
 // their method write puts into a temporary directory. Each has a Docker container (dockerID), and
 // machineV2 also has a Kubernetes container (podID).
-// The same container is read with the same values in every cgroup layout, as far as the fixtures
-// agree.
 func TestCgroupLayouts(t *testing.T) {
 	full := Container{
 		ID: dockerID, Engine: "docker",
@@ -93,7 +94,8 @@ func TestContainersStartAndExit(t *testing.T) {
 	}
 }
 
-// A container with --net=host does not get the network counters of the machine.
+// A container with --net=host does not get the network counters of the machine. The test gives the
+// container's process, 4242, the same network namespace as process 1.
 func TestHostNetwork(t *testing.T) {
 	proc, sys := machineV2.write(t)
 	for _, pid := range []string{"1", "4242"} {

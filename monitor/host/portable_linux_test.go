@@ -118,6 +118,8 @@ func processFiles(pid int, name, state string, ticks, pages int) tree {
 	}
 }
 
+// Both readers list the same processes. Between the two scans, which are 2 s apart, process 100
+// uses 300 ticks of 10 ms, which is 1.5 cores.
 func TestPortableProcessesAgreeWithProc(t *testing.T) {
 	files := processFiles(100, "app", "R", 700, 900)
 	maps.Copy(files, processFiles(200, "pingd", "S", 50, 300))

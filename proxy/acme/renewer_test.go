@@ -543,8 +543,9 @@ func TestSharedFailures(t *testing.T) {
 	})
 }
 
-// TestRenewalTime: the CA's suggested time applies only to the certificate for which it was given,
-// and is ignored if it is too close to the expiry.
+// TestRenewalTime: the CA's suggested time applies only to the certificate for which it was given.
+// Without a suggestion, a certificate is due after two thirds of its lifetime. It is due after 90 %
+// at the latest, even if the CA suggests a later time.
 func TestRenewalTime(t *testing.T) {
 	begins := time.Now().Truncate(time.Second)
 	leaf := &x509.Certificate{SerialNumber: big.NewInt(0x87654321), AuthorityKeyId: []byte{1, 2}, NotBefore: begins, NotAfter: begins.Add(100 * time.Hour)}

@@ -58,6 +58,7 @@ func TestReplaceWaitsForTheNewNode(t *testing.T) {
 		if err := <-done; err != nil || c.changes != "remove s3" {
 			t.Fatal(err, c.changes)
 		}
+		// A node that never joins makes the command time out, with a hint on how to add the node.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		err := (&replaceCmd{Old: "s3", New: "s5"}).runWith(ctx, e, c)
@@ -342,7 +343,9 @@ func TestStatusBeginsWithTheVerdict(t *testing.T) {
 	})
 }
 
-// The verdict of a monitor that has not noticed the loss of a member yet is left out.
+// The verdict of a monitor that has not noticed the loss of a member yet is left out. Each call of
+// showVerdict waits up to verdictTimeout for the monitor, which notices the loss during the second
+// call.
 func TestStatusOmitsAnOutdatedVerdict(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		noticed := time.Now().Add(verdictTimeout * 3 / 2)

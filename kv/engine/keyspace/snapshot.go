@@ -126,7 +126,8 @@ func (s *Snapshot) detach() {
 }
 
 // isUnchanged reports whether an entry and its value are still as they were when the snapshot was
-// taken.
+// taken. ent.text.Mark is the epoch in which the value was last created, cloned or replaced, so an
+// older mark means that it is still the value that the snapshot saw.
 func (s *Snapshot) isUnchanged(ent *Entry) bool {
 	return ent.Version <= s.version && ent.text.Mark < s.epoch
 }

@@ -98,7 +98,8 @@ func TestGroupSentTwiceIsAppliedOnce(t *testing.T) {
 }
 
 // A session keeps the replies to at most maxRemembered groups, and no reply that exceeds
-// maxReplyBytes.
+// maxReplyBytes. Its floor is the number below which all groups count as applied and their replies
+// are gone.
 func TestSessionsAreBounded(t *testing.T) {
 	r := newTestFSM(t)
 	for n := uint64(1); n <= 2*maxRemembered; n++ {
@@ -236,6 +237,9 @@ func TestUnreadableEntryStopsFSM(t *testing.T) {
 	}
 }
 
+// Wait(ctx, index, term) returns once the entry at index and an entry of at least that term have
+// been applied. All entries here have term 2, and a configuration counts as an entry. A canceled
+// call leaves no waiter behind.
 func TestWait(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		r := newTestFSM(t)

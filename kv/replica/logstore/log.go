@@ -37,7 +37,9 @@ type Log struct {
 	// newestSnapshot returns the index and term of the newest snapshot, or zeros if there is none.
 	newestSnapshot func() (index, term uint64)
 
-	replaced replacedLog // hides the entries after a snapshot from the leader has replaced them
+	// replaced is the state after a snapshot from the leader has replaced the log. The old entries
+	// are hidden at once, and removed from the disk before the next append (see replacedLog).
+	replaced replacedLog
 
 	truncated    atomic.Bool  // the end of the log was truncated, and nothing has been appended since
 	started      atomic.Bool  // Raft has started
@@ -154,7 +156,9 @@ func (l *Log) FirstIndex() (uint64, error) {
 	return l.LogStore.FirstIndex()
 }
 
-// LastIndex returns the index of the last entry; 0 if there is none.
+// LastIndex returns the index of the last entry; 0 if there is none. It includes entries that are
+// not on disk yet. The second result of writeAhead.find is the last of those, whatever index it is
+// asked for.
 func (l *Log) LastIndex() (uint64, error) {
 	if _, last := l.ahead.find(0); last != nil {
 		return last.Index, nil
@@ -222,8 +226,11 @@ func (l *Log) remove(from, to uint64) error {
 	return l.monitor.track("shorten log", logWrite, func() error { return l.LogStore.DeleteRange(from, to) })
 }
 
-// GetLog reads one entry. A damaged entry stops the node. For some entries that are not in the log,
-// GetLog returns a substitute (see substituteEntry).
+// GetLog reads one entry. For some entries that are not in the log, it returns a substitute (see
+// substituteEntry).
+//
+// A damaged entry stops the node. Once Raft has started, GetLog then ends the calling goroutine,
+// because returning an error would make Raft panic and hide the message for the operator.
 func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	if pending, _ := l.ahead.find(index); pending != nil {
 		*e = *pending

@@ -22,7 +22,9 @@ type fault struct {
 	maxDuration time.Duration
 }
 
-// injectFaults causes and ends one fault after another, until ctx is done.
+// injectFaults causes and ends one fault after another, until ctx is done. A fault may still be
+// active when the next begins. No fault begins before w.calmUntil, which a fault with several steps
+// sets so that it is not disturbed.
 func (w *world) injectFaults(ctx context.Context, rng *rand.Rand) {
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -23,7 +23,9 @@ func setTCPOption(c net.Conn, option, value int) {
 	withDescriptor(c, func(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, option, value) })
 }
 
-// segmentsOf returns the kernel's counts since c was opened; zero if c is closed or not a TCP connection.
+// segmentsOf returns the kernel's counts since c was opened; zero if c is closed or not a TCP
+// connection. A retransmitted segment counts as lost unless the receiver has reported it as a
+// duplicate (DSACK).
 func segmentsOf(c net.Conn) (s Segments) {
 	withDescriptor(c, func(fd int) {
 		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {

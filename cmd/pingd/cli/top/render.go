@@ -18,6 +18,10 @@ import (
 // Lines renders a snapshot for a screen of the given width: first the verdict, the leader and the
 // latest event, then the key figures, then the tables. Tables that have a column named sortColumn
 // are sorted by it. Lines is a pure function.
+//
+// A Line is a list of Spans, each a text with a style. In the header of a table, a trailing space
+// makes the column left-aligned. Snapshot.value returns the latest value of a series such as
+// "cpu.busy", or NaN if there is none, which is shown as a dash.
 func Lines(s *Snapshot, screenWidth int, sortColumn string, now time.Time) []Line {
 	return append(verdictLines(s, now), overview(s, layout{width: screenWidth, sortColumn: sortColumn, now: now})...)
 }

@@ -59,7 +59,8 @@ type Config struct {
 	Output   *Output              // served at /log; may be nil
 }
 
-// Limits of the listener.
+// Limits of the listener. At maxConns, a new connection replaces the connection that has been idle
+// or sending an incomplete request for longest (see limitedListener).
 const (
 	maxConns        = 256
 	maxHeader       = 16 << 10 // bytes
@@ -103,6 +104,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, started: time.Now(), auth: newAuthenticator(cfg.Secrets), hosts: knownHosts(cfg)}
 	s.auth.log = cfg.Logger
+	// With a shared store, logouts on other nodes are unknown until sessions.follow has read them.
 	s.auth.sessions = sessions{shared: cfg.Shared, log: cfg.Logger, unsynced: cfg.Shared != nil}
 	if cfg.Registry != nil {
 		if err := cfg.Registry.Register(s.auth.wrongSecrets); err != nil {
