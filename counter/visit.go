@@ -51,7 +51,9 @@ func (r *reply) append(dst []byte, date string, connection connHeader) []byte {
 	return appendNumber(dst, r.number, date, connection)
 }
 
-// handle either sets the response to a request, or prepares its visit for the batcher.
+// handle either sets the response to a request, or prepares its visit for the batcher, which sends
+// many visits to the store in one call. Every request has a visit v that holds its reply, even if
+// the request is not counted.
 //
 // Only GET / is counted, with any query. HEAD is a safe method (RFC 9110, section 9.2.1), so it
 // gets a response without being counted.

@@ -20,6 +20,7 @@ import (
 // These tests run in fake time, which advance moves forward. startMonitor runs a monitor named h1
 // on a fake host. It watches the simulated cluster of package demo, whose leader is h2 until that
 // node dies after 200 s. An empty list of rules turns the alerts off.
+
 // TestFillGap cuts a monitor off from the cluster while the leader changes. Afterwards it
 // must have all series and events of that time.
 func TestFillGap(t *testing.T) {
@@ -66,6 +67,7 @@ func TestFillGap(t *testing.T) {
 		c.SetLeader("h3")
 		advance(20 * time.Second)
 		to := time.Now().Unix() - 2
+		// probeSeries has a value for every second in which the cluster responded.
 		if v := r.history.Stat(probeSeries, from, to); v.N != 0 {
 			t.Fatalf("%d seconds recorded while it was cut off", v.N)
 		}

@@ -75,7 +75,10 @@ func TestLongestGap(t *testing.T) {
 	}
 }
 
-// Writes that a library sends to the old master after a failover are counted as missing.
+// Writes that a library sends to the old master after a failover are counted as missing. Here the
+// counter falls back after 6 and ends at 5, so three increments are missing: the repeated 3 and 4,
+// and the 6. The gap lasts from 120 to 300 ms, and writes are safe from 300 ms on, which is 250 ms
+// after the fault.
 func TestLibraryRun(t *testing.T) {
 	recorded := newTally()
 	for _, n := range []int64{1, 2, 3, 4, 5, 6, 3, 4} {

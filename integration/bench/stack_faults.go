@@ -27,7 +27,8 @@ const (
 )
 
 // MeasureFault injects one fault under load, waits until the stack has recovered, and accounts for
-// every visit.
+// every visit. A stack is a proxy, applications and a replicated store that together count visits.
+// s.exactURL responds with the number of the visit, so lost and repeated numbers can be detected.
 func (s *stack) MeasureFault(ctx context.Context, fault string) (result stackFault, err error) {
 	if err := withTimeout(ctx, resumeTimeout, s.waitHealthy); err != nil {
 		return result, err

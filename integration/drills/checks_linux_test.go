@@ -24,7 +24,9 @@ const (
 // request to a silent machine if pingd does not notice the loss.
 const hangLimit = 10 * time.Second
 
-// checks evaluate a drill after the site has recovered and the load has stopped.
+// checks evaluate a drill after the site has recovered and the load has stopped. A drill is one
+// fault on one machine (d.target), with the requests that clients sent meanwhile. A ledger holds
+// the numbers that clients received when they incremented one key.
 var checks = []func(*drill){
 	(*drill).checkFailures,
 	(*drill).checkDurations,

@@ -223,6 +223,8 @@ func TestLostSYNIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		testkit.Eventually(t, "the backend serves", func() bool { return client.send("GET", 80+i, "/", nil) == "h2" })
+		// The set has room for one element, so it remembers the source port of the first SYN. All
+		// packets from that port are dropped.
 		if _, err := back.Run(client.ctx, fmt.Sprintf(`nft -f - <<END
 table ip first%[1]d {
 	set port { type inet_service; flags dynamic; size 1; }

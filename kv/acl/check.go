@@ -89,7 +89,8 @@ func (u *User) Check(cmd *spec.Command, args [][]byte) Denial {
 			return Denial{}
 		}
 		cmd = spec.Find(args)
-		unknown := cmd == nil || (u.legacy && cmd.Level >= Level) // 0.2 does not know newer commands
+		// Release 0.2 does not know the commands that need log format version Level or later.
+		unknown := cmd == nil || (u.legacy && cmd.Level >= Level)
 		if unknown || !cmd.ArityOK(len(args)) {
 			return Denial{} // the inner command fails when it runs
 		}

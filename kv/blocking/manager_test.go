@@ -316,7 +316,10 @@ func (s lostSettlementStore) Do(ctx context.Context, cmds []engine.Command, out 
 	return replica.ErrUncertain
 }
 
-// When a token is settled twice, the client must not receive the reply that used the token up.
+// When a token is settled twice, the client must not receive the reply that used the token up. Here
+// the leader's response is lost, so the follower settles the token. That transaction is applied,
+// but fails after 500 ms with an unknown outcome and is repeated. The push comes during those 500
+// ms, after them, or never.
 func TestTokenIsSettledTwice(t *testing.T) {
 	const null, element = "*-1\r\n", "*2\r\n$1\r\nk\r\n$1\r\na\r\n"
 	for _, c := range []struct {
@@ -359,7 +362,9 @@ func TestTokenIsSettledTwice(t *testing.T) {
 	}
 }
 
-// Pops are served oldest first. Among pops that arrive together, the older connection goes first.
+// Pops are served oldest first. Among pops that arrive together, within sameArrival, the older
+// connection goes first. Connections 2 and 3 arrive together, so 2 is served first although it
+// arrived later.
 func TestOrderOfPopsThatArriveTogether(t *testing.T) {
 	m := NewManager(newFakeStore(), nil)
 	now := time.Now()

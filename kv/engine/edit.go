@@ -67,6 +67,8 @@ func editOrCreate[V value.Value](c *Call, key []byte, event string, change func(
 // editEntry is like edit for an entry that exists and holds a value of type V.
 func editEntry[V value.Value](c *Call, ent *keyspace.Entry, key []byte, event string, change func(V) bool) {
 	c.guardChange(ent)
+	// Store.Edit preserves the old value for open snapshots. before is the size of the value, which
+	// Store.Edited needs to account for the change.
 	val, before := c.Store.Edit(c.DB, ent)
 	v := val.(V)
 	if !change(v) {

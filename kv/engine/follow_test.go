@@ -54,6 +54,7 @@ func TestFollowedKeysExpireBySource(t *testing.T) {
 	if got := follow(e, 8500, "", "PEXPIREAT n 9000"); got != done {
 		t.Error(got)
 	}
+	// n began at 5, and the source has incremented it three times.
 	if got := applyAtMillis(e, 8600, "INCR", "n"); got != ":9\r\n" {
 		t.Errorf("after the migration: %q", got)
 	}

@@ -40,6 +40,7 @@ var errDumpKind = errors.New("ERR RESTORE: this store has no such type")
 // Key implements rdb.Visitor.
 func (r *dumpLoader) Key(k rdb.Key) error {
 	t := value.TypeOfRDB(k.Kind)
+	// A type is unknown in log entries of an older format version than its own.
 	if t == nil || t.Level > r.call.Level {
 		return errDumpKind
 	}
@@ -108,6 +109,7 @@ func cmdRestore(c *Call) {
 	}
 	ent := c.SetKey(key, val, false /* keepTTL */)
 	c.SetExpire(ent, ttl)
+	// c.usage holds the statistics for LRU and LFU eviction. It is nil if they are not recorded.
 	if c.usage != nil && o.setUsage != nil {
 		o.setUsage(c.usage, c.DB, key, c.Now)
 	}
@@ -177,7 +179,7 @@ func readDump(c *Call, dump []byte) (value.Value, bool) {
 	return nil, false
 }
 
-// cmdMemoryUsage implements MEMORY USAGE key [SAMPLES n].
+// cmdMemoryUsage implements MEMORY USAGE key [SAMPLES n]. SAMPLES is validated but has no effect.
 func cmdMemoryUsage(c *Call) {
 	for i := 3; i < len(c.Args); i += 2 {
 		if !isWord(c.Args[i], "SAMPLES") || i+1 == len(c.Args) {

@@ -17,6 +17,7 @@ type nackArgs struct {
 // [FORCE]. The entries stay pending but lose their consumer, and XREADGROUP with CLAIM delivers
 // them first.
 func cmdXNack(c *Call) {
+	// If the group does not exist, viewGroup replies with the error.
 	if c.viewGroup() == nil {
 		return
 	}

@@ -39,6 +39,7 @@ func TestUsersAreKept(t *testing.T) {
 	if err := restored.Restore(&b); err != nil {
 		t.Fatal(err)
 	}
+	// The removal of user a and the restore have each reported one more change.
 	if u := restored.Users(); changes != 6 || u.Version != 4 || len(u.Rules) != 1 || u.Rules["a"] != "off" {
 		t.Errorf("%d changes, restored %+v", changes, u)
 	}

@@ -176,6 +176,8 @@ func (r *Runtime) baseLibrary() library {
 	}
 }
 
+// next implements next(table [, key]). It charges for the slots of the table that it had to examine
+// (passed).
 func next(l *nativeCall) []value {
 	key, v, passed, ok := l.checkTable(1).next(l.arg(2))
 	if !ok {
@@ -392,7 +394,7 @@ func load(l *nativeCall) []value {
 }
 
 // loadText compiles source for load and loadstring. It returns the function, or nil and the error
-// message.
+// message. l.runtime.old selects how source compiles in log entries below format version 4.
 func loadText(l *nativeCall, source string) []value {
 	cost := CompileCost(len(source))
 	l.charge(1000 + cost.Steps)

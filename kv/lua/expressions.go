@@ -105,7 +105,8 @@ func (c *compiler) expr(e ast.Expr) evaluate {
 	return c.operation(e)
 }
 
-// argTable is the value of argExpr.
+// argTable is the value of argExpr, the implicit table arg of a vararg function. The table holds
+// the extra arguments, and their number as the field n.
 func argTable(f *frame) value {
 	f.runtime.charge(len(f.varargs))
 	f.runtime.allocate(tableBytes + itemBytes + len(f.varargs)*slotBytes)
@@ -125,6 +126,8 @@ func (c *compiler) variable(e *ast.IdentExpr) evaluate {
 	case v != nil:
 		slot := v.slot
 		return func(f *frame) value {
+			// A captured variable lives in a cell that closures share. v.captured is tested at run
+			// time, because it is final only once the complete script has been compiled.
 			if v.captured {
 				return f.slots[slot].(*cell).v
 			}
@@ -134,6 +137,7 @@ func (c *compiler) variable(e *ast.IdentExpr) evaluate {
 		return func(f *frame) value { return f.fn.upvalues[up].v }
 	}
 	var name value = e.Value
+	// keyHint caches the position in the table at which this expression last found its key.
 	line, keyHint := e.Line(), new(hint)
 	return func(f *frame) value {
 		if x := f.runtime.globals.getHinted(name, keyHint); x != nil {

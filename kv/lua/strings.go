@@ -153,6 +153,7 @@ func find(l *nativeCall, positions bool) []value {
 		}
 		return valueList(float64(init+i+1), float64(init+i+len(p)))
 	}
+	// A pattern ends at its first zero byte (cString), as in C.
 	m := matcher{call: l, subject: s, pattern: cString(p)}
 	start, end := m.search(init)
 	if start < 0 {
@@ -284,7 +285,8 @@ func expandReplacement(m *matcher, b *strings.Builder, replacement string, start
 }
 
 // dump implements string.dump. It returns only a header, because, as in Redis, a script cannot load
-// bytecode anyway.
+// bytecode anyway. It fails for a library function, and always in log entries below format version
+// 4 (runtime.old).
 func dump(l *nativeCall) []value {
 	if l.checkFunction(1).proto == nil || l.runtime.old {
 		l.fail("unable to dump given function")

@@ -88,6 +88,10 @@ func (r *Replica) underPressure() bool {
 const deleteRoom = 8 << 20
 
 // checkDiskAndMemory is the leader's part of admitWrite. level is the log format version of cmds.
+//
+// It refuses all commands at once if the log cannot be written, if the disk's policy has left no
+// write, or if the disk is full and the entry would be large. A full disk keeps only a small amount
+// of room for the next entry (minRoom).
 func (r *Replica) checkDiskAndMemory(cmds []engine.Command, level uint8) (engine.Admission, error) {
 	level = max(level, r.fsm.Level()) // an entry never has a lower version than the log
 	// diskRefusal is set while disks are nearly full. The less space is left, the fewer commands

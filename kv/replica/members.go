@@ -66,7 +66,9 @@ func (r *Replica) Peer() []byte {
 	return b
 }
 
-// Members returns the members of the cluster, sorted by name.
+// Members returns the members of the cluster, sorted by name. It combines three sources: the
+// members' records in the state machine have the addresses, Raft's configuration (r.members) says
+// who votes, and the prober has the state that each node last reported.
 func (r *Replica) Members() []Member {
 	byName := map[string]*Member{}
 	for _, m := range r.fsm.Members() {
@@ -112,8 +114,8 @@ func (r *Replica) Members() []Member {
 // RunID returns this node's Member.RunID.
 func (r *Replica) RunID() string { return runID(r.cfg.Name, r.incarnation) }
 
-// runID derives a Member.RunID from a node's name and incarnation. It returns "" if the incarnation
-// is unknown.
+// runID derives a Member.RunID from a node's name and incarnation, a number that identifies one
+// process of the node. It returns "" if the incarnation is unknown.
 func runID(name string, incarnation uint64) string {
 	if incarnation == 0 {
 		return ""

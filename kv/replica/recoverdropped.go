@@ -89,8 +89,9 @@ func (r *Recovery) EachLost(visit func(*LoggedCommand)) error {
 	})
 }
 
-// Unlisted returns the first and the last dropped entry that EachLost cannot visit, because
-// only a snapshot holds it. ok is false if there is none.
+// Unlisted returns the first and the last dropped entry that EachLost cannot visit, because only a
+// snapshot holds it. ok is false if there is none. The log holds the entries from r.first to
+// r.last.
 func (r *Recovery) Unlisted() (from, to uint64, ok bool) {
 	switch {
 	case r.drop.Until == 0 || r.logFollows(r.drop.Until-1):

@@ -70,7 +70,8 @@ func (r *Replica) isNewTerm() bool {
 	return term != r.raftNode().CurrentTerm()
 }
 
-// nextExpiry returns when the next entry is needed to expire keys, in Unix milliseconds.
+// nextExpiry returns when the next entry is needed to expire keys, in Unix milliseconds. It returns
+// false if no key expires, or if the disk is too full for any entry.
 func (r *Replica) nextExpiry() (int64, bool) {
 	due, ok := r.engine.NextDue()
 	switch {

@@ -97,6 +97,7 @@ func (r *Replica) transferTo(ctx context.Context, node *raft.Raft, to raft.Serve
 	if err := r.raftTransport.TimeoutNow(to.ID, to.Address, r.timeoutNow(), &raft.TimeoutNowResponse{}); err != nil {
 		return fmt.Errorf("ask it to start an election: %w", err)
 	}
+	// The node's status reports which term began with a transfer rather than a failover.
 	r.transferTerm.Store(term + 1)
 	for node.State() == raft.Leader && node.CurrentTerm() == term {
 		if ctx.Err() != nil || r.prober.Disconnected(string(to.ID)) {

@@ -10,7 +10,7 @@ import (
 )
 
 // These tests cover transactions and pipelines. runExchanges takes pairs of a command and its exact
-// reply.
+// reply. unknownFoo is the error reply to the unknown command "foo a b".
 
 // MULTI, EXEC and DISCARD have Redis's replies, including the errors.
 func TestTransactions(t *testing.T) {

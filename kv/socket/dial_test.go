@@ -10,8 +10,8 @@ import (
 	"pingd/integration/testkit"
 )
 
-// Redial recovers from lost attempts within redialInterval, without cutting off a slow attempt.
-// want is the time until dial returns.
+// Redial recovers from lost attempts within redialInterval (200 ms), without cutting off a slow
+// attempt. want is the time until dial returns.
 func TestRedial(t *testing.T) {
 	for _, tc := range []struct {
 		name           string

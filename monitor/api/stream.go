@@ -164,7 +164,8 @@ type greeting struct {
 }
 
 // serveStream sends a greeting with the recent history, and then every tick. A page that reconnects
-// gets a new greeting, because it has missed some ticks.
+// gets a new greeting, because it has missed some ticks. With ?parts=1 the viewer joins the stream
+// of changes (s.deltas) instead of the full stream.
 func (s *Server) serveStream(w http.ResponseWriter, r *http.Request) {
 	hub := &s.hub
 	if r.URL.Query().Get("parts") == "1" {
@@ -198,6 +199,8 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request) {
 func (s *Server) sendGreetings(r *http.Request, v *viewer, out *streamWriter) bool {
 	nextGreeting := s.greetings(r, v)
 	for {
+		// s.encoding limits how many large responses are encoded at once. It is released before the
+		// write, so that a slow viewer does not hold it.
 		release, ok := s.encoding.acquire(r)
 		if !ok {
 			return false

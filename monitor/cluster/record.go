@@ -9,6 +9,7 @@ import (
 
 // The functions in this file pair each component of the newer state (n) with the same component in
 // the older state (o). Recorder.Put joins its string arguments with dots to form the series' name.
+
 // Record records the series for one second from two successive states. If a process was unreachable
 // for a while, the growth of its counters is divided by the whole time since its last response, so
 // that its return causes no spike.

@@ -80,6 +80,9 @@ func TestRecord(t *testing.T) {
 		{ID: strings.Repeat("c", 64)},
 	}
 	ring := recorded(t, func(r *series.Recorder) { Record(r, &old, &now) })
+	// In the two seconds, the CPUs have used 200 ticks, 90 of them in user mode. Disk vda has read
+	// 4000 sectors of 512 bytes, in 20 reads that took 200 ms. Container a has used 3 s of CPU time
+	// with a limit of 2 cores, and its memory excludes the inactive part.
 	expect(t, ring, map[string]float64{
 		"cpu.user": 45, "cpu.system": 5, "cpu.iowait": 10, "cpu.steal": 5, "cpu.busy": 55, "cpu.core.0": 100, "cpu.core.1": 0,
 		"procs.switches": 100, "procs.forks": 0, "procs.interrupts": 0, "procs.running": 2,
@@ -132,6 +135,7 @@ func TestRecordSpaces(t *testing.T) {
 		RecordTemperatures(r, []Temperature{{Chip: "nvme", Sensor: "temp1", Celsius: 41, Limit: 82}, {Chip: "core", Sensor: "temp1", Celsius: 70}})
 		r.Put(1, strings.Repeat("x", 300)) // an overlong name is dropped
 	})
+	// "heat" is a temperature as a percentage of the sensor's limit, which is 100 °C by default.
 	expect(t, ring, map[string]float64{
 		"space./.used": 80, "space./.inodes": 90, "space./.hours": 12, "space./srv.used": 0, "-space./srv.inodes": 0, "-space./srv.hours": 0,
 		"temp.nvme.temp1": 41, "heat.nvme.temp1": 50, "heat.core.temp1": 70,

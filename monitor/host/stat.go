@@ -144,6 +144,7 @@ func recordCPU(r *series.Recorder, old, now *Sample) {
 }
 
 func recordLoad(r *series.Recorder, now *Sample) {
+	// CoreCount is set only on systems without per-core times, so the cores are not counted twice.
 	online := now.CoreCount
 	for _, core := range now.Stat.Cores {
 		if core.Total() > 0 {

@@ -133,7 +133,8 @@ type alertmanagerAlert struct {
 }
 
 // encodeAlertmanager lists every alert of every notice. The message is firing if any of its alerts
-// is.
+// is. A notice is about one problem: Change is its main alert, More holds its other alerts, Works
+// says what still works, and Do is the next step.
 func encodeAlertmanager(m Message) any {
 	payload := alertmanagerMessage{
 		Version: "4", GroupKey: "pingd/" + m.Node, Status: "resolved", Receiver: "pingd",
@@ -162,6 +163,8 @@ func encodeAlertmanager(m Message) any {
 	return payload
 }
 
+// newAlertmanagerAlert converts one alert. A resolved alert is labeled with the severity that it
+// had before (c.Before).
 func newAlertmanagerAlert(m Message, c *alert.Change) alertmanagerAlert {
 	a := alertmanagerAlert{
 		Status: "firing",

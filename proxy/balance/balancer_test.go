@@ -315,6 +315,8 @@ func TestLeastLoadIsTheLeast(t *testing.T) {
 				t.Fatalf("picked %d %v, least is %d", got, ok, least)
 			}
 			settled++
+			// Each pick re-reads refreshPerPick loads, so after this many picks it has seen them
+			// all.
 			if ok && settled > (n+refreshPerPick-1)/refreshPerPick && lighter(l[least], weights[least], l[got], weights[got]) {
 				t.Fatalf("picked %d with %d of weight %d, %d has %d of %d", got, l[got], weights[got], least, l[least], weights[least])
 			}

@@ -22,6 +22,8 @@ func NewTwoChoices[T comparable](load func(T) int64, draw func(int) int) *TwoCho
 // equal load it picks the member that was drawn first, so that an idle system distributes requests
 // by weight.
 func (t *TwoChoices[T]) Pick(_ uint64, usable func(T) bool) (item T, ok bool) {
+	// t.changed means that the list of members has changed, so their cumulative weights are out of
+	// date.
 	if t.changed {
 		t.changed = false
 		t.sumWeights(func(T) bool { return true })

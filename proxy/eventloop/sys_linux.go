@@ -20,7 +20,8 @@ const (
 	exclusive  = 1 << 28 // EPOLLEXCLUSIVE: wake one loop, not all
 )
 
-// event is an epoll event. Its Fd field holds the descriptor, and its Pad field the generation.
+// event is an epoll event. Its Fd field holds the descriptor. Its Pad field holds the socket's
+// generation, a number that distinguishes it from an earlier socket with the same descriptor.
 type event = syscall.EpollEvent
 
 // epollWait waits for events for up to ms milliseconds (-1: no limit) and returns their number.

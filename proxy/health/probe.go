@@ -21,7 +21,8 @@ type Result struct {
 	Text string
 }
 
-// Probe is a check in progress. Create it with Check.Begin.
+// Probe is a check in progress. Create it with Check.Begin. Checks other than HTTP and Redis are
+// dialogs, in which each step sends some bytes and examines the response.
 type Probe struct {
 	check       *Check
 	resp        http1.Response

@@ -199,7 +199,9 @@ func (r *Request) appendDestination(dst, buf, path []byte, fwd *Forward) []byte 
 	return append(fwd.appendPath(dst, path), '\r', '\n')
 }
 
-// forwardsHeader reports whether the header f is forwarded to the backend.
+// forwardsHeader reports whether the header f is forwarded to the backend. Headers that the
+// Connection header names (nominates) are hop-by-hop. Append writes its own version of some headers
+// that are dropped here, such as Max-Forwards and X-Forwarded-For.
 func (r *Request) forwardsHeader(buf []byte, f *field, fwd *Forward, upgrade bool) bool {
 	switch f.id {
 	case nameOther, nameCookie:
@@ -314,6 +316,8 @@ func (r *Response) Append(dst, buf []byte, reply *Reply) []byte {
 		f := &r.fields[i]
 		keep := r.forwardsHeader(buf, f, reply)
 		weaken := reply.Weak && f.id == nameOther && f.isStrongETag(buf)
+		// Lines that stay as they are get copied in one piece, starting at copyFrom. A line that
+		// the parser has normalized is rebuilt from its name and value.
 		if keep && !f.normalized && !weaken {
 			continue
 		}

@@ -203,6 +203,7 @@ func (r *Request) validate(buf []byte) *Error {
 		return errNoHost
 	case r.chunked && r.minor == 0:
 		return faultCoding10.request
+	// r.length is the Content-Length, and is negative if there is none.
 	case r.chunked && r.length >= 0:
 		return faultBoth.request
 	case r.Method == TRACE && (r.chunked || r.length > 0): // RFC 9110 section 9.3.8

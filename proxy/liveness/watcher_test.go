@@ -120,6 +120,9 @@ func TestSilentMachineIsReset(t *testing.T) {
 		plain, owned := w.addBackend(80), w.addBackend(81)
 		w.withLock(func() { w.poweredOff, owned.owned = true, true })
 		late := plain.open(established, false).send()
+		// A connection that the backend has not accepted may only be in a full accept queue, so it
+		// gets five timeouts (unacceptedTicks). Here only the connection to the owned backend is
+		// reset earlier.
 		wantReset(t, time.Second, 1100*ms, owned.open(established, false).send())
 		wantReset(t, 3900*ms, 4000*ms, late)
 	})

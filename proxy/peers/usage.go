@@ -13,6 +13,7 @@ import (
 // To enforce one rate limit across the cluster, each proxy regularly writes a report to the store.
 // The report lists its busy clients, which used much of their limit since the previous report, with
 // the number of requests that it admitted for each. The other proxies count those requests too.
+
 // rateTTL is the lifetime of a report of busy clients in the store.
 const rateTTL = 3 * time.Second
 

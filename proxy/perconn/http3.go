@@ -73,8 +73,11 @@ func (e *Engine) serveHTTP3(conn *quic.Conn, on *exchange.Listener) {
 		return
 	}
 	defer e.cfg.HTTP2.Cancel() // frees the slot that TryTake took
+	// e.cutoff ends when the grace period of a shutdown is over.
 	defer context.AfterFunc(e.cutoff, closeConn)()
 	timeouts := &e.cfg.Timeouts
+	// slots hands out the slots for this connection's requests. ctx ends when the connection should
+	// shut down.
 	slots, ctx := e.openSlots()
 	defer e.closeSlots(slots)
 	http3.Serve(ctx, conn, http3.ServerConfig{

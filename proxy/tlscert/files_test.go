@@ -22,6 +22,7 @@ import (
 
 // handshakeCert, which these tests use, connects with a server name and returns the common name of
 // the certificate that it gets and the ALPN protocol, as in "a.example h2".
+
 // loadFilesWithLog loads dir into set, and returns the buffer that receives the log.
 func loadFilesWithLog(t testing.TB, set *Certificates, dir string) (*Files, *bytes.Buffer) {
 	t.Helper()

@@ -158,8 +158,9 @@ func (s *Set) Release(server *Server) {
 	s.mu.Unlock()
 }
 
-// serveWaiting assigns free slots to queued requests in order. A request that needs a particular
-// backend may be overtaken. The caller must hold s.mu.
+// serveWaiting assigns free slots to queued requests in order. A request that needs particular
+// backends may be overtaken: it has a sticky cookie (Want.Prefer), or needs a backend that
+// deduplicates requests (Want.Keyed). The caller must hold s.mu.
 func (s *Set) serveWaiting() {
 	for i := 0; i < len(s.waiters); {
 		w := s.waiters[i]

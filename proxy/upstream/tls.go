@@ -198,6 +198,7 @@ func (s *Server) handshakeTLS(ctx context.Context, b *Backend, c net.Conn) (net.
 		}
 		s.tls.Store(cfg)
 	}
+	// A Carrier lets an event loop take over the socket below TLS later.
 	if carrier := rawconn.NewCarrier(rawconn.New(c)); carrier != nil {
 		c = carrier
 	}

@@ -11,6 +11,7 @@ import (
 
 // This file builds the raw Ethernet frames that announce and probe a virtual address, and the socket
 // filters that select the replies.
+
 // Sizes of headers, and offsets within an ARP packet and within the IP headers.
 const (
 	ethernetHeaderLen = 14

@@ -219,6 +219,8 @@ func (e *env) openRedisSession(ctx context.Context, c *redisCLIArgs) (*redisSess
 	}
 	s.in = bufio.NewReader(s.conn)
 	logins := e.StoreLogins()
+	// Without --secret-file, a subcommand may fall back on the secret file of the systemd service.
+	// e.Given holds only the settings that the user has set.
 	_, secretFileGiven := e.Given["secret-file"]
 	usesServiceSecret := e.SecretFile == config.ServiceSecret && !secretFileGiven
 	if usesServiceSecret && (c.host != "" || c.port != "") {

@@ -39,8 +39,8 @@ type completedCommand struct {
 	allowed []*kong.Flag // the flags that are valid for this subcommand
 }
 
-// flagsFor returns the flags that are valid for a subcommand: its own flags and the settings it
-// uses.
+// flagsFor returns the flags that are valid for a subcommand: its own flags and the settings that
+// its "uses" tag names. m is the kong parser for all of pingd's flags and subcommands.
 func flagsFor(m *model, c *kong.Node) []*kong.Flag {
 	flags := slices.Clone(c.Flags)
 	for _, name := range settingsOf(c) {

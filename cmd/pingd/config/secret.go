@@ -140,9 +140,11 @@ func (o *Options) HasOnlyAppRights() bool { return len(o.AdminLogins()) == 0 && 
 // must still start.
 const minSecretLength = 16
 
-// checkSecrets validates the passwords.
+// checkSecrets validates the passwords. The arguments of v.report are the setting at fault, the
+// problem and a hint.
 func (v *validator) checkSecrets() {
 	o := v.options
+	// reachable holds the addresses of the cluster's own listeners that other machines can reach.
 	_, reachable := v.exposedListeners()
 	for i := range secretSettings {
 		s := &secretSettings[i]

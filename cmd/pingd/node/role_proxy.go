@@ -86,6 +86,8 @@ func (p *process) proxyConfig(access io.Writer) (proxy.Config, error) {
 		Logger:        p.log, Metrics: p.metrics,
 	}
 	if p.store != nil && !o.HasOnlyAppRights() {
+		// The proxies share their state through the store. pendingWatches counts the watches that
+		// have not delivered their initial values yet.
 		cfg.Name = o.Name
 		cfg.Store = trackedState{SharedState{p.store}, &p.pendingWatches}
 	}

@@ -9,6 +9,9 @@ import (
 // runImages runs a script that restores old images of disks. The scripts assert nothing themselves.
 // They set up a situation in which a node with an outdated disk could cause a lost write or a stale
 // read, which the checks at the end of every run would find.
+//
+// In the scripts, awaitRoles waits for a healthy cluster and returns the leader and the two
+// followers, in that order. A node whose power is cut stays down until its time in w.downUntil.
 func runImages(t *testing.T, script func(*world)) {
 	for seed := uint64(1); seed <= 2; seed++ { // these seeds cover both kinds of log store
 		p := healthyPlan(seed)

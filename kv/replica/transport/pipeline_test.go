@@ -151,7 +151,8 @@ func (p *countingPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.Appen
 }
 
 // An idle leader sends only the requests that contain something new, unless a response is
-// outstanding.
+// outstanding. An unchanged commit index is sent again after a second (resendCommitAfter), which is
+// the hundredth request here.
 func TestIdlePipelineIsQuiet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := &countingPipeline{stuckPipeline: newStuckPipeline()}

@@ -24,6 +24,8 @@ func logLines(t *testing.T, l *statusLog, from, to int64) []string {
 	return strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
 }
 
+// After two hours of statuses, the log holds the last hour. It drops old seconds in blocks of a
+// minute, so it may hold up to two minutes more.
 func TestStatusLogHoldsAnHour(t *testing.T) {
 	l := &statusLog{}
 	const start = int64(1_800_000_000)

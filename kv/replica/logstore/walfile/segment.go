@@ -199,6 +199,8 @@ func VerifyTail(r io.ReaderAt, size int64, s Segment) (End, error) {
 			return End{}, err
 		}
 	}
+	// Nonzero bytes after the last valid batch are normally a write that a crash interrupted.
+	// provesDamage reports whether such a write cannot explain them.
 	torn := in.end() > in.nextBatchAt
 	if torn && in.provesDamage() {
 		return End{}, damaged(in.nextBatchAt, "checksum of the entries from %d on does not match", next)
