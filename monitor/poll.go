@@ -85,7 +85,7 @@ func (m *Monitor) updateCluster(next cluster.State, err error, now time.Time) {
 	m.recordEvents(m.state.UpdateCluster(next, now))
 	m.chooseNotifier()
 	c := m.state.Cluster()
-	if from, to, ok := m.outage.detect(&c, now); ok {
+	if from, to, ok := m.outage.detect(&c, now); ok { // a past period in which the whole cluster was down
 		m.reportOutage(from, to, now)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 // This file formats an exchange.Record, the summary of a finished request, as a line of the access
 // log. It runs for every request, so it appends to a buffer instead of using fmt or encoding/json.
+
 // timeFormatter formats timestamps. It caches the text of the current second.
 type timeFormatter struct {
 	second int64  // Unix time
@@ -32,6 +33,7 @@ func (f *timeFormatter) append(b []byte, t time.Time) []byte {
 //	client [start] backend queue/connect/response/total status bytes retries/redispatches "end" "method host target" id service
 //
 // The durations are in milliseconds, and "end" says how the request ended, for example "ok".
+// Redispatches are the retries that went to a different backend.
 func appendTextLine(b []byte, r *exchange.Record, times *timeFormatter) []byte {
 	b = appendWord(b, r.Client)
 	b = append(b, " ["...)

@@ -42,6 +42,8 @@ func (r *fakeResolver) lookup(_ context.Context, host string) (all []netip.Addr,
 }
 
 // TestNameWithSeveralAddresses: each address is a backend for as long as the resolver returns it.
+// Only the addresses of one IP version count, the more numerous one, so "dual" stays a single
+// backend. A name with one address or none is left unchanged.
 func TestNameWithSeveralAddresses(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		r := &fakeResolver{names: map[string]string{"one": "10.0.0.1", "dual": "10.0.0.2 fd00::2", "app": "::ffff:10.0.0.4 10.0.0.3 fd00::3"}}

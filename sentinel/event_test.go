@@ -10,6 +10,7 @@ import (
 // The tests start from threeNodes, a healthy cluster of a (10.0.0.1, the leader), b (10.0.0.2) and c
 // (host-c), and derive further views with the with... helpers. withLastContact(v, i, d) is v as c
 // sees it, with its last contact to node number i (0 is a) d ago. The master's name is "m".
+
 // Each scenario is a sequence of views of a cluster. Subscribers must get exactly the listed
 // events, in this order.
 func TestEventsOfScenarios(t *testing.T) {

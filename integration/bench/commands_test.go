@@ -49,6 +49,7 @@ func TestCommands(t *testing.T) {
 
 // A load expands its templates for a client, and adapts a shape of {clients, pipeline depth}. The
 // ping-pong load needs pairs of clients and cannot be pipelined.
+// In a template, KEY stands for the client's key, and # for each number below commandElements.
 func TestCommandLoad(t *testing.T) {
 	l := commandLoad{group: "g", commands: []string{"SET KEY #", "GET KEY"}}
 	got := l.expand(l.commands, 7)

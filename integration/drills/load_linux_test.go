@@ -35,7 +35,8 @@ const (
 	retryable clientKind = iota
 	// unretryable requests may fail, because they must not be executed twice. They must end in time.
 	unretryable
-	// stranded clients are connected to the lost machine. Only the ledger applies to them.
+	// stranded clients are connected to the lost machine. Their requests may fail or hang. Only the
+	// numbers that they receive are checked, by the ledger of the key.
 	stranded
 	// probe clients ask a surviving process directly. They show whether the host of the test stalled it.
 	probe

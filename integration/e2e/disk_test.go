@@ -191,6 +191,7 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	c := startDiskCluster(t)
 	c.awaitReplies(t, 100)
 	leader := c.awaitHealthy(t)
+	// 120 MiB is less than the 192 MiB that a store keeps free by default.
 	// With one full disk of three, the others continue.
 	if err := c.disks[leader].Fill(120 /* MiB left free */); err != nil {
 		t.Fatal(err)

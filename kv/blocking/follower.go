@@ -18,8 +18,9 @@ const maxAtLeader = 3000
 // sendToLeader sends a pop to the leader's queues. It returns false if the pop has to wait on this
 // node for now, in which case a later round sends it. The caller holds m.mu.
 //
-// A due pop makes its attempt first. Its token may be in doubt, and the leader would queue the pop
-// without looking for an element that is already stored under the token.
+// A pop in stateDue makes its attempt first. An earlier attempt with an unknown outcome may have
+// stored an element under the pop's token, and the leader would queue the pop without looking for
+// that element.
 func (m *Manager) sendToLeader(w *waiter) bool {
 	if w.state == stateDone || w.state == stateAtLeader {
 		return true
@@ -94,7 +95,7 @@ func (m *Manager) sendUnsentPops() {
 	for _, q := range m.popQueues {
 		for element := q.waiters.Front(); element != nil; element = element.Next() {
 			w := element.Value.(*waiter)
-			if w.remote != nil {
+			if w.remote != nil { // the client is connected to another node
 				continue
 			}
 			switch w.state {

@@ -72,6 +72,8 @@ func (m *Manager) serveAfterForwarded(forwarded []engine.Command) (pops []engine
 // insertAttempts starts an attempt for each waiter that gets an element from cmds. It returns the
 // attempts and a copy of cmds with their commands inserted, or nil for both if there are none.
 func (m *Manager) insertAttempts(cmds []engine.Command) (batch []engine.Command, attempts []attempt) {
+	// First find out which nodes with waiters still respond, so that no element is popped for a
+	// client of a dead node.
 	m.probeRemoteNodes(func() bool { return m.addsAwaitedElement(cmds) })
 	m.mu.Lock()
 	defer m.mu.Unlock()

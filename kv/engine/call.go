@@ -65,6 +65,10 @@ type Call struct {
 
 // Get returns the entry of key in the current database, or nil. An expired key counts as absent,
 // and expired hash fields are hidden. During a write, Get also removes them.
+//
+// Get aborts the command if the client's ACL permissions do not cover the key (see guardLookup).
+// For a command from a migration's source nothing counts as expired, because the source decides
+// when its keys expire.
 func (c *Call) Get(key []byte) *keyspace.Entry {
 	c.guardLookup(key)
 	hash := xxhash.Sum64(key)

@@ -134,8 +134,8 @@ func fillHash(e *Engine, key string, n int) {
 	applyAtMillis(e, 1000, words...)
 }
 
-// TestHashSnapshot changes small and large hashes after each block of a snapshot. The snapshot must
-// hold the earlier state.
+// TestHashSnapshot changes small and large hashes while a snapshot is being written: hookWriter
+// runs its hook before each write. The snapshot must hold the earlier state.
 func TestHashSnapshot(t *testing.T) {
 	for seed := range int64(testkit.Cases(1, 10)) {
 		r := rand.New(rand.NewSource(seed))

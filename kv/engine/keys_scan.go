@@ -21,7 +21,7 @@ func cmdScan(c *Call) {
 		return
 	}
 	keys, next := c.Store.Scan(c.DB, c.Scratch[:0], pos, o.Count)
-	c.charge(2 * len(keys))
+	c.charge(2 * len(keys)) // steps, which count against the budget of a script or transaction
 	c.Scratch = slices.DeleteFunc(keys, func(ent *keyspace.Entry) bool {
 		return ent.Expired(c.Now) || !o.selects(c, ent) || c.omitsKey(ent, o.Match)
 	})

@@ -32,6 +32,9 @@ type registryList struct {
 
 // registryPrefixes returns the default prefix, Options.Keep and the declared prefixes. The caller
 // holds the store's lock.
+//
+// The prefixes matter when memory or disk is full: the store then still accepts registrations,
+// from a reserve (see the type reserve).
 func (e *Engine) registryPrefixes() []string {
 	cache := &e.reserve.registries
 	now, systemKeys := e.store.Now, min(e.store.SystemKeys(0), maxTrackedSystemKeys)

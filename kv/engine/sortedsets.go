@@ -10,6 +10,10 @@ import (
 	"pingd/kv/resp"
 )
 
+// sortedSetCommands holds the basic commands for sorted sets. They reach a value through three
+// helpers in edit.go: view reads it and returns nil for an absent key, edit changes it if the
+// key exists, and editOrCreate also creates the key. If the key has another type, each helper
+// replies with an error and reports false.
 var sortedSetCommands = commandFuncs{
 	"bzmpop":      func(c *Call) { popMany(c, 2 /* index of numkeys */, popScoredKey) },
 	"bzpopmax":    func(c *Call) { popFirstSorted(c, highest) },

@@ -64,7 +64,7 @@ type proto struct {
 	upvalues       []upvalue
 	body           []statement
 	nesting        int  // the deepest nesting of its syntax tree
-	isolated       bool // set only for a complete script; see Host.Stop
+	isolated       bool // the script can neither read nor change data; set only for a complete script
 }
 
 // upvalue is a variable that a function captures. It is either a local variable of the enclosing
@@ -392,6 +392,7 @@ func (c *compiler) returnStatement(s *ast.ReturnStmt) execute {
 }
 
 func (c *compiler) localAssignment(s *ast.LocalAssignStmt) execute {
+	// The parser sets LastLine only for "local function f", not for "local f = function".
 	if _, ok := firstExpr(s.Exprs).(*ast.FunctionExpr); ok && s.LastLine() > 0 { // "local function f" can refer to itself
 		v := c.declare(s.Names[0])
 		body := c.expr(s.Exprs[0])
@@ -452,6 +453,7 @@ func (c *compiler) target(e ast.Expr) assignTarget {
 		case up >= 0:
 			return assignTarget{store: func(f *frame, x value) {
 				c := f.fn.upvalues[up]
+				// A library whose shared variables have changed is loaded again before the next call.
 				f.runtime.libraryChanged = f.runtime.libraryChanged || c.libraryState
 				c.v = x
 			}}

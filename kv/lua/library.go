@@ -40,6 +40,7 @@ func (r *Runtime) callNative(fn *function, args []value, at *callSite) []value {
 
 // register adds the functions of a library to a table. It adds them in name order, so that the
 // table iterates alike on every replica.
+// unscanned lists the string arguments for which chargeArguments does not charge by length.
 func register(t *table, lib library) {
 	for _, name := range slices.Sorted(maps.Keys(lib)) {
 		t.set(name, &function{native: lib[name], unscanned: unscanned[name]})

@@ -26,6 +26,10 @@ const (
 
 // applier reads the replication stream from the spool, the file that buffers it, and commits its
 // commands in batches.
+//
+// The embedded session is the replication connection to the source, the Redis server that is
+// being copied. Its field state holds the progress of the migration, which each commit stores in
+// the same log entry as the batch.
 type applier struct {
 	*session
 	commands    *backup.Commands
@@ -128,6 +132,7 @@ func (a *applier) addCommand(ctx context.Context, words [][]byte) error {
 
 // flush commits the batch together with the new offset. If a switch is in progress and the batch
 // contains the source's last write, the same log entry ends the migration.
+// A switch makes the source reject writes, and state.Until is the offset of its last write.
 func (a *applier) flush(ctx context.Context) error {
 	a.state.Offset = a.startOffset + a.consumed
 	a.updateLag()

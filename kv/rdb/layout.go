@@ -58,7 +58,9 @@ var layouts = map[byte]layout{
 	typeHashTTLPackPre: {kind: HashTTL, read: func(p *parser, _ uint64) error { return p.readHashTTLListpack(false /* hasMinExpiry */) }},
 }
 
-// readSingleElement reads one string and passes it to the visitor as a part.
+// readSingleElement reads one string and passes it to the visitor as a part. A part is one element
+// of a value, such as a list element or a field with its value. p.a and p.b are the reused buffers
+// for its one or two strings.
 func (p *parser) readSingleElement() (err error) {
 	if p.a, err = p.readString(p.a[:0]); err != nil {
 		return err

@@ -20,6 +20,10 @@ const diskFloor = logstore.SegmentBytes + 16<<20
 // While a write to the log hangs, this node cannot act as the leader, so it stops sending
 // heartbeats (hashicorp/raft#503). If the write hangs for too long, the node exits. A leader whose
 // disk is nearly full or slow transfers its leadership to a node with a better disk.
+//
+// Each check also decides whether writes are refused for lack of space, and whether full disks
+// keep the log from being written at all (watchStall). While neither disk nor memory is short,
+// it resets the engine's reserve, the allowance by which registrations may grow a full store.
 func (r *Replica) watchDisk(ctx context.Context) {
 	var lastTransfer time.Time
 	var write writeTimer

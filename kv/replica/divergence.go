@@ -50,7 +50,7 @@ type divergence struct {
 	Step     rebuildStep `json:"step,omitempty"`
 	Name     string      `json:"name"`
 	Cluster  string      `json:"cluster"`
-	Instance string      `json:"instance"` // instance of the diverged data
+	Instance string      `json:"instance"` // the random ID of the data directory that has diverged
 
 	Peers    []string    `json:"peers,omitempty"`    // bus addresses of the other members
 	Rebuilds []time.Time `json:"rebuilds,omitempty"` // times of the latest rebuilds, oldest first

@@ -19,6 +19,9 @@ const (
 
 // saveOldFiles is the first step of Recovery.Commit. It keeps what the recovery is about to drop: a
 // copy of the store's files, and a list of the dropped commands.
+//
+// r.pending is the record that an interrupted Commit has left. Its Index is the index of the new
+// snapshot, one more than the last entry of the log at that time, and Saved names the copy.
 func (r *Recovery) saveOldFiles() error {
 	// After an interrupted Commit the first copy stays, because only it has the old cluster ID.
 	// That copy is outdated if 0.2, which ignores a pending Commit, has extended the log since.

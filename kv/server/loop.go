@@ -216,6 +216,7 @@ func (l *eventLoop) runStep(lc *loopConn, do func()) {
 	defer func() {
 		if p := recover(); p != nil {
 			l.srv.reportPanic(lc.conn, p)
+			// Server.running counts the request in flight, whose replies will never be handled.
 			if lc.request != nil {
 				l.srv.running.Add(-1)
 			}

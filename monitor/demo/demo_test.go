@@ -138,6 +138,8 @@ func TestClockJumps(t *testing.T) {
 	}
 }
 
+// RecordPast plays the first 260 seconds into the history, which include the change of leader to
+// h1.
 func TestRecordPast(t *testing.T) {
 	ring := history.NewRing(400)
 	state, events := New(begin).RecordPast(ring, second(260))

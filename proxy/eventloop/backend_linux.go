@@ -11,6 +11,10 @@ import (
 	"pingd/proxy/upstream"
 )
 
+// This file holds a loop's connections to backends. A client's machine (exchange.Machine) does
+// no I/O: the functions here report events to it, such as Connected or BackendData, and
+// runActions then performs the actions that the machine asks for.
+
 // backendConn is one connection to a backend.
 type backendConn struct {
 	pool      *pool
@@ -205,6 +209,7 @@ func (c *client) connect() {
 		return
 	}
 	if !m.NeedsNewConn() {
+		// A request that cannot be retried needs an idle connection that is verified to be open.
 		if s := p.take(!m.Replayable()); s != nil {
 			s.client, c.backend = c, s
 			l.deadlines[s.fd] = 0
@@ -362,7 +367,9 @@ func (conn *backendConn) write() {
 	}
 }
 
-// updateInterest sets the events that epoll reports for the backend; see client.updateInterest.
+// updateInterest sets the events that epoll reports for the backend. To save system calls, the
+// socket stays registered for reading while the machine does not want to read, until data actually
+// arrives (gotUnwantedData).
 func (conn *backendConn) updateInterest(gotUnwantedData bool) {
 	m := conn.client.machine
 	var mask uint32

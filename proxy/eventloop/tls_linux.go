@@ -151,6 +151,9 @@ func (c *client) readTLS(p []byte, errno syscall.Errno) {
 
 // decrypt decrypts p and passes the plaintext on. ended is true if the client has closed its
 // sending side.
+//
+// The plaintext goes to the HTTP/2 connection, or else to the client's machine, the state
+// machine of an HTTP/1 request. c.machine is nil between requests.
 func (c *client) decrypt(p []byte, ended bool) {
 	l, state := c.loop, c.tls
 	l.pipe.in, l.pipe.eof = p, ended

@@ -9,6 +9,8 @@ import (
 // These tests drive a Machine through a fakeEngine, which has three backends unless a test names its
 // own. get and post are requests, and hello is a complete response. w.do delivers an event and
 // performs the resulting actions. w.conns lists the backend connections in the order of their opening.
+// w.ended is the action that ended the request, or 0 while the request is in progress.
+// clientRoom and backendRoom are the numbers of bytes that the two sides accept.
 
 // TestGet: requests on one client connection are forwarded with the proxy's headers, and recorded.
 func TestGet(t *testing.T) {
@@ -188,8 +190,8 @@ func TestRetries(t *testing.T) {
 	}
 }
 
-// TestReplayOfABody: a request whose body is small enough to be saved is retried with the complete
-// body. A request with a larger body is not retried.
+// TestReplayOfABody: a request whose body fits into maxReplayBody (64 KiB) is saved, and is retried
+// with the complete body. A request with a larger body is not retried.
 func TestReplayOfABody(t *testing.T) {
 	for _, c := range []struct {
 		size   int
@@ -370,6 +372,8 @@ func TestUpgrade(t *testing.T) {
 }
 
 // TestOutCountsWhatWasSent: the part of a body that was not written to the client is not counted.
+// The machine holds a short response back until it is complete, so the test lets maxHoldBackTime
+// pass.
 func TestOutCountsWhatWasSent(t *testing.T) {
 	const head = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\nDate: d\r\n\r\n"
 	for _, c := range []struct {

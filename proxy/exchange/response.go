@@ -196,7 +196,9 @@ func (e *Env) keepGrownBuffer(o *output) {
 	}
 }
 
-// queueBody adds p to the client's output.
+// queueBody adds p to the client's output. The output consists of buf, which holds copied bytes,
+// and tail, which points into the engine's read buffer. isPrivate means that buf is the machine's
+// own buffer instead of the buffer that all machines of a worker share.
 func (m *Machine) queueBody(p []byte) {
 	if len(p) <= maxCopiedBody || m.toClient.isPrivate {
 		m.toClient.buf = append(m.toClient.buf, p...)

@@ -95,6 +95,8 @@ func (s *clientConn) readOnce(buf []byte) error {
 	n, err := s.conn.Read(buf, deadline)
 	switch {
 	case err == nil:
+		// The machine, which implements the protocol, limits resets and frames without content. The
+		// limits are per minute, or a long-lived connection would eventually reach them.
 		if now := rawconn.Now(); now.Sub(s.minuteStart) > time.Minute {
 			s.minuteStart = now
 			s.mu.Lock()

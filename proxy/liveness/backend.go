@@ -68,8 +68,8 @@ type Backend struct {
 	pruneAt int        // the length at which closed sockets are removed
 
 	// Only rounds use the remaining fields.
-	responses int64 // the last result of Activity
-	episode   episode
+	responses int64   // the last result of Activity
+	episode   episode // the evidence about the backend since its last response
 }
 
 // Add begins to watch a backend.

@@ -63,6 +63,8 @@ func TestPeerTable(t *testing.T) {
 		return proxyState{Services: []string{"s"}, Down: map[string][]string{"s": down}, Beat: beat}.Encode()
 	}
 	voters := func(now time.Duration) int { return countVotes(table.liveStates(now)).voters["s"] }
+	// update takes the states in the store and the time. Only its first call returns the state that
+	// this proxy published before its restart. Neither that state nor an invalid one is a voter.
 	own := table.update(map[string]string{"me": text(7, "x"), "old": text(1), "junk": "{"}, time.Hour)
 	if len(own.Down["s"]) != 1 || voters(time.Hour) != 1 {
 		t.Errorf("own %+v, %d voters", own, voters(time.Hour))

@@ -13,6 +13,9 @@ import (
 // goroutine waits for the response. A backend may respond before it has read the complete request
 // (RFC 9112 section 9.5). The client's goroutine remains responsible for the machine's other
 // actions and its deadline.
+//
+// The machine is the exchange.Machine of the request. Both goroutines report events to it under
+// machineMu, and the helper leaves the resulting actions in pendingActions.
 type upload struct{ done chan struct{} }
 
 // startUpload starts the helper goroutine. The caller must hold machineMu.

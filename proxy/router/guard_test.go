@@ -23,6 +23,7 @@ func requestWithPassword(client, name, password string) testRequest {
 
 // TestWrongPasswordsAreLimited: only clients that have failed must wait, and a cached password is
 // accepted even from them.
+// A client may fail 20 times at once, and then once every 3 seconds.
 func TestWrongPasswordsAreLimited(t *testing.T) {
 	const allowedFailures = 20
 	hash, err := bcrypt.GenerateFromPassword([]byte("right"), bcrypt.MinCost)

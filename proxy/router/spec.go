@@ -153,8 +153,12 @@ func (s *Spec) checkWithoutTarget(backendOptions string) error {
 
 // parseTarget sets s.Prefix or s.Servers. backendOptions apply to all listed backends. A backend
 // may have further options after its address, as in 10.0.0.5:8000;weight=3;backup.
+//
+// If the route also serves files, their directory is the default root of its FastCGI backends,
+// and linkFastCGI tells the file server which files are scripts and must not be sent.
 func (s *Spec) parseTarget(target, backendOptions string) error {
 	if strings.HasPrefix(target, "/") {
+		// A path is a key prefix, unless it looks like a Unix socket that lacks "unix:".
 		if err := upstream.CheckSocket(append([]string{target}, strings.Fields(backendOptions)...)); err != nil {
 			return err
 		}

@@ -31,7 +31,7 @@ func (s *Server) checkLoop(ctx context.Context) {
 		case <-s.checkNow:
 		case <-timer.C:
 		}
-		s.awaitSuspicion(ctx)
+		s.awaitSuspicion(ctx) // Suspect delays the next check, so that the liveness probes run first
 		s.check(ctx)
 		if ctx.Err() != nil {
 			return
@@ -103,6 +103,8 @@ func (s *Server) probe(ctx context.Context) health.Result {
 		return health.Result{Text: "L7TOUT " + liveness.Frozen.String()}
 	}
 	backend := s.Backend()
+	// While the check waits for its connection, the liveness watcher counts the backend as busy, and
+	// so watches it even if no request is waiting.
 	s.checkConnecting.Store(true)
 	s.liveness.Wake()
 	conn, err := s.dialForCheck(ctx, backend)
@@ -167,7 +169,7 @@ func (s *Server) dialForCheck(ctx context.Context, b *Backend) (net.Conn, error)
 	c, err := s.connect(ctx, s.addr, b, netip.AddrPort{}, netip.AddrPort{})
 	if err == nil && b.FastCGI && b.Check.Kind == health.CheckHTTP {
 		exact := *b
-		exact.Site.Exact = true
+		exact.Site.Exact = true // the check's path names a script, as php-fpm's ping.path requires
 		return s.wrapFastCGI(c, &exact, netip.AddrPort{}, netip.AddrPort{}), nil
 	}
 	return c, err

@@ -236,7 +236,6 @@ func (c *addressConfigs) add(device *netlink.LinkAttrs, seconds int) (added bool
 	}
 	// Each change wakes all programs that watch addresses, so once a second is enough. The kernel
 	// reports the remaining lifetime in seconds.
-	// Each change wakes all programs that watch addresses, so once a second is enough.
 	if present && seconds == addressLifetime && c.ours[0].ValidLft == addressLifetime {
 		return false, nil
 	}

@@ -70,6 +70,7 @@ func (k *Keeper) hold(ctx context.Context, a Address, observed *observedLease, o
 	before := ParseLease(old)
 	t := &tenure{Keeper: k, address: a, key: KeyPrefix + a.Addr().String(), observed: observed, stored: old, replyTime: replyTimes[0]}
 	t.recentlyHeld = observed.recentlyInUse()
+	// Run identifies this tenure in the lease, and N counts its renewals.
 	t.lease = Lease{Holder: k.cfg.Name, Run: fmt.Sprintf("%x", rand.Uint64()), Since: time.Now().Round(time.Millisecond), Why: before.Why}
 	if k.cfg.Notify != nil {
 		t.lease.NotifyError, t.lease.Notified = before.NotifyError, before.Notified
@@ -118,7 +119,7 @@ func (k *Keeper) hold(ctx context.Context, a Address, observed *observedLease, o
 			return nil
 		}
 		if to, why := t.successor(); to != "" {
-			t.lease.For = to
+			t.lease.For = to // release reserves the free lease for that machine
 			t.release(ctx, why)
 			return nil
 		}

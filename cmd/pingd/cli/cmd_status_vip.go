@@ -27,6 +27,8 @@ func (e *env) showVirtualAddresses(ctx context.Context, store *client.Client) {
 		if first == nil {
 			first = last
 		}
+		// Wait is how long a lease may stay unchanged before another machine may take it. Keep watching
+		// for that long if a holder has not renewed its lease yet.
 		wait := time.Duration(0)
 		for ip, lease := range last {
 			if lease.Holder != "" && lease.N == first[ip].N && lease.Run == first[ip].Run {

@@ -71,6 +71,8 @@ func TestNewUserMistakes(t *testing.T) {
 			t.Errorf("pingd %q shows no help: %v", typed, l.Problems)
 		}
 	}
+	// A repeated --config and the unknown variable PINGD_PORT each cause only a warning. The file
+	// ends its comment with a lone CR.
 	twice := config.Load([]string{"--config=a", "--config=b"}, config.Sources{
 		Environ:  []string{"PINGD_PORT=8080"},
 		ReadFile: func(string) ([]byte, error) { return []byte("# a comment\rrole = store\rname = s1\n"), nil },

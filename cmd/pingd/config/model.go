@@ -75,6 +75,9 @@ var allSettings = sync.OnceValue(func() *model { return newModel(&grammar{}) })
 // decode reads one flag value into target. It splits lists itself and calls decodeValue for other
 // types. An invalid value is recorded as a problem and replaced by the default, so that validation
 // does not report it a second time.
+//
+// The struct tags of a setting control this: "words" lets spaces separate the items of a list,
+// and "example" is the valid value that a hint shows.
 func (m *model) decode(ctx *kong.DecodeContext, target reflect.Value, decodeValue func(string, string, reflect.Value) (string, string)) error {
 	flag, text := ctx.Value.Name, "true"
 	// A boolean flag is true unless it has a value after "=". Every other flag has a value.
@@ -163,7 +166,7 @@ func listSep(v *kong.Value) string {
 }
 
 // normalizeCase converts the value of an enumerated setting to lower case, so that case does not
-// matter.
+// matter. The setting's tag "complete", which also serves shell completion, lists its values.
 func (m *model) normalizeCase() {
 	for _, f := range m.settings() {
 		words := strings.Split(f.Tag.Get("complete"), ",")

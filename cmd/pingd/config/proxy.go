@@ -134,6 +134,10 @@ func parseNetwork(text string) (netip.Prefix, bool) {
 	return p.Masked(), err == nil
 }
 
+// checkProxy validates all settings of the proxy role. v.invalid records an invalid value, with
+// the rule that it breaks and a valid example. v.report records a problem with a free-form hint,
+// and v.format writes a setting in the notation of the source that set it. The last arguments of
+// checkRange and checkDuration are the lowest value, the highest value and an example.
 func (v *validator) checkProxy() {
 	o := v.options
 	if !o.Starts(Proxy) {

@@ -51,7 +51,8 @@ func (p *process) addBackendAddresses(addresses []netip.Addr) error {
 	return errors.Join(errs...)
 }
 
-// keepBackendAddresses renews the addresses of --direct-backend until ctx ends.
+// keepBackendAddresses renews the addresses of --direct-backend until ctx ends. They have a
+// lifetime of a few seconds, so that the kernel removes them if pingd dies.
 func (p *process) keepBackendAddresses(ctx context.Context) error {
 	addresses := p.opts.DirectBackendAddresses()
 	failing := false // only the first of consecutive failures is logged

@@ -76,6 +76,7 @@ func (p *process) listenerAddr(flag string) string {
 // runProcess starts the roles of o and blocks until all have stopped.
 func runProcess(ctx context.Context, o config.Options, pio processIO) (err error) {
 	log := pio.log
+	// With --data-slots, several stores share one data directory, and each claims a subdirectory.
 	if o.DataSlots {
 		var done func(error) error
 		o, done, err = useSlot(o, log)
@@ -147,6 +148,8 @@ func (p *process) buildComponents(stop func()) ([]component, error) {
 	// components stop.
 	notifier := newServiceNotifier(started, p.log)
 	first := []component{{name: "supervisor", run: notifier.run}}
+	// Backends register in an older format while the cluster has an older proxy, so a process with
+	// backends follows the announcements of the proxies.
 	if p.store != nil && (p.opts.Starts(config.Counter) || p.program != nil) {
 		first = append(first, component{name: "registry", run: p.followProxies})
 	}
@@ -155,12 +158,17 @@ func (p *process) buildComponents(stop func()) ([]component, error) {
 	}
 	components = append(first, components...)
 	components = append(components, component{name: "readiness", run: readinessLog{notifier.reasons, p.log}.run})
+	// Announcements are keys under /pingd/, which a process that has only the password of
+	// applications may not use.
 	if p.store != nil && !p.opts.HasOnlyAppRights() {
 		a := &announcer{store: p.store, announcement: announcement, log: p.log}
 		components = append(components, component{name: "announcement", run: a.run})
 		if p.opts.Starts(config.Proxy) {
+			// The proxy probes the processes that have registered its backends, to tell a frozen machine
+			// from a slow application.
 			components = append(components, component{name: "owners", run: p.followOwners})
 		}
+		// A store at its memory limit accepts registrations only under the prefixes that it knows.
 		components = append(components, component{name: "registries", run: p.declareRegistries})
 	}
 	p.logStart(&announcement)
@@ -333,6 +341,7 @@ func (p *process) beginStop(cause error) {
 		p.admin.MarkStopping()
 	}
 	if errors.Is(cause, errRestart) {
+		// Let systemd hold the proxy's sockets until the next process runs.
 		p.keepSocketsForRestart()
 	}
 	p.listeners.closeSocketCopies()

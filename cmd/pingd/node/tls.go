@@ -20,6 +20,8 @@ func OpenCerts(o config.Options, log *slog.Logger) (*certs.Reloader, error) {
 		return nil, nil
 	}
 	if o.TLSCa == "" {
+		// Without --tls-ca the system's CAs are used. A container image may have none, so add a built-in
+		// list as a fallback.
 		trustPublicRoots()
 	}
 	// A subcommand is only a client, so its certificate need not be valid for a server.

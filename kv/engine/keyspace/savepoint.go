@@ -19,6 +19,9 @@ import (
 // parts with the clone. Long strings are the exception: they are changed in place, and the log
 // records the bytes that are overwritten. Rollback replays the log backwards.
 //
+// Two flags of an entry last until the savepoint ends: text.Cloned says that its value has been
+// cloned, and text.Fresh that the key has been created since the savepoint began.
+//
 // The caller holds the store's lock from Savepoint until Commit or Rollback, so no reader and no
 // snapshot sees the changes in between.
 type savepoint struct {
@@ -157,6 +160,8 @@ func (s *Store) Rollback() {
 			continue
 		}
 		d.databaseSize = p.sizes[db]
+		// User keys do not expire while the store copies a Redis server, its Source. The rollback may
+		// have undone the start or the end of such a migration.
 		switch hasSource := s.Source.State != ""; {
 		case hasSource && d.suspended == nil:
 			d.suspendExpiry()

@@ -91,6 +91,8 @@ func TestEntryVersions(t *testing.T) {
 }
 
 // The bytes that the first version wrote remain readable, and are still written.
+// An entry begins with its version, its kind, the time as a varint and 8 bytes of seed. A batch
+// continues with the number of groups and, for each group, its origin and its commands.
 func TestBytesOfFirstVersion(t *testing.T) {
 	const batch = "\x01\x01\xd0\x0f*\x00\x00\x00\x00\x00\x00\x00\x01\x02n1\x07\x03\x02\x01\x00\x01\x02\x03\x03SET\x01k\x01v"
 	const removeMember = "\x01\x03\xd0\x0f*\x00\x00\x00\x00\x00\x00\x00n3"

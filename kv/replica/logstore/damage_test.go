@@ -43,6 +43,7 @@ const smallSegment = 1 << 20
 
 // populate fills a directory with everything that a node stores: facts, term and vote,
 // a log that was truncated at both ends, and two snapshots.
+// The log ends up with the entries 31 to 95, and the snapshots end at the entries 40 and 80.
 func populate(t testing.TB, dir, kind string) {
 	t.Helper()
 	s, err := OpenSized(dir, kind, hclog.NewNullLogger(), smallSegment)
@@ -400,7 +401,7 @@ func TestTornWriteIsCleared(t *testing.T) {
 	segments, _ := filepath.Glob(filepath.Join(dir, "wal/*.wal"))
 	b, err := os.ReadFile(segments[0])
 	must(t, err)
-	end := (len(bytes.TrimRight(b, "\x00")) + 7) &^ 7
+	end := (len(bytes.TrimRight(b, "\x00")) + 7) &^ 7 // the end of the written data, rounded up to 8 bytes
 	f, err := os.OpenFile(segments[0], os.O_RDWR, 0)
 	must(t, err)
 	_, err = f.WriteAt(bytes.Repeat([]byte{1, 0, 0, 0, 9, 0, 0, 0}, 300), int64(end+600)) // a write whose first sector is missing

@@ -110,8 +110,8 @@ func (pr *Proposer) nextBatch() *batch {
 	b, proposals, size := pr.takeQueued()
 	if len(b.own) == 0 {
 		proposals = append(pr.evictionProposal(size), proposals...)
-		// Follow-up commands serve clients that are blocked on keys which a forwarded group changes.
 	}
+	// Follow-up commands serve clients that are blocked on keys which a forwarded group changes.
 	var followUps []*proposal
 	for _, g := range b.forwarded {
 		if g.followUp != nil {

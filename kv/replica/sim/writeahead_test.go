@@ -8,6 +8,9 @@ import (
 
 // A leader sends entries while its own disk is still writing them. Each scenario makes the leader
 // lose such an entry at the worst moment.
+//
+// Each script stops a disk with freezeLog, uses isolateOnly to choose which nodes receive the
+// entry, and ends with a power cut of the node whose disk lacks it.
 func TestLeaderLosesWhatItSent(t *testing.T) {
 	for name, script := range map[string]func(*world){
 		"only one follower has the entry":                 loseEntryInPowerCut,

@@ -179,6 +179,8 @@ func TestCompactedEntriesMayArriveAgain(t *testing.T) {
 	})
 }
 
+// Votes are counted by name: a second candidate at the same address gets no vote in the same
+// term, and the first candidate may ask again.
 func TestTwoCandidatesAtOneAddressGetOneVote(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := startFollower(t)
@@ -219,6 +221,8 @@ func TestUnknownCandidateNeedsLongerLog(t *testing.T) {
 }
 
 // A follower disconnects a leader whose snapshot stops arriving, but not one that is merely slow.
+// Before it delivers a snapshot, the receiver passes Raft a heartbeat that checks the sender's
+// term. The test plays Raft and accepts that heartbeat.
 func TestStalledSnapshotEndsItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		data, connection := io.Pipe()
@@ -258,6 +262,9 @@ func TestCloseRaftFromClosesOnlyThatNode(t *testing.T) {
 	})
 }
 
+// A node that has reached term 8 sends no request of term 7, the term of entriesRequest, either
+// singly or in a pipeline. recordingNetwork keeps the commit index of any request that gets
+// through.
 func TestFormerLeaderSendsNoEntries(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		leader, _, _, _ := slowFollower(t, &diskState{})

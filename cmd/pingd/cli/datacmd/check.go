@@ -73,6 +73,8 @@ func checkFile(path string, std Streams) error {
 	}
 	defer f.Close()
 	meter := newProgress(std.Err, "check")
+	// isProcessState recognizes the keys that describe the processes that ran when the backup was
+	// taken, such as the registrations of backends.
 	report, err := backup.Verify(meter.reader(io.Reader(f)), isProcessState)
 	if err != nil {
 		return fmt.Errorf("check %s: %w", path, err)

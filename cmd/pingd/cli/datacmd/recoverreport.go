@@ -10,6 +10,10 @@ import (
 	"pingd/kv/replica"
 )
 
+// This file prints the report of "pingd recover", which replays the log of a stopped node. A
+// replica.Drop says what the replay leaves out: all entries from Until on, and the single
+// entries or commands in Skip.
+
 // maxListed is how many commands a report shows one by one.
 const maxListed = 20
 

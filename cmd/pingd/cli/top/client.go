@@ -28,7 +28,7 @@ type Snapshot struct {
 	Now     api.Now
 	Past    recentSeries // the charted series of the last two minutes
 
-	tabData tabData
+	tabData tabData // fetched only while the tab that shows it is open
 }
 
 // recentSeries decodes an api.Series, in which gaps are null.

@@ -83,6 +83,7 @@ func TestSessionsEnd(t *testing.T) {
 		if w := request(here, http.MethodGet, "/logout", with(first)); w.Code != 200 || !strings.Contains(w.Body.String(), `action="/logout"`) {
 			t.Errorf("the form: %d %s", w.Code, w.Body)
 		}
+		// A page of another origin cannot log the user out.
 		for name, change := range map[string]func(*http.Request){
 			"an application at another port": func(r *http.Request) { r.Header.Set("Origin", "http://127.0.0.1:8080") },
 			"a site that hides its name":     func(r *http.Request) { r.Header.Set("Origin", "null") },

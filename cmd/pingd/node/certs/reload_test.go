@@ -86,7 +86,7 @@ func TestFilesAreReloaded(t *testing.T) {
 		if servedSerial() != first {
 			t.Error("a certificate without its new key was used")
 		}
-		servedSerial()
+		servedSerial() // a second check of the same files must not log the error again
 		if n := strings.Count(log.String(), "could not reload the certificate files"); n != 1 {
 			t.Errorf("logged %d times:\n%s", n, &log)
 		}

@@ -165,7 +165,7 @@ const udpFollows = ' '
 // and one end of its relay.
 type offeredUDP struct {
 	Name string
-	Tag  tag
+	Tag  tag // the prefix of the QUIC connection IDs that the old process has issued
 }
 
 // sendPackets sends the UDP sockets, each with one end of a new relay, which is the socket pair

@@ -46,7 +46,7 @@ func (k *keeper) run(ctx context.Context) {
 			inst.stop()
 			return
 		}
-		inst.terminate()
+		inst.terminate() // its descendants may still be running
 		ran := time.Since(inst.started)
 		var delay time.Duration
 		if ran >= stableRunTime {
@@ -99,6 +99,7 @@ func (k *keeper) replaceInstance(ctx context.Context, old *instance) (*instance,
 	case <-next.ready:
 		k.setCurrent(next)
 		if k.program.Serves {
+			// Give the proxies time to notice and check the new backend.
 			backoff.Sleep(ctx, k.app.cfg.PropagationDelay)
 		}
 		old.stop()
