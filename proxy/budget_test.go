@@ -2,8 +2,9 @@ package proxy
 
 import "testing"
 
-// divideFiles shares the file descriptors among requests (two each), idle backend connections and
-// health checks. It reduces maxConn to fit, but not below a floor of 16.
+// divideFiles shares the file descriptors among requests (two each), idle backend connections
+// (spares) and health checks. Requests get at most four fifths, and the rest is divided two to one.
+// It reduces maxConn to fit, but not below a floor of 16.
 func TestDivideFiles(t *testing.T) {
 	for _, c := range []struct {
 		files, maxConn int

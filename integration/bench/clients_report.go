@@ -34,8 +34,8 @@ type libraryRun struct {
 	stuck          bool          // the library did not resume writing within --patience
 }
 
-// finish computes the counts and times by comparing the numbers that the library received with the
-// final value of its counter.
+// finish computes the counts and times by comparing the numbers that the library received, which t
+// has recorded, with the final value of its counter.
 func (run *libraryRun) finish(t *tally, final int64) {
 	account := t.Account(final)
 	failed, _ := t.Errors()

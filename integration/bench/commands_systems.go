@@ -40,7 +40,8 @@ func (s *commandSystem) measureIdleCPU(ctx context.Context) error {
 	return err
 }
 
-// start starts both systems with the given number of nodes. It returns pingd first.
+// start starts both systems with the given number of nodes. It returns pingd first. The second
+// system is Redis or, with --beside, another pingd binary.
 func (c *commandsCommand) start(ctx context.Context, env *session, lab *procs.Lab, nodes int) ([]commandSystem, error) {
 	binary, err := env.Binary(ctx, lab)
 	if err != nil {
@@ -90,8 +91,9 @@ func startCommandRedis(ctx context.Context, lab *procs.Lab, nodes int) (s comman
 		return s, fmt.Errorf("start Redis: %w", err)
 	}
 	s = commandSystem{
-		name:     "redis",
-		leader:   func(context.Context) (string, error) { return group.Servers[0].Addr, nil },
+		name:   "redis",
+		leader: func(context.Context) (string, error) { return group.Servers[0].Addr, nil },
+		// Redis waits for one replica, which makes a majority of three nodes.
 		replicas: min(nodes-1, 1),
 	}
 	for _, r := range group.Servers {

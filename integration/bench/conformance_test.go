@@ -47,7 +47,9 @@ func startTCPRelay(t *testing.T, to string) string {
 }
 
 // A relay that forwards bytes unchanged must fail every requirement that asks a proxy to do
-// something. Otherwise the benchmark would reward proxies that do nothing.
+// something. Otherwise the benchmark would reward proxies that do nothing. probeProxy sends the
+// request of a requirement and returns an observation, which holds the bytes that the client and
+// the backend received.
 func TestRequirementsFailAPlainRelay(t *testing.T) {
 	t.Parallel()
 	b, err := newRecordingBackend(t.Context())

@@ -19,7 +19,10 @@ import (
 	"pingd/integration/testkit"
 )
 
-// httpClients returns the clients that use the proxies, and the probes.
+// httpClients returns the clients that use the proxies, and the probes. A retryable request must
+// succeed in time. An unretryable request must end in time, but may fail, because it must not run
+// twice. A probe asks a process directly on a survivor (a machine that the drill does not fail),
+// and shows whether the host of the test has stalled that process.
 func (d *drill) httpClients() []*client {
 	const (
 		plain   = "http://" + virtualIP + ":8080"

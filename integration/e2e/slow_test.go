@@ -81,7 +81,8 @@ func TestSlowClientsDoNotDelayOthers(t *testing.T) {
 }
 
 // With a low limit on open files, the proxy serves as many clients as the limit permits. The
-// operator can still reach it, and the waiting clients cost no CPU time.
+// operator can still reach it, and the waiting clients cost no CPU time. Each client is allotted
+// two descriptors, and some are reserved, so 700 are too few for the 300 clients of this test.
 func TestFewDescriptors(t *testing.T) {
 	testkit.Need(t, "nginx", "nginx-light")
 	lab := procs.ForTest(t)

@@ -18,9 +18,9 @@ type Recorder struct {
 	start time.Time
 
 	mu     sync.Mutex
-	ledger *Ledger
-	gaps   *Gaps
-	errors map[string]int64
+	ledger *Ledger          // which numbers were acknowledged
+	gaps   *Gaps            // the periods without a response
+	errors map[string]int64 // counts by text
 	failed int64
 }
 

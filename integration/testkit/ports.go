@@ -17,6 +17,7 @@ type reservation struct{ fd, port int }
 
 // reserve reserves port, or a free one if it is 0.
 func reserve(port int) (r reservation, err error) {
+	// ForkLock keeps a child process from inheriting the socket before it is marked close-on-exec.
 	syscall.ForkLock.RLock()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err == nil {

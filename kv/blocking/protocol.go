@@ -38,8 +38,8 @@ func encodeWaitRequest(pop *popCommand, waited time.Duration) []byte {
 	return fsm.AppendCommands(request, []engine.Command{cmd})
 }
 
-// decodeWaitRequest parses the part of a waitRequest after its kind. It returns a nil pop unless the
-// request holds exactly one valid pop with a token.
+// decodeWaitRequest parses the part of a waitRequest after its kind. It returns a nil pop unless
+// the request holds exactly one valid pop that is wrapped in ONCE with a token.
 func (m *Manager) decodeWaitRequest(body []byte) (pop *popCommand, waited time.Duration) {
 	millis, n := binary.Uvarint(body)
 	if n <= 0 {

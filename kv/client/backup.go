@@ -40,7 +40,9 @@ func (c *Client) Backup(ctx context.Context, stale bool) (io.ReadCloser, error) 
 		// all of backupStartTimeout.
 		ping := call{client: c, args: []any{"PING"}, idempotent: true, nodes: seeds, probe: true}
 		if !stale {
-			ping.args, ping.prefer = []any{"PINGD", "MEMBERS"}, listsLeader // prefer a node that knows the leader
+			// A node that knows the leader is preferred, because only a stale backup works without
+			// a leader.
+			ping.args, ping.prefer = []any{"PINGD", "MEMBERS"}, listsLeader
 		}
 		if winner, _ := ping.run(ctx); winner != nil {
 			seeds = moveToFront(seeds, winner.node)

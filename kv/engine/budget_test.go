@@ -139,8 +139,10 @@ func TestNestingOfCommandsIsLimited(t *testing.T) {
 	}
 }
 
-// An entry has ten copies of a command. The name of each case is the reason why the entry stops
-// running them, and want is how many run before that.
+// An entry postpones its remaining commands, which get an empty reply, once it has used a tenth of
+// the budget's steps or a quarter of its bytes, has filled the store, or has had a command exceed
+// the budget. Here an entry has ten copies of a command. The name of each case is the reason why
+// the entry stops running them, and want is how many run before that.
 func TestEntryPostponesCommandsOnceItHasUsedItsShare(t *testing.T) {
 	work := newCommand("EVAL", "for i = 1, 60000 do end return redis.call('incr', 'n')", "0")
 	for name, c := range map[string]struct {
@@ -171,7 +173,8 @@ func TestEntryPostponesCommandsOnceItHasUsedItsShare(t *testing.T) {
 	}
 }
 
-// Redis lets a script that has written exceed maxmemory without any bound. The engine has a bound.
+// Redis lets a script that has written exceed maxmemory without any bound. The engine has a bound,
+// here minOvershoot (16 MiB). Each copy adds 1 MB, so 10 copies are allowed and 100 are not.
 func TestScriptOvershootOfMemoryLimitIsBounded(t *testing.T) {
 	budget := Budget{Steps: DefaultSteps, Bytes: 1 << 30, MaxMemory: 2 << 20, Used: 1 << 20}
 	const copies = "for i = 1, ARGV[1] do redis.call('copy', 'big', i) end return 1"
@@ -223,7 +226,9 @@ func TestReadsHaveABudget(t *testing.T) {
 }
 
 // The limit for the data and the memory budget are derived from the memory of the node (the
-// capacity), unless the operator sets them.
+// capacity), unless the operator sets them. After 64 MiB for the process, the limit is 60 % of the
+// rest, and the budget of an empty store is a third of the rest, up to 2 GiB. Both are at least 16
+// MiB.
 func TestLimitsFollowTheCapacity(t *testing.T) {
 	const mib = 1 << 20
 	e := New(Options{})

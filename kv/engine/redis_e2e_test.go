@@ -226,6 +226,7 @@ func TestHashGrowsLikeRedis(t *testing.T) {
 			check("HGETALL", "h")
 		}
 	}
+	// A hash also changes its encoding when a value or a field name is longer than 64 bytes.
 	for n := 60; n < 70; n++ {
 		long := strings.Repeat("y", n)
 		check("HSET", "v"+long, "f", long)

@@ -8,7 +8,9 @@ import (
 	"pingd/kv/spec"
 )
 
-// leader admits commands and applies them, as the leader of a cluster does.
+// leader admits commands and applies them, as the leader of a cluster does. Admission replaces a
+// command with an error if the memory or the disk is too full for it. disk is the state of the
+// disks that the test pretends to have.
 type leader struct {
 	*Engine
 	t    *testing.T
@@ -91,6 +93,8 @@ func TestFullStoreAcceptsWritesOfSystemKeys(t *testing.T) {
 			l.mustAccept("DEL", key)
 		}
 		l.mustAccept("SET", "/pingd/proxy/acme/certificates/example.org", strings.Repeat("c", 8000))
+		// A proxy takes the lease of a virtual address with SwapScript, which a full store
+		// recognizes by its text.
 		l.mustAccept("ONCE", "vip-1", "5000", "EVAL", SwapScript, "1", "/pingd/vip/10.0.0.1", "", "h1")
 		if got := applyAtMillis(l.Engine, l.now, "GET", "/pingd/vip/10.0.0.1"); got != "$2\r\nh1\r\n" {
 			t.Errorf("the lease is %q", got)
@@ -219,7 +223,10 @@ func TestDeclaredRegistrationsAreNotEvicted(t *testing.T) {
 	}
 }
 
-// Leases must not expire while the log cannot be written, but other keys must.
+// Leases must not expire while full disks keep the log from being written (a stall), but other keys
+// must. A lease is a key that a running process keeps renewing, such as a registration. ReadStalled
+// serves the reads during the stall, and LeaseExtensions returns the commands that the leader
+// commits after it.
 func TestLeasesOutlastAStall(t *testing.T) {
 	const began, hour = 1000, 3_600_000
 	e := New(Options{})

@@ -175,6 +175,7 @@ options:
 				c.Fail("ERR The LIMIT argument must be >= 0.")
 				return t, 0, false
 			}
+		// Older log entries do not know the options of Redis 8.
 		case c.Level >= redis8Level && t.refs.parse(arg): // parse has recorded the option
 		default:
 			switch words := other(i); {
@@ -259,7 +260,9 @@ func (t *streamTrim) roundToBlocks(v *value.Stream, n int) int {
 	return n
 }
 
-// missingFromFirstBlock returns how many entries have been removed from the first block.
+// missingFromFirstBlock returns how many entries have been removed from the first block. Blocks are
+// counted from the first entry that was ever added, so the result is (v.Added - v.Len()) modulo
+// trimBlock.
 func missingFromFirstBlock(v *value.Stream) int {
 	return (int(v.Added%trimBlock) - v.Len()%trimBlock + trimBlock) % trimBlock
 }

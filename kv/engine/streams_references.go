@@ -41,6 +41,7 @@ func hasRedis8TrimOption(cmd *spec.Command, args [][]byte) bool {
 	for _, arg := range args[2:min(len(args), 12)] { // all other options together have fewer words
 		r := defaultReferences
 		if r.parse(arg) || isWord(arg, "IDMP") || isWord(arg, "IDMPAUTO") { // the word may also be a field name, so parse the call
+			// A scratch Call, whose error replies are discarded.
 			c := Call{Spec: cmd, Args: args, Level: redis8Level, fromSource: true}
 			var a xaddArgs
 			t, _, ok := c.parseTrim(func(i int) int {

@@ -103,7 +103,8 @@ func singleField(name string, v value) *table {
 const commandSteps = 20
 
 // command implements redis.call, which raises the error of a command, and redis.pcall, which
-// returns it.
+// returns it. r.bytes is the memory that counts against the script's budget: allocate adds to it,
+// and release sets it back to an earlier value once everything counted since then is garbage.
 func (r *Runtime) command(l *nativeCall, raise bool) []value {
 	held := r.bytes
 	args, problem := r.commandArgs(l)
@@ -118,6 +119,7 @@ func (r *Runtime) command(l *nativeCall, raise bool) []value {
 		r.allocate(cost.Bytes)
 		held = r.bytes
 		r.chargeRead(len(reply))
+		// Short strings are not counted when they are created; see smallString.
 		if len(reply) > smallString {
 			r.allocate(len(reply))
 		}

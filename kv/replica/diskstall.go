@@ -85,6 +85,7 @@ func (r *Replica) applyEntry(data []byte) (any, error) {
 
 // extendLeases commits the entries that extend all leases, without advancing log time.
 func (r *Replica) extendLeases() error {
+	// The lowest log format version, which every node can apply.
 	stamp := engine.Stamp{UnixMilli: r.engine.Now(), Level: 1}
 	if r.isNewTerm() { // the engine may lack entries of earlier terms
 		if _, err := r.commitEntry(fsm.AppendBatch(nil, stamp, 0 /* groups */)); err != nil {

@@ -28,10 +28,10 @@ func TestCompactionKeepsEntriesAfterOlderSnapshot(t *testing.T) {
 		}
 		w.writeEach("INCR n", "INCR n") // 2, 3
 		w.snapshot()
-		remove(1, 2, 1)
+		remove(1, 2, 1)                           // with only one snapshot, a replay needs all entries
 		w.writeEach("INCR n", "INCR n", "INCR n") // 4 to 6
 		w.snapshot()
-		remove(1, 5, 4)
+		remove(1, 5, 4) // the older snapshot covers only the entries up to 3
 		remove(4, 5, 4)
 		remove(4, 6, 0) // as when Raft installs a snapshot
 	})

@@ -56,6 +56,8 @@ func (b *blockedClient) Sleep(timeout time.Duration, finished func() bool) (disc
 		c.quit = true
 		return true, nil
 	}
+	// Send the invalidations of CLIENT TRACKING, which were held back until those replies had been
+	// written.
 	c.tracker.End()
 	c.updateInfo()
 
@@ -81,6 +83,8 @@ func (b *blockedClient) Sleep(timeout time.Duration, finished func() bool) (disc
 	c.waiting.Unlock()
 
 	c.srv.stats.blocked.Add(1)
+	// Check after c.waiting.end is set, because an earlier Wake had no effect. AwaitEnd returns
+	// false when the read deadline passes.
 	if !finished() && !c.closing.Load() {
 		disconnected = socket.AwaitEnd(socket.BelowTLS(c.nc))
 	}

@@ -25,7 +25,6 @@ func replyCommandInfo(w *resp.Writer, args [][]byte) {
 
 // findShownCommands returns the command for each name, with nil for unknown commands and for
 // pingd's internal commands, which COMMAND hides.
-// findShownCommands returns the command for each name, with nil for unknown and hidden commands.
 func findShownCommands(names [][]byte) []*spec.Command {
 	list := make([]*spec.Command, len(names))
 	for i, name := range names {

@@ -161,6 +161,8 @@ func TestMigrationResumesAfterDisconnects(t *testing.T) {
 		if got := srv.migration().Problem; !strings.Contains(got, `"JSON.SET", which the store does not support`) {
 			t.Error(got)
 		}
+		// Database 0 has the value from the snapshot. In database 3, n was incremented twice by
+		// first and once by cut, but not after JSON.SET.
 		client.exchange("GET n", "$1\r\n5\r\n")
 		client.exchange("SELECT 3", "+OK\r\n")
 		client.exchange("GET n", "$1\r\n3\r\n")

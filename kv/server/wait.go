@@ -158,8 +158,8 @@ func (c *conn) watchDisconnect(onDisconnect func()) (stop func()) {
 // longAgo is a read deadline in the past, which interrupts a pending read.
 var longAgo = time.Unix(1, 0)
 
-// setReadDeadline sets the read deadline, unless End has set its own deadline to interrupt the
-// reader.
+// setReadDeadline sets the read deadline. If another goroutine is closing the connection
+// (conn.End), the deadline stays in the past, so that the reader is still interrupted.
 func (c *conn) setReadDeadline(t time.Time) {
 	c.nc.SetReadDeadline(t) //nolint:errcheck // fails only if the connection is closed
 	if c.closing.Load() {

@@ -40,17 +40,17 @@ type KeyFlags uint16
 
 // The flags, in the order of COMMAND INFO. The first four are mutually exclusive.
 const (
-	RO     KeyFlags = 1 << iota // reads the value
-	RW                          // reads and changes the value
-	OW                          // overwrites the value
-	RM                          // removes the key
-	Access                      // returns or copies the contents of the value
-	Update
-	Insert
-	Delete
-	NotKey // a shard channel, which Redis Cluster routes like a key
-	Incomplete
-	VariableFlags // the flags depend on the other arguments, see Command.EachKeyFlags
+	RO            KeyFlags = 1 << iota // reads the value
+	RW                                 // reads and changes the value
+	OW                                 // overwrites the value
+	RM                                 // removes the key
+	Access                             // returns or copies the contents of the value
+	Update                             // changes data that is in the value
+	Insert                             // only adds data to the value
+	Delete                             // removes data from the value
+	NotKey                             // a shard channel, which Redis Cluster routes like a key
+	Incomplete                         // the specification may miss some keys
+	VariableFlags                      // the flags depend on the other arguments, see Command.EachKeyFlags
 )
 
 var keyFlagNames = []string{
@@ -192,6 +192,7 @@ func (c *Command) EachKeyFlags(args [][]byte, fn func(key []byte, f KeyFlags)) {
 }
 
 func (c *Command) eachKey(args [][]byte, fn func(key []byte, k *KeySpec)) {
+	// If one specification has an invalid count, the call has no keys at all.
 	for i := range c.Keys {
 		if _, _, ok := c.Keys[i].findRange(args); !ok {
 			return

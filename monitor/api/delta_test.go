@@ -132,6 +132,8 @@ func TestStreamSizeWithAThousandBackends(t *testing.T) {
 		page := pageState{}
 		first, rest := next(), 0
 		page.apply(t, first)
+		// The first message lists only a few healthy backends (greetingHealthy), and the unhealthy
+		// backend. The other backends follow in later messages.
 		if p := page["servers/h1"]; !strings.Contains(p["server-697"], "MAINT") || len(p) != greetingHealthy+1 {
 			t.Errorf("the first message has %d backends, and the unhealthy backend is %q", len(p), p["server-697"])
 		}
@@ -198,7 +200,9 @@ func TestDeltasAddUp(t *testing.T) {
 				t.Errorf("second %d: a change of state is late: %s", i, row)
 			}
 		}
-		for range 8 { // nothing changes any more, and the rotation reaches every component
+		// Nothing changes any more. Counters are sent a few at a time, so wait until all have had
+		// their turn.
+		for range 8 {
 			s.Publish(b.now, false /* withDetails */)
 			read()
 		}

@@ -248,7 +248,8 @@ func TestStatusAge(t *testing.T) {
 	}
 }
 
-// Five minutes of a process's history do not fit in one packet.
+// readHistory accepts a long response: five minutes of a process's history, with 5 KB for each
+// second.
 func TestLongHistory(t *testing.T) {
 	var lines strings.Builder
 	for i := range 300 {

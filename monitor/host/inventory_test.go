@@ -9,6 +9,7 @@ import (
 
 // The expected values in this file come from machine, the recorded /proc and /sys in
 // testdata/machine.txtar. Its method write puts the files into a temporary directory.
+
 // Only file systems on local disks are listed, and octal escapes in their paths are decoded.
 func TestMounts(t *testing.T) {
 	got := parseMounts(machine["proc/1/mountinfo"])

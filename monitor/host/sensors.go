@@ -105,7 +105,8 @@ func sanitizeName(s string) string {
 	return strings.Trim(s, "_")
 }
 
-// RecordTemperatures records the sensors.
+// RecordTemperatures records two series for each sensor: temp, in degrees Celsius, and heat, as a
+// percentage of the critical temperature.
 func RecordTemperatures(r *series.Recorder, all []Temperature) {
 	for i := range all {
 		t := &all[i]

@@ -79,6 +79,7 @@ func (c *client) joinPipeline(p *pool) bool {
 	line.waiting = append(line.waiting, c)
 	line.live++
 	line.unsent++
+	// The connection is no longer idle, so its idle timeout ends.
 	p.loop.deadlines[conn.fd] = 0
 	c.backend = conn
 	c.machine.Connected(true /* reused */)

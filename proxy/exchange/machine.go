@@ -158,7 +158,7 @@ type Machine struct {
 	stage         stage
 	response      responseState
 	afterResponse afterResponse
-	statusPrefix  statusPrefixState
+	statusPrefix  statusPrefixState // whether "HTTP/1.1 " has been sent ahead of the response
 
 	// These conditions are independent of each other and of the states above.
 	clientEOF     bool // the client has closed its sending side
@@ -383,11 +383,14 @@ func (m *Machine) forwardRequestBody(p []byte) {
 		return
 	}
 	if m.body.done {
+		// Keep the bytes after the body, which belong to the next request.
 		m.in = append(m.in[:m.headerSize+m.bodyInBuffer], p[used:]...)
 	}
 	m.body.save(p[:used])
 	m.Record.In += int64(used)
 	m.progressAt = m.env.Now
+	// p is normally written straight from the engine's read buffer. If earlier output is already in
+	// the machine's private buffer, p is appended there; see output.
 	m.toBackend.prepare(m.env.toBackend)
 	m.toBackend.tail = p[:used]
 	if m.toBackend.isPrivate {

@@ -33,6 +33,7 @@ func (e Addrs) append(dst []byte) []byte {
 
 // appendParams appends the CGI parameters, as PHP expects them, for the request r that runs the
 // script sc. r was parsed from buf. length is the length of the body, or empty if there is none.
+// sc.name is the script's path below the root, and sc.info is the rest of the request's path.
 func (s *Site) appendParams(dst []byte, r *http1.Request, buf []byte, sc script, length []byte, addrs Addrs) []byte {
 	target := r.Path(buf)
 	pathOnly, query, _ := bytes.Cut(target, []byte("?"))
@@ -89,7 +90,8 @@ func splitPort(host []byte) (name, port []byte) {
 }
 
 // originalTarget returns the path and query as the client sent them, before any rewrite by the
-// proxy.
+// proxy. The proxy passes them in a header that it adds after the client's headers. Only the last
+// occurrence counts, so a client cannot forge it.
 func originalTarget(r *http1.Request, buf, target []byte) []byte {
 	var last []byte
 	r.Each(buf, func(name, value []byte) bool {

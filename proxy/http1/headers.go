@@ -229,7 +229,7 @@ func (h *headerSection) noteHeader(id headerID, value []byte) *Error {
 		}
 	case nameDate:
 		h.hasDate = true
-	case nameLookalike:
+	case nameLookalike: // Content_Length or Transfer_Encoding, which a backend might take for the real header
 		if !h.response {
 			return errLookalike
 		}

@@ -29,7 +29,7 @@ func (m *machine) Headers(s *streamState, end bool) {
 		h.kind, h.flags = frameContinuation, 0
 	}
 	m.enc.Reset()
-	m.creditFrame()
+	m.creditFrame() // a useful frame allows the peer some more frames without content
 	m.noteSent(s, end)
 }
 
@@ -55,7 +55,7 @@ func (m *machine) Data(s *streamState, p []byte, end bool) int {
 		if n >= minCreditedFrame || sent == len(p) {
 			// A client that opens its window byte by byte gets no credit for the small
 			// frames that it causes (CVE-2019-9511).
-			m.creditFrame() // allows the peer some more frames without content
+			m.creditFrame()
 		}
 		if last {
 			m.noteSent(s, true /* end */)
@@ -97,7 +97,7 @@ func (m *machine) growWindow(s *streamState) int64 {
 	more := min(s.consumed, httpconv.MaxWindowGrowth-m.grown)
 	s.grown += more
 	m.grown += more
-	m.Discard(int(more))
+	m.Discard(int(more)) // the connection's window grows by the same amount
 	return more
 }
 

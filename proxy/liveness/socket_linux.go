@@ -104,7 +104,8 @@ func (s *kernelSocket) setKeepAlive(urgent bool) {
 
 // reset connects the socket to AF_UNSPEC. Linux then sends a reset, fails reads and writes with
 // ECONNRESET and wakes pollers, but keeps the descriptor for its user to close. Unlike after
-// shutdown, a truncated response cannot be mistaken for a complete one.
+// shutdown, a truncated response cannot be mistaken for a complete one. A socket with unread data
+// is left alone, because the reset would discard that data.
 func (s *kernelSocket) reset() {
 	_ = s.raw.Control(func(fd uintptr) {
 		if unread, err := unix.IoctlGetInt(int(fd), unix.SIOCINQ); err == nil && unread > 0 {

@@ -180,6 +180,8 @@ func TestPanicEndsOneConnection(t *testing.T) {
 			t.Errorf("logged %d times, or without the stack:\n%s", n, &log)
 		}
 		synctest.Wait()
+		// Only the bystander is still connected, and its two teapots are the only responses (Own[4]
+		// counts 4xx).
 		if s := cfg.Gate.Stats(); s.Connections != 1 || s.Accepted != 6 || s.Own[4] != 2 {
 			t.Errorf("the gate counts %+v", s)
 		}

@@ -80,6 +80,10 @@ func onGone(conn net.Conn, do func()) {
 // request uses the slot of the connection, and each additional request takes its own. Only one
 // request of the connection waits at the Gate at a time, so a client with many requests gets no
 // advantage over other clients.
+//
+// The connection and each additional request also need a slot of cfg.HTTP2, a second gate that
+// exists because they use much more memory than HTTP/1. A gate's Cancel frees a slot. Leave does
+// the same for a slot that was counted with CountRequest.
 type streamSlots struct {
 	engine        *Engine
 	connSlot      chan struct{} // capacity 1; holds a token while no request uses the connection's slot

@@ -90,9 +90,9 @@ type Set struct {
 	list               atomic.Pointer[membership] // current members, for Pickers
 	queueLen           atomic.Int64               // len(waiters), plus requests that are about to be queued
 	needsGeneralEngine atomic.Bool                // a member cannot be used by an event loop
-	outage             outage
-	connectReports     chan connectReport
-	rampStarted        chan struct{} // signals that a slow start is in progress
+	outage             outage                     // since when no backend has been up; see Config.Hold
+	connectReports     chan connectReport         // outcomes of connection attempts, which Run processes
+	rampStarted        chan struct{}              // signals that a slow start is in progress
 	onChange           []func()
 
 	retired           []*http2.Pool // HTTP/2 pools of removed backends
@@ -146,6 +146,8 @@ func (s *Set) Run(ctx context.Context) {
 			ramping.Reset(rampTick)
 		case <-ramping.C:
 			s.mu.Lock()
+			// publish gives the Pickers the current weights, and signals rampStarted again while a
+			// slow start lasts.
 			s.publish()
 			s.mu.Unlock()
 		case <-tick.C:

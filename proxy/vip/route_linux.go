@@ -77,7 +77,9 @@ func hasDefaultRoute(index, family int) bool {
 }
 
 // configuredRoutes returns the IPv4 routes through an interface that do not depend on the virtual
-// address, in an order in which they can be added: gateways need the routes to their networks.
+// address, in an order in which they can be added: gateways need the routes to their networks. The
+// kernel deletes these routes with the last IPv4 address of the interface, so they are saved before
+// the virtual address is removed.
 func configuredRoutes(index int, virtual netip.Addr) []netlink.Route {
 	filter := &netlink.Route{LinkIndex: index, Table: unix.RT_TABLE_UNSPEC}
 	routes, _ := netlink.RouteListFiltered(netlink.FAMILY_V4, filter, netlink.RT_FILTER_OIF|netlink.RT_FILTER_TABLE)

@@ -234,7 +234,8 @@ func summarizeBackends(name string, rows []proxyadmin.BackendRow) string {
 	return line
 }
 
-// runWith prints the status of the store, and returns an error if the store cannot serve.
+// runWith prints the status of the store, and returns an error if the store cannot serve. It is
+// separate from Run so that tests can pass a fake cluster.
 func (c *statusCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin) error {
 	raw, err := cluster.Status(ctx)
 	if err != nil {

@@ -33,9 +33,11 @@ func (m *model) readEnvironment(environ []string) (values, secrets map[string]st
 	}
 	for _, kv := range environ {
 		variable, value, _ := strings.Cut(kv, "=")
+		// A variable such as HOST_PROC only fills a gap: the PINGD_ variable for the same flag
+		// wins, whichever comes first.
 		if flag, ok := monitorVariables[variable]; ok && value != "" && values[flag] == "" {
 			values[flag] = value
-			m.given[flag] = Source{Kind: FromEnv, Name: variable}
+			m.given[flag] = Source{Kind: FromEnv, Name: variable} // for error messages
 		}
 		flag, known := byVariable[variable]
 		switch {

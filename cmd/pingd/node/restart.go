@@ -8,7 +8,7 @@ import (
 )
 
 // settleTimeout is how long a proxy that takes over after a restart may wait for its list of
-// backends and their health checks.
+// backends and their health checks before it serves (proxy.Config.Settle).
 const settleTimeout = 10 * time.Second
 
 // runHotRestart plays both parts of a hot restart. As the new process, it stops the previous
@@ -23,6 +23,8 @@ func (p *process) runHotRestart(ctx context.Context, started []role, stop func()
 			}
 		}
 	}
+	// awaitSuccessor first stops the previous process. It then offers the listeners at the path in
+	// --proxy-handover, and returns true once a successor serves.
 	if ctx.Err() == nil && p.listeners.awaitSuccessor(ctx, p.opts.ProxyHandover, p.log) {
 		p.log.Info("another process has taken over; stopping")
 		close(p.takenOver)
@@ -45,6 +47,7 @@ func (p *process) runAdmin(ctx context.Context) error {
 		}
 	}()
 	err := p.admin.Run(serving)
+	// After a takeover, keep running until the rest of the process has stopped.
 	if err == nil {
 		<-ctx.Done()
 	}

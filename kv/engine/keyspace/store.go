@@ -19,11 +19,11 @@ type Store struct {
 	sync.RWMutex
 	state
 	maxTokens int
-	removed   removals
-	epoch     uint32    // incremented by each snapshot
+	removed   removals  // the versions at which keys were removed, for WATCH
+	epoch     uint32    // incremented by each snapshot; see unshare
 	snap      *Snapshot // the newest open snapshot, or nil
-	savepoint savepoint
-	allocated int64 // see Allocated
+	savepoint savepoint // the undo log of the running script or transaction
+	allocated int64     // see Allocated
 }
 
 // state is everything that replicas must agree on.
@@ -88,6 +88,7 @@ func (s *Store) insert(db uint8, ent *Entry) {
 // snapshot and for a savepoint, and gives it a new version.
 func (s *Store) Touch(db uint8, ent *Entry) {
 	s.databases[db].saveForSnapshots(ent, s.snap)
+	// An entry with a later version has already been recorded, or was created after the savepoint.
 	if s.savepoint.active && ent.Version <= s.savepoint.version {
 		s.recordEntry(db, ent)
 	}
@@ -141,9 +142,11 @@ func (s *Store) Own(db uint8, ent *Entry) value.Value {
 // of a large bitmap.
 func (s *Store) OwnText(ent *Entry) *value.Text { return s.unshare(ent).(*value.Text) }
 
-// unshare clones the value if a running snapshot may refer to it, or if it shares memory with the key.
+// unshare clones the value if a running snapshot may refer to it, or if it shares memory with the
+// key. ent.text.Mark is the epoch in which the value was last created, cloned or replaced. If that
+// is the current epoch, the value is newer than every snapshot.
 func (s *Store) unshare(ent *Entry) value.Value {
-	mayBeInSnapshot := ent.text.Mark != s.epoch && s.snap != nil // not cloned or replaced since the latest snapshot
+	mayBeInSnapshot := ent.text.Mark != s.epoch && s.snap != nil
 	if ent.isInline() || mayBeInSnapshot {
 		s.clone(ent)
 	}

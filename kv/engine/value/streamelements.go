@@ -63,6 +63,7 @@ func (v *Stream) EachElement(fn func(a, b []byte) bool) {
 			}
 		}
 		g.EachPending(StreamID{}, func(p Pending) bool {
+			// A released entry has no consumer; see addPending.
 			if p.Released() {
 				setNumbers(p.ID.MS, p.ID.Seq, uint64(p.Delivered-firstRelease), p.Deliveries)
 				more = emit(rdb.StreamReleased, g.Name)
@@ -174,8 +175,10 @@ func (v *Stream) addEntry(id []byte, d *Decoder) bool {
 	return true
 }
 
-// addPending adds a pending entry. If kind is rdb.StreamReleased, the entry has no consumer, and
-// its delivery time is only its position in the order of release.
+// addPending adds a pending entry. If kind is rdb.StreamReleased, XNACK has released the entry: it
+// has no consumer, and its delivery time is only its position in the order of release. In memory,
+// that position is added to firstRelease, a large negative number, so that released entries sort
+// before all others.
 func (v *Stream) addPending(kind byte, names, d *Decoder) bool {
 	g := v.ensureGroup(names)
 	var c *StreamConsumer

@@ -93,8 +93,9 @@ func (c *Checker) prepare(ctx context.Context, q request) error {
 	return nil
 }
 
-// EmptyBatch must be called after each batch without commands has been applied, and before the
-// next entry is. If the batch is the marker that this node waits for, hashing begins.
+// EmptyBatch must be called after each batch without commands has been applied, and before the next
+// entry is. A marker is such a batch whose random seed is the number of a round. If the batch is
+// the marker that this node waits for, hashing begins.
 func (c *Checker) EmptyBatch(index, seed uint64) {
 	c.mu.Lock()
 	r := c.round
@@ -107,6 +108,8 @@ func (c *Checker) EmptyBatch(index, seed uint64) {
 		return
 	}
 	data := c.cfg.Freeze()
+	// Spawn fails if the node is stopping. hashData must still run, to release the data and close
+	// r.idle.
 	if !c.cfg.Spawn(func() { c.hashData(r, data) }) {
 		r.stop.Store(true)
 		c.hashData(r, data) // returns at its first pause

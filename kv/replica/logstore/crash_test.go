@@ -180,10 +180,13 @@ func TestSegmentSealedInCrash(t *testing.T) {
 	w, err := OpenSegments(dir, fs.New(), index, 64<<10, hclog.NewNullLogger())
 	must(t, err)
 	must(t, w.StoreLogs(entries(1, 5, "x")))
+	// Entry 6 is larger than a segment, so it seals the first one, but the index cannot record
+	// that.
 	index.broken = true
 	must(t, w.StoreLogs(entries(6, 6, strings.Repeat("x", 70_000))))
 	must(t, w.Close())
 	index.broken = false
+	// Restart twice. Each time, the log must accept an entry and return all entries.
 	for range 2 {
 		w, err = OpenSegments(dir, fs.New(), index, 64<<10, hclog.NewNullLogger())
 		must(t, err)

@@ -22,9 +22,9 @@ type writeMonitor struct {
 
 // The kinds of durable writes.
 const (
-	logWrite = iota
-	stableWrite
-	factWrite
+	logWrite    = iota // log entries
+	stableWrite        // Raft's term or vote
+	factWrite          // a fact: a small named value that pingd keeps in the data directory
 )
 
 func newWriteMonitor(dir string) *writeMonitor {

@@ -63,7 +63,9 @@ type ProcessProgress struct {
 }
 
 // InstanceHistory records how far the processes of one data directory have got. It is the basis for
-// granting clearance.
+// granting clearance: a new process whose directory is older than this history was restored from a
+// copy, and must not take part in Raft. The instance identifies the directory, and an incarnation
+// identifies one process.
 type InstanceHistory struct {
 	Instance string          `json:"instance"`
 	Last     ProcessProgress `json:"last"`   // the latest process
@@ -263,6 +265,7 @@ func (p *Prober) probeAll(ctx context.Context, unanswered map[raft.ServerAddress
 		p.conns[name] = conn
 		p.mu.Unlock()
 		since, asked := unanswered[s.Address]
+		// Restart the timer if the member has responded since it was started.
 		if !asked || (ok && last.At.After(since)) {
 			unanswered[s.Address] = time.Now()
 		} else if time.Since(since) > deadConnAfter {

@@ -131,6 +131,8 @@ func TestReadWindow(t *testing.T) {
 	if w.maxProposals() != 4 || !w.allows([]*frame{inFlight}, 4) || w.allows([]*frame{inFlight, inFlight}, 1) {
 		t.Errorf("after a reply of 4 MiB: maxProposals = %d, want 4", w.maxProposals())
 	}
+	// The replies to a single proposal were too large, so one proposal now fills the window. The
+	// last two frames do not count: one has not been sent, and the other has no reads.
 	w.shrink(1)
 	if w.maxProposals() != 1 || w.allows([]*frame{inFlight}, 1) || !w.allows([]*frame{{read: true, proposals: proposals}, {inFlight: true}}, 1) {
 		t.Errorf("after replies that did not fit: maxProposals = %d, want 1", w.maxProposals())

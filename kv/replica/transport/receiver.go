@@ -48,6 +48,8 @@ func (r *receiver) deliver(rpc raft.RPC) {
 	}
 	switch req := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
+		// hashicorp/raft would commit up to the end of this node's log, even entries that the
+		// request has not verified.
 		limitCommitToRequest(req)
 		r.skipCompactedEntries(req)
 	case *raft.RequestVoteRequest:

@@ -29,7 +29,9 @@ type Backup struct {
 	Stale  bool   `name:"stale" help:"Use the data of whichever node responds, even if the cluster has no leader."`
 }
 
-// Write writes a backup of the cluster.
+// Write writes a backup of the cluster. The file has all keys, but the number of keys that Write
+// prints leaves out those that only describe running processes, such as the registrations of
+// backends (isProcessState).
 func (b *Backup) Write(ctx context.Context, c *client.Client, std Streams) (err error) {
 	out, err := createOutFile(b.File, std.Out)
 	if err != nil {

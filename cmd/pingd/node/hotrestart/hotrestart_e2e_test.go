@@ -109,6 +109,7 @@ func TestFailedTakeover(t *testing.T) {
 		}
 		i.Close()
 	}
+	// A client that speaks another protocol must not end the offer either.
 	other, err := net.Dial("unix", path)
 	if err != nil {
 		t.Fatal(err)
@@ -159,7 +160,8 @@ func TestNothingToTakeOver(t *testing.T) {
 	}
 }
 
-// Another program listens at the path.
+// Take fails if another program listens at the path. This program sends the name of a listener, but
+// no file descriptor.
 func TestForeignSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	ln, err := net.Listen("unix", path)

@@ -83,7 +83,8 @@ func (a *Application) start(ctx context.Context, p *Program, number int) (*insta
 }
 
 // runProcess starts the process, reports the result on started, and waits for the process to exit.
-// It stays on one thread; see lockThread.
+// It stays on one thread, because Linux sends the parent-death signal as soon as the thread that
+// started a process exits.
 func (i *instance) runProcess(started chan<- error) {
 	lockThread()
 	if err := timerslack.WithDefault(i.cmd.Start); err != nil {
@@ -120,6 +121,7 @@ func (i *instance) registerWhenReady(ctx context.Context) {
 	close(i.ready)
 	addr := net.JoinHostPort(i.app.cfg.Host, strconv.Itoa(i.port))
 	i.app.cfg.Log.Info("a program is serving", "copy", i.name, "addr", addr, "after", time.Since(i.started).Round(time.Millisecond))
+	// The registration outlives ctx, so that stop decides when it ends.
 	ctx, i.unregister = context.WithCancel(context.WithoutCancel(ctx))
 	i.registered.Go(func() {
 		for ctx.Err() == nil {
