@@ -19,6 +19,7 @@ import (
 
 // Most tests run an endpoint for threeNodes, a healthy cluster whose leader is at 10.0.0.1:6379 and
 // has the master name "master". Expected replies are RESP with a space for each CRLF (see oneLine).
+
 // sendCommands sends inline commands and returns their replies. It finds the end of the replies
 // with a final PING, or by the end of the connection.
 func sendCommands(t *testing.T, conn net.Conn, lines ...string) string {

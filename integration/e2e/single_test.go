@@ -35,7 +35,7 @@ func TestSingleProcessKeepsVisits(t *testing.T) {
 	}
 	awaitBody(t, url, "3")
 
-	// An acknowledged visit survives a kill as well.
+	// An acknowledged visit survives a kill as well. Restart kills a process that is still running.
 	if err := p.Restart(testkit.Context(t)); err != nil {
 		t.Fatal(err)
 	}

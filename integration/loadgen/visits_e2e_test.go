@@ -54,7 +54,9 @@ func runVisits(t *testing.T, url string) (*Recorder, uint64) {
 	return rec, answered
 }
 
-// With a correct counter, every visit is acknowledged and none is lost or unclaimed.
+// With a correct counter, every visit is acknowledged and none is lost or unclaimed. Account
+// compares the numbers that clients received with the counter's final value. A number is unclaimed
+// if the counter issued it and no client received it.
 func TestVisitsOfACorrectCounter(t *testing.T) {
 	url := startCounter(t, writeNumber)
 	rec, answered := runVisits(t, url)

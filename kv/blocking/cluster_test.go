@@ -180,6 +180,8 @@ func (n *node) Do(ctx context.Context, cmds []engine.Command, out *engine.Replie
 }
 
 // AskLeader delivers a request and its response, each after a delay, unless the link fails first.
+// hooks.Asked and hooks.FollowUp are the functions that the leader's Manager has registered with
+// SetServer.
 func (n *node) AskLeader(request []byte, then func([]byte, error)) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

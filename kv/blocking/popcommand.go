@@ -23,9 +23,9 @@ type popCommand struct {
 	timeout time.Duration // 0 means none
 
 	// Manager.mu protects the remaining fields until the waiter is done.
-	once         [][]byte // the words "ONCE token ms", or nil
-	token        tokenState
-	unknownSince time.Time // when the outcome of an attempt became unknown; zero if all are known
+	once         [][]byte   // the words "ONCE token ms", or nil
+	token        tokenState // who chose the token in once, and whether the log may hold a reply for it
+	unknownSince time.Time  // when the outcome of an attempt became unknown; zero if all are known
 }
 
 // isPop reports whether args are a call of a blocking command on lists or sorted sets, with a valid
@@ -37,7 +37,9 @@ func isPop(cmd *spec.Command, args [][]byte) bool {
 	return cmd.Group == spec.GroupList || cmd.Group == spec.GroupSortedSet
 }
 
-// parsePop parses a pop, with or without ONCE, that has passed syntaxChecker.check.
+// parsePop parses a pop, with or without ONCE, that has passed syntaxChecker.check. A token that
+// comes with the command is unchecked: the client may be retrying, so the log may already hold a
+// reply for it.
 func parsePop(cmd engine.Command) *popCommand {
 	p := &popCommand{db: cmd.DB, proto: cmd.Proto, client: cmd.Client, rights: cmd.Rights}
 	if once := cmd.ResolveOnce(); once != nil {

@@ -72,6 +72,9 @@ func (w *waiter) inFlight() bool { return w.state == stateRunning || w.state == 
 func (w *waiter) idle() bool { return w.state == stateQueued || w.state == stateDue }
 
 // setState performs a transition. All changes of state go through it. The caller holds m.mu.
+//
+// m.numPops lets writes skip the lock while no pop waits on this node. A pop that waits at the
+// leader counts in m.numAtLeader instead.
 func (m *Manager) setState(w *waiter, to state) {
 	from := w.state
 	if m.onTransition != nil {

@@ -12,6 +12,10 @@ import (
 // TestReplies checks exact replies in RESP2 and RESP3. Each row runs on an empty engine at the time
 // 1000 ms. A | separates commands, and only the reply to the last command is checked. An empty
 // resp3 means the same as resp2.
+//
+// Besides ONCE, two commands are pingd's own. PINGD.VERSION key returns the version that WATCH
+// compares. ONCEINCR key ms token... increments the key once for each new token, and returns the
+// number of each token.
 func TestReplies(t *testing.T) {
 	// A stream with three entries, of which the first two are pending for a consumer.
 	const setup = "XADD s 1 f v|XADD s 2 f v|XADD s 3 f v|XGROUP CREATE s g 0|XREADGROUP GROUP g a COUNT 2 STREAMS s >|"

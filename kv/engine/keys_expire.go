@@ -80,7 +80,9 @@ func (cond expireCondition) allows(old, at int64) bool {
 	return true
 }
 
-// expireKey implements EXPIRE key time [NX|XX|GT|LT] and its variants.
+// expireKey implements EXPIRE key time [NX|XX|GT|LT] and its variants. A time in the past deletes
+// the key. c.Touch must precede every change of an entry: it gives the key a new version, and
+// preserves the old state for snapshots and rollbacks.
 func expireKey(c *Call, unit expireUnit) {
 	cond, ok := parseExpireCondition(c)
 	if !ok {

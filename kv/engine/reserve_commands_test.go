@@ -9,6 +9,10 @@ import (
 
 // A full store keeps a reserve for commands that do nothing but assign strings to system keys. Each
 // row has a database, a command, and whether assignedPairs recognizes it as such a command.
+//
+// Commands such as APPEND do not qualify, because the size of their result depends on the stored
+// value. SwapScript renews the lease of a virtual address, and is recognized by its exact text. It
+// is the only command that qualifies inside ONCE, because ONCE stores a reply as well.
 func TestAssignedPairsOfSystemKeys(t *testing.T) {
 	const backend, lease = "/app/servers/a", "/pingd/vip/10.0.0.1"
 	for _, tt := range []struct {

@@ -30,14 +30,16 @@ type cell struct {
 // other keys in insertion order. The order of iteration thus depends only on the operations on the
 // table, and is the same on every replica.
 type table struct {
-	list         []value         // the list part; its last value is never nil
-	items        []item          // the hash part
-	index        map[value]int32 // positions in items; nil while there are few
-	live         int             // number of items that are not removed
-	first        int             // all items before this position are removed
-	meta         *table
-	readOnly     bool
-	libraryState bool // a library's functions share it; readOnly is then set only to detect changes
+	list     []value         // the list part; its last value is never nil
+	items    []item          // the hash part
+	index    map[value]int32 // positions in items; nil while there are few
+	live     int             // number of items that are not removed
+	first    int             // all items before this position are removed
+	meta     *table
+	readOnly bool
+	// libraryState marks a table that the functions of a library (FUNCTION LOAD) share. Such a
+	// table is writable. It has readOnly set only so that Runtime.checkReadOnly notices its first change.
+	libraryState bool
 }
 
 // item is a key and its value. A removed key stays with a nil value, because a traversal may

@@ -29,7 +29,8 @@ const (
 	// delivery and the delivery count.
 	StreamPending = 'p'
 
-	// The remaining kinds occur only in a NewerStream. The last two follow the groups.
+	// The remaining kinds occur only in a NewerStream, which is a stream as Redis writes it since
+	// 8.6. The last two follow the groups.
 
 	// StreamReleased is a pending entry that belongs to no consumer (XNACK). a has the group. b
 	// has the ID, the entry's position among the released entries, and the delivery count.

@@ -57,7 +57,8 @@ func (r *Replica) whileLeaderIs(ctx context.Context, name string) (context.Conte
 }
 
 // logLeader logs each change of leader and measures the time without a leader. That time starts at
-// the last contact with the old leader, because clients have been waiting since then.
+// the last contact with the old leader, because clients have been waiting since then. A new leader
+// also counts a failover, unless its term began with a leadership transfer (Status.TransferTerm).
 func (r *Replica) logLeader(ctx context.Context) {
 	last := ""
 	var lost time.Time

@@ -99,6 +99,8 @@ func checkLinearizable(t *testing.T, c *cluster) {
 			}
 		})
 	}
+	// The faults take turns: the leader is cut off, the leader is killed and restarted, a follower
+	// is cut off, and the leadership is transferred.
 	for i := range testkit.Cases(4, 40) {
 		time.Sleep(200 * time.Millisecond)
 		switch victim := c.leader(); i % 4 {

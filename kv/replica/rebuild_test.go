@@ -133,6 +133,8 @@ func TestDivergedNodeWaitsOutOfService(t *testing.T) {
 		good.compare(bad, consistency.Consistent)
 		bad.diverge("INCRBY", "balance", "100")
 		good.compare(bad, consistency.Diverged)
+		// 100 MiB is too little for a rebuild. The message rounds the missing space up to a
+		// multiple of 64 MiB.
 		bad.awaitObstacle("free 64 MiB")
 
 		checkOutOfService := func() {
@@ -211,6 +213,7 @@ func TestObstaclesToRebuild(t *testing.T) {
 			})
 		}
 		now := time.Now()
+		// Of these three earlier rebuilds, only two are within rebuildWindow, which is an hour.
 		awaitObstacle("", now.Add(-2*rebuildWindow), now, now)
 		awaitObstacle("3 times within an hour", now, now, now)
 		gone.stop()

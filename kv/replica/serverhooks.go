@@ -77,7 +77,8 @@ func (r *Replica) handleQuestion(ctx context.Context, from transport.Sender, pay
 }
 
 // followUpFor returns the commands that this node's Redis server adds after a forwarded group, or
-// nil.
+// nil. If there are fewer replies than commands, the remaining commands were postponed, and they
+// run before the server gets the replies.
 func (r *Replica) followUpFor(forwarded []engine.Command) *proposer.FollowUp {
 	h := r.serverHooks.Load()
 	if h == nil {

@@ -30,6 +30,9 @@ func (c *conn) replicaOf(args [][]byte) {
 //	PINGD FOLLOW                       reports the status of the migration as JSON
 //	PINGD FOLLOW url [REPLACE] [SKIP]  starts a migration
 //	PINGD FOLLOW SWITCH                makes the cluster take over from the source
+//
+// REPLACE starts even if the cluster has keys, which are deleted. SKIP leaves out the keys and
+// commands that the store does not support.
 func (c *conn) pingdFollow(args [][]byte) {
 	if len(args) == 2 {
 		status, _ := migrate.ReadStatus(c.srv.cfg.Store.Engine())

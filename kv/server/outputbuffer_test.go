@@ -47,7 +47,7 @@ func newRecordingBuffer(limit settings.Limit, send func([]byte) error) *recordin
 }
 
 // Messages (add) and replies (Write) are sent in the order of the calls, and messages after finish
-// are dropped.
+// are dropped. A message that is added as a push has its leading * changed to the > of RESP3.
 func TestOutputBufferOrder(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		o := newRecordingBuffer(settings.Limit{}, nil)

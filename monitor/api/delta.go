@@ -70,7 +70,7 @@ type deltaState struct {
 
 // deltaPublisher publishes the delta stream. The mutex guards all fields after it.
 type deltaPublisher struct {
-	hub hub
+	hub hub // broadcasts a message to all viewers, which are the open pages
 
 	mu         sync.Mutex
 	base       cluster.State     // the state that the pages already have
@@ -228,7 +228,9 @@ func (d *deltaBuilder) addCluster(old, next *cluster.State) {
 }
 
 // addComponents adds the components of one list whose health has changed or whose turn it is, and
-// records the components that are gone.
+// records the components that are gone. A component that is only due is left out if its encoding is
+// the same as when it was last sent. series.Find looks up a component by name, and tries the index
+// i first.
 func addComponents[T any](d *deltaBuilder, list string, old, next []T, kind *componentKind[T]) {
 	unhealthy := 0
 	for i := range next {

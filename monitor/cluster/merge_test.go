@@ -17,6 +17,7 @@ func init() {
 
 // In these tests, healthy(i) is the state i seconds after t0 of a cluster with the nodes h1 to h3
 // and the stores s1 (the leader) to s3, which have all applied entry 100.
+
 // Merge keeps a missing store as dead for a day, computes the lag, and remembers when the leader
 // was lost.
 func TestMerge(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 // A store refuses writes when its memory or its disk is full. Store.Refuses then holds the error
 // that clients get. This file tracks such refusals across polls and describes them.
+
 // lacksMemory reports whether the store refuses writes because of its memory limit, not its disk.
 func (s *Store) lacksMemory() bool { return strings.HasPrefix(s.Refuses, "OOM ") }
 

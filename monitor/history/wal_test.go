@@ -129,6 +129,8 @@ func TestLog(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "head-x.log"), nil, 0o640); err != nil {
 		t.Fatal(err)
 	}
+	// The three hours are 0, 3600 and the hour of sampleBlock. The file with the invalid name is
+	// ignored.
 	if hours, err := l.hours(); err != nil || len(hours) != 3 {
 		t.Errorf("hours %v, %v", hours, err)
 	}

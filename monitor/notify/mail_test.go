@@ -128,7 +128,7 @@ func speakSMTP(conn net.Conn, startTLS *tls.Config, mails chan<- receivedMail) {
 	}
 }
 
-// mailChannels returns the channels of cfg, on the network of the test.
+// mailChannels returns the channels of cfg, one for each recipient, on the network of the test.
 func mailChannels(t *testing.T, cfg MailConfig) []Channel {
 	if testkit.Simulated(t) {
 		cfg.Dial = testkit.Dialer(t).DialContext

@@ -79,7 +79,9 @@ func ParseHeaderCopies(v string) (all []HeaderCopy, err error) {
 
 var errAuthServer = &http1.Error{Status: 502, Reason: "no valid response from the auth server"}
 
-// admit asks the auth server whether the request may proceed. If it may not, p holds the response.
+// admit asks the auth server whether the request may proceed. If it may not, p holds the response:
+// p.Own for an error of the proxy, or p.File for the auth server's response, which is sent like a
+// file in memory.
 func (a *authServer) admit(q *exchange.Query, p *exchange.Plan) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), authTimeout)
 	defer cancel()

@@ -321,6 +321,7 @@ func testEventsPassAtOnce(t *testing.T, eng engine) {
 		}
 		for range 5 {
 			size := len("data: xxx\n")
+			// Without a Content-Length, the client receives each event as a chunk.
 			if !strings.Contains(framed, "Length") {
 				size += len("a\r\n\r\n")
 			}

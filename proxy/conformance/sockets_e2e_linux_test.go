@@ -20,7 +20,12 @@ import (
 	"pingd/proxy/upstream"
 )
 
-// The tests in this file need event loops, or the state of a socket that the proxy gets from the kernel without reading.
+// The tests in this file need event loops, or the state of a socket that the proxy gets from the
+// kernel without reading.
+//
+// eng.start(t, change, backends...) starts the proxy with an engine, such as goroutines, loops or
+// secure (with TLS). hello is a 200 response with the body "hello", and e.records receives the
+// record of each request that has ended.
 
 // listenWithoutAccepting returns the address of a listener whose backlog holds one connection, and a function
 // that reports whether the backlog is full. The kernel then neither completes nor refuses further connections.
@@ -92,6 +97,9 @@ func testStaleConnection(t *testing.T, eng engine) {
 		}
 		p.readBody(5)
 		<-e.records // the connection has been returned to the pool before
+		// An event loop closes the dead connection by itself. The other engine checks an idle
+		// connection only in TakeIdle, so the test takes the connection and puts it back until
+		// TakeIdle discards it.
 		testkit.Eventually(t, "the closed connection to be noticed", func() bool {
 			if eng != goroutines {
 				return e.set.Servers()[0].View().Idle == 0

@@ -22,7 +22,8 @@ func (l *loop) listen() {
 	}
 }
 
-// watchListener registers one listener.
+// watchListener registers one listener. Every loop watches every listener, and the flag exclusive
+// (EPOLLEXCLUSIVE) keeps a new connection from waking all of them.
 func (l *loop) watchListener(fd int32) {
 	l.add(fd, nil, nil) // neither a client nor a backend
 	l.setDeadline(fd, 0)

@@ -19,7 +19,8 @@ import (
 )
 
 // pipeliningBackend is a backend that asks for pipelined requests and responds to each with its
-// path.
+// path. A backend asks for them with the header Pingd-Pipelining in its response to the health
+// check.
 type pipeliningBackend struct {
 	addr            string
 	waitFor         atomic.Int64 // it sends no response until this many requests have arrived on a connection

@@ -55,7 +55,10 @@ func (m *Machine) trimSentPrefix(at int) {
 	m.toClient.buf = append(m.toClient.buf[:at], m.toClient.buf[at+len(statusLinePrefix):]...)
 }
 
-// betweenChunks reports whether the next thing that the client will receive is a chunk size.
+// betweenChunks reports whether the next thing that the client will receive is a chunk size. A
+// client of HTTP/1.0 (unframed) gets no chunks. The proxy frames a body itself if it compresses the
+// body, or if the backend ends the body by closing the connection. Otherwise it forwards the
+// backend's own chunks, if there are any.
 func (w *responseBody) betweenChunks() bool {
 	switch {
 	case w.unframed:

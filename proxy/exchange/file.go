@@ -27,6 +27,8 @@ type File struct {
 func (m *Machine) serveFile() {
 	env, file := m.env, &m.File
 	env.Config.Gate.CountOwnResponse(file.Status)
+	// The connection cannot be kept if a part of the request body is unread. It is also closed
+	// during a shutdown, and while other clients wait for a slot.
 	closing := !m.body.done || !m.req.KeepAlive() || env.Stopping || env.Config.Gate.Crowded()
 	m.afterResponse = lingerIf(closing)
 	m.Record.Status, m.Record.End = file.Status, EndOK

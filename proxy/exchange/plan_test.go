@@ -236,7 +236,7 @@ func TestAnnotatedResponses(t *testing.T) {
 	}
 }
 
-// TestRecordOfFailedAttempts: the first failed attempts are kept, the others only counted.
+// TestRecordOfFailedAttempts: the first four failed attempts are kept, the others only counted.
 func TestRecordOfFailedAttempts(t *testing.T) {
 	var r Record
 	for i := range 6 {
@@ -264,7 +264,8 @@ func TestTrustedAndProxyProtocolNetworks(t *testing.T) {
 	}
 }
 
-// TestRetryPause: the pause is between half the connect timeout and all of it, and at most a quarter of a second.
+// TestRetryPause: the pause is between half the connect timeout and all of it, and at most a
+// quarter of a second. least and most replace the random number with its extremes.
 func TestRetryPause(t *testing.T) {
 	most := func(n int64) int64 { return n - 1 }
 	least := func(int64) int64 { return 0 }

@@ -10,6 +10,11 @@ import (
 // payload p. A returned error ends the connection; an error that affects only one stream resets
 // that stream instead. A stream is "idle" until it is opened. Masking with maxStreamID or maxWindow
 // clears the reserved top bit of a 32-bit value.
+//
+// A stream's gotFinal is set once the headers of the request or of the final response have arrived,
+// so any later header block holds trailers. m.resets and CountReset count the resets that the peer
+// causes, to detect abuse. Consume gives bytes back to the receive windows of a stream and of the
+// connection, and Discard only to the window of the connection.
 
 // Payload sizes that section 6 prescribes.
 const (

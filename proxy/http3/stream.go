@@ -50,7 +50,8 @@ type stream struct {
 	bodyReceived  int64
 	inputEnded    bool // in contains the end of the request
 
-	// The response.
+	// The response. out parses the HTTP/1.1 text that Write receives into headers, data and the
+	// end.
 	out        httpconv.Reader
 	pending    []byte      // HEADERS frames and DATA frame headers that must be sent next
 	dataLeft   int         // bytes that remain to be sent of the current DATA frame

@@ -17,7 +17,8 @@ import (
 )
 
 // requestState is the state of a client with a request in progress. It is pooled, so that idle
-// connections need little memory.
+// connections need little memory. A client embeds it, so these fields appear below as c.machine,
+// c.slot and so on.
 type requestState struct {
 	machine exchange.Machine
 	env     exchange.Env
@@ -284,7 +285,8 @@ func (c *client) writeClient() bool {
 	return false
 }
 
-// concat returns a and b as one slice, so that they leave in one packet.
+// concat returns a and b as one slice, so that they leave in one packet. The machine returns its
+// output for either side in two such parts.
 func (c *client) concat(a, b []byte) []byte {
 	switch {
 	case len(b) == 0:

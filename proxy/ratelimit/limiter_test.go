@@ -15,6 +15,11 @@ func init() {
 	_ = flag.Set("rapid.seed", "1") // every run draws the same cases, unless the command line sets the flag
 }
 
+// Take(client, now) counts a request, and returns 0 if it is allowed or else the time to wait.
+// Proxies share a limit through reports: at intervals of drainEvery, Drain returns the busy clients
+// of one proxy, and Charge counts their requests at the other proxies. A client is busy if it uses
+// half of that proxy's share of the rate.
+
 const drainEvery = 250 * time.Millisecond
 
 // client returns the nth client of the network 10.0.0.0/8.

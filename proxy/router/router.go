@@ -175,7 +175,9 @@ func (r *Router) Route(q *exchange.Query, p *exchange.Plan) {
 	}
 }
 
-// route performs the steps listed in the package comment.
+// route performs the steps listed in the package comment. It leaves one of four results in p: the
+// backends (Set), a response of the proxy's own (Own), a static file (File), or the request to move
+// from an event loop to the general engine (SwitchEngine).
 func (r *Router) route(q *exchange.Query, p *exchange.Plan) {
 	p.Rules = r.global.unconditional
 	path := q.Request.Path(q.Buf)

@@ -55,7 +55,9 @@ func TestSeal(t *testing.T) {
 	}
 }
 
-// Without a secret, nothing is sealed, but unencrypted values from earlier versions can be read.
+// Without a secret, nothing is sealed, but unencrypted values from earlier versions can be read:
+// always by OpenAny, and by Open only if there is no secret. Secrets.Own, which only one process
+// knows, encrypts if there is no cluster secret.
 func TestNothingPrivateInTheClear(t *testing.T) {
 	noSecret := newTestBox(t, "certificates")
 	if text, err := noSecret.Seal([]byte("private")); !errors.Is(err, ErrNoSecret) || text != "" || !strings.Contains(err.Error(), "--secret-file=") {

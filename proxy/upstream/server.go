@@ -18,6 +18,11 @@ import (
 
 // Server is a backend at run time: a member of a Set, with its health, counters and idle
 // connections. It is safe for concurrent use.
+//
+// Each request in flight holds one of the backend's slots, whose number Backend.MaxConn limits.
+// Each idle connection counts against Config.Spares, the limit for all backends of the proxy. The
+// effective health state combines this proxy's own checks (machine) with the results of the other
+// proxies (votes).
 type Server struct {
 	Counters
 

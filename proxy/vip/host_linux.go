@@ -223,7 +223,9 @@ func (addr *hostAddress) arm(configs *addressConfigs) error {
 	return nil
 }
 
-// BeginRenewal implements Network.
+// BeginRenewal implements Network. It precedes the request to the store, whose reply may take up to
+// within. The ticket that it draws tells the kernel when the renewed lease will end, and Activate
+// later lets the address answer only for the rest of that time.
 func (h *Host) BeginRenewal(a Address, within time.Duration) error {
 	addr := h.addresses[a]
 	configs, err := h.inspectAddresses(addr)

@@ -15,7 +15,7 @@ import (
 
 // In a cloud, ARP cannot move an address. There the Keeper calls Config.Notify (--vip-notify) when
 // it takes or releases an address, which tells the cloud's API where to send the packets.
-//
+
 // cloudMachine is a machine whose Notify calls a simulated API.
 type cloudMachine struct {
 	*machine
@@ -80,7 +80,7 @@ func (m *cloudMachine) wantCalls(want ...string) {
 var errAPI = errors.New("exit status 1\noutput: token=secret")
 
 // A failing call is retried with growing pauses, and the lease shows the failure until a call
-// succeeds.
+// succeeds. The pause doubles from half a second up to 15 s (maxNotifyPause).
 func TestNotifyIsRetriedUntilItSucceeds(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		sim := newSimulation(t, 1 /* seed */)

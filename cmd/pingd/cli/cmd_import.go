@@ -30,6 +30,7 @@ func (c *importCmd) Run(_ context.Context, e *env) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w\nhint: docs/migration.md lists the equivalent settings for other programs", c.File, err)
 	}
+	// Text is set for a compose file, which contains its settings and is not a file for --config.
 	if result.Text == "" {
 		fmt.Fprintf(e.out, "# Settings of pingd for this configuration of %s. Use them with --config=FILE.\n", result.Kind)
 	}

@@ -70,6 +70,7 @@ func TestOfferedValuesAreValid(t *testing.T) {
 				continue
 			}
 			args := []string{"--" + f.Name + "=" + w, "--name=n"}
+			// Some values are valid only together with other flags.
 			switch f.Name {
 			case "role":
 				args = append(args, "--join=h1")

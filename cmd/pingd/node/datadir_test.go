@@ -11,7 +11,7 @@ import (
 // With --data-slots, several store nodes share one data directory. Each process locks a numbered
 // subdirectory, its slot, and is named after it. The node in the first slot is the founder, which
 // starts the cluster that the other nodes join.
-//
+
 // claim claims the lowest free slot in dir, as a starting process does.
 func claim(t *testing.T, dir string) *dataSlot {
 	t.Helper()

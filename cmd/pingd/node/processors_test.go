@@ -8,6 +8,9 @@ import (
 // A procsTuner sets GOMAXPROCS to 1 (a single P, in the terms of the Go scheduler) while the load
 // is light, because that saves CPU time. It returns to Go's default as soon as one P is not enough,
 // and then waits longer before it tries a single P again.
+//
+// The first attempt comes after one second of light load (minProbeDelay). A failed attempt doubles
+// that delay, so the second attempt comes after two seconds.
 func TestProcsTuner(t *testing.T) {
 	const step = 100 * time.Millisecond
 	// Under the usual, light load, the threads run half of the time and wait for a CPU a quarter of the

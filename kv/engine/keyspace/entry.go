@@ -53,7 +53,8 @@ func (ent *Entry) setBytes(name, b []byte) {
 	ent.text.B = buf[:len(b)]
 }
 
-// set sets the key and the value. The entry takes ownership of val.
+// set sets the key and the value. The entry takes ownership of val. A short string is stored
+// inline, unless it is Grown, which means that a command such as APPEND modifies it in place.
 func (ent *Entry) set(name []byte, val value.Value) {
 	if t, ok := val.(*value.Text); ok && !t.Grown && len(t.B) <= maxInlineString {
 		ent.setBytes(name, t.B)

@@ -93,7 +93,8 @@ func checkList(t *rapid.T, v *List, m []string) {
 }
 
 // TestListAgainstModel inserts, sets, deletes and clones at random. Clones must be independent of
-// each other.
+// each other. The model of a list is a slice. The larger counts exceed the 128 elements of a chunk,
+// and multiplying by the prime 7919 scatters the positions.
 func TestListAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		lists, models := []*List{NewList()}, [][]string{nil}

@@ -75,6 +75,9 @@ func (c *listChunk) eachBack(i int, fn func([]byte) bool) bool {
 // List is a Redis list, stored as chunks of elements in a tree that is indexed by position. It is
 // safe for concurrent reading. Slices that it returns or passes to callbacks are valid until the
 // list changes.
+//
+// The tree counts positions in elements, not in chunks. chunks.Find(i) returns the chunk that holds
+// element i, and the position of that chunk's first element (the variable first).
 type List struct {
 	chunks ranktree.Tree[*listChunk]
 	owner  *owner

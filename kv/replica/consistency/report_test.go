@@ -13,7 +13,9 @@ func init() {
 }
 
 // TestJudgeAgainstModel draws clusters and hashes, and compares judge with a model that counts the
-// nodes that agree with each node.
+// nodes that agree with each node. An empty hash stands for a node without a result. A node agrees
+// if all hashes are equal or its hash has a majority of the voters. Otherwise it differs if another
+// hash has a majority, and is undecided if there is another hash but no majority.
 func TestJudgeAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var report Report

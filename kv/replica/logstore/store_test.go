@@ -136,6 +136,8 @@ func TestPermissionErrorHasHint(t *testing.T) {
 	}
 }
 
+// A fact, which is a named value about the node, and the random ID of the directory (Instance)
+// survive a restart.
 func TestFactsAndInstance(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, WAL)
@@ -163,7 +165,7 @@ type brokenLog struct{ raft.LogStore }
 func (brokenLog) StoreLogs([]*raft.Log) error { return errors.New("input/output error") }
 
 // A failed write is reported on Store.Failed, and counts neither as a sync nor as growth of the
-// log.
+// log. Only the first write counts: three entries of three bytes each, such as "x 1".
 func TestFailedWriteIsReported(t *testing.T) {
 	s := open(t, t.TempDir(), WAL)
 	defer s.Close()

@@ -44,6 +44,10 @@ func (m *Manager) Admit(ctx context.Context, q JoinRequest) (JoinResponse, error
 
 // applyJoinRequest makes the changes to Raft's configuration and to the log that a request needs.
 // After an error, the node may ask again.
+//
+// q.Rejoin means that the node was a member before, and must not be admitted as a new one. If the
+// cluster no longer has that member, the response says that the node was removed. An empty response
+// means success.
 func (m *Manager) applyJoinRequest(ctx context.Context, q JoinRequest) (JoinResponse, error) {
 	// A new leader may not have applied its complete log yet. With outdated records, it would
 	// mistake a member that has rejoined for a different node with the same name.

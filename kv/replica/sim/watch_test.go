@@ -19,8 +19,8 @@ type watcher struct {
 	applied map[uint64]appliedEntry // by log index, the entry that was applied first
 	digests map[uint64]uint64       // digests of the data, by log index
 	stamps  map[uint64]int64
-	last    uint64
-	level   uint8 // the highest log format version among the entries
+	last    uint64 // the highest log index that any node has applied
+	level   uint8  // the highest log format version among the entries
 }
 
 // appliedEntry identifies an entry by its term and the hash of its data. by is the node that

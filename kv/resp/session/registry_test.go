@@ -174,6 +174,8 @@ func TestUnauthenticatedConnectionsAreReplaced(t *testing.T) {
 			t.Fatal("not added below the limit")
 		}
 	}
+	// The first of the three logs in, so the next two connections displace the second and the
+	// third.
 	s.Keep(others[0].info.ID)
 	for i, replaceable := range []bool{true, false} {
 		if added, displaced := add(replaceable); !added || !displaced || s.Count() != 4 {

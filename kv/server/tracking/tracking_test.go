@@ -68,7 +68,8 @@ func (nd *node) run(id int64, line string) string {
 	return strings.TrimSuffix(string(w.Out), "\r\n")
 }
 
-// read runs a command that reads keys.
+// read runs a command that reads keys, with the calls that the server makes. Begin records the keys
+// and holds back invalidations, and End sends them once the reply has been written.
 func (nd *node) read(id int64, keys ...string) {
 	tracker := nd.trackers[id]
 	if !tracker.Tracks() {

@@ -128,6 +128,7 @@ func TestFollow(t *testing.T) {
 		_ = screen.PostEvent(tcell.NewEventResize(120, 12))
 		waitForText(t, screen, "✓ Healthy")
 		waitForText(t, screen, "q quit")
+		// A slash begins a filter, which ignores case and hides all other lines. Escape ends it.
 		for _, r := range "/FOLLOWER" {
 			screen.InjectKey(tcell.KeyRune, r, tcell.ModNone)
 		}
@@ -142,6 +143,7 @@ func TestFollow(t *testing.T) {
 		waitForText(t, screen, "NODE")
 		screen.InjectKey(tcell.KeyRune, 's', tcell.ModNone)
 		waitForText(t, screen, "sorted by CPU")
+		// Tab visits each tab in turn. The list has one text that each tab must show.
 		for tab, want := range []string{"p99 ", "responds 200", "GET /broken", "KEYS *", "IOWAIT", "nothing is wrong", "h2: disk is slow"} {
 			if tab > 0 {
 				screen.InjectKey(tcell.KeyTab, 0, tcell.ModNone)
@@ -149,6 +151,7 @@ func TestFollow(t *testing.T) {
 			waitForText(t, screen, want)
 			waitForText(t, screen, "["+tabs[tab].name+"]")
 		}
+		// Enter shows lines in full, and a digit selects a tab by its number.
 		waitForText(t, screen, "Enter full lines")
 		screen.InjectKey(tcell.KeyEnter, 0, tcell.ModNone)
 		waitForText(t, screen, "long: the end")
@@ -159,6 +162,8 @@ func TestFollow(t *testing.T) {
 		waitForText(t, screen, "0 ms first byte")
 		screen.InjectKey(tcell.KeyRune, '1', tcell.ModNone)
 		waitForText(t, screen, "p99 ")
+		// The event of the failure is at the end of the page. The verdict stays in the first line
+		// while the rest scrolls.
 		demoCluster.SetDead("h3", true)
 		waitForText(t, screen, "! h3 is down, visits go on")
 		for range 200 {
