@@ -9,6 +9,10 @@ import (
 
 // TestAllowsRetry checks the decision of the retry policy for each kind of failure, method and
 // backend. Each row ends in keyed, connectOnly and the expected decision.
+//
+// The policy allows two retries after failed connects, two after resets (both set by Connects), and
+// one replay after the backend has died. bodyAvailable means that the request body can still be
+// sent again.
 func TestAllowsRetry(t *testing.T) {
 	p := RetryPolicy{Connects: 2, Replays: 1}
 	for _, c := range []struct {

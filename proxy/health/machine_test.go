@@ -8,7 +8,8 @@ import (
 
 // TestScenarios compares the states after each event. In events, p is a passed check, f a failed
 // check, r a failed connection and c a successful connection. States are given by their first
-// letter.
+// letter: New, Up, Down and Refusing. By default a backend falls after 5 failed checks, rises after
+// 2 passed checks, and is Refusing after 3 failed connections.
 func TestScenarios(t *testing.T) {
 	for _, c := range []struct{ name, events, states string }{
 		{"nothing before the first pass", "ffff p", "NNNN U"},

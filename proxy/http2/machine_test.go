@@ -69,7 +69,8 @@ func newRecordedServer() (*recorder, *machine) {
 }
 
 // serverAfterPreface is newRecordedServer after the client's preface and settings, with the output
-// discarded.
+// discarded. Swap(nil) takes a machine's output, so these tests call it to play a peer that reads
+// everything.
 func serverAfterPreface() (*recorder, *machine) {
 	w, m := newRecordedServer()
 	must(m.Receive(prefaceAndSettings()))
@@ -319,8 +320,11 @@ func TestLimits(t *testing.T) {
 	})
 }
 
-// TestFloods sends frames that cost the client little, until the server ends the
-// connection. Output is read at once: it is the work that must be bounded here, not memory.
+// TestFloods sends frames that cost the client little, until the server ends the connection. Output
+// is read at once: it is the work that must be bounded here, not memory.
+//
+// A client may send overheadAllowance frames without content in a minute, and overheadCredit more
+// for each useful frame, such as the HEADERS of an upload.
 func TestFloods(t *testing.T) {
 	request := func(id uint32) []byte { return frame(frameHeaders, endHeadersAndStream, id, get) }
 	upload := func(id uint32) []byte {

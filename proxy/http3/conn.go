@@ -22,6 +22,10 @@ const keepAlivePeriod = 20 * time.Second
 
 // QUICConfig returns the QUIC configuration for connections that are passed to Serve. admit is
 // called for each new client, and refuses it by returning an error.
+//
+// With RequireStreamCreditRelease, a stream counts towards the limit on streams until
+// ReleaseStreamCredit is called, which happens when its handler has returned. A client therefore
+// cannot start more handlers by canceling its requests.
 func QUICConfig(idle time.Duration, admit func() error) *quic.Config {
 	c := &quic.Config{
 		// With these windows, a stalled upload occupies no more memory than it would over HTTP/2.

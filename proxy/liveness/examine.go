@@ -50,6 +50,10 @@ type observation struct {
 
 // examine performs one round for the backend. It reports whether the backend needs the next round
 // too.
+//
+// Other goroutines pass two signals to the round. Backend.Alert sets b.alerted if the backend's
+// machine may have failed. Backend.Reached sets b.reached when a new connection, such as a health
+// check, has been established.
 func (b *Backend) examine() bool {
 	evidence := &b.episode
 	busy, responses := b.cfg.Activity()
@@ -163,7 +167,12 @@ func (b *Backend) prolongSilence(seen observation) {
 	}
 }
 
-// conclude sets the verdict that the evidence supports, and resets connections accordingly.
+// conclude sets the verdict that the evidence supports, and resets connections accordingly. busy
+// says whether anything is waiting for the backend.
+//
+// All established connections are reset if the backend is Lost, or if it is Frozen and there is an
+// alternative to it. If it is only Unreachable, the connections that it has accepted stay open.
+// Attempts to connect are aborted only if there is an alternative.
 func (b *Backend) conclude(busy bool) {
 	evidence, now, delay := &b.episode, b.watcher.now, b.networkDelay()
 	missed := evidence.probes.count(func(p sentProbe) bool { return now-p.sent > delay })

@@ -83,7 +83,8 @@ func (c *client) handshake(secure *tls.Config) bool {
 }
 
 // tryOffload offers a client to the event loops after its handshake, and reports whether they have
-// taken it over.
+// taken it over. If the loops decline, the client is added to this engine again. The grace period
+// of a shutdown (c.cutoff) may have ended in the meantime, in which case the client is aborted.
 func (c *client) tryOffload() bool {
 	e := c.engine
 	tlsConn, ok := c.conn.Conn.(*tls.Conn)

@@ -36,7 +36,8 @@ func (r *Router) disguisesProtectedRoute(s *Service, target []byte, q *exchange.
 }
 
 // needsNormalizing reports whether normalizePath might change the path. It avoids allocations for
-// ordinary paths.
+// ordinary paths. It need not look for a backslash, because package http1 refuses a path that
+// contains one unless it is percent-encoded.
 func needsNormalizing(target []byte) bool {
 	for i, c := range target {
 		emptyOrDotSegment := c == '/' && i+1 < len(target) && (target[i+1] == '/' || target[i+1] == '.')

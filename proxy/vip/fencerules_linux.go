@@ -14,15 +14,19 @@ import (
 )
 
 // This file builds the nftables rules of a fence. They drop the packets of a virtual address while
-// the set "fenced" has an element and the set "held" has none. Elements expire by themselves, and the
-// process renews them by sending control packets, which the chain "control" executes:
+// the set "fenced" has an element and the set "held" has none. Elements expire by themselves, and
+// the process renews them by sending control packets, which the chain "control" executes:
 //
 //	commandArm, commandArmLong   fill "fenced"
 //	commandDrawTicket            put a ticket, a random address, into the sets "left-N"; it stays in each
 //	                             while at least N milliseconds of the lease are left
 //	commandGrant                 fill "held" for the longest time N whose set still has the ticket
 //
+// The values of N are grantTimes. A lease lasts for heldTime plus the time that it allows for the
+// store's reply, so commandDrawTicket has one variant for each of replyTimes.
+//
 // A rule is written as a list of statements, such as equal, in and drop at the end of this file.
+
 // Names of the sets of a fence. The names of the ticket sets come from ticketSet.
 const (
 	fencedSet = "fenced"
