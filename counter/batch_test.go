@@ -28,7 +28,8 @@ func newTestVisit(token string, timeout time.Duration) *channelVisitor {
 	return w
 }
 
-// All visits that wait during a call go into the next one.
+// All visits that wait during a call go into the next one. memoryStore stands in for the store, and
+// runs its function before at the start of each call.
 func TestWaitingVisitsShareACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var inFlight, maxInFlight atomic.Int32

@@ -46,7 +46,8 @@ func (r *fakeRegistrar) Register(ctx context.Context) error {
 	return nil
 }
 
-// Visits that arrive until the proxies have removed the counter succeed.
+// Visits that arrive until the proxies have removed the counter succeed. sendGet returns a response
+// as text such as "200 1": the status, the body, and "close" if the connection ends.
 func TestStopFailsNoVisit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reg, p := newFakeRegistrar(), newPipeListener()

@@ -254,6 +254,8 @@ func (n *Node) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			n.replica.PrepareStop(ctx)
 			stopServer()
+			// Stranded means that no command can be committed any more, as when all nodes are
+			// stopping.
 			n.replica.AwaitStranded(replicaCtx)
 			stopReplica()
 		case <-serverCtx.Done():

@@ -49,7 +49,8 @@ func commonFields(name, host string, port int, id, flags string, contact, sdown,
 // never is the down time of an instance that is up.
 const never = time.Duration(-1)
 
-// masterFields describes the master.
+// masterFields describes the master, which is the last known leader. While there is no leader, it
+// is flagged as down.
 func (s state) masterFields(name string, cfg settings, now time.Time) []field {
 	m := s.master
 	flags, sdown := "master", never

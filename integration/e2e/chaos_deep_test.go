@@ -117,7 +117,7 @@ func (c *chaos) check() {
 	defer c.mu.Unlock()
 	keys := slices.Concat(c.expired, c.expiring)
 	for _, k := range keys {
-		report("expiring key "+k.name, k.Check(20*time.Millisecond, expiresWithin))
+		report("expiring key "+k.name, k.Check(20*time.Millisecond /* clock difference */, expiresWithin))
 	}
 	ops, undecided := 0, 0
 	for key, h := range c.registers {

@@ -70,7 +70,8 @@ func (c *queueClient) ask(command ...string) (r respclient.Reply, sent bool, err
 	return r, true, nil
 }
 
-// push pushes unique elements. Each is its own ONCE token, so a retry cannot push it twice.
+// push pushes unique elements. "ONCE token ms command" runs the command at most once per token
+// within that time. Each element is its own token, so a retry cannot push it twice.
 func (c *queueClient) push(list string) {
 	for c.pushing.Load() {
 		c.sequence++
@@ -106,6 +107,8 @@ func (c *queueClient) pop() {
 	}
 }
 
+// popOnce pops with ONCE. It keeps a token until it has received an element, so a retry returns an
+// element whose reply was lost.
 func (c *queueClient) popOnce() {
 	for c.popping.Load() {
 		c.sequence++

@@ -243,6 +243,8 @@ func (c *call) nextNode(nodes []*node) (next *node, due time.Time) {
 	if c.latest == nil {
 		return next, due
 	}
+	// The latest attempt gets a head start before the next one begins: a short time to connect or,
+	// once it has sent the command, a time for the reply that grows with the store's usual latency.
 	delay := c.client.connectDelay()
 	if c.latest.sent.Load() {
 		delay = c.client.replyDelay()

@@ -98,7 +98,7 @@ func (s *subscription) listenAt(ctx context.Context, n *node, dialTimeout time.D
 	if err != nil {
 		return false, err
 	}
-	n.pool.detach()
+	n.pool.detach() // the subscription keeps the connection, which never returns to the pool
 	defer cn.close()
 	stop := context.AfterFunc(ctx, func() { _ = cn.raw.Close() })
 	defer stop()
@@ -116,7 +116,7 @@ func (s *subscription) listenAt(ctx context.Context, n *node, dialTimeout time.D
 	n.markHealthy()
 	s.report(event{connected: true})
 	checking, stopChecking := context.WithCancel(ctx)
-	cutOff := n.nextCutOff()
+	cutOff := n.nextCutOff() // closed when checkCutOff finds that n has lost its leader
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		s.keepChecking(checking, n, sub, cutOff)

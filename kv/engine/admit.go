@@ -11,7 +11,8 @@ import (
 const OutOfMemory = "OOM command not allowed when used memory > 'maxmemory'."
 
 // DiskPolicy says which writes the disks have space for. Under every policy, writes of system keys
-// may still use the reserve (see the type reserve).
+// may still use the reserve, a small allowance for growth that the leader keeps for them (see the
+// type reserve).
 type DiskPolicy uint8
 
 const (
@@ -166,7 +167,9 @@ func (g *admissionCheck) diskAllows(c *Command) bool {
 		isPop := inner != nil && inner.Is(spec.Blocking) && inner.Writes() && !inner.Is(spec.DenyOOM)
 		return (isPop && g.disk.Policy == NoGrowth) || g.engine.knowsToken(dedup.Hash(onceNamespace, once.Token))
 	case g.disk.Policy == NoGrowth:
-		// A plain assignment that gets here did not fit in the reserve.
+		// A command that only sets keys to strings (assignedPairs) gets here if it did not fit in
+		// the reserve. Renaming or moving a system key (leavesReserve) would refund its charge
+		// although the key still takes space.
 		return !cmd.Is(spec.DenyOOM) && assignedPairs(c) == nil && !g.engine.leavesReserve(c.DB, cmd, c.Args)
 	case g.disk.Policy == OnlyDeletes && cmd.Is(spec.DeletesKeys):
 		return true

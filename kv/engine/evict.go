@@ -61,6 +61,8 @@ func (e *Engine) Evictions(now int64, entrySize int, seed uint64) []Command {
 		need -= ent.Size()
 		cmds = append(cmds, evictionCommand(db, ent.Name(), ent.Version))
 	}
+	// If nothing can be evicted, and no expired key is about to free memory, a store over its limit
+	// refuses writes (see RefusesGrowth).
 	e.memory.nothingToEvict.Store(len(cmds) == 0 && !ev.sawExpired)
 	return cmds
 }

@@ -42,7 +42,9 @@ func (c *Call) expireFields(ent *keyspace.Entry, limit int) (n int) {
 }
 
 // withoutExpiredFields returns a hash entry without its expired fields, or nil if all of them have
-// expired. A write removes the fields, whereas a read only hides them.
+// expired. A write removes the fields, whereas a read only hides them. So does a write during a
+// migration, when the source decides what expires. The removal runs without ACL checks (unguarded),
+// because the client may only be permitted to read the key.
 func (c *Call) withoutExpiredFields(ent *keyspace.Entry) *keyspace.Entry {
 	if !c.Writes || c.Store.ExpirySuspended(ent) {
 		return ent.WithoutExpiredFields(c.Now)

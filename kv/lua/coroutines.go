@@ -115,6 +115,8 @@ func (r *Runtime) resume(t *thread, args []value) ([]value, *luaError) {
 			t.result, t.failure = r.catch(func() []value { return r.invoke(t.fn, t.resumeArgs, nil) })
 		})
 	}
+	// The coroutine has its own chain of call frames. Save the caller's innermost frame, r.top, and
+	// restore it when the coroutine yields or ends.
 	top := r.top
 	t.resumeArgs = args
 	t.active = true
@@ -138,7 +140,7 @@ func (r *Runtime) resume(t *thread, args []value) ([]value, *luaError) {
 }
 
 // chargeTransfer counts n values that are passed to or from a coroutine, which may keep them until
-// the script ends.
+// the script ends. It charges steps for every transfer, but memory only for the largest one.
 func (r *Runtime) chargeTransfer(t *thread, n int) {
 	r.chargeExtra(20 + n/4)
 	if n > t.maxValues {

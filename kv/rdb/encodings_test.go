@@ -70,7 +70,13 @@ func TestOldAndNewEncodings(t *testing.T) {
 		[]byte{2}, []byte{0}, []byte{0}, []byte{0x81, 'v'}, []byte{4},
 		[]byte{1}, []byte{1}, []byte{0}, []byte{1}, []byte{0x81, 'g'}, []byte{0x81, 'w'}, []byte{6})
 	// stream returns the start of a stream with one group and one consumer. extra is the number of
-	// metadata fields that Redis 7.0 added, or 0 for the older format.
+	// metadata fields that Redis 7.0 added, or 0 for the older format. The bytes are, in order:
+	//
+	//   - the number of nodes, and the node's first ID and listpack;
+	//   - the stream's length (3), its last ID (9-0) and the extra fields;
+	//   - the number of groups, and the group's name, last ID and, since 7.0, read counter;
+	//   - the number of pending entries, and the entry's ID, delivery time and delivery count;
+	//   - the number of consumers, and the consumer's name and the time when it was last seen.
 	stream := func(extra int) []byte {
 		b := append([]byte{1}, encodeString(strings.Repeat("\x00", 16))...)
 		b = append(append(b, encodeString(string(node))...), 3, 9, 0)
@@ -88,6 +94,7 @@ func TestOldAndNewEncodings(t *testing.T) {
 		b = append(b, make([]byte, 8)...)
 		return b
 	}
+	// pending is the consumer's list of pending IDs, which follows the result of stream.
 	pending := append([]byte{1}, make([]byte, 16)...)
 	streamText := func(state, read string) string {
 		names := "\x05group\x08consumer"

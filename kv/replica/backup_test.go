@@ -127,6 +127,8 @@ func TestBackupKeepsTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer slowBackup.Close()
+		// Write several times minTrailing, the number of entries that a compaction would leave, and
+		// take backups in between.
 		for i := range testkit.Cases(4*minTrailing, 2*nearlyCaughtUp) {
 			leader.mustDo("SET", "k", fmt.Sprint(i))
 			if i%(2*minTrailing) == 0 {

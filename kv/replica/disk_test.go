@@ -368,7 +368,9 @@ func TestExpiredKeyStaysGoneAfterAFullDisk(t *testing.T) {
 	})
 }
 
-// The time in which the process was paused must not count as the duration of a write.
+// The time in which the process was paused must not count as the duration of a write. after(d)
+// samples the timer d after the previous sample. Samples are normally watchInterval apart, so a gap
+// of a minute stands for a pause. Setting began starts a new write.
 func TestWriteTimer(t *testing.T) {
 	var w writeTimer
 	now := time.Now()

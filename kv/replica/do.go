@@ -31,6 +31,9 @@ func (r *Replica) do(ctx context.Context, cmds []engine.Command, out *engine.Rep
 	if first < 0 {
 		return r.read(ctx, cmds, out)
 	}
+	// Admission chooses the log format version (level), and on the leader checks memory and disk
+	// space. It may replace commands with error replies, or postpone commands by leaving them off
+	// the end.
 	a, err := r.admitWrite(ctx, cmds, fromDo)
 	if err != nil {
 		return err

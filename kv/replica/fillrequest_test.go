@@ -45,6 +45,7 @@ func TestFillRequest(t *testing.T) {
 		if got, want := fill(term-1, requestEntries), first+requestEntries-1; got != want {
 			t.Errorf("a request of a former term ends at %d, want %d", got, want)
 		}
+		// Two of these four entries fill a request, so the last two must be left out.
 		for range 4 {
 			nd.mustDo("SET", "k", strings.Repeat("x", requestBytes/2))
 		}

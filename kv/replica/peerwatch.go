@@ -13,7 +13,7 @@ import (
 // it sends the heartbeats and steps down when a majority of the voters is silent.
 type peerWatch struct {
 	r               *Replica
-	detector        failureDetector
+	detector        failureDetector // decides when silence is a failure; its timeout grows on a busy machine
 	target          watchTarget
 	targetSince     time.Duration // Config.Clock when target last changed
 	confirmedAt     atomic.Int64  // Config.Clock at the start of the last poll that a majority confirmed

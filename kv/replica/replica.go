@@ -36,13 +36,13 @@ type Replica struct {
 	prober             *membership.Prober
 	members            *membership.Manager
 	proposer           *proposer.Proposer
-	readIndex          *readIndex
-	leaderWatch        *leaderWatch
-	peerWatch          *peerWatch
-	checker            *consistency.Checker
-	rebuilder          *rebuilder
-	space              *diskSpace // free space on this node's disk
-	stall              logStall   // whether full disks keep the log from being written
+	readIndex          *readIndex           // confirms the leadership before a read
+	leaderWatch        *leaderWatch         // notices that the leader's process has exited
+	peerWatch          *peerWatch           // notices a silent leader or a silent majority
+	checker            *consistency.Checker // compares the data of the nodes
+	rebuilder          *rebuilder           // restarts this node with an empty log if its data has diverged
+	space              *diskSpace           // free space on this node's disk
+	stall              logStall             // whether full disks keep the log from being written
 	metrics            *metrics
 	changes            notifier // signals changes of the leader, the term and the members
 	incarnation        uint64
@@ -62,7 +62,7 @@ type Replica struct {
 
 	raft          atomic.Pointer[raft.Raft] // nil before the node belongs to a cluster
 	raftTransport *transport.RaftTransport  // set before raft
-	applyWatch    *applyWatch               // set before raft
+	applyWatch    *applyWatch               // notices an entry that takes too long to apply; set before raft
 	raftEnded     chan struct{}             // closed when Raft has stopped
 
 	diskRefusal       atomic.Pointer[string] // why writes that may grow the data are refused; nil if they are not
@@ -188,6 +188,8 @@ func (r *Replica) assembleMembership() (err error) {
 		return err
 	}
 	r.prober.SetHistories(histories)
+	// Before this process takes part in Raft, members that have seen the node before must clear it:
+	// they check that it has not forgotten its term or its log.
 	start, err := r.clearanceRequest()
 	if err != nil {
 		return err

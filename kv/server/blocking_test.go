@@ -326,22 +326,28 @@ func TestBlockingWithoutLeader(t *testing.T) {
 			return nil
 		})
 		client := srv.dial()
+		// The pop shares its log entry with the push, so the push fails with it. The blocked client
+		// is served by the next push.
 		c := srv.block(1, "BLPOP k 0")[0]
 		failuresLeft.Store(1)
 		client.exchange("RPUSH k 1", "-"+replica.ErrNoLeader.Error()+"\r\n")
 		client.exchange("RPUSH k 1", ":1\r\n")
 		c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
 
+		// After a script, the pop is sent separately, and is retried until it succeeds.
 		c = srv.block(1, "BLPOP k 0")[0]
 		failuresLeft.Store(2)
 		client.exchange("EVAL \"return redis.call('RPUSH', 'k', '1')\" 0", ":1\r\n") // only the keyspace event reveals the key
 		c.want("*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
 
+		// A new command gets the error instead of waiting.
 		client.exchange("RPUSH k 1", ":1\r\n")
 		failuresLeft.Store(1)
 		client.exchange("BLPOP k 0", "-"+replica.ErrNoLeader.Error()+"\r\n")
 		client.exchange("BLPOP k 0", "*2\r\n$1\r\nk\r\n$1\r\n1\r\n")
 
+		// If the outcome is unknown, the element may have been popped, so the blocked client gets
+		// the error too.
 		failure = replica.ErrUncertain
 		c = srv.block(1, "BLPOP k 0")[0]
 		failuresLeft.Store(1)

@@ -14,7 +14,9 @@ import (
 )
 
 // This file decides what happens to each command that a client sends: it is refused, queued by
-// MULTI, added to the batch, or run by a handler of the server.
+// MULTI, added to the batch, or run by a handler of the server. The batch collects a connection's
+// pipelined data commands, and flushBatch runs them in the store and appends their replies to
+// c.Out.
 
 // dispatch checks one command and then runs it, or adds it to the batch or the transaction. It
 // returns the total size of the command's words.
@@ -242,6 +244,8 @@ func (c *conn) dispatchSilently(cmd *command, args [][]byte) {
 		c.quit = true
 		return
 	}
+	// CLIENT REPLY SKIP applies to the command after it, which is this one. ReplySkipping ends
+	// below.
 	if c.Mode == session.ReplySkip {
 		c.Mode = session.ReplySkipping
 	}

@@ -42,7 +42,8 @@ func (s semaphore) acquire(r *http.Request) (release func(), ok bool) {
 
 // parseRange parses the query parameters that select a time range. The parameters from and to are
 // unix seconds, or relative to the newest sample if they are zero or negative. The parameter step
-// is in seconds, and points is the maximum number of points.
+// is in seconds, and points is the maximum number of points. History.Fit then adapts the result to
+// the stored range and resolution.
 func parseRange(r *http.Request, h *history.History) (history.Query, error) {
 	q := r.URL.Query()
 	out := history.Query{From: -defaultRange}

@@ -10,6 +10,7 @@ import (
 // Proxies can share a virtual IP address, as with keepalived. The process that has the address's
 // lease in the store moves it to its machine. The flag --vip-notify names a command of the user's
 // that runs on each move.
+
 // Address is a virtual IP address, which one machine holds at a time.
 type Address struct {
 	Name string `json:"name"` // the address itself

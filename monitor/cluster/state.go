@@ -11,6 +11,9 @@ import (
 // State is the state of a cluster at one moment. Its counters only increase, and the monitor
 // computes rates from them. The lists may be in any order. A component that could not be reached is
 // either missing or has Alive set to false. The zero value is an unknown cluster.
+//
+// After each poll, Merge completes the new State from the previous one. It sets the fields that
+// need a memory of the past, and keeps missing components for a while, marked as dead.
 type State struct {
 	// Time is when the state was requested. If it is zero, Merge uses the monitor's own time.
 	Time time.Time `json:"time"`

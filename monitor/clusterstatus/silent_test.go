@@ -12,9 +12,10 @@ import (
 	"pingd/integration/testkit/simhttp"
 )
 
-// A silent process, which lets requests time out, delays only one poll by requestTimeout. It is
-// never shown as alive, and is shown again once it responds, even slowly. Process a always
-// responds; b responds after the delay of each step.
+// A silent process, which lets requests time out, delays only one poll by requestTimeout. Later
+// polls wait only silentWait, and leave the request running in the background. The process is never
+// shown as alive, and is shown again once it responds, even slowly. Process a always responds; b
+// responds after the delay of each step.
 func TestSilentProcessDelaysOnePoll(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var delay atomic.Int64

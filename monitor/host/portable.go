@@ -219,7 +219,7 @@ func readNets(ctx context.Context, to *Sample) error {
 		}
 		hasPrefix := func(prefix string) bool { return strings.HasPrefix(n.Name, prefix) }
 		if n.IsLocal() || slices.ContainsFunc(virtualNetPrefixes, hasPrefix) {
-			n.layer = layerStacked
+			n.layer = layerStacked // virtual, or built on other interfaces
 		}
 		to.Nets = append(to.Nets, n)
 	}

@@ -90,8 +90,8 @@ type Renewer struct {
 	sealedAccountKey string
 	sealed           map[string]string           // the encrypted account key and certificates, by key in the store
 	certs            map[string]*tls.Certificate // by host name
-	schedule         schedule
-	awaited          map[string]chan struct{} // each channel is closed when its key appears in the store
+	schedule         schedule                    // by host name: failed orders, and renewal times that the CA has suggested
+	awaited          map[string]chan struct{}    // each channel is closed when its key appears in the store
 }
 
 // NewRenewer returns a Renewer. It does nothing until Run is called.
@@ -261,7 +261,8 @@ func (r *Renewer) dueNames(now time.Time) (names []string) {
 	return names
 }
 
-// mayOrder reports whether few enough names have failed recently to allow another order.
+// mayOrder reports whether few enough names have failed recently to allow another order. The CA
+// limits the orders of an account.
 func (r *Renewer) mayOrder(now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -20,6 +20,7 @@ func pickSequence(r *RoundRobin[string], n int) string {
 }
 
 // TestSmooth: the turns of a heavy member are spread out between the turns of the light members.
+// The first argument of Pick is a hash, which RoundRobin ignores.
 func TestSmooth(t *testing.T) {
 	var r RoundRobin[string]
 	if _, ok := r.Pick(0, acceptAny); ok {

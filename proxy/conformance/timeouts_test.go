@@ -96,6 +96,8 @@ func testTimeouts(t *testing.T, eng engine) {
 		if rest, _ := p.readToEnd(); rest != "abc" {
 			t.Errorf("rest %q", rest)
 		}
+		// The proxy first holds a short, incomplete response back, so that it could still retry the
+		// request. The timeout begins when it forwards the response.
 		checkElapsed(t, began, holdBackTime+shortTimeout)
 	})
 }

@@ -16,6 +16,9 @@ import (
 
 // client is a client connection, or one request of an HTTP/2 connection. An idle plain connection
 // needs no memory other than this struct.
+//
+// The exchange.Machine makes all decisions about a request, but does no I/O. The client reports
+// each event to the machine, and then calls runActions to do what the machine asks for.
 type client struct {
 	loop        *loop
 	machine     *exchange.Machine // nil while idle
@@ -177,6 +180,8 @@ func (c *client) runActions() {
 		if actions&exchange.KeepBackend != 0 {
 			s := c.backend
 			c.backend = nil
+			// A pipelined connection carries other requests too, so it does not return to the pool.
+			// After a response that must have no body, a faulty backend may still send one.
 			if s.pipeline == nil {
 				s.maybeStrayBody = m.Bodiless()
 				s.returnToPool()

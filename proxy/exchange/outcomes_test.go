@@ -3,6 +3,11 @@ package exchange
 // outcomes is the expected result of TestInterruptions. The columns are the state of the request,
 // the event that interrupts it, the last status that the client received, what happens to the
 // client's connection, and the recorded status with Record.End. A dash means none.
+//
+// A side "ends" when it closes its sending direction, and is "gone" when its connection fails.
+// "cut" is Machine.Cut, with which a stopping proxy aborts a request. A connection "goes on" while
+// its request is still in progress, is "kept" for another request, or "lingers" before it is
+// closed. interruptions_test.go defines the states and the events.
 const outcomes = `
 reading                          client ends               -    closed   -
 reading                          client gone               -    closed   -

@@ -25,7 +25,7 @@ import (
 //	Own         a response that the proxy sends itself, instead of asking a backend
 //	Redirect    Own is a redirect to Location, followed by the rest of the request's path
 //	Exact       the redirect goes to Location alone
-//
+
 // optionParser collects the options of a route that can be interpreted only after all of them have
 // been read.
 type optionParser struct {

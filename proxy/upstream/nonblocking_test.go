@@ -145,7 +145,7 @@ func TestLeaveTheQueue(t *testing.T) {
 		}
 		// Without members, waiting requests get nil.
 		got := make(chan *Server, 1)
-		s.began = time.Now().Add(-time.Hour)
+		s.began = time.Now().Add(-time.Hour) // a new Set would wait for its first backend
 		s.Wait(&Waiter{Got: func(m *Server) { got <- m }})
 		s.Update(nil)
 		if m := <-got; m != nil {

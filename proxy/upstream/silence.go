@@ -33,6 +33,8 @@ func (s *Server) dial(ctx context.Context, addr string) (net.Conn, error) {
 		return custom(ctx, addr)
 	}
 	c, err := s.dialRepeatedly(ctx, addr)
+	// A new connection proves that the backend is reachable, and gives the round-trip time. Report
+	// it during a health check, or while the backend counts as silent.
 	if tcp, ok := c.(*net.TCPConn); ok && s.liveness != nil && (s.checkConnecting.Load() || s.Silent()) {
 		if raw, err := tcp.SyscallConn(); err == nil {
 			s.liveness.Reached(raw)

@@ -36,7 +36,9 @@ type MonitorOptions struct {
 
 const maxHistory = 400 * 24 * time.Hour
 
-// checkMonitor validates the settings of the monitor role.
+// checkMonitor validates the settings of the monitor role. v.invalid takes the flag, its value, the
+// rule that the value breaks and an example of a valid value. v.report takes the setting as the
+// user wrote it, the rule and a free-form hint.
 func (v *validator) checkMonitor() {
 	o := v.options
 	if !o.Starts(Monitor) {

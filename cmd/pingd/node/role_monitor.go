@@ -109,7 +109,7 @@ func (p *process) alertChannels() ([]notify.Channel, error) {
 		all = append(all, notify.Post(config.SplitPost(line)))
 	}
 	if len(all) > 0 || p.opts.MonitorHeartbeat != "" {
-		trustPublicRoots()
+		trustPublicRoots() // these servers are outside the cluster, and a container may have no CA bundle
 	}
 	return all, nil
 }

@@ -91,7 +91,7 @@ func TestNotifyReady(t *testing.T) {
 }
 
 // The first of three machines is not ready until a second machine runs, and systemd must not wait
-// for that.
+// for that. READY=1 is therefore sent after 15 seconds at the latest, the default of readyWait.
 func TestNotifyReadyAfterAWhile(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		n := &notifications{}

@@ -99,9 +99,10 @@ func (m *Machine) killProcesses() error {
 	})
 }
 
-// signalProcesses sends a signal to the processes that Run and Start have started on the machine and
-// to their descendants, and returns their IDs. It recognizes them by the machine's UTS namespace,
-// because descendants may leave their process group.
+// signalProcesses sends a signal to the processes that Run and Start have started on the machine
+// and to their descendants, and returns their IDs. It recognizes them by the machine's UTS
+// namespace, because descendants may leave their process group. It spares m.keeper, the process
+// that keeps the machine's namespaces alive.
 func (m *Machine) signalProcesses(signal syscall.Signal) (pids []int, err error) {
 	keeper := m.keeper.PID()
 	namespace, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/uts", keeper))

@@ -2,9 +2,10 @@ package ranktree
 
 import "slices"
 
-// A node is either a leaf with items, or an inner node with children. It counts the elements in its
-// subtree, and positions are relative to the node's first element. A tree may modify only the nodes
-// that it owns, and copies the others first, because a clone shares them.
+// A node is either a leaf with items, or an inner node with children. One item may hold several
+// elements, such as a chunk of a list. A node counts the elements in its subtree, and positions are
+// relative to the node's first element. A tree may modify only the nodes that it owns, and copies
+// the others first, because a clone shares them.
 
 // asChild returns the entry for n in its parent.
 func (n *node[T]) asChild() child[T] {

@@ -49,7 +49,8 @@ func Split(v Value, size int, emit func(Value) error) error {
 }
 
 // Merge adds the next part to v, which the caller must own. It returns v, or a new value if v was a
-// Number. It returns false if the types differ.
+// Number. It returns false if the types differ. A merged string is marked as Grown, like any string
+// that was modified in place.
 func Merge(v, part Value) (Value, bool) {
 	if h, ok := v.(*Hash); ok { // fields may have expired since the first part
 		more, ok := part.(*Hash)

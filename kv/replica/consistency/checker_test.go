@@ -149,6 +149,8 @@ func newVerifiedCluster(t *testing.T, size int) *cluster {
 	return c
 }
 
+// Without writes there is no comparison. The first write after a long pause is compared at once,
+// and the next write only when DefaultInterval has passed.
 func TestComparesPeriodicallyUnlessIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newVerifiedCluster(t, 3)
@@ -161,6 +163,7 @@ func TestComparesPeriodicallyUnlessIdle(t *testing.T) {
 	})
 }
 
+// The interval grows with the time that the slowest node needed to hash its data, here 18 s.
 func TestLargeDataIsComparedLessOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newVerifiedCluster(t, 3)
@@ -184,6 +187,8 @@ func TestSingleNodeAndDisabledComparisonsWriteNothing(t *testing.T) {
 	})
 }
 
+// A node that has installed a snapshot is unverified until the next comparison. A marker of a past
+// or unknown round, as when the log is replayed, does not make the node hash its data.
 func TestComparesAfterSnapshotAndIgnoresOldMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newVerifiedCluster(t, 3)
@@ -199,6 +204,8 @@ func TestComparesAfterSnapshotAndIgnoresOldMarkers(t *testing.T) {
 	})
 }
 
+// The data of n3 differs in the first round, and is made equal before the round that would confirm
+// the mismatch.
 func TestMismatchThatIsNotConfirmedChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newVerifiedCluster(t, 3)

@@ -78,7 +78,9 @@ type StateMachine interface {
 	Applied() (index, term uint64)
 }
 
-// FSM is the replicated state machine. It implements StateMachine.
+// FSM is the replicated state machine. It implements StateMachine. Besides the engine's data, its
+// state consists of the members and the sessions, which remember the groups that each process has
+// submitted so that a resent group is not applied twice.
 type FSM struct {
 	cfg      Config
 	progress progress

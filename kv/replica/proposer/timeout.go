@@ -6,7 +6,9 @@ import (
 )
 
 // There are two timeouts. The shorter Config.RouteWait applies while a proposal waits for a leader.
-// The longer Config.ResponseWait applies once a leader is working on it.
+// The longer Config.ResponseWait applies once a leader is working on it. A proposal holds the
+// commands of one call. It waits first in pr.writes or pr.reads, and then in one of pr.frames, the
+// lists of proposals that are sent together.
 
 // failOverdue fails the proposals that have waited too long for a leader or for the leader's
 // response. It returns the time of the next timeout, or zero if nothing is waiting.

@@ -116,7 +116,8 @@ func (w *world) check() {
 	byKey, counters := map[string][]porcupine.Operation{}, map[string][]*op{}
 	for i, o := range w.hist.all() {
 		switch {
-		// These operations have no effect, or are checked by checkQueues and checkStreams.
+		// These operations have no effect, or are checked by checkQueues and checkStreams: the
+		// kinds from opPush on work on lists and streams.
 		case o.outcome == refused, o.outcome == unknown && o.kind == opGet, o.kind >= opPush:
 			continue
 		case isCounter(o.key):

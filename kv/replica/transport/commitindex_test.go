@@ -74,6 +74,8 @@ func TestLeaderCommitsOnlyWhatRequestVerifies(t *testing.T) {
 				return err
 			},
 		} {
+			// Fill lets the leader add entries to a request. First it adds none, and then one,
+			// which raises the highest index that the request may commit from 15 to 16.
 			leader.cfg.Fill = func(string, *raft.AppendEntriesRequest) {}
 			for _, c := range commitCases {
 				if err := send(entriesRequest(c.previous, c.entries, c.commit)); err != nil || network.commit != c.want {

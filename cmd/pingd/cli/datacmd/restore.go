@@ -84,6 +84,7 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 		return fmt.Errorf("restore %s: %w\nhint: part of the file has been loaded; run the same command with %s again when the cluster is healthy", r.File, err, retryFlag)
 	}
 	fmt.Fprintf(std.Out, "%d keys restored", l.totals.Set)
+	// Orphans are later parts of a large value whose key no longer existed when they arrived.
 	if expired := l.totals.Expired + l.totals.Orphans; expired > 0 {
 		fmt.Fprintf(std.Out, ", %d left out because they had expired", expired)
 	}
@@ -370,6 +371,7 @@ func (l *loader) load(meter *progress, in io.Reader, plan restorePlan, replace b
 		}
 		return false
 	}
+	// Reading the backup calls ignore for each key and l.send for each part.
 	err := backup.Load(meter.reader(in), ignore, l.send)
 	if err != nil {
 		cancel() // abandon the parts in flight
@@ -398,6 +400,7 @@ func (l *loader) send(payload []byte, ordered bool) error {
 		return errPartFailed
 	}
 	l.parts++
+	// The store applies a part only once per token, so the client can resend it after a failover.
 	token := fmt.Sprintf("restore/%s/%d", l.restoreID, l.parts)
 	l.slots <- struct{}{}
 	expired := false

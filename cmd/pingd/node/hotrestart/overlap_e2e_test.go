@@ -52,6 +52,8 @@ func TestOldProcessDropsPacketsOfTheNewOne(t *testing.T) {
 	id, _ := next.GenerateConnectionID()
 	packet := append(append([]byte{0x43}, id.Bytes()...), make([]byte, 100)...) // 0x43 begins a QUIC short header
 	_ = old.SetReadDeadline(time.Now().Add(testkit.Patience))
+	// reachesOld sends a packet of one of the new process's connections to the shared socket, and
+	// reads it as the old process. A dropped packet is returned with the length 0.
 	reachesOld := func() bool {
 		messages := []ipv4.Message{{Buffers: [][]byte{make([]byte, 1500)}}}
 		if _, err := old.WriteTo(packet, old.LocalAddr()); err != nil {
@@ -65,6 +67,6 @@ func TestOldProcessDropsPacketsOfTheNewOne(t *testing.T) {
 	if reachesOld() {
 		t.Error("the old process would reset a connection of the new one")
 	}
-	inherited.Close()
+	inherited.Close() // the new process gives up
 	testkit.Eventually(t, "the old process to see the packet", reachesOld)
 }
