@@ -23,11 +23,12 @@ type Call struct {
 	Seed   uint64 // the state of Random
 
 	DB     uint8
-	Client uint64 // Command.Client
+	Client uint64 // the ID of the client, which is copied to the command's events
 	Spec   *spec.Command
 	Args   [][]byte
 
-	encodings *EncodingLimits // set only for reads; nil means the real encodings
+	// the size limits by which Redis would choose an encoding; set only for reads, and may be nil
+	encodings *EncodingLimits
 
 	Scratch []*keyspace.Entry // memory reused from call to call
 
@@ -37,7 +38,7 @@ type Call struct {
 	fromSource bool         // the command comes from the Redis server that is being copied; see cmdFollow
 	storeFull  bool         // the data is over its limit; see Engine.Admit
 	work       int          // units of work that the meter has yet to count; see requireWork
-	rights     string       // Command.Rights
+	rights     string       // limits the command to a user's permissions; empty means unrestricted
 	messages   *[]Message   // collects the messages that scripts publish; nil if nothing receives them
 
 	meter         meter
@@ -54,7 +55,7 @@ type Call struct {
 	newKeys        bool     // also record an event for each new key
 	scriptObserver ScriptObserver
 
-	implementations       []func(*Call) // the package's variable of the same name
+	implementations       []func(*Call) // the function of each command, indexed like the command table
 	hits, misses, expired int64         // counts for Engine.Counters, which receives them when the call finishes
 	expiredFields         int64
 
@@ -97,8 +98,8 @@ func (c *Call) Get(key []byte) *keyspace.Entry {
 	return ent
 }
 
-// Expire removes an expired entry from the current database, unless a keyspace.Source decides when
-// the entry is removed.
+// Expire removes an expired entry from the current database. During a migration it keeps a copied
+// entry, because the Redis server that is being copied decides when that expires.
 func (c *Call) Expire(ent *keyspace.Entry) {
 	if c.Store.ExpirySuspended(ent) {
 		return

@@ -24,11 +24,14 @@
 // command computes its cost in steps and bytes, and is aborted when it exceeds the Budget of its
 // entry. A step is a unit of CPU work, comparable to one instruction of a script. A command calls
 // Call.require(steps, bytes) before its first change, and Call.charge(steps) for work that it
-// cannot refuse. Some work on elements is counted in a coarser unit of ten steps:
-// Call.requireWork checks it, and Call.work accumulates it. Constants such as elementSteps and
-// scannedPerStep (bytes per step) are the prices, and the small factors next to them are estimates.
-// All of these numbers are part of the log format. Scripts and transactions run in a savepoint,
-// which is rolled back if they exceed the budget.
+// cannot refuse. Scripts and transactions run in a savepoint, which is rolled back if they exceed
+// the budget.
+//
+// Some commands count their work on elements in a coarser unit, which is ten steps. They check it
+// with Call.requireWork, and add it up in Call.work.
+//
+// Constants such as elementSteps convert elements and bytes to steps, and a command may multiply
+// them by a small estimated factor. All of these numbers are part of the log format.
 //
 // # Memory limit
 //

@@ -79,8 +79,8 @@ func (c *conn) tryLogin(name string, password []byte) bool {
 	return true
 }
 
-// Default implements session.Users. It makes the client the user default: an application if limited
-// is set, and otherwise an operator.
+// Default implements session.Users. It logs the client in as the user named "default", with the
+// permissions of an application if limited is set, and otherwise of an operator.
 func (c *conn) Default(limited bool) {
 	if limited {
 		c.account.Store(acl.ApplicationAccount())
@@ -126,7 +126,9 @@ func (c *conn) checkPermission(cmd *command, args [][]byte) string {
 	switch {
 	case text == msgNoAuth: // the user has been deleted
 		c.quit = true
-	case text == "" && restricted != nil && !c.multi.isOpen(): // in a transaction, EXEC checks SORT
+	// SORT's BY and GET read keys that its arguments do not name. In a transaction, EXEC checks
+	// this.
+	case text == "" && restricted != nil && !c.multi.isOpen():
 		return restricted.CheckSort(cmd.Command, args)
 	}
 	return text

@@ -47,8 +47,8 @@ func newSaveState() *saveState {
 }
 
 // begin starts a save, and returns false if a save is already running. lastSave is the current
-// reply to LASTSAVE. It is frozen until end, so that a snapshot during the save does not make the
-// file look complete.
+// reply to LASTSAVE. Raft's snapshots normally advance that reply too, and clients poll it to learn
+// that their save has finished. So it is frozen until end is called.
 func (s *saveState) begin(lastSave int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

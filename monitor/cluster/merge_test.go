@@ -123,7 +123,7 @@ func TestMergeKeepsOld(t *testing.T) {
 		if after := fmt.Sprintf("%+v", old); after != before {
 			t.Fatalf("the old state changed\n from %s\n to   %s", before, after)
 		}
-		if len(next.Nodes) < max(len(old.Nodes), len(b.Nodes))-3 || len(next.Nodes) > 3 {
+		if len(next.Nodes) > 3 { // both states draw from the same three nodes
 			t.Fatalf("nodes %+v", next.Nodes)
 		}
 	})

@@ -24,8 +24,10 @@ type httpChannel struct {
 	address string
 	client  *http.Client
 	encode  func(Message) any // returns a rawBody, or a value to be encoded as JSON
-	joined  bool              // also send the notices that only add alerts to a known problem
-	single  bool              // send each notice in its own request
+	// joined also sends the notices that only add alerts to a problem. A problem is a group of
+	// alerts with one cause, and a notice reports a change to a problem.
+	joined bool
+	single bool // send each notice in its own request
 }
 
 // Wants implements selectiveChannel.

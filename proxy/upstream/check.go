@@ -16,6 +16,11 @@ import (
 	"pingd/proxy/liveness"
 )
 
+// Besides its periodic checks, a backend has a liveness watcher (package liveness), which notices
+// within a second that the backend has stopped responding, and then resets all connections to it.
+// Silent reports that verdict. Suspect tells the watcher that the backend may have been lost, and
+// delays the next check so that the watcher's probes run first. Both are in silence.go.
+
 // checkLoop runs the backend's health checks until ctx ends. The first check is immediate.
 //
 // Results are written in the notation of HAProxy: L4 is the TCP connection, L6 the TLS handshake
@@ -31,7 +36,7 @@ func (s *Server) checkLoop(ctx context.Context) {
 		case <-s.checkNow:
 		case <-timer.C:
 		}
-		s.awaitSuspicion(ctx) // Suspect delays the next check, so that the liveness probes run first
+		s.awaitSuspicion(ctx)
 		s.check(ctx)
 		if ctx.Err() != nil {
 			return
@@ -143,6 +148,7 @@ func (s *Server) probe(ctx context.Context) health.Result {
 			_, err = conn.Write(more)
 		}
 		if done {
+			// The check also shows whether the backend accepts pipelined requests; see Pipelines.
 			s.pipelines.Store(result.Passed && probe.Pipelining() && backend.CheckPort == 0)
 			return result
 		}

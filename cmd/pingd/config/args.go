@@ -201,7 +201,9 @@ func (l *commandLine) readWord(node *kong.Node, arg string) *kong.Node {
 		l.command = c
 		if c.Name == runCommand {
 			l.isRun = true
-			return c // "run" starts the roles, so kong must see no subcommand
+			// Leave "run" out of validArgs: it takes the same flags as a bare pingd, so kong must
+			// see no subcommand.
+			return c
 		}
 		l.validArgs = append(l.validArgs, c.Name)
 		return c

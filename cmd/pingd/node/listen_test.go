@@ -76,6 +76,8 @@ func TestFindPortOwners(t *testing.T) {
 	link("14/fd/6", "socket:[503]")
 	write("15/comm", "pingd\n") // another user's process, whose descriptors cannot be read
 	write("15/cgroup", "0::/system.slice/pingd.service\n")
+	// No readable descriptor has the socket of port 81 (0x51), so its owner is inferred from the
+	// socket's user ID: process 15. Nothing listens on port 82.
 	got := findPortOwners(proc, []int{8080, 80, 81, 82})
 	if len(got) != 3 || got[8080] != (portOwner{pid: 12, name: "pingd", data: "/srv/d1"}) || got[80] != (portOwner{pid: 14, name: "nginx"}) ||
 		got[81] != (portOwner{pid: 15, name: "pingd", service: "pingd"}) {

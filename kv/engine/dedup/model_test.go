@@ -158,9 +158,9 @@ func TestChunksFillUp(t *testing.T) {
 }
 
 // TestBytesAreBounded stores the longest replies until there is no room for them: all tokens must
-// stay, and short replies must still be stored. The first fit replies use up maxLongBytes. The next
-// three, and the oversized reply of token -1, are stored as a token with an empty reply. With the
-// short reply of token -2, that makes fit+5 records.
+// stay, and short replies must still be stored. The constant fit is the number of long replies that
+// use up maxLongBytes. Three more, and the oversized reply of token -1, are stored as a token with
+// an empty reply. With the short reply of token -2, that makes fit+5 records.
 func TestBytesAreBounded(t *testing.T) {
 	table, long, short := New(0), make([]byte, MaxReply), make([]byte, maxShortReply)
 	const fit = maxLongBytes / MaxReply

@@ -31,7 +31,7 @@ func TestFirstWriteDuringSnapshotCopiesLittle(t *testing.T) {
 		add(edited, members)
 		runtime.ReadMemStats(&after)
 		s.Edited(0, ent, size)
-		// Half a byte for each member: 5 MB of 10 million.
+		// The write may copy 32 KiB plus half a byte per member, which is far less than the value.
 		if n := after.TotalAlloc - before.TotalAlloc; n > uint64(32<<10+members/2) {
 			t.Errorf("%s of %d members: the first write copies %d bytes", v.Type().Name, members, n)
 		}

@@ -9,9 +9,9 @@ import (
 	"pingd/integration/testkit"
 )
 
-// A node that is the target of a leadership transfer but gets no votes must follow the node that
-// wins the election. Until it does, it refuses its vote to all others, so there would be no leader
-// if the winner failed.
+// The loser in this test is a node that is the target of a leadership transfer but gets no votes.
+// It must become a follower of the node that wins the election. A node that is still a candidate
+// refuses its vote to all others, so no leader could be elected if the winner failed.
 func TestLoserFollowsTheWinner(t *testing.T) {
 	for seed := range uint64(testkit.Cases(2, 4)) {
 		p := calmPlan()
@@ -52,6 +52,7 @@ func killWinner(w *world) {
 		w.fail("the scenario is broken: another node should have won the loser's election")
 		return
 	}
+	// Reconnect all nodes just long enough for the loser to hear from the winner.
 	w.isolateOnly()
 	time.Sleep(200 * time.Millisecond)
 	w.isolateOnly(loser)
