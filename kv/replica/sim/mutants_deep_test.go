@@ -55,7 +55,7 @@ var hints = map[string]hint{
 	"a blocked pipeline stays open":                               {pkg: transportPackage, tests: "TestBlockedPipelineEnds"},
 	"the lease outlives the election timeout":                     {faults: "freeze,isolate"},
 	"the lease survives a leadership transfer":                    {pkg: replicaPackage, tests: "TestLease", faults: "transfer,freeze"},
-	"reads let keys expire by the clock":                          {pkg: replicaPackage, tests: "TestExpiredKeyStaysGoneAfterAFullDisk", faults: "clock jump,transfer"},
+	"reads let keys expire by the clock":                          {pkg: replicaPackage, tests: "TestExpiredKeyStaysGoneWhenTheClockGoesBack", faults: "clock jump,transfer"},
 	"a new leader's commit index counts as the newest":            {seed: 60},
 	"heartbeats take Raft's fast path":                            {pkg: transportPackage, tests: "TestHeartbeatsTakeNoFastPath", seed: 678},
 	"votes are not stored":                                        {seed: 22, faults: "power cut of all,power cut in a write,kill,slow network"},
