@@ -265,7 +265,11 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go(func() error { s.sampleRates(runCtx); return nil })
 	g.Go(func() error { s.runSaves(runCtx); return nil })
 	g.Go(func() error { s.migrator.Run(runCtx); return nil })
+	// The accept loop counts as a connection, so that drain also waits for a client that is being
+	// accepted at the moment of the stop.
+	conns.Add(1)
 	g.Go(func() error {
+		defer conns.Done()
 		defer stopRun() // stop the server if the listener fails
 		return s.acceptConns(runCtx, commandCtx, &conns)
 	})

@@ -270,6 +270,58 @@ func TestDrain(t *testing.T) {
 	})
 }
 
+// pausingListener returns connections whose RemoteAddr waits until resume is closed, which pauses
+// the server just after it has accepted a client.
+type pausingListener struct {
+	net.Listener
+	resume chan struct{}
+}
+
+func (l pausingListener) Accept() (net.Conn, error) {
+	nc, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return pausingConn{Conn: nc, resume: l.resume}, nil
+}
+
+type pausingConn struct {
+	net.Conn
+	resume chan struct{}
+}
+
+// RemoteAddr returns a local address, so that the client qualifies for a reserved connection.
+func (c pausingConn) RemoteAddr() net.Addr {
+	<-c.resume
+	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 50000}
+}
+
+// Close takes a moment, so that a server that does not wait for it returns first.
+func (c pausingConn) Close() error {
+	time.Sleep(time.Millisecond)
+	return c.Conn.Close()
+}
+
+// Run does not return before it has closed a client that was accepted at the moment of the stop.
+func TestStopWhileAccepting(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		resume := make(chan struct{})
+		srv := startServer(t, func(c *Config) { c.Listener = pausingListener{Listener: c.Listener, resume: resume} })
+		client := srv.dial()
+		synctest.Wait()
+		stopped := make(chan struct{})
+		go func() { srv.stop(); close(stopped) }()
+		synctest.Wait()
+		close(resume)
+		<-stopped
+		returned := time.Now()
+		if _, err := io.Copy(io.Discard, client.nc); err != nil {
+			t.Fatal(err)
+		}
+		wantElapsed(t, returned, 0)
+	})
+}
+
 // The metrics count commands, clients and keys, and an unknown command creates no label value.
 func TestMetrics(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {

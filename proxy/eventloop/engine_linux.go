@@ -149,8 +149,8 @@ func (e *Engine) Serve(ctx context.Context) error {
 	for _, l := range e.loops {
 		wg.Go(l.run)
 	}
-	go func() { wg.Wait(); close(ended) }()
 	wg.Go(func() { e.cfg.Exchange.Gate.RunEvictions(ctx, func() { e.postToAll((*loop).evictSlowClients) }) })
+	go func() { wg.Wait(); close(ended) }()
 	e.logAcceptErrors(ctx)
 	e.stopAccepting()
 	e.waitForIdleClients()
