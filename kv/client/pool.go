@@ -35,7 +35,10 @@ const (
 // TLS handshakes cost CPU time. If each caller opened its own connection and abandoned it when
 // another node was faster, a busy machine would start more and more handshakes and finish fewer and
 // fewer. A pool therefore opens one connection at a time, and finishes opening it even if no caller
-// is waiting any more. A waiting caller gets the next connection that is opened or given back.
+// is waiting any more.
+//
+// A new connection goes to the caller that started to open it, so a caller opens at most one. Any
+// waiting caller may take a connection that is given back, or whose caller no longer needs it.
 type pool struct {
 	client *Client
 	addr   string
@@ -50,7 +53,11 @@ type pool struct {
 }
 
 // dialAttempt receives the result of opening one connection. pool.mu protects it.
-type dialAttempt struct{ err error }
+type dialAttempt struct {
+	abandoned bool  // the caller that started the attempt has returned from take
+	conn      *conn // the new connection, until that caller takes or abandons it
+	err       error
+}
 
 // take returns a connection, which the caller must pass to giveBack, or keep by calling detach. It
 // opens a new connection only while fewer than limit are in use. It returns the same errors as
@@ -59,7 +66,14 @@ func (p *pool) take(ctx context.Context, limit int) (*conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var awaited *dialAttempt // the connection that was being opened during the last wait
+	var own *dialAttempt     // the connection that this caller has started to open
 	for ctx.Err() == nil {
+		if own != nil && own.conn != nil {
+			cn := own.conn
+			own.conn = nil
+			p.inUse++
+			return cn, nil
+		}
 		if last := len(p.idle) - 1; last >= 0 {
 			cn := p.idle[last]
 			p.idle = p.idle[:last]
@@ -79,9 +93,10 @@ func (p *pool) take(ctx context.Context, limit int) (*conn, error) {
 			return nil, &connectError{net.ErrClosed}
 		}
 		if p.connecting == nil && p.inUse < limit {
-			if started := p.startConnecting(); !started {
+			if own = p.startConnecting(); own == nil {
 				return nil, &connectError{net.ErrClosed}
 			}
+			defer p.abandon(own)
 		}
 		if p.changed == nil {
 			p.changed = make(chan struct{})
@@ -98,8 +113,8 @@ func (p *pool) take(ctx context.Context, limit int) (*conn, error) {
 	return nil, &connectError{ctx.Err()}
 }
 
-// startConnecting opens a connection in the background. It returns false if the client is closed. p.mu is held.
-func (p *pool) startConnecting() bool {
+// startConnecting opens a connection in the background. It returns nil if the client is closed. p.mu is held.
+func (p *pool) startConnecting() *dialAttempt {
 	attempt := new(dialAttempt)
 	timeout := connectTimeouts * p.client.cfg.TryTimeout << min(p.timeouts, maxConnectDoublings)
 	started := p.client.spawn(func(ctx context.Context) {
@@ -115,15 +130,31 @@ func (p *pool) startConnecting() bool {
 		} else {
 			p.timeouts = 0
 		}
-		if err == nil {
+		switch {
+		case err != nil:
+		case attempt.abandoned:
 			p.addIdle(cn)
+		default:
+			attempt.conn = cn
 		}
 		p.wakeCallers()
 	})
-	if started {
-		p.connecting = attempt
+	if !started {
+		return nil
 	}
-	return started
+	p.connecting = attempt
+	return attempt
+}
+
+// abandon offers the connection of an attempt to other callers, unless the caller that started the
+// attempt has taken it. p.mu is held.
+func (p *pool) abandon(attempt *dialAttempt) {
+	attempt.abandoned = true
+	if attempt.conn != nil {
+		p.addIdle(attempt.conn)
+		attempt.conn = nil
+		p.wakeCallers()
+	}
 }
 
 // giveBack returns a connection from take to the pool, which keeps it if it is still usable.
