@@ -388,7 +388,7 @@ func (c *conn) handleReadError(err error) {
 			// A client that has closed only its sending side can still read. Give it the responses
 			// to all requests but the last. The client may also have left, so the last visit is not
 			// awaited, and cleanUp withdraws it if it is still waiting.
-			c.await(func() bool { return len(c.pending) < 2 })
+			c.await(func() bool { return len(c.pending) < 2 && !c.writing })
 		}
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -121,6 +122,32 @@ func TestPipelinedAndHalfClosed(t *testing.T) {
 			t.Errorf("%d responses", n)
 		}
 		testkit.Eventually(t, "its connection is removed", func() bool { return len(c.conns.snapshot(nil)) == 0 })
+	})
+}
+
+// splitConn reads from its own pipe, so that a test can end the input without closing the output.
+type splitConn struct {
+	net.Conn
+	input io.Reader
+}
+
+func (c splitConn) Read(b []byte) (int, error) { return c.input.Read(b) }
+
+// A half-close does not cut off responses that the client has not read yet.
+func TestHalfCloseWhileResponsesAreWritten(t *testing.T) {
+	runInFakeTime(t, Config{}, func(t *testing.T, p *pipeListener, _ *Counter, _ func()) {
+		client, server := net.Pipe()
+		defer client.Close()
+		input, requests := io.Pipe()
+		p.ready <- splitConn{Conn: server, input: input}
+		_, _ = io.WriteString(requests, strings.Repeat(getVisit, 10))
+		synctest.Wait() // the counter is blocked in the write of the responses
+		_ = requests.Close()
+		synctest.Wait()
+		all, _ := io.ReadAll(client)
+		if n := strings.Count(string(all), " 200 OK"); n != 10 {
+			t.Errorf("%d responses, want 10", n)
+		}
 	})
 }
 
