@@ -118,8 +118,10 @@ func (c *Checker) requestIfNeeded(ctx context.Context, leader string, tick time.
 	c.askMember(ctx, leader, request{Op: opRequest}) // a lost request is retried
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.nextRequest = time.Now().Add(tick << s.requests)
+	// The first retry waits two ticks. After one tick the leader is only just starting the comparison,
+	// and a retry could arrive after its end and cause a second one.
 	s.requests++
+	s.nextRequest = time.Now().Add(tick << s.requests)
 }
 
 // scheduleComparison records on the leader that the named member needs a comparison.
