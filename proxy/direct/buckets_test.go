@@ -17,17 +17,15 @@ func init() {
 
 func testID(n int) backendID { return idOf(netip.AddrFrom4([4]byte{10, 0, 0, byte(n)})) }
 
-var (
-	drawID     = rapid.Map(rapid.IntRange(1, 8), testID)
-	drawWeight = rapid.IntRange(1, 256)
-)
+// anyID returns a new generator each time, because parallel tests cannot share one without a data race.
+func anyID() *rapid.Generator[backendID] { return rapid.Map(rapid.IntRange(1, 8), testID) }
 
 // A change to one backend moves buckets only to or from that backend, the shares follow the weights, and
 // the assignment does not depend on the order of the backends, which is random in a map.
 func TestBucketsAreConsistent(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		weights := rapid.MapOfN(drawID, drawWeight, 2, 8).Draw(t, "weights")
+		weights := rapid.MapOfN(anyID(), rapid.IntRange(1, 256), 2, 8).Draw(t, "weights")
 		before := assignBuckets(weights)
 		if !slices.Equal(before, assignBuckets(maps.Clone(weights))) {
 			t.Fatal("two proxies disagree")
@@ -45,7 +43,7 @@ func TestBucketsAreConsistent(t *testing.T) {
 				t.Fatalf("weight %d of %d has %d buckets, want about %.0f", weight, total, counts[id], want)
 			}
 		}
-		changed, weight := drawID.Draw(t, "changed"), rapid.IntRange(0, 256).Draw(t, "weight")
+		changed, weight := anyID().Draw(t, "changed"), rapid.IntRange(0, 256).Draw(t, "weight")
 		grows := weight > weights[changed]
 		weights[changed] = weight
 		for i, id := range assignBuckets(weights) {
@@ -94,7 +92,7 @@ func TestPublishedFlowsCompleteTheBuckets(t *testing.T) {
 		ip := netip.MustParseAddr(rapid.SampledFrom([]string{"192.0.2.1", "2001:db8::1"}).Draw(t, "client"))
 		weights, open := map[backendID]int{}, flows{}
 		for range 4 {
-			weights[drawID.Draw(t, "changed")] = rapid.IntRange(0, 3).Draw(t, "weight")
+			weights[anyID().Draw(t, "changed")] = rapid.IntRange(0, 3).Draw(t, "weight")
 			buckets := assignBuckets(weights)
 			displaced, _ := open.displaced(buckets, byClient)
 			shared := decodeFlows(map[string]string{"holder": displaced.encode()}, ip)
