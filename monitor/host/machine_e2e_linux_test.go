@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// The real /proc and /sys give a plausible sample, and sampling them does not allocate.
+// The real /proc and /sys give a plausible sample. Allocations are tested with fixed files, in
+// TestSampleAllocations, because a real sample allocates whenever a cgroup or an interface appears.
 func TestThisMachine(t *testing.T) {
 	s := NewSampler("/proc", "/sys")
 	defer s.Close()
@@ -18,10 +19,6 @@ func TestThisMachine(t *testing.T) {
 	}
 	if a.Memory.Total == 0 || len(a.Stat.Cores) == 0 || a.Stat.BootTime == 0 {
 		t.Errorf("implausible sample of this machine: %+v", a)
-	}
-	// Stay below reopenEvery samples, because the search for missing files does allocate.
-	if n := testing.AllocsPerRun(reopenEvery-5, func() { s.Read(time.Time{}, &a) }); n != 0 {
-		t.Errorf("one sample of this machine allocates %v times, want 0", n)
 	}
 }
 
