@@ -135,12 +135,15 @@ func (f *testFollower) startElection(followedLeader) error {
 func (f *testFollower) leaderChanges(context.Context) <-chan struct{} { return f.c.changes[f.name] }
 
 // disconnect closes the connections of all followers to the leader. refuses says whether the leader
-// refuses new connections.
-func (c *watchingFollowers) disconnect(refuses bool) {
+// refuses new connections; the followers in except get the opposite treatment.
+func (c *watchingFollowers) disconnect(refuses bool, except ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, closed := range c.connClosed {
 		c.accepted[name] = !refuses
+		if slices.Contains(except, name) {
+			c.accepted[name] = refuses
+		}
 		close(closed)
 		c.connClosed[name] = make(chan struct{})
 	}
@@ -197,10 +200,7 @@ func TestLeaderThatAcceptsOneVoterStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatchingFollowers(t, "a", "b")
 		synctest.Wait()
-		w.disconnect(true /* refuses */)
-		w.mu.Lock()
-		w.accepted["b"] = true // a firewall between a and the leader
-		w.mu.Unlock()
+		w.disconnect(true /* refuses */, "b") // a firewall between a and the leader
 		if got := w.awaitElections(); len(got) > 0 {
 			t.Errorf("%v started elections", got)
 		}
