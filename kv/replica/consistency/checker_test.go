@@ -204,6 +204,30 @@ func TestComparesAfterSnapshotAndIgnoresOldMarkers(t *testing.T) {
 	})
 }
 
+// The leader starts a requested comparison at its next tick, so a node does not repeat its request
+// at that tick. Comparisons are disabled here, so the requests of n2 and n3 are never satisfied.
+func TestRequestIsRepeatedAfterTwoTicks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, -1)
+		requests := 0
+		c.set(func() {
+			c.onCall = func(_ *node, op string) error {
+				if op == string(opRequest) {
+					c.set(func() { requests++ })
+				}
+				return nil
+			}
+		})
+		for i, want := range []int{2, 2, 4} {
+			time.Sleep(longestTick)
+			synctest.Wait()
+			if got := readLocked(c, &requests); got != want {
+				t.Errorf("%d requests after %d ticks, want %d", got, i+1, want)
+			}
+		}
+	})
+}
+
 // The data of n3 differs in the first round, and is made equal before the round that would confirm
 // the mismatch.
 func TestMismatchThatIsNotConfirmedChangesNothing(t *testing.T) {
