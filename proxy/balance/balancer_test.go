@@ -190,8 +190,8 @@ func TestHashMovesNoMoreThanItMust(t *testing.T) {
 		{"down", func(*Hash[int]) func(int) bool { return func(i int) bool { return i != 3 } }, 3, false, 1.0 / 10},
 		{"drained", func(b *Hash[int]) func(int) bool { b.Set(3, 0); return allUsable }, 3, false, 1.0 / 10},
 		{"added", func(b *Hash[int]) func(int) bool { b.Set(10, 2); return allUsable }, 10, true, 1.0 / 11},
-		{"heavier", func(b *Hash[int]) func(int) bool { b.Set(3, 4); return allUsable }, 3, true, 1.0 / 11},
-		{"lighter", func(b *Hash[int]) func(int) bool { b.Set(3, 1); return allUsable }, 3, false, 1.0 / 19},
+		{"heavier", func(b *Hash[int]) func(int) bool { b.Set(3, 4); return allUsable }, 3, true, 4.0/22 - 2.0/20},
+		{"lighter", func(b *Hash[int]) func(int) bool { b.Set(3, 1); return allUsable }, 3, false, 2.0/20 - 1.0/19},
 	} {
 		b := NewHash(id)
 		for i := range 10 {

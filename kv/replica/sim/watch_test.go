@@ -18,9 +18,8 @@ type watcher struct {
 	mu      sync.Mutex
 	applied map[uint64]appliedEntry // by log index, the entry that was applied first
 	digests map[uint64]uint64       // digests of the data, by log index
-	stamps  map[uint64]int64
-	last    uint64 // the highest log index that any node has applied
-	level   uint8  // the highest log format version among the entries
+	last    uint64                  // the highest log index that any node has applied
+	level   uint8                   // the highest log format version among the entries
 }
 
 // appliedEntry identifies an entry by its term and the hash of its data. by is the node that
@@ -34,7 +33,7 @@ type appliedEntry struct {
 const digestEvery = 32
 
 func newWatcher(w *world) *watcher {
-	return &watcher{world: w, applied: map[uint64]appliedEntry{}, digests: map[uint64]uint64{}, stamps: map[uint64]int64{}}
+	return &watcher{world: w, applied: map[uint64]appliedEntry{}, digests: map[uint64]uint64{}}
 }
 
 // observe returns the function for replica.Config.Observe, which adds the checks to the state
