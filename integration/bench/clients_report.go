@@ -120,7 +120,7 @@ func (r *clientsReport) computeRatios() {
 	}
 	slices.SortStableFunc(r.Results, func(a, b *clientsResult) int { return slices.Compare(rank(a), rank(b)) })
 	r.Ratios = nil
-	// After sorting, the result of Redis directly follows the corresponding result of pingd.
+	// After sorting, each pingd result is followed by the Redis result for the same fault and library.
 	for i := 1; i < len(r.Results); i++ {
 		pingd, redis := r.Results[i-1], r.Results[i]
 		if pingd.Fault != redis.Fault || pingd.Library != redis.Library {

@@ -19,8 +19,8 @@ import (
 // parts with the clone. Long strings are the exception: they are changed in place, and the log
 // records the bytes that are overwritten. Rollback replays the log backwards.
 //
-// Two flags of an entry last until the savepoint ends: text.Cloned says that its value has been
-// cloned, and text.Fresh that the key has been created since the savepoint began.
+// Two flags of an entry last until the savepoint ends: text.Cloned marks a value that has been
+// cloned, and text.Fresh marks a key that was created after the savepoint began.
 //
 // The caller holds the store's lock from Savepoint until Commit or Rollback, so no reader and no
 // snapshot sees the changes in between.
