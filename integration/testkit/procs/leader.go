@@ -68,7 +68,8 @@ func (c *Cluster) WaitLeader(ctx context.Context) (*Node, error) {
 	return leader, nil
 }
 
-// WaitHealthy waits until every store reports the same leader and sees all stores as live voters.
+// WaitHealthy waits until every store reports the same leader and sees all stores as live voters
+// whose addresses it knows.
 // Use it to let the cluster recover before the next fault.
 func (c *Cluster) WaitHealthy(ctx context.Context) (*Node, error) {
 	var leader *Node
@@ -82,7 +83,7 @@ func (c *Cluster) WaitHealthy(ctx context.Context) (*Node, error) {
 				return err
 			}
 			if healthy := countHealthyVoters(members, leader.Name()); healthy != len(c.Stores) {
-				return fmt.Errorf("%w: %s sees %d of %d stores as alive voters", errNotYet, n.Name(), healthy, len(c.Stores))
+				return fmt.Errorf("%w: %s sees %d of %d stores as live voters with addresses", errNotYet, n.Name(), healthy, len(c.Stores))
 			}
 		}
 		return nil
@@ -104,15 +105,17 @@ func (c *Cluster) storeTails(lines int) string {
 // member has the fields of an entry of PINGD MEMBERS that this package uses.
 type member struct {
 	Name                 string
+	Redis                string // empty until the member has announced its addresses
 	Voter, Leader, Alive bool
 }
 
-// countHealthyVoters counts the members that are live voters. It returns 0 unless the member named
-// leader is marked as the leader.
+// countHealthyVoters counts the members that are live voters and have announced their addresses,
+// which Sentinel needs before it reports a member. It returns 0 unless the member named leader is
+// marked as the leader.
 func countHealthyVoters(members []member, leader string) int {
 	healthy, leads := 0, false
 	for _, m := range members {
-		if m.Voter && m.Alive {
+		if m.Voter && m.Alive && m.Redis != "" {
 			healthy++
 		}
 		leads = leads || (m.Leader && m.Name == leader)

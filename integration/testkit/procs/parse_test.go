@@ -47,10 +47,11 @@ func TestMembers(t *testing.T) {
 		name, text, leader string
 		want               int
 	}{
-		{"healthy", `[{"name":"a","voter":true,"alive":true,"leader":true}]`, "a", 1},
-		{"a different leader", `[{"name":"a","voter":true,"alive":true,"leader":true}]`, "b", 0},
-		{"one member is not a voter yet", `[{"name":"a","voter":true,"alive":true,"leader":true},{"name":"b","alive":true}]`, "a", 1},
-		{"one member is down", `[{"name":"a","voter":true,"alive":true,"leader":true},{"name":"b","voter":true}]`, "a", 1},
+		{"healthy", `[{"name":"a","redis":"a:6379","voter":true,"alive":true,"leader":true}]`, "a", 1},
+		{"a different leader", `[{"name":"a","redis":"a:6379","voter":true,"alive":true,"leader":true}]`, "b", 0},
+		{"one member is not a voter yet", `[{"name":"a","redis":"a:6379","voter":true,"alive":true,"leader":true},{"name":"b","redis":"b:6379","alive":true}]`, "a", 1},
+		{"one member is down", `[{"name":"a","redis":"a:6379","voter":true,"alive":true,"leader":true},{"name":"b","redis":"b:6379","voter":true}]`, "a", 1},
+		{"one member has no address yet", `[{"name":"a","redis":"a:6379","voter":true,"alive":true,"leader":true},{"name":"b","voter":true,"alive":true}]`, "a", 1},
 		{"none", `[]`, "a", 0},
 	} {
 		members, err := parseMembers(tt.text)
