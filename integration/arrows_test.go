@@ -20,7 +20,7 @@ import (
 // arrows of the dependency graph. An entry covers a directory and all directories below it, except
 // the ones that have their own entry.
 var arrows = map[string][]string{
-	"cmd/pingd":             {"cmd/pingd", "proxy", "kv", "kv/acl", "kv/backup", "kv/engine", "kv/replica", "kv/client", "kv/resp", "kv/socket", "counter", "sentinel", "monitor", "monitor/clusterstatus"},
+	"cmd/pingd":             {"cmd/pingd", "proxy", "kv", "kv/acl", "kv/backup", "kv/engine", "kv/etcd", "kv/replica", "kv/client", "kv/resp", "kv/socket", "counter", "sentinel", "monitor", "monitor/clusterstatus"},
 	"integration":           {"integration", "kv", "kv/client", "monitor"},
 	"proxy":                 {"proxy"},
 	"proxy/http1":           {},
@@ -28,13 +28,14 @@ var arrows = map[string][]string{
 	"sentinel":              {"kv/resp", "kv/socket"},
 	"monitor":               {"monitor"},
 	"monitor/clusterstatus": {"counter", "kv", "kv/client", "kv/replica", "monitor", "proxy"},
-	"kv":                    {"kv/client", "kv/engine", "kv/replica", "kv/resp", "kv/server"},
+	"kv":                    {"kv/acl", "kv/client", "kv/engine", "kv/etcd", "kv/replica", "kv/resp", "kv/server"},
 	"kv/backoff":            {},
 	"kv/acl":                {"kv/resp", "kv/spec"},
 	"kv/backup":             {"kv/engine", "kv/rdb", "kv/spec"},
 	"kv/blocking":           {"kv/engine", "kv/replica", "kv/resp", "kv/spec"},
 	"kv/client":             {"kv/client", "kv/resp", "kv/socket", "kv/spec"},
 	"kv/engine":             {"kv/acl", "kv/engine", "kv/lua", "kv/rdb", "kv/resp", "kv/spec"},
+	"kv/etcd":               {"kv/acl", "kv/backup", "kv/engine", "kv/etcd", "kv/replica", "kv/resp", "kv/spec"},
 	"kv/lua":                {"kv/resp"},
 	"kv/migrate":            {"kv/backup", "kv/engine", "kv/replica", "kv/resp", "kv/spec"},
 	"kv/rdb":                {},
@@ -57,6 +58,9 @@ var libraryUsers = map[string][]string{
 	"github.com/gomodule/redigo": {"kv/client"},
 	"github.com/redis/go-redis":  {}, // only for tests, because it would add 8 MB to the binary
 	"github.com/tidwall/redcon":  {"kv/resp"},
+	"go.etcd.io/etcd/api":        {"kv/etcd", "integration"},
+	"go.etcd.io/etcd/client":     {"integration"}, // it would add its logging library to the binary
+	"google.golang.org/grpc":     {"kv/etcd", "integration"},
 	"math/rand":                  {"proxy", "kv/backoff", "kv/replica", "kv/client", "kv/server", "counter", "monitor", "sentinel", "cmd/pingd", "integration"},
 }
 

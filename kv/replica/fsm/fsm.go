@@ -37,6 +37,8 @@ type NodeInfo struct {
 	Redis    string `json:"redis,omitempty"`
 	Sentinel string `json:"sentinel,omitempty"`
 	Admin    string `json:"admin,omitempty"`
+	// Etcd is the URL at which the node serves etcd's API, or empty.
+	Etcd string `json:"etcd,omitempty"`
 	// Level is the highest log format version that the node supports (see spec.Level). 0 means 1.
 	Level uint8 `json:"level,omitempty"`
 }
