@@ -16,6 +16,10 @@ type Stamp struct {
 	Seed      uint64 // for commands that choose at random
 	Level     uint8  // the log format version of the entry (see spec.Level); 0 means the newest
 	Budget    Budget // ignored before BudgetLevel
+
+	// Term is the Raft term of the entry, or 0 if it is unknown. It is not encoded in the entry. The
+	// first entry of a new term extends the leases of the etcd keyspace.
+	Term uint64
 }
 
 func (s *Stamp) level() uint8 {
