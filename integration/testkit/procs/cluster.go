@@ -21,6 +21,7 @@ type ClusterConfig struct {
 	Counters int    // requires at least one store
 	Proxies  int
 	Monitor  bool
+	Etcd     bool // the stores serve etcd's API
 	// StoreArgs, CounterArgs, ProxyArgs and MonitorArgs are added to the flags
 	// of each process of the role.
 	StoreArgs, CounterArgs, ProxyArgs, MonitorArgs []string
@@ -52,6 +53,7 @@ type Node struct {
 	*Process
 	Redis, Raft, Sentinel, Admin string
 	HTTP                         string // of a counter or proxy
+	Etcd                         string // of a store, with ClusterConfig.Etcd
 
 	host Host
 }
@@ -115,6 +117,9 @@ func (c *Cluster) planNodeOn(host Host, name, role string) (*Node, error) {
 	switch role {
 	case "store":
 		addrs = append(addrs, &n.Redis, &n.Raft, &n.Sentinel)
+		if c.config.Etcd {
+			addrs = append(addrs, &n.Etcd)
+		}
 	case "counter", "proxy":
 		addrs = append(addrs, &n.HTTP)
 	}
@@ -179,9 +184,11 @@ func (c *Cluster) startNode(ctx context.Context, name, role string, args []strin
 }
 
 func (c *Cluster) storeArgs(n *Node, more ...string) []string {
-	return slices.Concat([]string{
-		"--redis-addr=" + n.Redis, "--raft-addr=" + n.Raft, "--sentinel-addr=" + n.Sentinel,
-	}, more, c.config.StoreArgs)
+	addrs := []string{"--redis-addr=" + n.Redis, "--raft-addr=" + n.Raft, "--sentinel-addr=" + n.Sentinel}
+	if n.Etcd != "" {
+		addrs = append(addrs, "--etcd-addr="+n.Etcd)
+	}
+	return slices.Concat(addrs, more, c.config.StoreArgs)
 }
 
 // AddStore starts a store that joins the others, under a new name, and returns without

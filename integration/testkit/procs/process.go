@@ -238,11 +238,12 @@ func (p *Process) Terminated(ctx context.Context) error {
 	return nil
 }
 
-// Use sets the program for the next start, as in an upgrade.
-func (p *Process) Use(path string) {
+// Use sets the program for the next start, as in an upgrade, and adds arguments for it.
+func (p *Process) Use(path string, moreArgs ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.spec.Path = path
+	p.spec.Args = append(p.spec.Args, moreArgs...)
 }
 
 // Restart starts the process again with the same Spec. It kills it first if it is running.
