@@ -24,14 +24,15 @@ const (
 	aProxy    = "proxy"
 	aStore    = "store"
 	aSentinel = "sentinel"
-	aRegistry = "registry"
+	anEtcd    = "etcd"
+	aConfd    = "confd"
 	aMonitor  = "monitor"
 )
 
 // images are those that pingd replaces.
 var images = map[string]string{
 	"haproxy": aProxy, "nginx": aProxy, "caddy": aProxy, "traefik": aProxy, "openresty": aProxy, "redis": aStore, "valkey": aStore, "keydb": aStore, "dragonfly": aStore,
-	"redis-sentinel": aSentinel, "valkey-sentinel": aSentinel, "etcd": aRegistry, "confd": aRegistry, "netdata": aMonitor,
+	"redis-sentinel": aSentinel, "valkey-sentinel": aSentinel, "confd": aConfd, "netdata": aMonitor,
 }
 
 // service is one of a compose file.
@@ -44,6 +45,9 @@ type service struct {
 	gone   bool
 	secret string // the password of a Redis, as it stands in the file
 	keeps  bool   // it has a volume for its data
+
+	etcd            *etcdMember // set if it is anEtcd
+	followsRegistry bool        // it is a proxy whose backends came from etcd
 }
 
 // composeFile translates one.
@@ -54,6 +58,9 @@ type composeFile struct {
 	lines    []string
 	services []*service
 	store    *service // the one that becomes the stores
+
+	sharedEtcd *service         // the etcd service that store also replaces, or nil
+	anchors    map[string]*node // YAML anchors by name
 }
 
 // from is the last image that a Dockerfile begins with.
@@ -67,7 +74,8 @@ func translateCompose(r *Result, text string, with Surroundings) error {
 		}
 	}
 	root := yamlBlocks(c.lines)
-	c.root = root
+	c.root, c.anchors = root, map[string]*node{}
+	findAnchors(root, c.anchors)
 	for _, n := range root.child("services").kids {
 		if n.key != "" {
 			s := &service{node: n}
@@ -98,18 +106,27 @@ func translateCompose(r *Result, text string, with Surroundings) error {
 			c.store = s
 		}
 	}
+	hasProxy := slices.ContainsFunc(c.services, func(s *service) bool { return s.is == aProxy })
 	for _, s := range c.services {
-		s.gone = s.replica() && c.store != nil || s.is == aSentinel && c.store != nil || s.is == aRegistry && !c.isUsed(s)
+		s.gone = s.replica() && c.store != nil || s.is == aSentinel && c.store != nil || s.is == aConfd && hasProxy && !c.isUsed(s)
 		if s.is == aSentinel && s.gone && c.store.secret != "" {
 			c.miss(place{line: s.from + 1}, s.key, "the stores ask clients of Sentinel for the password, too: in Python sentinel_kwargs={'password': ...}")
 		}
 	}
+	c.readEtcdServices()
 	c.write(root)
 	return nil
 }
 
 // classify finds out what a service is.
 func (c *composeFile) classify(s *service) {
+	// The members of an etcd cluster often share their image and command through an anchor.
+	merged := &service{node: c.resolved(s.node)}
+	merged.image = imageName(unquote(merged.child("image").value))
+	if c.runsEtcd(merged) {
+		s.node, s.image, s.is = merged.node, merged.image, anEtcd
+		return
+	}
 	image := unquote(s.child("image").value)
 	if build := s.child("build"); build.key != "" {
 		if s.dir = cmp.Or(unquote(build.child("context").value), "."); len(build.kids) == 0 {
@@ -122,16 +139,27 @@ func (c *composeFile) classify(s *service) {
 			}
 		}
 	}
-	name, _, _ := strings.Cut(path.Base(image), ":")
-	name, _, _ = strings.Cut(name, "@")
-	s.image = strings.ToLower(name)
+	s.image = imageName(image)
 	s.is = images[s.image]
+	if c.runsEtcd(s) && !strings.Contains(s.docker, "etcdctl") { // its Dockerfile begins with etcd's image
+		s.is = anEtcd
+	}
 	if s.is == aProxy && strings.Contains(s.docker, "--from=") {
 		s.is = "" // a web server with the application's files in it
 	}
 	if s.is == aStore && strings.Contains(strings.Join(s.child("command").list(), " ")+s.docker, "sentinel") {
 		s.is = aSentinel
 	}
+}
+
+// imageName returns the name of an image without its registry and version.
+func imageName(image string) string {
+	name, _, _ := strings.Cut(path.Base(image), ":")
+	name, _, _ = strings.Cut(name, "@")
+	if etcdImage.MatchString(name) {
+		return "etcd"
+	}
+	return strings.ToLower(name)
 }
 
 // replica reports whether a service is a Redis that follows another one.
@@ -162,10 +190,13 @@ func (c *composeFile) write(root *node) {
 		switch {
 		case s.gone:
 			text = []string{c.indent(s, 0) + "# " + s.key + ": " + map[string]string{
-				aStore: "the copies of " + c.name() + " are its replicas", aSentinel: "each store answers Sentinel's protocol, on port 26379", aRegistry: "the store is the registry, and the proxies follow it themselves",
+				aStore: "the copies of " + c.name() + " are its replicas", aSentinel: "each store answers Sentinel's protocol, on port 26379", aConfd: "the store is the registry, and the proxies follow it themselves",
+				anEtcd: "the stores of " + c.name() + " serve etcd's API under this name",
 			}[s.is]}
 		case s.is == aStore:
 			text = c.storeService(s)
+		case s.is == anEtcd:
+			text = c.etcdService(s)
 		case s.is == aProxy:
 			text = c.proxyService(s)
 		case s.is == aMonitor:
@@ -190,7 +221,7 @@ func (c *composeFile) write(root *node) {
 		until(len(c.lines))
 	}
 	for _, s := range c.services {
-		if s.is == aStore && !s.gone || s.keeps {
+		if (s.is == aStore || s.is == anEtcd) && !s.gone || s.keeps {
 			if volumes.key == "" {
 				out = append(out, "", "volumes:")
 				volumes.key = "volumes"
@@ -199,6 +230,7 @@ func (c *composeFile) write(root *node) {
 		}
 	}
 	until(len(c.lines))
+	c.checkAnchors(out)
 	for i := range out {
 		out[i] = printable(out[i])
 	}
@@ -227,12 +259,10 @@ var replaced = words(`image build command entrypoint healthcheck environment env
 // head returns the beginning of a service of pingd.
 func (c *composeFile) head(s *service, role string) []string {
 	text := []string{c.indent(s, 0) + s.key + ":", c.indent(s, 2) + "image: pingd-" + role, c.indent(s, 2) + "environment:", c.indent(s, 4) + `PINGD_INSECURE: "true" # within the network of this file; or PINGD_SECRET`}
-	store := c.store
-	if s.is == aStore {
-		store = s
-	}
-	if store != nil && slices.ContainsFunc(s.networks(), func(n string) bool { return slices.Contains(store.networks(), n) }) {
-		text = append(text, c.indent(s, 4)+"PINGD_JOIN: "+store.key)
+	if store := c.storeOf(s); store != nil {
+		if s.is != anEtcd || len(s.etcd.cluster) > 1 {
+			text = append(text, c.indent(s, 4)+"PINGD_JOIN: "+store.joinList())
+		}
 		if store.secret != "" {
 			text[3] = c.indent(s, 4) + "PINGD_SECRET: '" + strings.ReplaceAll(store.secret, "'", "''") + "'"
 			if s.is == aMonitor {
@@ -244,8 +274,9 @@ func (c *composeFile) head(s *service, role string) []string {
 		switch {
 		case n.key == "deploy" && s.is == aStore && n.child("replicas").key != "":
 			c.miss(place{line: n.from + 1}, "deploy: replicas", "scale: 3 of "+s.key+" is the number of stores")
+		case n.key == "ports" && (s.is == anEtcd || s == c.store && c.sharedEtcd != nil): // see etcdPorts
 		case kept[n.key]:
-			if role != "store" || n.key != "networks" && n.key != "container_name" { // see storeService
+			if s.is != aStore || n.key != "networks" && n.key != "container_name" { // see storeService
 				text = append(text, shifted(c.kept(s, n), s.indent+2-n.indent)...)
 			}
 		case n.key != "" && !replaced[n.key]:
@@ -253,11 +284,29 @@ func (c *composeFile) head(s *service, role string) []string {
 		}
 	}
 	for _, n := range s.child("environment").kids {
-		if name, value, _ := strings.Cut(cmp.Or(n.key, n.value), "="); s.secret == "" && !s.isTraefik() && strings.Contains(strings.ToUpper(name), "PASSWORD") && name != "ALLOW_EMPTY_PASSWORD" && (value != "" || n.value != "") {
+		if name, value, _ := strings.Cut(cmp.Or(n.key, n.value), "="); s.secret == "" && !s.isTraefik() && s.is != anEtcd && strings.Contains(strings.ToUpper(name), "PASSWORD") && name != "ALLOW_EMPTY_PASSWORD" && (value != "" || n.value != "") {
 			c.miss(place{line: n.from + 1}, name, "PINGD_APP_SECRET is the password of applications, PINGD_SECRET that of the nodes")
 		}
 	}
 	return text
+}
+
+// storeOf returns a service of the cluster that s joins, or nil.
+func (c *composeFile) storeOf(s *service) *service {
+	etcd := c.firstEtcd(s)
+	switch {
+	case s.is == aStore || s.is == anEtcd:
+		return s
+	case etcd != nil && (s.followsRegistry && c.sharedEtcd == nil || s.is == aMonitor && c.store == nil):
+		return etcd
+	case c.store != nil && s.sharesNetwork(c.store):
+		return c.store
+	}
+	return nil
+}
+
+func (s *service) sharesNetwork(other *service) bool {
+	return slices.ContainsFunc(s.networks(), func(n string) bool { return slices.Contains(other.networks(), n) })
 }
 
 // dropped returns the lines of a service that are for a Traefik that is gone.
@@ -302,6 +351,11 @@ func (s *service) volume() string { return "pingd-" + s.key }
 func (c *composeFile) storeService(s *service) []string {
 	text := c.head(s, "store")
 	text = slices.Insert(text, 4, c.indent(s, 4)+`PINGD_DATA_SLOTS: "true" # the copies share the volume`)
+	settings := c.redisSettings(s)
+	if s == c.store && c.sharedEtcd != nil {
+		text = append(text, c.portsBlock(s, append(c.portMappings(s), c.etcdPorts(c.sharedEtcd)...))...)
+		settings = append(settings, c.etcdSettings(c.sharedEtcd)...)
+	}
 	if s.child("ports").key == "" {
 		text = append(text, c.indent(s, 2)+"scale: 3")
 	} else {
@@ -310,12 +364,15 @@ func (c *composeFile) storeService(s *service) []string {
 	text = append(text, c.indent(s, 2)+"volumes: [\""+s.volume()+":/data\"]")
 	var aliases []string
 	for _, other := range c.services {
-		replaces := s == c.store && other.gone && other.is != aRegistry
+		replaces := s == c.store && other.gone && other.is != aConfd
 		if replaces {
 			aliases = append(aliases, other.key)
 		}
 		if name := unquote(other.child("container_name").value); name != "" && (replaces || other == s) {
 			aliases = append(aliases, name) // several containers cannot have it, but all answer to it
+		}
+		if name := unquote(other.child("hostname").value); name != "" && replaces && !slices.Contains(aliases, name) {
+			aliases = append(aliases, name)
 		}
 	}
 	if s.child("networks").key != "" || aliases != nil {
@@ -324,7 +381,7 @@ func (c *composeFile) storeService(s *service) []string {
 			text = append(text, fmt.Sprintf("%s%s: {aliases: [%s]}", c.indent(s, 4), n, strings.Join(aliases, ", ")))
 		}
 	}
-	return append(text, c.command(s, c.redisSettings(s))...)
+	return append(text, c.command(s, settings)...)
 }
 
 // networks returns the names of the networks of a service.
@@ -431,6 +488,7 @@ func (c *composeFile) proxyService(s *service) []string {
 			if kind != HAProxy && kind != Nginx && kind != Caddy {
 				continue
 			}
+			s.followsRegistry = s.followsRegistry || strings.Contains(files[name], "{{")
 			before := len(c.missing)
 			settings := c.inner(s, kind, files[name], name, place{line: s.from + 1})
 			if strings.Contains(files[name], "{{") || plain == nil { // a template says more than the file that it was made from
@@ -462,7 +520,7 @@ func (c *composeFile) proxyService(s *service) []string {
 func (c *composeFile) proxy(s *service, plain []Setting) []string {
 	text := c.head(s, "proxy")
 	files := append(c.files(s, plain), c.users(s, plain)...)
-	if slices.ContainsFunc(plain, func(v Setting) bool { return v.Key == "proxy-acme" }) && c.store == nil {
+	if slices.ContainsFunc(plain, func(v Setting) bool { return v.Key == "proxy-acme" }) && c.store == nil && c.storeOf(s) == nil {
 		plain = slices.Insert(plain, 0, Setting{"role", "proxy,store"}) // which keeps the certificates
 		files = append(files, c.indent(s, 4)+"- "+s.volume()+":/data")
 		s.keeps = true
@@ -515,15 +573,33 @@ func (c *composeFile) without(s *service) (text []string) {
 	drop := c.dropped(s)
 	for _, key := range []string{"links", "depends_on"} {
 		list := s.child(key)
-		if strings.HasPrefix(list.value, "[") {
-			names := slices.DeleteFunc(list.list(), c.isGone)
-			if c.lines[list.from] = strings.Repeat(" ", list.indent) + key + ": [" + strings.Join(names, ", ") + "]"; names == nil {
-				drop[list.from] = true
+		// update returns the new form of an item, or "" if the item goes. The stores may now be
+		// named twice, which Compose would refuse.
+		seen := map[string]bool{}
+		update := func(reference string) string {
+			reference = c.renameSharedEtcd(reference)
+			if c.isGone(reference) || seen[reference] {
+				return ""
 			}
+			seen[reference] = true
+			return reference
+		}
+		if strings.HasPrefix(list.value, "[") {
+			var names []string
+			for _, old := range list.list() {
+				if name := update(old); name != "" {
+					names = append(names, name)
+				}
+			}
+			c.lines[list.from] = strings.Repeat(" ", list.indent) + key + ": [" + strings.Join(names, ", ") + "]"
+			drop[list.from] = names == nil
 		}
 		left := len(list.kids)
 		for _, n := range list.kids {
-			if c.isGone(cmp.Or(n.key, n.value)) {
+			old := cmp.Or(n.key, n.value)
+			if name := update(old); name != "" {
+				c.lines[n.from] = strings.Replace(c.lines[n.from], old, name, 1)
+			} else {
 				left--
 				for i := n.from; i < n.to; i++ {
 					drop[i] = true

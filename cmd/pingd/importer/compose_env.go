@@ -2,6 +2,7 @@ package importer
 
 import (
 	"cmp"
+	"maps"
 	"regexp"
 	"strings"
 )
@@ -47,11 +48,18 @@ func (c *composeFile) environment(s *service) func(string) string {
 func dotEnv(with Surroundings) map[string]string {
 	set := map[string]string{}
 	for _, text := range with.Include(".env") {
-		for line := range strings.SplitSeq(text, "\n") {
-			name, v, ok := strings.Cut(line, "=")
-			if name = strings.TrimSpace(strings.TrimPrefix(name, "export ")); ok && !strings.HasPrefix(name, "#") {
-				set[name] = unquote(strings.TrimSpace(v))
-			}
+		maps.Copy(set, parseEnvFile(text))
+	}
+	return set
+}
+
+// parseEnvFile returns the variables in a file of NAME=value lines.
+func parseEnvFile(text string) map[string]string {
+	set := map[string]string{}
+	for line := range strings.SplitSeq(text, "\n") {
+		name, v, ok := strings.Cut(line, "=")
+		if name = strings.TrimSpace(strings.TrimPrefix(name, "export ")); ok && !strings.HasPrefix(name, "#") {
+			set[name] = unquote(strings.TrimSpace(v))
 		}
 	}
 	return set

@@ -770,12 +770,20 @@ services:
       scale: 1 # three of them need a range of ports, such as 6379-6381:6379
       volumes: ["pingd-cache:/data"]
     # sentinel: each store answers Sentinel's protocol, on port 26379
-    # etcd: the store is the registry, and the proxies follow it themselves
+    etcd:
+      image: pingd-store
+      environment:
+        PINGD_INSECURE: "true" # within the network of this file; or PINGD_SECRET
+        PINGD_NAME: etcd
+      volumes: ["pingd-etcd:/data"]
+      command:
+        - '--etcd-addr=:2379,:4001'
     site:
         image: nginx
 volumes:
     pingd-redis-master: {}
     pingd-cache: {}
+    pingd-etcd: {}
     other: {}
 ` {
 		t.Errorf("got\n%s", r.Text)
@@ -880,6 +888,7 @@ func FuzzFile(f *testing.F) {
 	f.Add("[template]\nkeys = [ \"/a\" ]\nsrc=\"a\"")
 	f.Add("defaults\n mode http\nlisten a\n bind :1\n{{range gets \"/a/*\"}}\n server {{base .Key}} {{.Value}}\n{{end}}\n {{if x}} y {{end}} {{getv \"/b\"}}")
 	f.Add("services:\n  a:\n    image: redis\n    ports: [\"1:2\"]\n    command: redis-server --port 1\n  b:\n    image: haproxy\n    volumes:\n    - a:/b\nvolumes:\n  x: {}\n")
+	f.Add("x: &x\n  image: etcd\nservices:\n  a:\n    <<: *x\n    ports: [\"${A:-1}:2379\"]\n    command: [etcd, -listen-client-urls, 'http://a:1']\n  b:\n    image: redis\n    ports:\n    - target: 1\n  c:\n    links: [a:b]\n")
 	f.Add("sentinel monitor m h 1 2\nport 1\nreplicaof a 1\nbind 1.2.3.4\n")
 	f.Add("listen a\n mode http\n bind :1\n option tcp-check\n tcp-check send-binary 0d\n tcp-check expect rstring ^a\n reqirep ^Host: Host:\\ b\n http-response set-header A b if { path -f a }\n use_backend %[path,map_beg(a,a)]\n server s s check\n")
 	f.Add("server { set $a http://b; rewrite ^/(.*)$ https://c/$1; location /d { rewrite ^/d/(.*)$ /$1; proxy_pass $a; } location /e { proxy_pass http://${F}; } }")
