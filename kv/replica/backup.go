@@ -113,15 +113,6 @@ func (r *Replica) confirmedIndex(ctx context.Context) (uint64, error) {
 	return applied, nil
 }
 
-// handleIndex handles transport.KindIndex.
-func (r *Replica) handleIndex(ctx context.Context) ([]byte, error) {
-	index, err := r.confirmedIndex(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return binary.AppendUvarint(nil, index), nil
-}
-
 // keepAllEntries is the number of trailing entries that a backup's snapshot leaves in the log.
 // Frequent backups must not shorten the log, from which other nodes catch up after a restart.
 const keepAllEntries = 1 << 62

@@ -99,6 +99,7 @@ func (r *Replica) extendLeases() error {
 		// the groups of r.incarnation, so these groups use its complement and their own numbers.
 		r.stall.extensions++
 		origin := fsm.Origin{Node: r.cfg.Name, Incarnation: ^r.incarnation, Number: r.stall.extensions, Oldest: r.stall.extensions}
+		stamp.Level = engine.LevelOf(part) // higher only if the log already has etcd leases
 		data := fsm.AppendGroup(fsm.AppendBatch(nil, stamp, 1 /* groups */), origin, len(part))
 		for i := range part {
 			data = fsm.AppendCommand(data, &part[i])

@@ -22,6 +22,7 @@ type Member struct {
 	Redis    string `json:"redis,omitempty"`
 	Sentinel string `json:"sentinel,omitempty"`
 	Admin    string `json:"admin,omitempty"`
+	Etcd     string `json:"etcd,omitempty"` // the URL of etcd's API
 
 	Voter  bool `json:"voter"`
 	Leader bool `json:"leader"`
@@ -72,7 +73,7 @@ func (r *Replica) Peer() []byte {
 func (r *Replica) Members() []Member {
 	byName := map[string]*Member{}
 	for _, m := range r.fsm.Members() {
-		byName[m.Name] = &Member{Name: m.Name, Raft: m.Raft, Redis: m.Redis, Sentinel: m.Sentinel, Admin: m.Admin}
+		byName[m.Name] = &Member{Name: m.Name, Raft: m.Raft, Redis: m.Redis, Sentinel: m.Sentinel, Admin: m.Admin, Etcd: m.Etcd}
 	}
 	for _, s := range r.members.Servers() {
 		m := byName[string(s.ID)]
@@ -88,6 +89,7 @@ func (r *Replica) Members() []Member {
 		m.Leader = m.Name == leader
 		if m.Name == r.cfg.Name {
 			m.Alive = true
+			m.Etcd = r.cfg.Self.Etcd // the record may not have it yet; see fsm.NodeInfo.ForLevel
 			m.LowDisk = r.space.isLow()
 			m.Yields = r.yields.Load()
 			m.RunID = r.RunID()

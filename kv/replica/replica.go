@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pingd/kv/engine"
+	"pingd/kv/engine/mvcc"
 	"pingd/kv/replica/consistency"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/replica/logstore"
@@ -37,6 +38,7 @@ type Replica struct {
 	members            *membership.Manager
 	proposer           *proposer.Proposer
 	readIndex          *readIndex           // confirms the leadership before a read
+	catchUps           catchUpRounds        // shares read indexes among the calls of CatchUp
 	leaderWatch        *leaderWatch         // notices that the leader's process has exited
 	peerWatch          *peerWatch           // notices a silent leader or a silent majority
 	checker            *consistency.Checker // compares the data of the nodes
@@ -58,6 +60,7 @@ type Replica struct {
 	reloadMu           sync.Mutex    // held while Raft's configuration changes; guards raftConfig
 	transferring       chan struct{} // semaphore, held during a leadership transfer
 	raftConfig         appliedRaftConfig
+	announcedView      *mvcc.View    // the etcd keyspace at the last sendCommitIfEtcdChanged
 	nextCapacityUpdate time.Duration // Config.Clock at which the members' memory is next compared
 
 	raft          atomic.Pointer[raft.Raft] // nil before the node belongs to a cluster
@@ -77,8 +80,8 @@ type Replica struct {
 	transferTerm   atomic.Uint64          // the term that began with the last leadership transfer
 	timedOutMember atomic.Pointer[string] // the member whose level a command has last waited for in vain
 
-	// Set by Run. ctx is canceled when the node stops working. That is later than Run's own
-	// context, because the node first transfers its leadership.
+	// ctx is canceled when the node stops working. That is later than Run's own context,
+	// because the node first transfers its leadership.
 	ctx    context.Context
 	cancel context.CancelFunc
 
@@ -102,6 +105,7 @@ func New(cfg Config) (*Replica, error) {
 		failed:          make(chan error, 1),
 		raftEnded:       make(chan struct{}),
 	}
+	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.raftLog = newRaftLogger(cfg.Logger)
 	var err error
 	if r.rebuilder, err = newRebuilder(r); err != nil {
@@ -222,6 +226,7 @@ func (r *Replica) catchUpAsLeader(ctx context.Context) error {
 
 // Close releases what New opened, for a Replica that never ran.
 func (r *Replica) Close() error {
+	r.cancel()
 	r.metrics.unregister()
 	r.bus.Shutdown()
 	return r.store.Close()

@@ -30,7 +30,6 @@ const (
 // cannot read the log. After ErrRebuild, the caller should start the node again.
 func (r *Replica) Run(ctx context.Context) error {
 	defer r.metrics.unregister()
-	r.ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	busDone := make(chan struct{})
 	// The bus outlives ctx, because the leadership transfer needs it.
 	busCtx, stopBus := context.WithCancel(context.WithoutCancel(ctx))

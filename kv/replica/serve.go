@@ -30,6 +30,8 @@ func (r *Replica) handle(ctx context.Context, from transport.Sender, kind byte, 
 		r.handleWrite(ctx, from, payload, reply)
 	case transport.KindQuestion:
 		r.handleQuestion(ctx, from, payload, reply)
+	case transport.KindIndex:
+		r.handleIndex(ctx, from, payload, reply)
 	case transport.KindRead:
 		r.inBackground(ctx, reply, func() { r.handleRead(ctx, payload, reply) })
 	default:
@@ -129,8 +131,6 @@ func (r *Replica) handleControl(ctx context.Context, kind byte, payload []byte) 
 		return r.leaderWatch.confirmRefusal(ctx, payload)
 	case transport.KindCompare:
 		return r.checker.Handle(ctx, payload)
-	case transport.KindIndex:
-		return r.handleIndex(ctx)
 	}
 	return nil, fmt.Errorf("request of unknown kind %d", kind)
 }

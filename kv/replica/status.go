@@ -77,7 +77,7 @@ func (s *Status) fingerprint() string {
 	var b strings.Builder
 	b.WriteString(s.State + "|" + s.Leader + "|" + strconv.FormatUint(s.Term, 10))
 	for _, m := range s.Members {
-		fmt.Fprintf(&b, "|%s %s %s %s %s %s %t %t", m.Name, m.RunID, m.Raft, m.Redis, m.Sentinel, m.Admin, m.Voter, m.Alive)
+		fmt.Fprintf(&b, "|%s %s %s %s %s %s %s %t %t", m.Name, m.RunID, m.Raft, m.Redis, m.Sentinel, m.Admin, m.Etcd, m.Voter, m.Alive)
 	}
 	return b.String()
 }

@@ -43,6 +43,19 @@ type NodeInfo struct {
 	Level uint8 `json:"level,omitempty"`
 }
 
+// EtcdLevel is the log format version that introduced the etcd keyspace and NodeInfo.Etcd.
+const EtcdLevel = 6
+
+// ForLevel returns the record as it may be stored in a log that has reached the given log format
+// version. An older node would drop the fields that it does not know from its snapshots, and would
+// still lack them after its upgrade. They are therefore left out until no such node can be a member.
+func (n NodeInfo) ForLevel(level uint8) NodeInfo {
+	if level < EtcdLevel {
+		n.Etcd = ""
+	}
+	return n
+}
+
 // Outcome is the result of one group of a batch. The replies are immutable, so any goroutine may
 // read them.
 type Outcome struct {
@@ -119,6 +132,7 @@ func (f *FSM) Apply(l *raft.Log) any {
 		return nil
 	}
 	f.raiseLevel(e.Version)
+	e.Stamp.Term = l.Term
 	// An entry without commands is applied to the engine too, because its stamp advances log time.
 	var out []Outcome
 	switch e.Kind {

@@ -52,6 +52,9 @@ func (f *FSM) Applied() (index, term uint64) {
 	return f.progress.index.Load(), f.progress.term.Load()
 }
 
+// Reached reports whether Wait would return at once.
+func (f *FSM) Reached(index, term uint64) bool { return f.progress.reached(index, term) }
+
 // Wait blocks until the entry at index and an entry of at least the given term have been applied,
 // or until ctx is done.
 func (f *FSM) Wait(ctx context.Context, index, term uint64) error {

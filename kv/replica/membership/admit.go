@@ -54,7 +54,7 @@ func (m *Manager) applyJoinRequest(ctx context.Context, q JoinRequest) (JoinResp
 	if err := m.cfg.CatchUp(ctx); err != nil {
 		return JoinResponse{}, err
 	}
-	applicant := q.Member
+	applicant := q.Member.ForLevel(m.cfg.FSM.Level())
 	if level := m.cfg.FSM.Level(); max(1, applicant.Level) < level {
 		return JoinResponse{}, fmt.Errorf("the log holds commands that %s does not know: run the newest version of pingd there", applicant.Name)
 	}

@@ -43,7 +43,7 @@ func (m *Manager) KeepAnnounced(ctx context.Context) {
 		}
 		// A node that was removed while it was down never hears from a leader again. It finds out
 		// by announcing itself.
-		if !ok || stored != m.cfg.Self || m.hasOldAddress() || lost {
+		if !ok || stored != m.cfg.Self.ForLevel(m.cfg.FSM.Level()) || m.hasOldAddress() || lost {
 			m.announceSelf(ctx)
 		}
 	}

@@ -43,7 +43,7 @@ type Route struct {
 	Addr string // the leader's bus address; empty if there is no leader or if Self is set
 }
 
-// Config configures a Proposer. Now, Evict, Level and Budget are optional.
+// Config configures a Proposer. Now, Evict, Level, Budget and OnIdle are optional.
 type Config struct {
 	Name         string           // this node's name
 	Incarnation  uint64           // a number that no earlier process of this node has used
@@ -82,4 +82,6 @@ type Config struct {
 	// true, the entry must use a log format version that stores a budget. The default returns the
 	// engine's budget.
 	Budget func(size int) (budget engine.Budget, required bool)
+	// OnIdle is called when all entries are committed and there is no further one. It must not block.
+	OnIdle func()
 }

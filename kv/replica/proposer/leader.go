@@ -62,6 +62,7 @@ func (pr *Proposer) runAsLeader(ctx context.Context) time.Time {
 		empty := len(b.own)+len(b.forwarded) == 0
 		expiryIsDue := !due.IsZero() && !due.After(now)
 		if empty && !pr.cfg.NewTerm() && !expiryIsDue {
+			pr.cfg.OnIdle()
 			return due
 		}
 		pr.lastEntry = now

@@ -93,6 +93,9 @@ func New(cfg Config) *Proposer {
 	if cfg.Budget == nil {
 		cfg.Budget = func(int) (engine.Budget, bool) { return cfg.Engine.Budget(), false }
 	}
+	if cfg.OnIdle == nil {
+		cfg.OnIdle = func() {}
+	}
 	return &Proposer{
 		cfg: cfg, wakeup: make(chan struct{}, 1),
 		entries: make(chan []byte), results: make(chan applyResult, 1),

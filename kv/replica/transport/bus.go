@@ -31,6 +31,10 @@ type Config struct {
 	// take as long as a handshake. By default every peer is allowed.
 	ObtainClearance func(ctx context.Context, peer string) bool
 
+	// AppliesEarly reports whether this node, as a follower, should apply committed entries while it
+	// stores the next ones. That lowers the delay of its data, and costs a little CPU. The default is no.
+	AppliesEarly func() bool
+
 	// HandshakeTimeout is the timeout for a handshake. The default is 3 s.
 	HandshakeTimeout time.Duration
 }
@@ -60,6 +64,9 @@ type Bus struct {
 
 // New returns a Bus on cfg.Listener. Serve starts it.
 func New(cfg Config) *Bus {
+	if cfg.AppliesEarly == nil {
+		cfg.AppliesEarly = func() bool { return false }
+	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -21,7 +21,8 @@ func (t *RaftTransport) AppendEntriesPipeline(id raft.ServerID, target raft.Serv
 
 // wrapPipeline wraps a pipeline of the underlying Network.
 func (t *RaftTransport) wrapPipeline(id raft.ServerID, inner raft.AppendPipeline) (*pipeline, error) {
-	p := &pipeline{AppendPipeline: inner, t: t, id: id, responses: make(chan raft.AppendFuture), done: make(chan struct{})}
+	p := &pipeline{AppendPipeline: inner, t: t, id: id, responses: make(chan raft.AppendFuture), done: make(chan struct{}), sending: make(chan struct{}, 1)}
+	t.pipelines.add(p)
 	p.stop = context.AfterFunc(t.cfg.Ctx, func() { _ = p.shutdown() }) // may run at once, before p.stop is set
 	if !t.cfg.Spawn(p.forwardResponses) {
 		_ = p.Close()
@@ -46,10 +47,16 @@ type pipeline struct {
 	once      sync.Once
 	done      chan struct{} // closed by Close
 
-	lastCommit        uint64       // commit index of the last request
-	lastSent          time.Time    // when the last request was sent
-	heartbeatFailures int64        // RaftTransport.heartbeatFailures at that time
-	inFlight          atomic.Int64 // requests without a response
+	inFlight     atomic.Int64  // requests without a response
+	wantedCommit atomic.Uint64 // the highest index that was passed to requestCommit
+	commitWanted chan struct{} // wakes sendCommits; nil before the first requestCommit
+
+	// sending is a semaphore that is held while a request is sent, and for each change of the fields below.
+	sending           chan struct{}
+	following         raft.AppendEntriesRequest // the empty request that may follow the last one
+	lastCommit        atomic.Uint64             // commit index of the last request
+	lastSent          time.Time                 // when the last request was sent
+	heartbeatFailures int64                     // RaftTransport.heartbeatFailures at that time
 }
 
 // pipelineWait is how long a pipeline may take to accept a request. The responses to earlier
@@ -68,6 +75,7 @@ func (p *pipeline) Close() error {
 
 func (p *pipeline) shutdown() error {
 	p.once.Do(func() { close(p.done) })
+	p.t.pipelines.remove(p)
 	return p.AppendPipeline.Close()
 }
 
@@ -99,19 +107,27 @@ func (p *pipeline) forwardResponses() {
 
 // AppendEntries sends entries and the commit index. It drops a request that contains nothing new.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.sending <- struct{}{}
+	defer func() { <-p.sending }()
+	return p.send(args, resp)
+}
+
+// send implements AppendEntries. The caller holds p.sending.
+func (p *pipeline) send(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if p.t.cfg.DiskHangs() {
 		return nil, ErrCannotLead
 	}
 	if err := p.t.prepareRequest(p.id, args); err != nil {
 		return nil, err
 	}
-	hasNews := len(args.Entries) > 0 || args.LeaderCommitIndex != p.lastCommit
+	hasNews := len(args.Entries) > 0 || args.LeaderCommitIndex != p.lastCommit.Load()
 	p.t.idle.observe(hasNews, p.t.cfg.OnIdle)
 	if p.isRedundant(args) {
 		runtime.Gosched() // Raft may create such requests in a tight loop until the last response has been read
 		return nil, nil   //nolint:nilnil // Raft reads responses from Consumer only
 	}
-	p.lastCommit, p.lastSent = args.LeaderCommitIndex, time.Now()
+	p.lastCommit.Store(args.LeaderCommitIndex)
+	p.following, p.lastSent = emptyRequestAfter(args), time.Now()
 	p.heartbeatFailures = p.t.heartbeatFailures.Load()
 	p.inFlight.Add(1)
 	late := time.AfterFunc(pipelineWait, func() { _ = p.Close() })
@@ -123,7 +139,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 // every CommitTimeout. Nothing is dropped while responses are outstanding, because before a
 // leadership transfer Raft sends requests continuously until the last entry is acknowledged.
 func (p *pipeline) isRedundant(args *raft.AppendEntriesRequest) bool {
-	nothingNew := len(args.Entries) == 0 && args.LeaderCommitIndex == p.lastCommit
+	nothingNew := len(args.Entries) == 0 && args.LeaderCommitIndex == p.lastCommit.Load()
 	return nothingNew && time.Since(p.lastSent) < resendCommitAfter &&
 		p.inFlight.Load() == 0 && p.heartbeatFailures == p.t.heartbeatFailures.Load()
 }

@@ -77,6 +77,7 @@ type RaftTransport struct {
 	snapshots         atomic.Int32     // snapshots that are being sent
 	resignation       resignation      // the last term in which this node has given up its leadership
 	idle              idleDetector     // notices when there is nothing new to replicate
+	pipelines         pipelineSet      // for SendCommit
 	heartbeatFailures atomic.Int64     // counts failed heartbeats, which may mean that a follower has restarted
 	heartbeatWaiters  heartbeatWaiters // senders that wait for a follower to come back
 

@@ -116,7 +116,7 @@ func (s *raftStream) serveReplication(c net.Conn) {
 	var buf encodedResponse
 	for {
 		req, err := readAppendRequest(in)
-		if err != nil {
+		if err != nil || !s.commitBeforeStoring(req, results) {
 			return
 		}
 		s.receiver.deliver(raft.RPC{Command: req, RespChan: results})
