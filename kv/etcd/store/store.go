@@ -1,25 +1,28 @@
-// Package store gives the etcd front ends access to the replicated keyspace of one node.
 package store
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"io"
+	"fmt"
 	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
 
+	"pingd/kv/backoff"
+	"pingd/kv/engine"
 	"pingd/kv/engine/mvcc"
 	"pingd/kv/replica"
 )
 
-// These errors, the values of mvcc.Error and the errors of the caller's context are all that the
-// methods return, possibly wrapped with a cause that is worth showing. Test them with errors.Is.
-var (
-	ErrNoLeader    = errors.New("no leader")         // nothing was applied
-	ErrUncertain   = errors.New("request timed out") // a write may have been applied
-	ErrOverloaded  = errors.New("too many requests") // nothing was applied
-	ErrStopped     = errors.New("server stopped")    // nothing was applied
-	ErrNotUpgraded = errors.New("etcd's API needs pingd 0.3 or later on every store node")
-	ErrDiverged    = errors.New("this node's data differs from the majority's")
+const (
+	// requestWait is how long a request waits for a leader or for this node's data. etcd's default
+	// is the same.
+	requestWait = 7 * time.Second
+	// retryInterval is the pause before a request that was not applied is tried again.
+	retryInterval = 10 * time.Millisecond
 )
 
 // Config configures a Store.
@@ -30,66 +33,188 @@ type Config struct {
 }
 
 // Store is safe for concurrent use.
-type Store struct{}
+type Store struct {
+	replica  *replica.Replica
+	engine   *engine.Engine
+	settings mvcc.Settings
+	log      *slog.Logger
 
-func New(cfg Config) *Store { panic("stub") }
+	memberID  uint64
+	clusterID atomic.Uint64 // 0 until the node belongs to a cluster
+
+	floor       atomic.Int64                  // the highest revision that a write has returned
+	compacted   atomic.Int64                  // the highest revision to which a write has compacted
+	lastTrusted atomic.Pointer[mvcc.View]     // the last view before the node was found to have diverged
+	changed     atomic.Pointer[chan struct{}] // the result of Changed; nil if nobody waits
+	leaderLost  atomic.Pointer[chan struct{}] // the result of LeaderLost
+
+	serving      atomic.Bool   // started is closed
+	started      chan struct{} // closed when Run has taken its first steps
+	stopped      chan struct{} // closed when Run returns
+	beginServing func()        // closes started once
+}
+
+// New returns a Store. It serves requests once Run and the replica are running.
+func New(cfg Config) *Store {
+	s := &Store{
+		replica: cfg.Replica, engine: cfg.Replica.Engine(), settings: cfg.Settings,
+		log:      cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)),
+		memberID: numericID(cfg.Replica.Name()),
+		started:  make(chan struct{}), stopped: make(chan struct{}),
+	}
+	s.beginServing = sync.OnceFunc(func() {
+		s.serving.Store(true)
+		close(s.started)
+	})
+	s.leaderLost.Store(new(make(chan struct{})))
+	s.lastTrusted.Store(s.engine.Etcd())
+	s.engine.OnEtcdChange(s.signalChange)
+	return s
+}
 
 // Run does the background work until ctx is done.
-func (s *Store) Run(ctx context.Context) error { panic("stub") }
+func (s *Store) Run(ctx context.Context) error {
+	defer close(s.stopped)
+	var wg sync.WaitGroup
+	wg.Go(func() { s.start(ctx) })
+	s.watchLeader(ctx)
+	wg.Wait()
+	return nil
+}
 
 // Write commits a request. A full memory or disk is reported as mvcc.ErrNoSpace, wrapped with the cause.
-func (s *Store) Write(ctx context.Context, req *mvcc.Request) (*mvcc.Response, error) { panic("stub") }
+func (s *Store) Write(ctx context.Context, req *mvcc.Request) (*mvcc.Response, error) {
+	if err := s.Ready(ctx); err != nil {
+		return nil, err
+	}
+	return s.commit(ctx, req)
+}
+
+// commit implements Write. It tries again while there is no leader, because the request was
+// certainly not applied then.
+func (s *Store) commit(ctx context.Context, req *mvcc.Request) (*mvcc.Response, error) {
+	cmds := []engine.Command{engine.EtcdCommand(req)}
+	var out engine.Replies
+	began := time.Now()
+	err := s.replica.Do(ctx, cmds, &out)
+	if err != nil {
+		err = translateError(ctx, err)
+	}
+	if errors.Is(err, ErrNoLeader) {
+		limited, cancel := context.WithDeadline(ctx, began.Add(requestWait))
+		defer cancel()
+		for errors.Is(err, ErrNoLeader) && backoff.Sleep(limited, retryInterval) {
+			if err = s.replica.Do(limited, cmds, &out); err != nil {
+				err = translateError(ctx, err)
+			}
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	resp, err := decodeReply(out.At(0))
+	if err != nil {
+		return nil, err
+	}
+	raise(&s.floor, resp.Revision)
+	if req.Compact != nil {
+		raise(&s.compacted, req.Compact.Revision)
+	}
+	return resp, nil
+}
+
+// decodeReply decodes the RESP reply to an engine.EtcdCommand.
+func decodeReply(reply []byte) (*mvcc.Response, error) {
+	line, rest, _ := bytes.Cut(reply, []byte("\r\n"))
+	switch {
+	case bytes.HasPrefix(line, []byte("-")):
+		return nil, translateRefusal(string(line[1:]))
+	case bytes.HasPrefix(line, []byte("$")):
+		return mvcc.DecodeResponse(bytes.TrimSuffix(rest, []byte("\r\n")))
+	}
+	return nil, fmt.Errorf("%w: unexpected reply %.20q", ErrUncertain, reply)
+}
+
+// raise sets n to at least value.
+func raise(n *atomic.Int64, value int64) {
+	for old := n.Load(); old < value && !n.CompareAndSwap(old, value); {
+		old = n.Load()
+	}
+}
 
 // Linearizable returns a view that contains every write acknowledged by any node before the call.
-func (s *Store) Linearizable(ctx context.Context) (*mvcc.View, error) { panic("stub") }
+func (s *Store) Linearizable(ctx context.Context) (*mvcc.View, error) {
+	if err := s.Ready(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.replica.CatchUp(ctx); err != nil {
+		return nil, translateError(ctx, err)
+	}
+	return s.Current(), nil
+}
 
 // Serializable returns the node's own view, once it contains every revision that this node has returned.
-func (s *Store) Serializable(ctx context.Context) (*mvcc.View, error) { panic("stub") }
+func (s *Store) Serializable(ctx context.Context) (*mvcc.View, error) {
+	if err := s.Ready(ctx); err != nil {
+		return nil, err
+	}
+	if s.replica.Diverged() {
+		return nil, ErrDiverged
+	}
+	floor, compacted := s.floor.Load(), s.compacted.Load()
+	isRecent := func(view *mvcc.View) bool { return view.Revision() >= floor && view.Compacted() >= compacted }
+	if view := s.Current(); isRecent(view) {
+		return view, nil
+	}
+	timeout := time.NewTimer(requestWait)
+	defer timeout.Stop()
+	for {
+		changed := s.Changed()
+		if view := s.Current(); isRecent(view) {
+			return view, nil
+		}
+		select {
+		case <-changed:
+		case <-timeout.C:
+			return nil, ErrNoLeader
+		case <-s.stopped:
+			return nil, ErrStopped
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
 
-// Current returns the node's own view at once. It may be older than what Write has returned.
-func (s *Store) Current() *mvcc.View { panic("stub") }
+// Current returns the node's own view at once. It may be older than what Write has returned. It
+// stops advancing when the node is found to have diverged, so that watches report no wrong events.
+func (s *Store) Current() *mvcc.View {
+	if s.replica.Diverged() {
+		return s.lastTrusted.Load()
+	}
+	return s.engine.Etcd()
+}
 
 // Changed returns a channel that is closed when Current changes next. Call it before Current.
-func (s *Store) Changed() <-chan struct{} { panic("stub") }
-
-// Header is what the header of each response says about the node.
-type Header struct {
-	ClusterID, MemberID, Term uint64
-	Revision                  int64 // at least every revision that this node has returned
+func (s *Store) Changed() <-chan struct{} {
+	for {
+		if c := s.changed.Load(); c != nil {
+			return *c
+		}
+		if c := make(chan struct{}); s.changed.CompareAndSwap(nil, &c) {
+			return c
+		}
+	}
 }
 
-// Header is cheap and never blocks.
-func (s *Store) Header() Header { panic("stub") }
-
-// Member is a store node.
-type Member struct {
-	ID        uint64 // stable, never 0
-	Name      string
-	PeerURL   string
-	ClientURL string // empty if the node does not serve etcd's API
-	Learner   bool
-	Leader    bool
-}
-
-func (s *Store) Members() []Member { panic("stub") }
-
-// Indexes returns the commit index and the applied index of Raft.
-func (s *Store) Indexes() (commit, applied uint64) { panic("stub") }
-
-// HasLeader reports whether the node knows a leader.
-func (s *Store) HasLeader() bool { panic("stub") }
-
-// LeaderLost returns a channel that is closed once the node has been without a leader for clearly
-// longer than an ordinary election. It is already closed if that is the case now.
-func (s *Store) LeaderLost() <-chan struct{} { panic("stub") }
-
-// MoveLeader transfers the leadership to a member.
-func (s *Store) MoveLeader(ctx context.Context, id uint64) error { panic("stub") }
-
-// Backup returns a pingd backup, in the format of "pingd backup", and the revision that it contains at least.
-func (s *Store) Backup(ctx context.Context) (revision int64, r io.ReadCloser, err error) {
-	panic("stub")
+// signalChange is called by the engine after its view has changed.
+func (s *Store) signalChange() {
+	if !s.replica.Diverged() {
+		s.lastTrusted.Store(s.engine.Etcd())
+	}
+	if c := s.changed.Swap(nil); c != nil {
+		close(*c)
+	}
 }
 
 // Now returns the node's clock in unix milliseconds, for comparisons with mvcc.Lease.Deadline.
-func (s *Store) Now() int64 { panic("stub") }
+func (s *Store) Now() int64 { return s.replica.NowMilli() }
