@@ -129,8 +129,8 @@ func (u *User) applyRule(rule string) error {
 	return u.selectors[0].applyRule(rule)
 }
 
-// hashPassword returns the SHA-256 hash of a password in hexadecimal.
-func hashPassword(password []byte) string {
+// HashPassword returns the SHA-256 hash of a password in hexadecimal.
+func HashPassword(password []byte) string {
 	sum := sha256.Sum256(password)
 	return hex.EncodeToString(sum[:])
 }
@@ -143,7 +143,7 @@ func isPasswordHash(s string) bool {
 // and remove the hash of a password.
 func (u *User) setPassword(op byte, password string) error {
 	if op == '>' || op == '<' {
-		password = hashPassword([]byte(password))
+		password = HashPassword([]byte(password))
 	} else if !isPasswordHash(password) {
 		return errBadHash
 	}
@@ -177,7 +177,7 @@ func (u *User) addSelector(rules string) error {
 
 // Accepts reports whether the user may log in with the password.
 func (u *User) Accepts(password []byte) bool {
-	hash, matched := []byte(hashPassword(password)), 0
+	hash, matched := []byte(HashPassword(password)), 0
 	for _, p := range u.Passwords {
 		matched |= subtle.ConstantTimeCompare(hash, []byte(p))
 	}
