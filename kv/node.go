@@ -16,6 +16,7 @@ import (
 
 	"pingd/kv/client"
 	"pingd/kv/engine"
+	"pingd/kv/etcd"
 	"pingd/kv/replica"
 	"pingd/kv/replica/consistency"
 	"pingd/kv/replica/fsm"
@@ -32,6 +33,7 @@ type Config struct {
 
 	Redis net.Listener // for Redis clients; the node closes it
 	Raft  net.Listener // for the other nodes; the node closes it
+	Etcd  EtcdConfig   // etcd's API; off by default
 
 	// Advertised holds the addresses (host:port) at which other nodes and clients reach this node.
 	// Host names are resolved at each dial. Sentinel and Admin are only announced to the other
@@ -47,7 +49,7 @@ type Config struct {
 	DialBus func(ctx context.Context, addr string) (net.Conn, error)
 
 	Secrets   []string          // cluster secrets: the first is sent, all are accepted; empty turns authentication off
-	Passwords session.Passwords // of Redis clients
+	Passwords session.Passwords // of Redis and etcd clients
 
 	LogStore        string        // "wal" (default) or "bolt"
 	ElectionTimeout time.Duration // default 150 ms
@@ -83,10 +85,11 @@ type Addresses struct{ Redis, Raft, Sentinel, Admin string }
 type Node struct {
 	replica *replica.Replica
 	server  *server.Server
+	etcd    *etcdPort // nil if etcd's API is off
 	addrs   map[string]string
 }
 
-// New opens the data directory. It closes both listeners if it fails.
+// New opens the data directory. It closes the listeners if it fails.
 func New(cfg Config) (*Node, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -96,10 +99,16 @@ func New(cfg Config) (*Node, error) {
 	if err == nil {
 		err = n.openServer(cfg)
 	}
+	if err == nil && cfg.Etcd.Listener != nil {
+		err = n.openEtcd(cfg)
+	}
 	if err != nil {
 		// The errors are ignored, because the component that failed may have closed the listeners
 		// already.
 		_, _ = cfg.Redis.Close(), cfg.Raft.Close()
+		if cfg.Etcd.Listener != nil {
+			_ = cfg.Etcd.Listener.Close()
+		}
 		return nil, err
 	}
 	return n, nil
@@ -123,6 +132,7 @@ func (n *Node) openReplica(cfg Config) (err error) {
 			Redis:    cfg.Advertised.Redis,
 			Sentinel: cfg.Advertised.Sentinel,
 			Admin:    cfg.Advertised.Admin,
+			Etcd:     cfg.Etcd.URL,
 		},
 		Join:            cfg.Join,
 		Expect:          cfg.Expect,
@@ -176,6 +186,16 @@ func (n *Node) openServer(cfg Config) error {
 	return nil
 }
 
+// openEtcd creates the server of etcd's API. If it fails, it closes the Redis server and the replica.
+func (n *Node) openEtcd(cfg Config) (err error) {
+	n.etcd, err = newEtcdPort(cfg, n.replica, n.server)
+	if err != nil {
+		return errors.Join(err, n.Close())
+	}
+	n.addrs["etcd"] = cfg.Etcd.Listener.Addr().String()
+	return nil
+}
+
 // Replica returns the node's replica.
 func (n *Node) Replica() *replica.Replica { return n.replica }
 
@@ -187,12 +207,17 @@ type Status struct {
 	Raft  replica.Status `json:"raft"`
 	Redis server.Status  `json:"redis"`
 	Data  engine.Stats   `json:"data"`
+	Etcd  *etcd.Status   `json:"etcd,omitempty"` // nil if the node does not serve etcd's API
 }
 
 // Status returns the current status, a value of type Status.
 func (n *Node) Status() any {
 	redis, _ := n.server.Status().(server.Status)
-	return Status{Raft: n.replica.Status(), Redis: redis, Data: n.replica.Engine().RecentStats()}
+	status := Status{Raft: n.replica.Status(), Redis: redis, Data: n.replica.Engine().RecentStats()}
+	if n.etcd != nil {
+		status.Etcd = new(n.etcd.Status())
+	}
+	return status
 }
 
 // Errors that Ready returns.
@@ -241,11 +266,11 @@ func noLeaderError(st replica.Status) error {
 // Run serves until ctx is done, and then stops in the order that the package comment describes. It
 // returns nil after an orderly stop.
 func (n *Node) Run(ctx context.Context) error {
-	// The replica outlives ctx until the server has finished the commands in flight, or until they
-	// can no longer be committed.
+	// The replica outlives ctx until the servers have finished the commands in flight, or until
+	// they can no longer be committed.
 	replicaCtx, stopReplica := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopReplica()
-	// The server outlives ctx until another node is the leader.
+	// The servers outlive ctx until another node is the leader.
 	serverCtx, stopServer := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServer()
 	var g errgroup.Group
@@ -267,19 +292,34 @@ func (n *Node) Run(ctx context.Context) error {
 		return nil
 	})
 	g.Go(func() error {
-		defer stopServer() // the server is useless without the replica
+		defer stopServer() // the servers are useless without the replica
 		return n.replica.Run(replicaCtx)
 	})
 	g.Go(func() error {
 		defer stopReplica()
-		return n.server.Run(serverCtx)
+		return n.runServers(serverCtx)
 	})
 	return n.waitUnlessStuck(ctx, g.Wait)
 }
 
+// runServers serves Redis and etcd clients until ctx is done. If either server fails, both stop.
+func (n *Node) runServers(ctx context.Context) error {
+	if n.etcd == nil {
+		return n.server.Run(ctx)
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return n.server.Run(ctx) })
+	g.Go(func() error { return n.etcd.Run(ctx) })
+	return g.Wait()
+}
+
 // Close releases the resources of a node whose Run was never called.
 func (n *Node) Close() error {
-	return errors.Join(n.server.Close(), n.replica.Close())
+	var err error
+	if n.etcd != nil {
+		err = n.etcd.Close()
+	}
+	return errors.Join(err, n.server.Close(), n.replica.Close())
 }
 
 // discoverer asks a Redis address which nodes it leads to. A host name may resolve to several

@@ -15,7 +15,7 @@ type Advertised struct {
 }
 
 // advertisable lists the listeners whose addresses a node announces.
-var advertisable = []string{"redis", "raft", "sentinel", "admin", "counter", "proxy", "proxy-tls"}
+var advertisable = []string{"redis", "raft", "sentinel", "etcd", "admin", "counter", "proxy", "proxy-tls"}
 
 // Advertised returns the parsed value of --advertise.
 func (o *Options) Advertised() Advertised {

@@ -13,6 +13,7 @@ var confExamples = map[string]string{
 	"name": "node1", "advertise": "10.0.0.1", "join": "h1,h2,h3", "secret-file": "/etc/pingd.secret",
 	"admin-host": "pingd.example.org", "backend": "127.0.0.1:9001 weight=3 check=/healthz",
 	"route": "shop.example.org/cart=/app/cart/", "sticky": "SERVER", "rate-limit": "100/s burst=200", "proxy-trusted": "10.0.0.0/8",
+	"etcd-addr": ":2379", "etcd-quota": "2gb", "etcd-history": "1h,64mb",
 }
 
 const confHeader = `# /etc/pingd.conf: every setting of pingd, commented out, with its default or an example.

@@ -63,16 +63,16 @@ type General struct {
 	Bind            string        `default:"127.0.0.1" placeholder:"HOST" help:"Host to listen on, for every listener whose address has no host."`
 	Advertise       string        `placeholder:"HOST,..." help:"Host at which other machines reach this node (default: derived from --bind). With published ports (Docker, NAT), add the port of each listener: 10.0.0.1,redis=7001,raft=17001. A name is resolved for each connection."`
 	Join            []string      `words:"" example:"127.0.0.1:6379" placeholder:"HOST[:PORT],..." help:"Redis addresses of store nodes; all IP addresses of a name are tried. A store without --join starts a new cluster."`
-	SecretFile      string        `placeholder:"FILE" complete:"file" help:"File with the cluster's password, used for Redis, Sentinel, the admin listener and between stores. Passwords on further lines are also accepted, to allow rotation. Also $PINGD_SECRET."`
-	AdminSecretFile string        `placeholder:"FILE" complete:"file" help:"File with a password for operators, valid for the admin listener, subcommands and Redis with full rights. Also $PINGD_ADMIN_SECRET."`
-	AppSecretFile   string        `placeholder:"FILE" complete:"file" help:"File with a password for applications, valid for Redis and Sentinel except for pingd's internal data and administrative commands. Also $PINGD_APP_SECRET."`
-	TLSCert         string        `name:"tls-cert" placeholder:"FILE" complete:"file" help:"This node's certificate (PEM, followed by any intermediate certificates). Enables TLS for Redis, Raft, Sentinel and admin. Reloaded when it changes."`
+	SecretFile      string        `placeholder:"FILE" complete:"file" help:"File with the cluster's password, used for Redis, Sentinel, etcd, the admin listener and between stores. Passwords on further lines are also accepted, to allow rotation. Also $PINGD_SECRET."`
+	AdminSecretFile string        `placeholder:"FILE" complete:"file" help:"File with a password for operators, valid for the admin listener, subcommands, Redis and etcd with full rights. Also $PINGD_ADMIN_SECRET."`
+	AppSecretFile   string        `placeholder:"FILE" complete:"file" help:"File with a password for applications, valid for Redis, Sentinel and etcd except for pingd's internal data and administrative commands. Also $PINGD_APP_SECRET."`
+	TLSCert         string        `name:"tls-cert" placeholder:"FILE" complete:"file" help:"This node's certificate (PEM, followed by any intermediate certificates). Enables TLS for Redis, Raft, Sentinel, etcd and admin. Reloaded when it changes."`
 	TLSKey          string        `name:"tls-key" placeholder:"FILE" complete:"file" help:"Private key of --tls-cert."`
 	TLSCa           string        `name:"tls-ca" placeholder:"FILE" complete:"file" help:"CA certificates that sign the certificates of nodes and clients. Subcommands need only this flag to use TLS."`
-	TLSAuthClients  string        `name:"tls-auth-clients" default:"auto" placeholder:"WHEN" complete:"auto,yes,no,optional" help:"Whether Redis, Sentinel and admin clients need a certificate: yes, no, optional, or auto (optional if there is a secret, otherwise yes). Nodes always need a certificate."`
+	TLSAuthClients  string        `name:"tls-auth-clients" default:"auto" placeholder:"WHEN" complete:"auto,yes,no,optional" help:"Whether Redis, Sentinel, etcd and admin clients need a certificate: yes, no, optional, or auto (optional if there is a secret, otherwise yes). Nodes always need a certificate."`
 	TLSLimitClients bool          `name:"tls-limit-clients" help:"In a cluster without a secret, give only application rights to clients whose certificate is not a node certificate (serverAuth)."`
 	TLSName         string        `name:"tls-name" placeholder:"NAME" help:"Name to verify in the certificates of all nodes, instead of the address being connected to."`
-	Insecure        bool          `help:"Let Redis, Raft, Sentinel and admin listen beyond loopback without a secret or client certificates."`
+	Insecure        bool          `help:"Let Redis, Raft, Sentinel, etcd and admin listen beyond loopback without a secret or client certificates."`
 	AdminAddr       string        `default:":19999" placeholder:"[HOST]:PORT" help:"Address for health checks, metrics, status and the monitor page; off disables it."`
 	AdminHost       []string      `placeholder:"NAME,..." help:"Additional host names that the admin listener accepts, such as the name of a reverse proxy in front of it."`
 	LogLevel        string        `default:"info" placeholder:"LEVEL" complete:"debug,info,warn,error" help:"Log level: debug, info, warn or error."`
@@ -87,6 +87,9 @@ type General struct {
 type StoreOptions struct {
 	RedisAddr            string        `default:":6379" placeholder:"[HOST]:PORT" roles:"store" help:"Address for Redis clients."`
 	RaftAddr             string        `default:":16379" placeholder:"[HOST]:PORT" roles:"store" help:"Address for Raft connections from other stores."`
+	EtcdAddr             string        `default:"off" placeholder:"[HOST]:PORT" roles:"store" help:"Address for etcd clients (gRPC, JSON and the v2 API), usually :2379."`
+	EtcdQuota            string        `placeholder:"SIZE" roles:"store" help:"Limit on the size of the etcd keys, values and leases of the cluster (default: the cluster's current limit, initially 2gb)."`
+	EtcdHistory          string        `placeholder:"TIME,SIZE" roles:"store" help:"How long old revisions of etcd keys are kept, how much memory they may take, or both (default: the cluster's current limits, initially 1h,64mb)."`
 	Expect               int           `default:"0" placeholder:"N" roles:"store" help:"With --join: form a new cluster once N stores can reach each other, unless a cluster already exists."`
 	DataSlots            bool          `roles:"store" help:"Let several stores share --data, for example replicas of a service that share a volume. Each takes the first free directory of store-1, store-2 ... and is named after it. The first starts the cluster and the others --join it."`
 	FollowerWrites       string        `default:"forward" placeholder:"HOW" roles:"store" complete:"forward,readonly,moved" help:"What a follower does with a write: forward it to the leader, refuse it like a read-only replica (readonly), or redirect the client to the leader (moved)."`
@@ -112,7 +115,7 @@ type SentinelOptions struct {
 
 // RegistryOptions holds the settings shared by proxies and the backends that register in the store.
 type RegistryOptions struct {
-	Prefix string `default:"/app/servers/" placeholder:"KEY" roles:"proxy,counter" help:"Key prefix under which backends register in the store."`
+	Prefix string `default:"/app/servers/" placeholder:"KEY" roles:"proxy,counter" help:"Key prefix under which backends register in the store. A store with --etcd-addr shares these keys with etcd clients."`
 }
 
 // CounterOptions holds the settings of the counter role.

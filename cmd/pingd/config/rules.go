@@ -114,6 +114,7 @@ func (o *Options) listenerSettings() []listenerSetting {
 	all := []listenerSetting{{flag: "admin-addr", addr: o.AdminAddr, private: true, mayBeOff: true}}
 	if o.Starts(Store) {
 		all = append(all, listenerSetting{flag: "redis-addr", addr: o.RedisAddr, private: true}, listenerSetting{flag: "raft-addr", addr: o.RaftAddr, private: true})
+		all = append(all, listenerSetting{flag: "etcd-addr", addr: o.EtcdAddr, private: true, mayBeOff: true})
 	}
 	if o.Starts(Store) || o.Starts(Sentinel) {
 		all = append(all, listenerSetting{flag: "sentinel-addr", addr: o.SentinelAddr, private: true, mayBeOff: true})
@@ -162,9 +163,12 @@ func (v *validator) checkListeners() {
 			check = checkHTTPAddr
 		}
 		if rule := check(l.addr); rule != "" {
-			example := defaultOf(l.flag)
+			example := usualAddr(l.flag)
 			if checkPort(l.addr, 0 /* lowest */) == "" { // a bare port number lacks only the colon
 				example = ":" + l.addr
+			}
+			if addr, isURL := addrOfEtcdURLs(l.addr); isURL && l.flag == "etcd-addr" {
+				rule, example = "must be one host:port, not a URL; the port uses TLS if --tls-cert is set", addr
 			}
 			v.invalid(l.flag, l.addr, rule, example)
 			continue
@@ -175,13 +179,21 @@ func (v *validator) checkListeners() {
 		}
 		isDaemon := v.options.Command == "" // a subcommand does not listen
 		if other, ok := taken[addr]; ok && isDaemon {
-			v.report(v.format(l.flag, l.addr), "is the same address as --"+other.flag+", "+addr, v.format(l.flag, defaultOf(l.flag)))
+			v.report(v.format(l.flag, l.addr), "is the same address as --"+other.flag+", "+addr, v.format(l.flag, usualAddr(l.flag)))
 		}
 		taken[addr] = l
 	}
 	if v.options.AdminAddr == Off && slices.Contains(v.options.Role, Monitor) {
 		v.invalid("admin-addr", Off, "the monitor page needs the admin listener", defaultOf("admin-addr"))
 	}
+}
+
+// usualAddr returns the address that a listener has when it is on.
+func usualAddr(flag string) string {
+	if flag == "etcd-addr" {
+		return etcdAddrExample
+	}
+	return defaultOf(flag)
 }
 
 // defaultOf returns the default of a flag.
@@ -291,7 +303,7 @@ func (v *validator) checkPrefix() {
 }
 
 func (v *validator) checkCounter() {
-	if v.options.Starts(Proxy) || v.options.Starts(Counter) {
+	if v.options.Starts(Proxy) || v.options.Starts(Counter) || v.options.ServesEtcd() {
 		v.checkPrefix()
 	}
 	if !v.options.Starts(Counter) {

@@ -22,6 +22,7 @@ func Validate(o Options) []Problem {
 	v.checkTLS()
 	v.checkListeners()
 	v.checkStore()
+	v.checkEtcd()
 	v.checkProxy()
 	v.checkCounter()
 	v.checkMonitor()
@@ -149,7 +150,8 @@ func (v *validator) checkUnusedFlags() {
 			v.report("--"+f.Name, "is not used by pingd "+v.options.Command, "leave --"+f.Name+" out; pingd "+v.options.Command+" --help lists its flags")
 			continue
 		}
-		started := v.options.Run && f.Name == "prefix" // the user's program registers under the prefix, like a counter
+		// The user's program registers under the prefix, like a counter, and so do etcd clients.
+		started := f.Name == "prefix" && (v.options.Run || v.options.ServesEtcd())
 		for _, r := range roles {
 			started = started || v.options.Starts(r)
 		}

@@ -33,9 +33,9 @@ const (
 // share, so that a flood of connections to one port cannot starve the other ports or use up the
 // reserve.
 type fileBudget struct {
-	redis, sentinel, counter int // maximum numbers of clients
-	proxy                    int // connections from clients and to backends
-	maxRedis                 int // the highest value that CONFIG SET maxclients accepts
+	redis, sentinel, etcd, counter int // maximum numbers of clients
+	proxy                          int // connections from clients and to backends
+	maxRedis                       int // the highest value that CONFIG SET maxclients accepts
 }
 
 // divideOpenFiles divides the limit on open files among the started roles, much as Redis adapts
@@ -43,12 +43,14 @@ type fileBudget struct {
 func divideOpenFiles(o *config.Options, log *slog.Logger) fileBudget {
 	limit := syscall.Rlimit{Cur: unlimitedFiles}
 	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) // on error, assume no limit
-	f := divideFiles(uint64(limit.Cur), o.Starts)
+	f := divideFiles(uint64(limit.Cur), o.Starts, o.ServesEtcd())
 	f.maxRedis = max(f.redis, (int(min(limit.Cur, unlimitedFiles))-reservedFiles)/2)
 	if o.Starts(config.Store) && f.redis < defaultClients {
 		enough := enoughForStore
 		if o.Starts(config.Proxy) || o.Starts(config.Counter) {
 			enough = enoughFiles
+		} else if o.ServesEtcd() {
+			enough += defaultClients
 		}
 		level := slog.LevelInfo
 		if f.redis < fewClients {
@@ -62,7 +64,7 @@ func divideOpenFiles(o *config.Options, log *slog.Logger) fileBudget {
 
 // divideFiles divides the unreserved files among the ports that are in use, in proportion to fixed
 // weights. A port gets no more than it needs, and the surplus goes to the other ports.
-func divideFiles(limit uint64, starts func(role string) bool) (f fileBudget) {
+func divideFiles(limit uint64, starts func(role string) bool, servesEtcd bool) (f fileBudget) {
 	all := int(min(limit, unlimitedFiles))
 	reserved := reservedWithoutStore
 	if starts(config.Store) {
@@ -77,6 +79,7 @@ func divideFiles(limit uint64, starts func(role string) bool) (f fileBudget) {
 	}{
 		{used: starts(config.Store), files: &f.redis, weight: 6, needed: defaultClients},
 		{used: starts(config.Store) || starts(config.Sentinel), files: &f.sentinel, weight: 2, needed: defaultClients},
+		{used: servesEtcd, files: &f.etcd, weight: 3, needed: defaultClients},
 		{used: starts(config.Counter), files: &f.counter, weight: 1, needed: defaultClients},
 		{used: starts(config.Proxy), files: &f.proxy, weight: 3, needed: unlimitedFiles},
 	}

@@ -181,6 +181,9 @@ func (p *process) logStart(a *clusterstatus.Announcement) {
 	if pages := p.describeURLs(); pages != "" {
 		p.log.Info("open " + pages)
 	}
+	if url := p.etcdURL(); url != "" {
+		p.log.Info("serving etcd's API", "url", url, "shared_with_redis", p.opts.EtcdSettings().Bridged)
+	}
 	if p.opts.AppsUseClusterSecret() {
 		p.log.Info("applications log in with the cluster's secret, which gives all rights", "better", "--app-secret-file=FILE, see docs/security.md")
 	}
@@ -314,7 +317,7 @@ func newServiceNotifier(started []role, log *slog.Logger) *serviceNotifier {
 	}
 }
 
-// passwords returns the passwords that the Redis and Sentinel listeners accept.
+// passwords returns the passwords that the Redis, Sentinel and etcd listeners accept.
 func (p *process) passwords() session.Passwords {
 	all := session.Passwords{Full: p.opts.OperatorPasswords(), Apps: p.opts.AppSecret.Lines()}
 	if p.opts.TLSLimitClients {

@@ -28,6 +28,7 @@ func newStore(p *process, bound *listeners) (*storeRole, error) {
 		Dir:   dataowner.Resolve(p.opts.Data),
 		Redis: bound.take("redis-addr"),
 		Raft:  bound.take("raft-addr"),
+		Etcd:  kv.EtcdConfig{Listener: bound.take("etcd-addr"), URL: p.etcdURL(), Settings: p.opts.EtcdSettings(), MaxClients: p.files.etcd},
 		Advertised: kv.Addresses{
 			Redis: p.listenerAddr("redis-addr"), Raft: p.listenerAddr("raft-addr"),
 			Sentinel: p.listenerAddr("sentinel-addr"), Admin: p.listenerAddr("admin-addr"),
@@ -65,6 +66,18 @@ func newStore(p *process, bound *listeners) (*storeRole, error) {
 		}
 	}
 	return r, nil
+}
+
+// etcdURL returns the URL at which other machines reach etcd's API on this node, or "" if it is off.
+func (p *process) etcdURL() string {
+	addr := p.listenerAddr("etcd-addr")
+	switch {
+	case addr == "":
+		return ""
+	case p.certs != nil:
+		return "https://" + addr
+	}
+	return "http://" + addr
 }
 
 // reserveBytes converts --store-reserve from MiB to bytes. The flag's 0 means no reserve, which is

@@ -62,7 +62,7 @@ func (s *restartingStore) reopen(ctx context.Context) error {
 	defer bound.close()
 	all := s.p.opts.Listeners()
 	for _, l := range all {
-		if !slices.Contains([]string{"redis-addr", "raft-addr", "sentinel-addr"}, l.Flag) {
+		if !slices.Contains([]string{"redis-addr", "raft-addr", "sentinel-addr", "etcd-addr"}, l.Flag) {
 			continue
 		}
 		// Port 0 asked for any free port. Bind the port that was chosen then, because it has been

@@ -13,6 +13,10 @@ import (
 // tlsRequired is the reply to a Redis or Sentinel client without TLS.
 const tlsRequired = "-ERR this port speaks TLS only: redis-cli --tls --cacert FILE, rediss://, or pingd with --tls-ca\r\n"
 
+// httpsRequired is the response to an etcd client without TLS.
+const httpsRequired = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" +
+	"this port speaks TLS only: etcdctl --endpoints=https://HOST:PORT --cacert=FILE\n"
+
 // OpenCerts loads the cluster certificates named in o. It returns nil if o does not use TLS. log
 // may be nil.
 func OpenCerts(o config.Options, log *slog.Logger) (*certs.Reloader, error) {
@@ -40,7 +44,7 @@ func OpenCerts(o config.Options, log *slog.Logger) (*certs.Reloader, error) {
 	return reloader, nil
 }
 
-// clientAuth returns the client certificate policy of the Redis and Sentinel ports.
+// clientAuth returns the client certificate policy of the Redis, Sentinel and etcd ports.
 func clientAuth(o config.Options) certs.ClientAuth {
 	switch o.AuthClients() {
 	case config.AuthYes:
@@ -58,7 +62,7 @@ func adminClientAuth(o config.Options) certs.ClientAuth {
 	return min(clientAuth(o), certs.OptionalCert)
 }
 
-// withTLS wraps the Redis, Sentinel and Raft listeners in TLS and returns other listeners
+// withTLS wraps the Redis, Sentinel, etcd and Raft listeners in TLS and returns other listeners
 // unchanged. The admin server and the proxy handle TLS themselves.
 func withTLS(ln net.Listener, flag string, o config.Options, certificates *certs.Reloader) net.Listener {
 	if certificates == nil {
@@ -67,6 +71,9 @@ func withTLS(ln net.Listener, flag string, o config.Options, certificates *certs
 	switch flag {
 	case "redis-addr", "sentinel-addr":
 		return certificates.Listen(ln, clientAuth(o), tlsRequired)
+	case "etcd-addr":
+		// A client that offers both protocols gets HTTP/1.1. gRPC clients offer only HTTP/2.
+		return certificates.Listen(ln, clientAuth(o), httpsRequired, "http/1.1", "h2")
 	case "raft-addr":
 		return certificates.Listen(ln, certs.NodeCert, transport.WantsTLS)
 	}

@@ -1,5 +1,5 @@
-// Package certs provides TLS for the cluster's own ports: Redis, Raft, Sentinel and admin. It loads
-// a process's certificate, its key and the trusted CAs, and builds both clients and servers from
+// Package certs provides TLS for the cluster's own ports: Redis, Raft, Sentinel, etcd and admin. It
+// loads a process's certificate, its key and the trusted CAs, and builds both clients and servers from
 // them. The proxy's certificates for HTTPS are handled by package tlscert instead.
 //
 //	Open ---> Reloader --- Listen(auth) ---------> net.Listener; the handshake runs at the first Read

@@ -22,9 +22,9 @@ const (
 
 // Listen wraps ln in TLS with the client certificate policy auth. The handshake runs in a
 // connection's first Read or Write. A client that does not speak TLS is sent plaintextReply before
-// its connection is closed.
-func (r *Reloader) Listen(ln net.Listener, auth ClientAuth, plaintextReply string) net.Listener {
-	return &listener{Listener: ln, certs: r, cfg: r.ServerConfig(auth), plaintextReply: plaintextReply}
+// its connection is closed. protocols are offered with ALPN, the preferred protocol first.
+func (r *Reloader) Listen(ln net.Listener, auth ClientAuth, plaintextReply string, protocols ...string) net.Listener {
+	return &listener{Listener: ln, certs: r, cfg: r.ServerConfig(auth, protocols...), plaintextReply: plaintextReply}
 }
 
 type listener struct {

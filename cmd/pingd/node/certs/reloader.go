@@ -163,22 +163,22 @@ func minVersion(c ClientAuth) uint16 {
 }
 
 // ServerConfig returns a server configuration with the client certificate policy c. It always uses
-// the current certificates.
-func (r *Reloader) ServerConfig(c ClientAuth) *tls.Config {
+// the current certificates. protocols are offered with ALPN, the preferred protocol first.
+func (r *Reloader) ServerConfig(c ClientAuth, protocols ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             minVersion(c),
 		SessionTicketsDisabled: true,
-		GetConfigForClient:     func(*tls.ClientHelloInfo) (*tls.Config, error) { return r.currentServerConfig(c), nil },
+		GetConfigForClient:     func(*tls.ClientHelloInfo) (*tls.Config, error) { return r.currentServerConfig(c, protocols), nil },
 	}
 }
 
-func (r *Reloader) currentServerConfig(c ClientAuth) *tls.Config {
+func (r *Reloader) currentServerConfig(c ClientAuth, protocols []string) *tls.Config {
 	loaded := r.current()
 	cfg := &tls.Config{
 		MinVersion:                  minVersion(c),
 		SessionTicketsDisabled:      true,
 		DynamicRecordSizingDisabled: true, // clients need complete replies, so small first records do not help
-		NextProtos:                  nil,
+		NextProtos:                  protocols,
 		ClientCAs:                   loaded.roots,
 	}
 	if loaded.cert != nil {
