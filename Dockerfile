@@ -37,10 +37,11 @@ ENV PINGD_DATA=/data PINGD_BIND=0.0.0.0
 HEALTHCHECK --interval=2s --timeout=2s --start-period=20s --retries=3 CMD ["/pingd", "health"]
 ENTRYPOINT ["/pingd"]
 
+# Port 2379, etcd's API, is open only with PINGD_ETCD_ADDR=:2379.
 FROM base AS store
 ENV PINGD_ROLE=store
 VOLUME /data
-EXPOSE 6379 16379 26379 19999
+EXPOSE 6379 16379 26379 2379 19999
 
 FROM base AS counter
 ENV PINGD_ROLE=counter
@@ -62,4 +63,4 @@ EXPOSE 19999
 FROM base AS all
 ENV PINGD_ROLE=all
 VOLUME /data
-EXPOSE 8080 6379 16379 26379 19999
+EXPOSE 8080 6379 16379 26379 2379 19999

@@ -10,7 +10,8 @@
 # Only the proxies and the monitor's page are published, the page on loopback. The
 # stores are reachable from this compose network alone; set PINGD_SECRET to have
 # them ask for a password there too. (PINGD_INSECURE permits listening inside the
-# container's network without one.)
+# container's network without one.) Clients of etcd find the stores at etcd:2379.
+# With PINGD_SECRET they log in as root: etcdctl --user root:$PINGD_SECRET
 x-pingd: &pingd
   restart: unless-stopped
   read_only: true
@@ -40,10 +41,11 @@ services:
     environment:
       <<: *env
       PINGD_DATA_SLOTS: "true"
+      PINGD_ETCD_ADDR: ":2379"
       PINGD_STORE_REMOVE_DEAD: ${PINGD_STORE_REMOVE_DEAD:-1m}
     volumes: ["store:/data"]
     networks:
-      default: {aliases: [db, redis, redis-master, sentinel]} # what applications may know it by
+      default: {aliases: [db, redis, redis-master, sentinel, etcd]} # what applications may know it by
 
   counter:
     <<: *pingd
