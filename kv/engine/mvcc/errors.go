@@ -24,6 +24,7 @@ const (
 	ErrLeaseTTLTooLarge
 	ErrRequestTooLarge
 	ErrTooMuchWork
+	ErrTooManyLeaseKeys
 )
 
 var errorTexts = [...]string{
@@ -43,6 +44,7 @@ var errorTexts = [...]string{
 	ErrLeaseTTLTooLarge: "too large lease TTL",
 	ErrRequestTooLarge:  "request is too large",
 	ErrTooMuchWork:      "the request reads or changes too much at once: split it into smaller ranges",
+	ErrTooManyLeaseKeys: "the lease already has 100000 keys, which is the limit: use several leases",
 }
 
 func (e Error) Error() string {

@@ -8,7 +8,7 @@ type KeyRange struct{ Key, End []byte }
 
 // Request is one change of the keyspace. Exactly one field is set.
 type Request struct {
-	Op // a Range is allowed only within a Txn
+	Op // View.Read runs a read-only operation without the log
 
 	Compact   *Compact
 	Grant     *Grant
@@ -16,6 +16,7 @@ type Request struct {
 	Renew     *Renew
 	Refresh   *Refresh
 	Configure *Settings
+	Load      *Load
 }
 
 // Op is one operation of a transaction. Exactly one field is set.
@@ -137,10 +138,24 @@ type Revoke struct{ ID int64 }
 type Renew struct{ IDs []int64 }
 
 // Refresh gives a key that has a private lease (see Put.TTL) a new TTL in seconds. It creates no
-// revision, so watchers are not notified.
+// revision, so watchers are not notified. It fails with ErrKeyNotFound, or with ErrLeaseNotFound if
+// the key has no private lease.
 type Refresh struct {
 	Key []byte
 	TTL int64
+}
+
+// Load inserts keys and leases that were copied from another keyspace. A large copy takes several
+// requests.
+//
+// The loaded keys are not changes that a watcher could see. So every Load raises the revision above
+// Revision and above the revisions of all keys, and compacts the complete history, which makes
+// watchers read the keys again. A Load without keys does only that.
+type Load struct {
+	Clear    bool        // first remove all keys and leases
+	Leases   []Lease     // each starts with its full TTL, and replaces a lease with the same ID
+	KVs      []*KeyValue // each keeps its revisions, its version and its lease, which must exist
+	Revision int64
 }
 
 // Settings are the replicated limits of the keyspace. A zero field keeps the current value, which

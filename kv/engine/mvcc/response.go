@@ -52,12 +52,13 @@ type Result struct {
 	Txn    *TxnResult
 }
 
-// RangeResult is the result of a Range. With Range.KeysOnly, the caller must ignore the values.
+// RangeResult is the result of a Range.
 type RangeResult struct {
 	Revision int64 // what etcd reports in the header of this result
 	KVs      []*KeyValue
 	More     bool
 	Count    int64
+	KeysOnly bool // the caller must ignore the values of KVs, and the encoding omits them
 }
 
 // PutResult is the result of a Put.
