@@ -1,7 +1,6 @@
 package config
 
 import (
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +19,9 @@ const (
 )
 
 // ServesEtcd reports whether this process serves etcd's API.
-func (o *Options) ServesEtcd() bool { return o.Starts(Store) && o.EtcdAddr != Off }
+func (o *Options) ServesEtcd() bool {
+	return o.Starts(Store) && slices.ContainsFunc(o.EtcdAddr, func(addr string) bool { return addr != Off })
+}
 
 // EtcdSettings returns the settings that this store gives the etcd keyspace of its cluster. A limit
 // that is not set is zero, which keeps the cluster's value.
@@ -98,18 +99,13 @@ func (v *validator) checkEtcd() {
 	}
 }
 
-// addrOfEtcdURLs returns the value of --etcd-addr that corresponds to a value of etcd's
-// --listen-client-urls. ok is false if text does not begin with such a URL.
-func addrOfEtcdURLs(text string) (addr string, ok bool) {
-	first, _, several := strings.Cut(text, ",")
-	_, addr, ok = strings.Cut(first, "://")
+// addrOfEtcdURL returns the address in a URL of etcd's --listen-client-urls, or an example if it has
+// no valid address. ok is false if text is not a URL.
+func addrOfEtcdURL(text string) (addr string, ok bool) {
+	_, addr, ok = strings.Cut(text, "://")
 	addr = strings.TrimSuffix(addr, "/")
 	if checkAddr(addr) != "" {
-		return etcdAddrExample, ok
-	}
-	if several {
-		_, port, _ := net.SplitHostPort(addr)
-		return net.JoinHostPort("0.0.0.0", port), ok
+		addr = etcdAddrExample
 	}
 	return addr, ok
 }

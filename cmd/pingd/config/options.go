@@ -87,7 +87,7 @@ type General struct {
 type StoreOptions struct {
 	RedisAddr            string        `default:":6379" placeholder:"[HOST]:PORT" roles:"store" help:"Address for Redis clients."`
 	RaftAddr             string        `default:":16379" placeholder:"[HOST]:PORT" roles:"store" help:"Address for Raft connections from other stores."`
-	EtcdAddr             string        `default:"off" placeholder:"[HOST]:PORT" roles:"store" help:"Address for etcd clients (gRPC, JSON and the v2 API), usually :2379."`
+	EtcdAddr             []string      `default:"off" placeholder:"[HOST]:PORT,..." roles:"store" help:"Addresses for etcd clients (gRPC, JSON and the v2 API), usually :2379. The first is advertised."`
 	EtcdQuota            string        `placeholder:"SIZE" roles:"store" help:"Limit on the size of the etcd keys, values and leases of the cluster (default: the cluster's current limit, initially 2gb)."`
 	EtcdHistory          string        `placeholder:"TIME,SIZE" roles:"store" help:"How long old revisions of etcd keys are kept, how much memory they may take, or both (default: the cluster's current limits, initially 1h,64mb)."`
 	Expect               int           `default:"0" placeholder:"N" roles:"store" help:"With --join: form a new cluster once N stores can reach each other, unless a cluster already exists."`

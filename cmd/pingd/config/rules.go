@@ -114,7 +114,9 @@ func (o *Options) listenerSettings() []listenerSetting {
 	all := []listenerSetting{{flag: "admin-addr", addr: o.AdminAddr, private: true, mayBeOff: true}}
 	if o.Starts(Store) {
 		all = append(all, listenerSetting{flag: "redis-addr", addr: o.RedisAddr, private: true}, listenerSetting{flag: "raft-addr", addr: o.RaftAddr, private: true})
-		all = append(all, listenerSetting{flag: "etcd-addr", addr: o.EtcdAddr, private: true, mayBeOff: true})
+		for i, addr := range o.EtcdAddr {
+			all = append(all, listenerSetting{flag: "etcd-addr", addr: addr, index: i, private: true, mayBeOff: len(o.EtcdAddr) == 1})
+		}
 	}
 	if o.Starts(Store) || o.Starts(Sentinel) {
 		all = append(all, listenerSetting{flag: "sentinel-addr", addr: o.SentinelAddr, private: true, mayBeOff: true})
@@ -167,8 +169,8 @@ func (v *validator) checkListeners() {
 			if checkPort(l.addr, 0 /* lowest */) == "" { // a bare port number lacks only the colon
 				example = ":" + l.addr
 			}
-			if addr, isURL := addrOfEtcdURLs(l.addr); isURL && l.flag == "etcd-addr" {
-				rule, example = "must be one host:port, not a URL; the port uses TLS if --tls-cert is set", addr
+			if addr, isURL := addrOfEtcdURL(l.addr); isURL && l.flag == "etcd-addr" {
+				rule, example = "must be host:port, not a URL; the port uses TLS if --tls-cert is set", addr
 			}
 			v.invalid(l.flag, l.addr, rule, example)
 			continue

@@ -230,6 +230,17 @@ func (l *listeners) take(flag string) net.Listener {
 	return ln
 }
 
+// takeMerged is like take for a flag that may have several addresses among all.
+func (l *listeners) takeMerged(flag string, all []config.Listener) net.Listener {
+	var taken []net.Listener
+	for _, configured := range all {
+		if configured.Flag == flag {
+			taken = append(taken, l.take(configured.Key()))
+		}
+	}
+	return mergeListeners(taken)
+}
+
 // close closes the listeners that were not taken.
 func (l *listeners) close() {
 	l.inherited.Close()

@@ -28,7 +28,7 @@ func newStore(p *process, bound *listeners) (*storeRole, error) {
 		Dir:   dataowner.Resolve(p.opts.Data),
 		Redis: bound.take("redis-addr"),
 		Raft:  bound.take("raft-addr"),
-		Etcd:  kv.EtcdConfig{Listener: bound.take("etcd-addr"), URL: p.etcdURL(), Settings: p.opts.EtcdSettings(), MaxClients: p.files.etcd},
+		Etcd:  kv.EtcdConfig{Listener: bound.takeMerged("etcd-addr", p.opts.Listeners()), URL: p.etcdURL(), Settings: p.opts.EtcdSettings(), MaxClients: p.files.etcd},
 		Advertised: kv.Addresses{
 			Redis: p.listenerAddr("redis-addr"), Raft: p.listenerAddr("raft-addr"),
 			Sentinel: p.listenerAddr("sentinel-addr"), Admin: p.listenerAddr("admin-addr"),

@@ -68,14 +68,14 @@ func (s *restartingStore) reopen(ctx context.Context) error {
 		// Port 0 asked for any free port. Bind the port that was chosen then, because it has been
 		// advertised.
 		if host, port, err := net.SplitHostPort(l.Addr); err == nil && port == "0" {
-			_, port, _ = net.SplitHostPort(s.p.listeners.addrs[l.Flag])
+			_, port, _ = net.SplitHostPort(s.p.listeners.addrs[l.Key()])
 			l.Addr = net.JoinHostPort(host, port)
 		}
 		ln, err := bindListener(context.WithoutCancel(ctx), l, all)
 		if err != nil {
 			return listenError(l, err)
 		}
-		bound.untaken[l.Flag] = withTLS(ln, l.Flag, s.p.opts, s.p.certs)
+		bound.untaken[l.Key()] = withTLS(ln, l.Flag, s.p.opts, s.p.certs)
 	}
 	return s.open(bound)
 }
