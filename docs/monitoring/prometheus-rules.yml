@@ -27,6 +27,10 @@ groups:
         expr: pingd_raft_refuses_writes == 1
         labels: {severity: critical}
         annotations: {summary: "store {{ $labels.instance }} refuses writes: its memory or disk is full"}
+      - alert: PingdEtcdQuota
+        expr: max by (job) (pingd_etcd_data_bytes / pingd_etcd_quota_bytes) > 0.8
+        labels: {severity: warning}
+        annotations: {summary: "the etcd keys use {{ $value | humanizePercentage }} of their quota"}
       - alert: PingdStoresDisagree
         expr: pingd_raft_consistency{state="disputed"} == 1
         labels: {severity: critical}

@@ -41,6 +41,7 @@ var defaults = []builtinRule{
 	{"node_dead: nodes.dead warn > 0 for 5s", "stores", "a node is not responding{}", "run `systemctl start pingd` on that node; `pingd members` lists the nodes"},
 	{"quorum_at_risk: raft.margin warn < 1 crit < 0 for 5s", "stores", "quorum at risk: the number of further store failures that can be tolerated is {v}", "start the store that is down, or replace it: `pingd replace OLD NEW`"},
 	{"store_refuses_writes: store.*.refuses crit > 0", "space", "store {s} refuses writes for lack of memory or disk space{}", "`pingd status` names the cause; for a full disk, free space below --data on {s}: `df -h`"},
+	{"etcd_quota: etcd.quota_share warn > 80 clear 75 crit > 95 clear 90 down 1m", "etcd", "the etcd keys use {v} of their quota", "delete etcd keys that are no longer needed, or raise --etcd-quota on the stores"},
 	{"stores_disagree: store.*.disputed crit > 0", "data", "the data of store {s} differs from another store's, and no majority agrees{}", "`pingd check --cluster` explains how to fix it"},
 	{"store_diverged: store.*.diverged crit > 0", "data", "the data of store {s} differs from the majority and is being rebuilt{}", "if this persists, `pingd status` shows what the store is waiting for"},
 	{"store_rebuilt: store.*.rebuilt warn > 0", "data", "the data of store {s} had diverged, and was rebuilt within the last day{}", "`pingd status` shows where its old data is; test the memory of its machine"},

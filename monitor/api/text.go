@@ -127,6 +127,9 @@ func writeCluster(out io.Writer, c cluster.State, now time.Time) {
 		}
 		fmt.Fprintf(out, "%s\t%s\t%d\t%d\t%d\t%d\t%.0f ms\n", termtext.Sanitize(n.Name), termtext.Sanitize(state), n.Term, n.Commit, n.Applied, n.Lag, n.LastContactMS)
 	}
+	if etcd := cluster.TotalEtcd(c.Stores); etcd != nil {
+		fmt.Fprintf(out, "\netcd: %s\n", etcd.Summary())
+	}
 	if len(c.Counters) > 0 {
 		fmt.Fprintf(out, "\nCOUNTER\tSTATE\tVISITS\tADDRESS\n")
 	}

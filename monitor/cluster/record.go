@@ -21,6 +21,7 @@ func Record(r *series.Recorder, old, now *State) {
 	recordProxies(r, old, now)
 	recordVisits(r, old, now)
 	recordStores(r, old, now)
+	recordEtcd(r, now)
 	recordRefusals(r, now)
 	recordHosts(r, now)
 	recordAddresses(r, now)

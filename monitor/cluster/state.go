@@ -143,6 +143,10 @@ type Store struct {
 	Bytes     uint64    `json:"bytes"`      // approximate size of the data in memory
 	DiskBytes uint64    `json:"disk_bytes"` // log and snapshots
 	LastSeen  time.Time `json:"last_seen,omitzero"`
+
+	// EtcdAddr is the address of etcd's API. It is empty, and Etcd is nil, if the store does not serve that API.
+	EtcdAddr string `json:"etcd_addr,omitempty"`
+	Etcd     *Etcd  `json:"etcd,omitempty"`
 }
 
 // acknowledges reports whether the store counts for the quorum of a write.

@@ -90,6 +90,19 @@ func storeOf(now time.Time, n Announcement, s *kv.Status) cluster.Store {
 		Commands:      uint64(s.Redis.Commands),
 		Keys:          keys, Clients: s.Redis.Clients, Bytes: uint64(s.Data.Bytes),
 		DiskBytes: uint64(r.LogBytes + r.SnapBytes), LastSeen: now,
+		EtcdAddr: n.Addrs["etcd"], Etcd: EtcdOf(s),
+	}
+}
+
+// EtcdOf returns the figures about etcd's API in the status of a store, or nil if it has none.
+func EtcdOf(s *kv.Status) *cluster.Etcd {
+	e := s.Etcd
+	if e == nil {
+		return nil
+	}
+	return &cluster.Etcd{
+		Revision: e.Revision, Keys: e.Keys, Leases: e.Leases, Bytes: e.Bytes, HistoryBytes: e.HistoryBytes, QuotaBytes: e.Quota,
+		Watches: e.Watches, Clients: e.Clients,
 	}
 }
 

@@ -49,6 +49,7 @@ var Families = []Family{
 	{Name: "disk", Metrics: "node_disk_", Series: []Unit{
 		{"bytes/s", "read write *.read *.write"}, {"%", "util *.util"}, {"ms", "await *.await"}, {"", "*.read_ops *.write_ops *.queue"},
 	}},
+	{Name: "etcd", Cluster: true, Series: []Unit{{"", "keys leases watches clients"}, {"bytes", "bytes history"}, {"%", "quota_share"}}},
 	{Name: "fd", Metrics: "node_filefd_", Series: []Unit{{"", "open"}, {"%", "share"}}},
 	{Name: "heat", Metrics: "node_hwmon_temp_", Series: []Unit{{"%", "*"}}}, // percent of the critical temperature
 	{Name: "host", Cluster: true, Series: []Unit{

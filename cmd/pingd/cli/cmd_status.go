@@ -65,6 +65,7 @@ func (e *env) warnIfTwoVoters(members []client.Member) {
 // memberStatus is a store node as seen by the node that was queried.
 type memberStatus struct {
 	client.Member
+	Etcd        string  `json:"etcd,omitempty"`       // the URL of etcd's API
 	Lag         uint64  `json:"lag_entries"`          // entries not applied yet
 	LastContact float64 `json:"last_contact_seconds"` // seconds since its last response; -1 means never
 }
@@ -79,6 +80,8 @@ type clusterStatus struct {
 	Stuck *replica.StuckEntry `json:"stuck,omitempty"` // an entry that the queried node cannot apply
 
 	Refused map[string]string `json:"refused_nodes,omitempty"` // why nodes cannot join, by name
+
+	Etcd *cluster.Etcd `json:"etcd,omitempty"` // from the admin listeners of the members
 
 	Node json.RawMessage `json:"node"` // the complete status of the queried node
 }
@@ -125,21 +128,17 @@ func (e *env) showVerdict(ctx context.Context, cluster clusterAdmin) {
 	if err != nil {
 		return
 	}
-	certificates, err := node.OpenCerts(e.Options, nil)
+	admin, scheme, closeConns, err := e.newAdminClient()
 	if err != nil {
 		return
 	}
-	transport, scheme := &http.Transport{DialContext: e.dial, DialTLSContext: node.AdminDialer(certificates)}, "http://"
-	if certificates != nil {
-		scheme = "https://"
-	}
-	defer transport.CloseIdleConnections()
+	defer closeConns()
 	summaries := make(chan []top.Line, len(members))
 	for _, m := range members {
 		go func() {
 			var lines []top.Line
 			if m.Admin != "" && m.Alive {
-				c := &top.Client{Base: scheme + m.Admin, HTTP: http.Client{Transport: adminclient.WithSecrets(transport, e.AdminLogins())}}
+				c := &top.Client{Base: scheme + m.Admin, HTTP: *admin}
 				if awaitLossesNoticed(ctx, c, members) {
 					lines, _ = c.Summary(ctx, time.Now()) // a node without a monitor responds with 404
 				}
@@ -160,6 +159,20 @@ func (e *env) showVerdict(ctx context.Context, cluster clusterAdmin) {
 		}
 		fmt.Fprintln(e.out)
 	}
+}
+
+// newAdminClient returns a client for the admin listeners of the cluster, the beginning of their
+// URLs, and a function that closes the client's connections.
+func (e *env) newAdminClient() (admin *http.Client, scheme string, closeConns func(), err error) {
+	certificates, err := node.OpenCerts(e.Options, nil)
+	if err != nil {
+		return nil, "", nil, err
+	}
+	transport, scheme := &http.Transport{DialContext: e.dial, DialTLSContext: node.AdminDialer(certificates)}, "http://"
+	if certificates != nil {
+		scheme = "https://"
+	}
+	return &http.Client{Transport: adminclient.WithSecrets(transport, e.AdminLogins())}, scheme, transport.CloseIdleConnections, nil
 }
 
 // awaitLossesNoticed waits until the monitor counts no more responding voters than members shows as
@@ -246,6 +259,9 @@ func (c *statusCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin) e
 		return fmt.Errorf("read the status of the store: %w", err)
 	}
 	st.Node = raw
+	if st.servesEtcd() {
+		st.Etcd = e.fetchEtcdTotal(ctx, st.Members)
+	}
 	if c.JSON {
 		err = e.writeJSON(st)
 	} else {
@@ -265,6 +281,11 @@ func (c *statusCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin) e
 	}
 	e.warnIfTwoVoters(members)
 	return nil
+}
+
+// servesEtcd reports whether any member serves etcd's API.
+func (st clusterStatus) servesEtcd() bool {
+	return slices.ContainsFunc(st.Members, func(m memberStatus) bool { return m.Etcd != "" })
 }
 
 func (st clusterStatus) writeTable(w io.Writer) error {
@@ -300,11 +321,21 @@ func (st clusterStatus) writeTable(w io.Writer) error {
 		fmt.Fprintln(w, st.Refused[name])
 	}
 	printConsistency(w, node.Name, node.Consistency, time.Now())
+	if st.Etcd != nil {
+		fmt.Fprintln(w, "etcd:", st.Etcd.Summary())
+	}
 	fmt.Fprintln(w)
+	// etcdCell returns a cell of the column ETCD, which exists only if a member serves that API.
+	etcdCell := func(text string) string {
+		if !st.servesEtcd() {
+			return ""
+		}
+		return text + "\t"
+	}
 	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "NAME\tROLE\tSTATE\tREDIS\tLAG\tLAST CONTACT")
+	fmt.Fprintln(t, "NAME\tROLE\tSTATE\tREDIS\t"+etcdCell("ETCD")+"LAG\tLAST CONTACT")
 	for _, m := range st.Members {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\n", m.Name, memberRole(m.Member), memberState(m.Member), orDash(m.Redis), m.Lag, m.lastContactText())
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s%d\t%s\n", m.Name, memberRole(m.Member), memberState(m.Member), orDash(m.Redis), etcdCell(orDash(m.Etcd)), m.Lag, m.lastContactText())
 	}
 	return t.Flush()
 }

@@ -36,7 +36,7 @@ func overview(s *Snapshot, l layout) []Line {
 	}
 	out = append(out, alertLines(s, now, false /* all */)...)
 	out = append(append(out, Line{}), keyFigureLines(s, l.width)...)
-	out = append(append(out, Line{}), l.tables(nodeTable(s, now), storeTable(s, now), backendTable(s, now), hostTable(s), processTable(s), pastAlertTable(s, now))...)
+	out = append(append(out, Line{}), l.tables(nodeTable(s, now), storeTable(s, now), etcdTable(s), backendTable(s, now), hostTable(s), processTable(s), pastAlertTable(s, now))...)
 	out = append(out, eventLines(s)...)
 	for _, w := range s.Details.Warnings {
 		out = append(out, Line{{"! ", Warn}, sanitizedSpan(w)})
@@ -266,6 +266,22 @@ func storeTable(s *Snapshot, now time.Time) *table {
 			textSpan(formatRate(s.value("store."+n.Name+".commands"))),
 			valueSpan(n.Keys), textSpan(formatBytes(float64(n.Bytes))),
 		)
+	}
+	return t
+}
+
+// etcdTable has a row for each live store that serves etcd's API.
+func etcdTable(s *Snapshot) *table {
+	t := &table{header: []string{"ETCD API ", "REVISION", "KEYS", "LEASES", "WATCHES", "CLIENTS", "DATA", "QUOTA", "HISTORY"}}
+	for i := range s.Cluster.Stores {
+		n := &s.Cluster.Stores[i]
+		if e := n.Etcd; e != nil && n.Alive {
+			t.add(
+				sanitizedSpan(n.Name), valueSpan(e.Revision), valueSpan(e.Keys), valueSpan(e.Leases), valueSpan(e.Watches), valueSpan(e.Clients),
+				Span{formatBytes(float64(e.Bytes)), thresholdStyle(e.QuotaShare(), 80, 95)},
+				textSpan(formatBytes(float64(e.QuotaBytes))), textSpan(formatBytes(float64(e.HistoryBytes))),
+			)
+		}
 	}
 	return t
 }

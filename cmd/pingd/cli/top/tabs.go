@@ -49,7 +49,7 @@ var tabs = [...]tab{
 	}},
 	{
 		name: "stores", lines: func(s *Snapshot, l layout) []Line {
-			return append(l.tables(storeTable(s, l.now)), slowCommands(s, l)...)
+			return append(l.tables(storeTable(s, l.now), etcdTable(s)), slowCommands(s, l)...)
 		},
 		fetchExtra: func(ctx context.Context, c *Client, s *Snapshot) error {
 			return c.get(ctx, "slow", "", &s.tabData.slow)

@@ -82,6 +82,7 @@ function orderBackends() {
   return inTicks.size < all.length ? [...all.filter((n) => inTicks.has(n)), ...all.filter((n) => !inTicks.has(n))] : all;
 }
 const storeNames = () => (state.cluster?.stores || []).map((s) => s.name);
+const etcdStores = () => (state.cluster?.stores || []).filter((s) => s.etcd);
 const hasCluster = () =>
   !!state.cluster && ["nodes", "proxies", "counters", "stores"].some((k) => (state.cluster[k] || []).length);
 const containersBy = (what) =>
@@ -146,6 +147,13 @@ const chartDefs = [
     floor: 10,
     of: () => seriesPerName("store", "lag", storeNames()),
     when: () => storeNames().length > 1,
+  },
+  {
+    title: "etcd",
+    unit: "count",
+    floor: 10,
+    of: () => labelledSeries(["etcd.keys", "keys"], ["etcd.leases", "leases"], ["etcd.watches", "watches"]),
+    when: () => etcdStores().length,
   },
   { band: "Host", host: true },
   {

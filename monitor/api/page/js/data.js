@@ -14,6 +14,7 @@ const PAST_SERIES = [
   "raft.*",
   "store.*.lag",
   "store.*.p99",
+  "etcd.*",
   "visits.rate",
   "nodes.*",
   "host.*.cpu",

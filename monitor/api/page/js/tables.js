@@ -95,6 +95,20 @@ const tableDefs = [
       ]),
   },
   {
+    id: "etcd",
+    title: "etcd API",
+    when: () => etcdStores().length,
+    head: ["store", "address", "revision", "keys", "leases", "watches", "clients", "quota", "history"],
+    left: [0, 1],
+    rows: () => etcdStores().map(etcdRow),
+    tips: {
+      keys: "replicated: every store has all keys and leases",
+      watches: "open on this store",
+      quota: "size of the current keys, values and leases, and its limit (--etcd-quota)",
+      history: "memory of old revisions (--etcd-history)",
+    },
+  },
+  {
     id: "hosts",
     title: "Hosts",
     note: "select one to show its charts",
@@ -430,6 +444,18 @@ function hostRows() {
           ]
         : [h.name, "", statusCell("bad", "✕ dead"), ...Array(12).fill("–")];
     });
+}
+
+// etcdRow returns the cells of a store that serves etcd's API.
+function etcdRow({ name, alive, etcd_addr, etcd }) {
+  if (!alive) return [name, statusCell("bad", "✕ dead"), ...Array(7).fill("–")];
+  return [
+    name,
+    dimCell(etcd_addr || ""),
+    ...[etcd.revision, etcd.keys, etcd.leases, etcd.watches, etcd.clients].map(formatInteger),
+    barCell((100 * etcd.bytes) / etcd.quota_bytes, `${fmt(etcd.bytes, "bytes")} of ${fmt(etcd.quota_bytes, "bytes")}`),
+    fmt(etcd.history_bytes, "bytes"),
+  ];
 }
 
 // TIPS holds the tooltips for column headings that need an explanation.
