@@ -142,8 +142,7 @@ func (s *tcpProxy) abortAll() {
 	defer s.mu.Unlock()
 	s.aborted = true
 	for c := range s.conns {
-		resetOnClose(c)
-		_ = c.Close()
+		resetConnections(c)
 	}
 }
 
@@ -181,6 +180,10 @@ func (s *tcpProxy) forward(ctx context.Context, conn net.Conn) {
 	defer set.Release(backend)
 	s.track(backendConn.Conn.Conn)
 	defer s.untrack(backendConn.Conn.Conn)
+	if backend.Backend().CloseOnDown {
+		stop := backend.AfterDown(func() { resetConnections(conn, backendConn.Conn.Conn) })
+		defer stop()
+	}
 	backend.Requests.Add(1)
 	if len(peeked) > 0 && backendConn.Conn.Write(peeked, s.cfg.Timeouts.Body) != nil {
 		resetOnClose(conn)
@@ -230,6 +233,14 @@ func (s *tcpProxy) connect(ctx context.Context, set *upstream.Set, src, dst neti
 func resetOnClose(conn net.Conn) {
 	if t, ok := conn.(*net.TCPConn); ok {
 		_ = t.SetLinger(0)
+	}
+}
+
+// resetConnections closes connections with a TCP reset.
+func resetConnections(conns ...net.Conn) {
+	for _, conn := range conns {
+		resetOnClose(conn)
+		_ = conn.Close()
 	}
 }
 

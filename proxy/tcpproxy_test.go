@@ -8,16 +8,19 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"pingd/integration/testkit"
 	"pingd/proxy/exchange"
+	"pingd/proxy/health"
 	"pingd/proxy/upstream"
 )
 
@@ -172,6 +175,44 @@ func TestTCPForwardsBothWays(t *testing.T) {
 			t.Errorf("%d bytes received", in)
 		}
 	})
+}
+
+// TestTCPCloseOnDown: a failed check resets the open connections to a backend that still serves them,
+// but only with on-down=close. That works again after the backend has recovered.
+func TestTCPCloseOnDown(t *testing.T) {
+	testkit.Simulate(t, afterProcessStart(func(t *testing.T) {
+		var status atomic.Int64
+		status.Store(200)
+		_, checkPort, _ := net.SplitHostPort(startTCPServer(t, func(conn net.Conn) {
+			if _, err := http.ReadRequest(bufio.NewReader(conn)); err == nil {
+				fmt.Fprintf(conn, "HTTP/1.0 %d Status\r\n\r\n", status.Load())
+			}
+		}))
+		backend := namedTCPServer(t, "a") + " check=/primary check-rise=1 check-fall=1 check-down-interval=10ms check-port=" + checkPort
+		closing, keeping := runTCPProxy(t, nil, backend+" on-down=close"), runTCPProxy(t, nil, backend)
+		setStatus := func(code int64, want health.State) {
+			status.Store(code)
+			testkit.Eventually(t, "the checks", func() bool {
+				return closing.set.Servers()[0].State() == want && keeping.set.Servers()[0].State() == want
+			})
+		}
+		for range 2 {
+			setStatus(200, health.Up)
+			_, closed := dialTCP(t, closing.addr)
+			keptConn, kept := dialTCP(t, keeping.addr)
+			readLine(t, closed)
+			readLine(t, kept)
+
+			setStatus(503, health.Down)
+			_, err := closed.ReadByte()
+			expectReset(t, "with on-down=close", err)
+			fmt.Fprintln(keptConn, "still open")
+			if got := readLine(t, kept); got != "still open" {
+				t.Errorf("without the option, the echo is %q", got)
+			}
+			_ = keptConn.Close()
+		}
+	}))
 }
 
 // TestTCPBackendUnreachable: another backend is tried; if there is none, the connection is reset.

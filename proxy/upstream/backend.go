@@ -45,6 +45,9 @@ type Backend struct {
 	// ConnectOnly forbids retries of requests that the backend may have received
 	// (retry=connect).
 	ConnectOnly bool
+	// CloseOnDown resets the connections of TCP mode when the backend's health checks fail
+	// (on-down=close; HAProxy's "on-marked-down shutdown-sessions").
+	CloseOnDown bool
 	// MaxConn limits the concurrent requests; further requests wait in a queue (default 0: no
 	// limit; HAProxy's "maxconn").
 	MaxConn int
@@ -118,7 +121,7 @@ func (e *ParseError) Error() string {
 //	check-user=NAME check-send=TEXT check-expect=TEXT
 //	check-interval=TIME check-fast-interval=TIME check-down-interval=TIME
 //	check-timeout=TIME check-rise=N check-fall=N
-//	idempotency=key retry=connect proto=h2|fastcgi send-proxy=v1|v2
+//	idempotency=key retry=connect on-down=close proto=h2|fastcgi send-proxy=v1|v2
 //	fastcgi-root=DIRECTORY fastcgi-index=NAME fastcgi-script=PATH fastcgi-param=NAME:VALUE
 //	tls-name=NAME tls-ca=FILE tls-cert=FILE tls-key=FILE tls-verify=off
 //
@@ -253,6 +256,8 @@ func (b *Backend) applyOption(word string) (problem string) {
 		b.Keyed, problem = v == "key", literalOption(word, "key")
 	case "retry":
 		b.ConnectOnly, problem = v == "connect", literalOption(word, "connect")
+	case "on-down":
+		b.CloseOnDown, problem = v == "close", literalOption(word, "close")
 	case "proto":
 		b.HTTP2, b.FastCGI = v == "h2", v == "fastcgi"
 		if !b.HTTP2 && !b.FastCGI {
@@ -301,7 +306,7 @@ func (b *Backend) applyOtherOption(word, key, v string) (problem string) {
 		if rule, known := b.applyFastCGIOption(key, v); known {
 			return rule
 		}
-		return fmt.Sprintf("unknown option %q (weight, maxconn, slowstart, backup, check, check-*, idempotency, retry, proto, send-proxy, fastcgi-* and tls-* are known)", key)
+		return fmt.Sprintf("unknown option %q (weight, maxconn, slowstart, backup, check, check-*, idempotency, retry, on-down, proto, send-proxy, fastcgi-* and tls-* are known)", key)
 	}
 	return problem
 }

@@ -65,6 +65,9 @@ type Server struct {
 	changedAt  time.Time    // when state last changed
 	downtime   time.Duration
 	idle       []*Conn // the most recently used connection is last
+
+	untilDown context.Context // see AfterDown; nil until it is needed
+	endOnDown context.CancelFunc
 }
 
 // Counters holds a backend's totals since it was added.
@@ -247,6 +250,10 @@ func (s *Server) updateState(why string) {
 	}
 	ownVoteChanged := (own == health.Down) != s.ownDown
 	s.ownDown = own == health.Down
+	if s.isDown() && s.untilDown != nil {
+		s.endOnDown()
+		s.untilDown = nil
+	}
 	s.mu.Unlock()
 	if from != to {
 		s.set.stateChanged(s, from, to, why)
@@ -254,6 +261,24 @@ func (s *Server) updateState(why string) {
 	if ownVoteChanged && s.set.cfg.Changed != nil {
 		s.set.cfg.Changed()
 	}
+}
+
+// isDown reports whether the backend has failed the checks of this proxy, or of the majority of the
+// proxies. The caller must hold s.mu.
+func (s *Server) isDown() bool { return s.ownDown || s.State() == health.Down }
+
+// AfterDown calls f in its own goroutine as soon as the backend is down, unless stop is called first.
+func (s *Server) AfterDown(f func()) (stop func() bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isDown() {
+		go f()
+		return func() bool { return false }
+	}
+	if s.untilDown == nil {
+		s.untilDown, s.endOnDown = context.WithCancel(context.Background())
+	}
+	return context.AfterFunc(s.untilDown, f)
 }
 
 // retire marks the backend as removed and closes its idle connections. Connections in use are
