@@ -276,6 +276,7 @@ func (c *Call) serveWithBudget(cmd *Command, out *Replies, limit int) {
 		}
 		c.finishReply(out)
 	}
+	c.settleBridge()
 	out.Buf = c.Out
 	out.End()
 	m.entry.peak = max(m.entry.peak, m.bytes)

@@ -21,6 +21,7 @@ type Call struct {
 	Writes bool   // the call belongs to Apply and may change the keyspace
 	Level  uint8  // the log format version of the entry; newer commands are unknown
 	Seed   uint64 // the state of Random
+	term   uint64 // see Stamp.Term
 
 	DB     uint8
 	Client uint64 // the ID of the client, which is copied to the command's events

@@ -31,6 +31,7 @@ func dataCommands() commandFuncs {
 		stringCommands, hashCommands, hashExpireCommands, keyCommands, databaseCommands, onceCommands, bitmapCommands, scriptCommands, functionCommands,
 		listCommands, setCommands, sortedSetCommands, sortedSetRangeCommands, sortedSetCombineCommands, userCommands,
 		streamCommands, streamReadCommands, streamGroupCommands, streamInfoCommands, geoCommands, hyperloglogCommands, followCommands,
+		etcdCommands,
 	} {
 		maps.Copy(all, group)
 	}

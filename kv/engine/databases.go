@@ -29,8 +29,11 @@ func cmdDBSize(c *Call) {
 }
 
 // hidesSystemKeys reports whether commands that list, count or flush keys leave out the system
-// keys. Entries before flushLevel did not, and must be replayed unchanged.
-func (c *Call) hidesSystemKeys() bool { return !c.Writes || c.Level >= flushLevel }
+// keys. Entries before flushLevel did not, and must be replayed unchanged. A store with an etcd
+// keyspace has no such entries to replay.
+func (c *Call) hidesSystemKeys() bool {
+	return !c.Writes || c.Level >= flushLevel || c.Store.Etcd != nil
+}
 
 // flushLevel is the first log format version in which a flush keeps the system keys.
 const flushLevel = 3
@@ -73,6 +76,9 @@ func cmdSwapDB(c *Call) {
 	if a < 0 || a >= Databases || b < 0 || b >= Databases {
 		c.Fail(msgDBIndex)
 		return
+	}
+	if c.Store.SwapScans(uint8(a), uint8(b)) {
+		c.require(2*(c.Store.Size(uint8(a))+c.Store.Size(uint8(b))), 0)
 	}
 	c.chargeDatabase(uint8(a))
 	c.chargeDatabase(uint8(b))

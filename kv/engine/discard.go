@@ -7,4 +7,5 @@ func (e *Engine) Discard() {
 	e.store.Lock()
 	defer e.store.Unlock()
 	e.usage.clear(e.store)
+	e.publishEtcd()
 }

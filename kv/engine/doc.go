@@ -48,6 +48,13 @@
 // through PINGD.FOLLOW. The source then decides when keys expire. Commands named PINGD.* are
 // internal to pingd.
 //
+// # The etcd keyspace
+//
+// The requests of etcd's API arrive as the command PINGD.ETCD (EtcdCommand), and change a separate
+// keyspace with revisions and leases, which package mvcc implements. Readers do not take the engine's
+// lock, but use the immutable view that each entry publishes (Engine.Etcd). The keyspace does not exist
+// until a request changes it. The registry is kept equal in both keyspaces: see etcd_bridge.go.
+//
 // # Commands
 //
 // A command has a line in package spec and a function that takes a *Call. Each group of commands

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pingd/kv/engine/keyspace"
+	"pingd/kv/engine/mvcc"
 	"pingd/kv/resp"
 	"pingd/kv/spec"
 )
@@ -41,6 +42,7 @@ type Engine struct {
 	onRestore      func()
 	onUsers        func()
 	onSource       func()
+	onEtcdChange   func()
 	scriptObserver ScriptObserver
 	newKeys        atomic.Bool // see ReportNewKeys
 	readCalls      sync.Pool   // a pool of *Call
@@ -51,6 +53,8 @@ type Engine struct {
 	hits, misses, expired, expiredFields, evicted atomic.Int64 // see Counters
 
 	libraries, libraryFunctions atomic.Int64 // see Functions
+
+	etcdView atomic.Pointer[mvcc.View] // see Etcd
 
 	recent       statsCache    // see RecentStats
 	waitsForRead atomic.Bool   // see WaitsForRead
@@ -74,6 +78,7 @@ func New(opts Options) *Engine {
 	e := &Engine{store: keyspace.New(opts.MaxTokens), writeCall: new(Call)}
 	e.readCalls.New = func() any { return new(Call) }
 	e.entry.progress = &e.progress
+	e.etcdView.Store(emptyEtcd)
 	e.usage.clear(e.store)
 	e.memory.keep = append(slices.Clone(keyspace.SystemPrefixes), opts.Keep...)
 	return e
@@ -120,8 +125,12 @@ func (e *Engine) endApply(before hookVersions) {
 	e.messages = nil
 	after := hookVersions{users: e.store.Users.Version, source: e.store.Source.Version}
 	allocated := max(e.entry.bytes, e.entry.peak)
+	etcdChanged := e.store.Etcd != nil && e.publishEtcd()
 	e.store.Unlock()
 	defer e.collectAfter(allocated)
+	if etcdChanged && e.onEtcdChange != nil {
+		e.onEtcdChange()
+	}
 	if after.users != before.users && e.onUsers != nil {
 		e.onUsers()
 	}
@@ -140,6 +149,7 @@ func (e *Engine) endApply(before hookVersions) {
 
 // applyLocked is the part of Apply between beginApply and endApply.
 func (e *Engine) applyLocked(stamp Stamp, cmds []Command, out *Replies) {
+	timeAdvanced := stamp.UnixMilli > e.store.Now
 	e.store.Now = max(e.store.Now, stamp.UnixMilli)
 	c := e.writeCall.(*Call)
 	*c = Call{
@@ -149,6 +159,7 @@ func (e *Engine) applyLocked(stamp Stamp, cmds []Command, out *Replies) {
 		Writes:          true,
 		Level:           stamp.level(),
 		Seed:            stamp.Seed,
+		term:            stamp.Term,
 		implementations: implementations,
 		usage:           &e.usage,
 		scriptObserver:  e.scriptObserver,
@@ -166,6 +177,10 @@ func (e *Engine) applyLocked(stamp Stamp, cmds []Command, out *Replies) {
 		c.messages = &e.messages
 	}
 	removeExpired(c)
+	if e.store.Etcd != nil {
+		c.extendLeasesForTerm(timeAdvanced)
+		c.maintainEtcd()
+	}
 	if c.Level >= BudgetLevel {
 		c.meter = meter{Budget: stamp.Budget, entry: &e.entry}
 		if !e.entry.started {
@@ -276,8 +291,9 @@ func (e *Engine) Version(db uint8, key []byte) uint64 {
 	return c.Version(db, key)
 }
 
-// NextDue returns the earliest expiry time of any key, hash field or token, in unix milliseconds.
-// ok is false if nothing expires. An Apply at that time removes the item, even without commands.
+// NextDue returns the earliest expiry time of any key, hash field, token, etcd lease or old etcd
+// revision, in unix milliseconds. ok is false if nothing expires. An Apply at that time removes the
+// item, even without commands.
 func (e *Engine) NextDue() (ms int64, ok bool) {
 	e.store.RLock()
 	defer e.store.RUnlock()
@@ -322,7 +338,11 @@ func (e *Engine) Restore(r io.Reader) error {
 	e.usage.clear(e.store)
 	e.countMemory()
 	e.countFunctions()
+	etcdChanged := e.publishEtcd()
 	e.store.Unlock()
+	if etcdChanged && e.onEtcdChange != nil {
+		e.onEtcdChange()
+	}
 	if e.onUsers != nil {
 		e.onUsers()
 	}

@@ -160,8 +160,8 @@ func (ev *evictor) sample() (db uint8, ent *keyspace.Entry) {
 // volatile reports whether the policy evicts only keys that have an expiry time.
 func (ev *evictor) volatile() bool { return strings.HasPrefix(ev.limit.Policy, "volatile-") }
 
-// removable reports whether a key may be removed and is not chosen yet. System keys are never
-// evicted.
+// removable reports whether a key may be removed and is not chosen yet. System keys and bridged
+// keys are never evicted.
 func (ev *evictor) removable(db uint8, ent *keyspace.Entry) bool {
 	if ent.Expired(ev.now) {
 		ev.sawExpired = true
@@ -170,7 +170,8 @@ func (ev *evictor) removable(db uint8, ent *keyspace.Entry) bool {
 	if ev.chosen[ent] || (ev.volatile() && ent.ExpireAt == 0) {
 		return false
 	}
-	return db != 0 || (!isStateKey(ent.Name()) && !ev.engine.isRegistration(ent.Name()))
+	name := ent.Name()
+	return db != 0 || (!isStateKey(name) && !ev.engine.isRegistration(name) && !ev.engine.store.Etcd.Bridges(name))
 }
 
 // score rates a key under the eviction policy. Keys with higher scores are evicted first.

@@ -15,6 +15,7 @@ func (c *Call) serve(cmd *Command, out *Replies, limit int) {
 	c.Begin(limit)
 	c.run(cmd)
 	c.finishReply(out)
+	c.settleBridge()
 	out.Buf = c.Out
 	out.End()
 }

@@ -99,10 +99,13 @@ func literalPrefix(pattern []byte) (prefix []byte) {
 
 // LeaseExtensions returns the commands that give all leases time to be renewed after a stall of the
 // log. now is the wall clock in unix milliseconds. The commands must be applied before log time
-// advances.
+// advances. If there are etcd leases, one command needs a newer log format version: see LevelOf.
 func (e *Engine) LeaseExtensions(now int64) (cmds []Command) {
 	e.store.RLock()
 	defer e.store.RUnlock()
+	if etcd := e.store.Etcd; etcd != nil && etcd.Keys.Live().Stats().Leases > 0 {
+		cmds = append(cmds, extendCommand(now))
+	}
 	extend := func(ent *keyspace.Entry) {
 		left := ent.ExpireAt - e.store.Now
 		end := now + min(max(left, minLeaseExtension), maxLeaseExtension)

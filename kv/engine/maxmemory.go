@@ -123,6 +123,10 @@ func isEviction(txn *Txn) bool {
 // evict runs a transaction from evictionCommand, whose key is known to exist. It replies exactly as
 // the ordinary transaction would, so that all replicas agree on the reply.
 func (c *Call) evict(txn *Txn) {
+	if w := txn.Watch[0]; w.DB == 0 && c.Store.Etcd.Bridges(w.Key) {
+		c.NullArray() // its prefix was bridged after the leader had chosen the key
+		return
+	}
 	c.Array(2)
 	c.Out = append(c.Out, evictedMark...)
 	c.DB = txn.Watch[0].DB

@@ -12,7 +12,7 @@ import (
 // RegistriesPrefix is the prefix of the keys in which processes declare where their backends
 // register. A store node needs these declarations because it does not know the --prefix and --route
 // flags of other processes. The value of such a key is a list of key prefixes, one on each line.
-const RegistriesPrefix = keyspace.StatePrefix + "registries/"
+const RegistriesPrefix = keyspace.RegistriesPrefix
 
 // Reading the declared prefixes visits all system keys, so the list is reused.
 const (
@@ -46,7 +46,7 @@ func (e *Engine) registryPrefixes() []string {
 	prefixes := slices.Clone(e.memory.keep)
 	e.store.EachSystemKey(func(ent *keyspace.Entry) {
 		if hasPrefix(ent.Name(), RegistriesPrefix) {
-			prefixes = slices.AppendSeq(prefixes, strings.SplitSeq(string(value.Bytes(ent.Val, nil)), "\n"))
+			prefixes = appendDeclared(prefixes, ent)
 		}
 	})
 	prefixes = slices.DeleteFunc(prefixes, func(p string) bool { return p == "" || p == keyspace.StatePrefix })
@@ -54,6 +54,11 @@ func (e *Engine) registryPrefixes() []string {
 	prefixes = slices.Compact(prefixes)
 	cache.Store(&registryList{prefixes: prefixes, readAt: now, systemKeys: systemKeys})
 	return prefixes
+}
+
+// appendDeclared appends the prefixes in a key under RegistriesPrefix. ent may be nil.
+func appendDeclared(prefixes []string, ent *keyspace.Entry) []string {
+	return slices.AppendSeq(prefixes, strings.SplitSeq(string(value.Bytes(valueOf(ent), nil)), "\n"))
 }
 
 // isRegistration reports whether a key of database 0 registers a backend. The caller holds the

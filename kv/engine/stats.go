@@ -1,18 +1,27 @@
 package engine
 
+import "pingd/kv/engine/mvcc"
+
 // Stats describes the data of an engine.
 type Stats struct {
 	Keys        [Databases]int `json:"keys"`         // user keys, including expired keys that are not removed yet
 	Expires     [Databases]int `json:"expires"`      // user keys with an expiry time
 	Fields      [Databases]int `json:"fields"`       // hashes with fields that expire
-	Bytes       int64          `json:"bytes"`        // approximate memory of keys, values, tokens, scripts and functions
+	Bytes       int64          `json:"bytes"`        // approximate memory of all data, including tokens, scripts and the etcd keyspace
 	Tokens      int            `json:"tokens"`       // remembered by ONCE and ONCEINCR
 	Scripts     int            `json:"scripts"`      // known to EVALSHA
 	ScriptMem   int            `json:"script_bytes"` // approximate memory of the scripts
 	Libraries   int            `json:"libraries"`    // libraries of functions
 	Functions   int            `json:"functions"`
 	FunctionMem int            `json:"function_bytes"`
-	UnixMilli   int64          `json:"unix_ms"` // log time
+	UnixMilli   int64          `json:"unix_ms"`       // log time
+	Etcd        EtcdStats      `json:"etcd,omitzero"` // zero until etcd's API is used
+}
+
+// EtcdStats describes the etcd keyspace.
+type EtcdStats struct {
+	mvcc.Stats
+	BridgedKeys int64 `json:"bridged_keys"` // how many of the keys are shared with database 0
 }
 
 // Counters counts events in this process since it started. The counts are not replicated.
@@ -49,6 +58,12 @@ func (e *Engine) Stats() Stats {
 		s.Expires[db] = e.store.Expires(db) - e.store.SystemExpires(db)
 		s.Fields[db] = e.store.FieldExpires(db)
 	}
+	if etcd := e.store.Etcd; etcd != nil {
+		s.Etcd.Stats = etcd.Keys.Live().Stats()
+		for range etcd.BridgedKeys() {
+			s.Etcd.BridgedKeys++
+		}
+	}
 	return s
 }
 
@@ -59,5 +74,5 @@ func (e *Engine) usedBytes() int64 {
 	for db := range uint8(Databases) {
 		n += e.store.Bytes(db)
 	}
-	return n
+	return n + e.store.Etcd.Bytes()
 }

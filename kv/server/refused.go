@@ -18,10 +18,11 @@ func refusedCommands() handlers {
 	list["cluster"] = refuse("ERR This instance has cluster support disabled")
 
 	// Only the nodes themselves may put the following commands into the log. PINGD.FULL wraps a script
-	// that runs although memory is full, PINGD.FOLLOW carries the writes of a migration from Redis, and
-	// PINGD.USER and PINGD.USERS implement the ACL commands.
+	// that runs although memory is full, PINGD.FOLLOW carries the writes of a migration from Redis,
+	// PINGD.EXTEND follows a stall of the log, and PINGD.USER and PINGD.USERS implement the ACL commands.
 	list["pingd.full"] = refuse("ERR send the script alone")
 	list["pingd.follow"] = refuse("ERR use REPLICAOF")
+	list["pingd.extend"] = refuse("ERR renew the leases through etcd's API")
 	list["pingd.user"] = refuse("ERR use ACL SETUSER and ACL DELUSER")
 	list["pingd.users"] = refuse("ERR use ACL LIST")
 	return list

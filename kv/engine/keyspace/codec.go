@@ -21,6 +21,8 @@ const (
 	recordEnd     = 'e' // number of keys, number of tokens
 
 	recordDelegatedLibrary = 'F' // like recordLibrary, but owned by applications; since version 6
+	recordEtcd             = 'E' // term, revision, number of keys, number of leases; since version 6
+	recordEtcdData         = 'm' // a record of package mvcc, after recordEtcd; since version 6
 )
 
 // append appends the snapshot record of the entry.

@@ -21,6 +21,11 @@
 // pingd keeps backend registrations and cluster state in ordinary keys under SystemPrefixes. Each
 // database indexes these keys, so that commands such as FLUSHDB and DBSIZE can leave them out.
 //
+// # The etcd keyspace
+//
+// The keys of etcd's API are separate from the databases, in Store.Etcd. Only the bridged keys exist
+// on both sides. The store notes their changes, and package engine copies them.
+//
 // # Other terms
 //
 // Log time is the latest time in any applied log entry; all times are in unix milliseconds. A token

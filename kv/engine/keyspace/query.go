@@ -31,13 +31,18 @@ func (s *Store) NextExpiringKey(db uint8) (ent *Entry, ok bool) {
 	return next.ent, ok
 }
 
-// NextDue returns the earliest expiry time of any key, hash field or token, in unix ms. ok is false
-// if nothing expires.
+// NextDue returns the earliest expiry time of any key, hash field, token or etcd lease, or the time
+// at which the etcd history is compacted, in unix ms. ok is false if nothing is due.
 func (s *Store) NextDue() (ms int64, ok bool) {
 	ms, ok = s.Tokens.NextDue()
 	for _, d := range s.databases {
 		if next, has := d.nextExpiry(); has && (!ok || next.at < ms) {
 			ms, ok = next.at, true
+		}
+	}
+	if s.Etcd != nil {
+		if at, has := s.Etcd.Keys.NextDue(); has && (!ok || at < ms) {
+			ms, ok = at, true
 		}
 	}
 	return ms, ok

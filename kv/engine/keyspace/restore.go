@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"pingd/kv/engine/dedup"
+	"pingd/kv/engine/mvcc"
 	"pingd/kv/engine/value"
 )
 
@@ -30,9 +31,17 @@ func (s *Store) Restore(r io.Reader) error {
 	l := loader{epoch: s.epoch}
 	l.Tokens = dedup.New(s.maxTokens)
 	s.RUnlock()
-	scanned, err := scan(r, &l)
+	var etcdLoader mvcc.Loader
+	scanned, err := scan(r, &l, &etcdLoader)
 	if err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
+	}
+	etcdKeys, err := finishEtcd(&etcdLoader, scanned.Etcd)
+	if err != nil {
+		return fmt.Errorf("restore snapshot: %w", err)
+	}
+	if etcdKeys != nil {
+		l.Etcd = NewEtcd(etcdKeys, scanned.etcdTerm)
 	}
 	l.Now, l.version = scanned.Now, scanned.version
 	l.Users = scanned.Users

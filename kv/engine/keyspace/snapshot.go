@@ -53,6 +53,7 @@ type Snapshot struct {
 	users     Users
 	functions Functions
 	source    Source
+	etcd      frozenEtcd
 	scratch   []Entry // reused by copySpan
 }
 
@@ -95,6 +96,7 @@ func (s *Store) freeze(p purpose) *Snapshot {
 	snap := &Snapshot{
 		store: s, purpose: p, older: s.snap, epoch: s.epoch, now: s.Now, version: s.version,
 		tokens: s.Tokens.Freeze(), scripts: s.Scripts.sources(), users: s.Users, functions: s.Functions, source: s.Source,
+		etcd: s.Etcd.freeze(),
 	}
 	for db, d := range s.databases {
 		if d != nil {
@@ -194,6 +196,12 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 			b.buf = appendLibrary(b.buf, lib)
 			err = b.flush(blockSize)
 		}
+	}
+	if err == nil {
+		err = s.etcd.eachRecord(func(record []byte) error {
+			b.buf = append(b.buf, record...)
+			return b.flush(blockSize)
+		})
 	}
 	if err == nil {
 		b.buf = appendSource(appendUsers(b.buf, s.users), s.source)
@@ -320,5 +328,9 @@ func (s *Store) Digest() uint64 {
 		buf = appendLibrary(buf, lib)
 	}
 	_, _ = digest.Write(appendSource(appendUsers(buf, s.Users), s.Source))
+	_ = s.Etcd.live().eachRecord(func(record []byte) error {
+		_, _ = digest.Write(record)
+		return nil
+	})
 	return digest.Sum64()
 }

@@ -18,7 +18,7 @@ const HashVersion = 1
 // StateHash summarizes the state of a store.
 type StateHash struct {
 	Sum  uint64
-	Keys uint64
+	Keys uint64 // in the databases and in the etcd keyspace
 }
 
 // Frozen is the state as it was when Store.Freeze was called.
@@ -37,10 +37,11 @@ func (f *Frozen) Close() { f.snapshot.Close() }
 // holding a lock, and gives up if pause returns an error.
 //
 // The hash covers everything that decides the results of later log entries: log time, keys with
-// their values, expiry and versions (which WATCH compares), tokens, scripts, functions, users and
-// the position in a copied Redis server. Unlike Store.Digest, it ignores how a value is stored: the
-// encoding of a string and the order of the elements of a hash, set or sorted set. It also ignores
-// the replies stored with tokens, because error texts may differ between versions.
+// their values, expiry and versions (which WATCH compares), tokens, scripts, functions, users, the
+// position in a copied Redis server, and the etcd keyspace with its history and leases. Unlike
+// Store.Digest, it ignores how a value is stored: the encoding of a string and the order of the
+// elements of a hash, set or sorted set. It also ignores the replies stored with tokens, because error
+// texts may differ between versions.
 //
 // It returns ErrSnapshotClosed or an error from pause.
 func (f *Frozen) Hash(pause func() error) (StateHash, error) {
@@ -65,6 +66,13 @@ func (f *Frozen) Hash(pause func() error) (StateHash, error) {
 	}
 	sum = combine(sum, h.bytes(appendUsers(nil, s.users)))
 	sum = combine(sum, h.bytes(appendSource(nil, s.source)))
+	_ = s.etcd.eachRecord(func(record []byte) error { // returns h.err
+		sum = combine(sum, h.bytes(record))
+		return h.err
+	})
+	if s.etcd.view != nil {
+		keys += uint64(s.etcd.view.Stats().Keys)
+	}
 	if h.err != nil {
 		return StateHash{}, h.err
 	}

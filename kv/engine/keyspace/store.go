@@ -34,6 +34,7 @@ type state struct {
 	Functions Functions    // libraries from FUNCTION LOAD
 	Users     Users        // ACL users
 	Source    Source       // the Redis server that this store is copying
+	Etcd      *Etcd        // the keyspace of etcd's API; nil until it is used
 	version   uint64       // incremented by each change of any key
 	databases [Databases]*database
 }
@@ -82,6 +83,7 @@ func (s *Store) insert(db uint8, ent *Entry) {
 	}
 	s.databases[db].insert(ent)
 	s.record(undoCreated, db, ent)
+	s.noteChange(db, ent)
 }
 
 // Touch must precede every change of an existing entry: it saves the entry for a running
@@ -92,6 +94,7 @@ func (s *Store) Touch(db uint8, ent *Entry) {
 	if s.savepoint.active && ent.Version <= s.savepoint.version {
 		s.recordEntry(db, ent)
 	}
+	s.noteChange(db, ent)
 	s.version++
 	ent.Version = s.version
 }
@@ -110,6 +113,7 @@ func (s *Store) Edited(db uint8, ent *Entry, before ValueSize) {
 	s.version++
 	ent.Version = s.version
 	s.allocated += max(s.accountResize(db, ent, before), 0)
+	s.noteChange(db, ent)
 }
 
 // ValueSize is the size of a value before a change.
@@ -194,14 +198,15 @@ func (s *Store) Extended(db uint8, n int) {
 // still in use. It grows by the same amounts on every replica.
 func (s *Store) Allocated() int64 { return s.allocated }
 
-// Weight returns the approximate memory of all keys and values. It is the same on every replica.
+// Weight returns the approximate memory of all keys and values, including the etcd keyspace. It is
+// the same on every replica.
 func (s *Store) Weight() (weight int64) {
 	for _, d := range s.databases {
 		if d != nil {
 			weight += d.weight
 		}
 	}
-	return weight
+	return weight + s.Etcd.Bytes()
 }
 
 // SetExpire sets the expiry time of an entry in unix ms, or 0 for none. Call Touch first.
@@ -214,6 +219,7 @@ func (s *Store) Remove(db uint8, ent *Entry) {
 	s.databases[db].saveForSnapshots(ent, s.snap)
 	s.databases[db].delete(ent)
 	s.record(undoRemoved, db, ent)
+	s.noteChange(db, ent)
 }
 
 // Move creates key, which must not exist, with the value and expiry time of an entry that has been
@@ -228,7 +234,8 @@ func (s *Store) Move(ent *Entry, db uint8, key []byte) {
 	s.SetExpire(db, moved, ent.ExpireAt)
 }
 
-// Swap exchanges two databases.
+// Swap exchanges two databases. It bypasses the bridge, so a store with an etcd keyspace must use
+// SwapUserKeys.
 func (s *Store) Swap(a, b uint8) {
 	for _, d := range []*database{s.databases[a], s.databases[b]} {
 		s.removed.recordDatabase(a, d, s.version)
@@ -237,8 +244,10 @@ func (s *Store) Swap(a, b uint8) {
 	s.databases[a], s.databases[b] = s.databases[b], s.databases[a]
 }
 
-// Flush empties a database in constant time. An open snapshot keeps the old contents.
+// Flush empties a database, in time that depends only on the number of bridged keys. An open snapshot
+// keeps the old contents.
 func (s *Store) Flush(db uint8) {
+	s.noteFlush(db)
 	s.removed.recordDatabase(db, s.databases[db], s.version)
 	s.databases[db] = nil
 }

@@ -13,6 +13,8 @@ const (
 	RegistryPrefix = "/app/servers/"
 	// StatePrefix is the prefix of the keys that nodes share with each other.
 	StatePrefix = spec.StatePrefix
+	// RegistriesPrefix is the prefix of the keys in which processes declare further registry prefixes.
+	RegistriesPrefix = StatePrefix + "registries/"
 )
 
 // SystemPrefixes are the prefixes of system keys, which pingd itself uses. System keys live in the
@@ -47,13 +49,14 @@ func (s *Store) SystemExpires(db uint8) (n int) {
 	return n
 }
 
-// takeSystemKeys removes the system keys from a database and returns them, sorted by name.
-func (s *Store) takeSystemKeys(db uint8) []*Entry {
+// takeKeys removes the system keys and some other entries from a database. It returns them all, sorted
+// by name.
+func (s *Store) takeKeys(db uint8, others []*Entry) []*Entry {
 	d := s.databases[db]
-	if d == nil || len(d.systemKeys) == 0 {
+	if d == nil {
 		return nil
 	}
-	list := make([]*Entry, 0, len(d.systemKeys))
+	list := slices.Grow(others, len(d.systemKeys))
 	for ent := range d.systemKeys {
 		list = append(list, ent)
 	}
@@ -64,29 +67,55 @@ func (s *Store) takeSystemKeys(db uint8) []*Entry {
 	return list
 }
 
-// putSystemKeys adds the entries that takeSystemKeys returned to a database.
-func (s *Store) putSystemKeys(db uint8, list []*Entry) {
+// putKeys adds the entries that takeKeys returned to a database.
+func (s *Store) putKeys(db uint8, list []*Entry) {
 	for _, ent := range list {
 		s.Move(ent, db, ent.Name())
 	}
 }
 
-// FlushUserKeys is like Flush, but keeps the system keys.
+// FlushUserKeys is like Flush, but keeps the system keys and the keys that are shared with the etcd
+// keyspace.
 func (s *Store) FlushUserKeys(db uint8) {
-	systemKeys := s.takeSystemKeys(db)
+	var shared []*Entry
+	if db == 0 && s.Etcd.bridgesUserKeys() {
+		for kv := range s.Etcd.BridgedKeys() {
+			if ent := s.Lookup(0, kv.Key); ent != nil && !IsSystemKey(kv.Key) {
+				shared = append(shared, ent)
+			}
+		}
+	}
+	kept := s.takeKeys(db, shared)
 	s.Flush(db)
-	s.putSystemKeys(db, systemKeys)
+	s.putKeys(db, kept)
 }
 
-// SwapUserKeys is like Swap, but the system keys stay in their database.
+// SwapUserKeys is like Swap, but the system keys stay in their database. If one of the databases is
+// database 0, so do the keys under bridged prefixes.
 func (s *Store) SwapUserKeys(a, b uint8) {
 	if a == b {
 		return
 	}
-	systemKeysA, systemKeysB := s.takeSystemKeys(a), s.takeSystemKeys(b)
+	var bridgedA, bridgedB []*Entry
+	if s.SwapScans(a, b) {
+		bridgedA, bridgedB = s.findBridgedUserKeys(a), s.findBridgedUserKeys(b)
+	}
+	keptA, keptB := s.takeKeys(a, bridgedA), s.takeKeys(b, bridgedB)
 	s.Swap(a, b)
-	s.putSystemKeys(a, systemKeysA)
-	s.putSystemKeys(b, systemKeysB)
+	s.putKeys(a, keptA)
+	s.putKeys(b, keptB)
+}
+
+// findBridgedUserKeys returns the entries of a database that have a bridged prefix and are not system
+// keys.
+func (s *Store) findBridgedUserKeys(db uint8) (list []*Entry) {
+	s.Each(db, func(ent *Entry) bool {
+		if s.Etcd.Bridges(ent.Name()) && !IsSystemKey(ent.Name()) {
+			list = append(list, ent)
+		}
+		return true
+	})
+	return list
 }
 
 // EachSystemKey calls fn for each system key in database 0, in no particular order.

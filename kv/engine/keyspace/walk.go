@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"pingd/kv/engine/dedup"
+	"pingd/kv/engine/mvcc"
 	"pingd/kv/engine/value"
 	"pingd/kv/lua"
 )
@@ -26,8 +27,12 @@ type Scanned struct {
 	Users        Users
 	Functions    Functions
 	Source       Source
+	Etcd         EtcdSummary
+	// EtcdKeys is the etcd keyspace. Only WalkWithEtcd sets it, and only if the snapshot has one.
+	EtcdKeys *mvcc.View
 
-	version uint64
+	version  uint64
+	etcdTerm uint64
 }
 
 // Walk reads a snapshot that Snapshot.WriteTo wrote and calls fn for each key, database by
@@ -35,9 +40,25 @@ type Scanned struct {
 // fn.
 //
 // It returns ErrSnapshotFormat, ErrSnapshotCorrupt or an error from r or fn.
-func Walk(r io.Reader, fn func(Stored) error) (Scanned, error) {
+func Walk(r io.Reader, fn func(Stored) error) (Scanned, error) { return walk(r, fn, nil) }
+
+// WalkWithEtcd is like Walk, but also loads the etcd keyspace into memory, as Scanned.EtcdKeys.
+func WalkWithEtcd(r io.Reader, fn func(Stored) error) (Scanned, error) {
+	var loader mvcc.Loader
+	s, err := walk(r, fn, &loader)
+	if err != nil {
+		return s, err
+	}
+	keys, err := finishEtcd(&loader, s.Etcd)
+	if keys != nil {
+		s.EtcdKeys = keys.View()
+	}
+	return s, err
+}
+
+func walk(r io.Reader, fn func(Stored) error, etcd *mvcc.Loader) (Scanned, error) {
 	w := walker{fn: fn}
-	s, err := scan(r, &w)
+	s, err := scan(r, &w, etcd)
 	switch {
 	case w.err != nil:
 		return s, w.err
@@ -71,15 +92,16 @@ type recordSink interface {
 type scanner struct {
 	Scanned
 	sink             recordSink
+	etcdLoader       *mvcc.Loader // nil if the etcd keyspace is skipped
 	db               uint8
 	libraries        []*lua.Library
 	sawHeader, ended bool
 	err              error // returned by the sink
 }
 
-// scan reads a complete snapshot into a sink.
-func scan(r io.Reader, to recordSink) (Scanned, error) {
-	s := scanner{sink: to}
+// scan reads a complete snapshot into a sink, and its etcd keyspace into etcd unless that is nil.
+func scan(r io.Reader, to recordSink, etcd *mvcc.Loader) (Scanned, error) {
+	s := scanner{sink: to, etcdLoader: etcd}
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(r, magic); err != nil {
 		return s.Scanned, fmt.Errorf("%w: %w", ErrSnapshotFormat, err)
@@ -146,6 +168,10 @@ func (s *scanner) record(d *value.Decoder) {
 		s.Source = decodeSource(d)
 	case recordLibrary, recordDelegatedLibrary:
 		s.libraries = append(s.libraries, decodeLibrary(d, tag))
+	case recordEtcd:
+		s.etcdHeader(d)
+	case recordEtcdData:
+		s.etcdData(d)
 	case recordEnd:
 		s.ended = true
 		countsMatch := d.Uvarint() == s.Keys && d.Uvarint() == s.Tokens

@@ -1,0 +1,256 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"pingd/kv/engine/keyspace"
+	"pingd/kv/engine/mvcc"
+	"pingd/kv/engine/value"
+)
+
+// The bridge keeps the registry equal in database 0 and in the etcd keyspace, so that a backend can
+// register through either API and is seen through both. It covers the keys under the prefixes in
+// mvcc.Settings.Bridged, except for the keys under /pingd/.
+//
+// The first Configure request switches the bridge on. From then on it covers /app/servers/, the
+// prefixes of every Configure request, and the prefixes that processes declare (see RegistriesPrefix).
+// A prefix is never removed. When a prefix is added, the keys of both sides are merged, and the Redis
+// string wins if a key is on both sides, because the proxies are already using it.
+//
+// Package keyspace notes which bridged keys have changed. After each top-level command, and after the
+// expiry at the start of an entry, the engine copies those keys to the other side. So no reader sees
+// the sides differ, MSET, a transaction or a script is one revision, and a rollback leaves no trace.
+// These are the rules:
+//
+//   - An etcd put acts like SET, and so removes the Redis TTL. A delete acts like DEL, and the end of a
+//     lease like an expiry.
+//   - A Redis change becomes a revision only if the value differs, so the renewal of a registration is
+//     silent. The revision is a put without a lease, which detaches the key from its etcd lease.
+//   - A key can therefore have both a lease and a TTL only if a Redis client has set the TTL without
+//     changing the value. Whichever ends first removes the key on both sides.
+//   - A Redis value that is not a string, or is larger than keyspace.MaxBridgedSize, counts as absent.
+//     It stays in Redis until an etcd put replaces it.
+//   - Flushes, SWAPDB and eviction leave bridged keys alone, as they do system keys.
+
+// These limit the bridged prefixes. They are part of the log format.
+const (
+	maxBridgedPrefixes = 64
+	maxBridgedPrefix   = 1024 // bytes
+)
+
+// settleBridge copies the pending changes of database 0 to the etcd keyspace.
+func (c *Call) settleBridge() {
+	if c.Store.Etcd.HasRedisChanges() {
+		c.copyToEtcd()
+	}
+}
+
+// copyToEtcd makes one revision of the bridged keys that have changed in database 0, and bridges the
+// prefixes that were declared. The copies were charged when the keys changed.
+func (c *Call) copyToEtcd() {
+	var ops []mvcc.Op
+	var declared []string
+	for _, change := range c.Store.Etcd.TakeRedisChanges() {
+		ent := c.Store.Lookup(0, change.Key)
+		if isStateKey(change.Key) {
+			declared = appendDeclared(declared, ent)
+		} else {
+			ops = c.appendMirrorOp(ops, change, ent)
+		}
+	}
+	c.mirror(ops)
+	if prefixes, _ := c.newPrefixes(nil, declared); len(prefixes) > 0 {
+		// If the merge exceeds the budget, the next renewal of the declaration tries again.
+		_, _ = c.addPrefixes(mvcc.Settings{Bridged: prefixes})
+	}
+}
+
+// appendMirrorOp appends the operation that makes the etcd keyspace agree with ent, unless it agrees
+// already. ent is the Redis entry of the changed key, or nil.
+func (c *Call) appendMirrorOp(ops []mvcc.Op, change keyspace.RedisChange, ent *keyspace.Entry) []mvcc.Op {
+	current := c.Store.Etcd.Keys.Live().Get(change.Key)
+	text := value.Bytes(valueOf(ent), nil)
+	switch {
+	case current != nil && text != nil && bytes.Equal(current.Value, text):
+		return ops
+	case isBridgeable(ent):
+		return append(ops, mvcc.Op{Put: &mvcc.Put{Key: change.Key, Value: text}})
+	case current == nil:
+		return ops
+	}
+	del := &mvcc.Delete{KeyRange: mvcc.KeyRange{Key: change.Key}}
+	if change.Expired {
+		del.Cause = mvcc.Expired
+	}
+	return append(ops, mvcc.Op{Delete: del})
+}
+
+// isBridgeable reports whether ent, which may be nil, holds a value that the etcd keyspace can take.
+func isBridgeable(ent *keyspace.Entry) bool {
+	switch v := valueOf(ent).(type) {
+	case *value.Text, *value.Number:
+		return len(ent.Name())+value.Len(v) <= keyspace.MaxBridgedSize
+	}
+	return false
+}
+
+// mirror applies changes that came from database 0 to the etcd keyspace, as one revision.
+func (c *Call) mirror(ops []mvcc.Op) {
+	if len(ops) > 0 {
+		c.Store.Etcd.Keys.Mirror(c.Now, ops)
+		c.Store.Etcd.TakeEtcdChanges() // they must not return to Redis, where they would remove the TTLs
+	}
+}
+
+// copyToRedis applies the pending changes of bridged etcd keys to database 0. Database 0 must have no
+// pending changes of its own.
+func (c *Call) copyToRedis() {
+	for _, kv := range c.Store.Etcd.TakeEtcdChanges() {
+		c.setFromEtcd(kv)
+	}
+	c.Store.Etcd.ForgetRedisChanges()
+}
+
+// setFromEtcd sets or deletes the Redis string of an etcd key, and records the keyspace event. It uses
+// the store directly, because no permission or expiry may stop half of a change.
+func (c *Call) setFromEtcd(kv *mvcc.KeyValue) {
+	ent := c.Store.Lookup(0, kv.Key)
+	switch {
+	case kv.Deleted() && ent == nil:
+	case kv.Deleted() && kv.Cause == mvcc.Expired:
+		c.Store.Remove(0, ent)
+		c.expired++
+		c.NotifyIn(0, ClassExpired, "expired", kv.Key)
+	case kv.Deleted():
+		c.Store.Remove(0, ent)
+		c.NotifyIn(0, ClassGeneric, "del", kv.Key)
+	case ent == nil:
+		if c.newKeys {
+			c.NotifyIn(0, ClassNew, "new", kv.Key)
+		}
+		c.Store.CreateString(0, kv.Key, kv.Value)
+		c.NotifyIn(0, ClassString, "set", kv.Key)
+	default:
+		c.Store.Touch(0, ent)
+		c.Store.ReplaceString(0, ent, kv.Value)
+		c.Store.SetExpire(0, ent, 0)
+		c.NotifyIn(0, ClassString, "set", kv.Key)
+	}
+}
+
+// configureEtcd applies a Configure request, and adds the default prefix and the declared prefixes to
+// it.
+func (c *Call) configureEtcd(req *mvcc.Request) (*mvcc.Response, error) {
+	if err := req.Validate(); err != nil {
+		return nil, err
+	}
+	settings := *req.Configure
+	prefixes, complete := c.newPrefixes(nil, append([]string{keyspace.RegistryPrefix}, settings.Bridged...))
+	if !complete {
+		return nil, mvcc.ErrInvalid
+	}
+	var declared []string
+	c.Store.EachSystemKey(func(ent *keyspace.Entry) {
+		if hasPrefix(ent.Name(), RegistriesPrefix) {
+			declared = appendDeclared(declared, ent)
+		}
+	})
+	slices.Sort(declared) // EachSystemKey has no order
+	settings.Bridged, _ = c.newPrefixes(prefixes, declared)
+	return c.addPrefixes(settings)
+}
+
+// newPrefixes appends to chosen the candidates whose keys are not covered yet. complete is false if it
+// had to leave out a candidate because of the limits.
+func (c *Call) newPrefixes(chosen, candidates []string) (_ []string, complete bool) {
+	if len(candidates) == 0 {
+		return chosen, true
+	}
+	complete = true
+	bridged := c.Store.Etcd.Keys.Live().Settings().Bridged
+	for _, candidate := range candidates {
+		c.charge(elementSteps + len(bridged) + len(chosen))
+		covers := func(prefix string) bool { return strings.HasPrefix(candidate, prefix) }
+		switch {
+		case candidate == "" || covers(keyspace.StatePrefix):
+		case slices.ContainsFunc(bridged, covers) || slices.ContainsFunc(chosen, covers):
+		case len(candidate) > maxBridgedPrefix || len(bridged)+len(chosen) >= maxBridgedPrefixes:
+			complete = false
+		default:
+			chosen = append(chosen, candidate)
+		}
+	}
+	return chosen, complete
+}
+
+// addPrefixes applies settings whose Bridged lists only new prefixes, and merges the keys under those
+// prefixes. On an error nothing changes.
+func (c *Call) addPrefixes(settings mvcc.Settings) (*mvcc.Response, error) {
+	etcd := c.Store.Etcd
+	fromRedis, fromEtcd, ok := c.planMerge(settings.Bridged)
+	if !ok {
+		return nil, mvcc.ErrTooMuchWork
+	}
+	response, err := etcd.Keys.Apply(mvcc.Env{Now: c.Now, Random: c.Random}, &mvcc.Request{Configure: &settings})
+	if err != nil {
+		return nil, err
+	}
+	etcd.UpdatePrefixes()
+	c.mirror(fromRedis)
+	for _, kv := range fromEtcd {
+		c.setFromEtcd(kv)
+	}
+	etcd.ForgetRedisChanges()
+	response.Revision = etcd.Keys.Live().Revision()
+	return response, nil
+}
+
+// planMerge returns the changes that make the two sides agree under prefixes that are about to be
+// bridged. ok is false if the copies exceed the budget.
+//
+// Only the system keys have an index, so any other prefix needs a pass over database 0. The pass
+// happens once for each prefix. It is not charged, because a large store could otherwise never get a
+// bridge.
+func (c *Call) planMerge(prefixes []string) (fromRedis []mvcc.Op, fromEtcd []*mvcc.KeyValue, ok bool) {
+	etcd := c.Store.Etcd
+	// indexOf returns the first of the prefixes that makes a key bridged, or -1.
+	indexOf := func(key []byte) int {
+		i := slices.IndexFunc(prefixes, func(prefix string) bool { return hasPrefix(key, prefix) })
+		if i < 0 || isStateKey(key) || etcd.Bridges(key) {
+			return -1
+		}
+		return i
+	}
+	var entries []*keyspace.Entry
+	size := 0
+	collect := func(ent *keyspace.Entry) bool {
+		if indexOf(ent.Name()) >= 0 && isBridgeable(ent) {
+			entries = append(entries, ent)
+			size += keyspace.BridgedKeyBytes + len(ent.Name()) + value.Len(ent.Val)
+		}
+		return true
+	}
+	if slices.ContainsFunc(prefixes, func(prefix string) bool { return !keyspace.IsSystemKey([]byte(prefix)) }) {
+		c.Store.Each(0, collect)
+	} else {
+		c.Store.EachSystemKey(func(ent *keyspace.Entry) { collect(ent) })
+	}
+	for i, prefix := range prefixes {
+		for kv := range etcd.Keys.Live().Keys(mvcc.Prefix([]byte(prefix)), 0 /* current revision */) {
+			if indexOf(kv.Key) == i && !isBridgeable(c.Store.Lookup(0, kv.Key)) {
+				fromEtcd = append(fromEtcd, kv)
+				size += keyspace.BridgedKeyBytes + len(kv.Key) + len(kv.Value)
+			}
+		}
+	}
+	if !c.afford(int64(size/copiedPerStep), int64(size)) {
+		return nil, nil, false
+	}
+	slices.SortFunc(entries, func(a, b *keyspace.Entry) int { return bytes.Compare(a.Name(), b.Name()) })
+	for _, ent := range entries {
+		fromRedis = c.appendMirrorOp(fromRedis, keyspace.RedisChange{Key: ent.Name()}, ent)
+	}
+	return fromRedis, fromEtcd, true
+}
