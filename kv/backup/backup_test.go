@@ -194,7 +194,8 @@ func TestBackupAndRestore(t *testing.T) {
 	expectSameKeys(t, fromBackup.contents(), want)
 
 	var dump bytes.Buffer
-	keys, err := ToRDB(&dump, bytes.NewReader(file), nil)
+	converted, err := ToRDB(&dump, bytes.NewReader(file), nil)
+	keys := converted.Keys
 	if err != nil || keys != len(want) {
 		t.Fatalf("ToRDB: %d keys, %v", keys, err)
 	}

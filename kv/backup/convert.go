@@ -8,12 +8,20 @@ import (
 	"pingd/kv/rdb"
 )
 
+// Converted describes the result of ToRDB.
+type Converted struct {
+	Keys int // the keys that were written and are not ignored
+	// Etcd describes the backup's etcd keyspace. An RDB file cannot hold it, except for the keys that
+	// are bridged to database 0, so the caller should tell the user.
+	Etcd keyspace.EtcdSummary
+}
+
 // ToRDB converts the backup in r to an RDB file, which Redis 5.0 and later can load, and writes it
 // to w. It writes all keys, including expired ones, which Redis skips when it loads the file.
 //
-// It returns the number of keys for which ignore, which may be nil, returns false. An error comes
-// from Read or from w.
-func ToRDB(w io.Writer, r io.Reader, ignore Ignore) (keys int, err error) {
+// The keys for which ignore, which may be nil, returns true are not counted. An error comes from Read
+// or from w.
+func ToRDB(w io.Writer, r io.Reader, ignore Ignore) (done Converted, err error) {
 	if ignore == nil {
 		ignore = ignoreNothing
 	}
@@ -28,15 +36,16 @@ func ToRDB(w io.Writer, r io.Reader, ignore Ignore) (keys int, err error) {
 			return out.Err() == nil
 		})
 		if !ignore(k.DB, k.Name, k.ExpireAt) {
-			keys++
+			done.Keys++
 		}
 		return out.Err()
 	})
 	if err != nil {
-		return keys, err
+		return done, err
 	}
+	done.Etcd = scanned.Etcd
 	for _, lib := range scanned.Functions.All() {
 		out.Function(lib.Source)
 	}
-	return keys, out.Close()
+	return done, out.Close()
 }

@@ -15,4 +15,7 @@
 // Backups and RDB files are streamed, so memory grows with the largest value and not with the file.
 // The package can also read a Redis append-only file, by replaying its commands in a temporary
 // engine; that needs memory for all the data.
+//
+// A backup also contains the keyspace of etcd's API, which LoadEtcd restores. An RDB file has no place
+// for that keyspace.
 package backup

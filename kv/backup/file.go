@@ -90,6 +90,11 @@ type onlyReader struct{ io.Reader }
 // It returns ErrFormat, ErrVersion, or an error of r or fn. Damage may be found after fn has been
 // called, so a caller that must not act on damaged data should read the backup twice.
 func Read(r io.Reader, fn func(keyspace.Stored) error) (Head, keyspace.Scanned, error) {
+	return read(r, func(snapshot io.Reader) (keyspace.Scanned, error) { return keyspace.Walk(snapshot, fn) })
+}
+
+// read implements Read. It calls walk to read the engine's snapshot.
+func read(r io.Reader, walk func(snapshot io.Reader) (keyspace.Scanned, error)) (Head, keyspace.Scanned, error) {
 	sum := xxhash.New()
 	in := bufio.NewReaderSize(r, 256<<10)
 	summed := io.TeeReader(in, sum)
@@ -97,7 +102,7 @@ func Read(r io.Reader, fn func(keyspace.Stored) error) (Head, keyspace.Scanned, 
 	if err != nil {
 		return h, keyspace.Scanned{}, err
 	}
-	scanned, err := keyspace.Walk(summed, fn)
+	scanned, err := walk(summed)
 	if errors.Is(err, keyspace.ErrSnapshotCorrupt) || errors.Is(err, keyspace.ErrSnapshotFormat) {
 		err = fmt.Errorf("%w: %w", ErrFormat, err)
 	}

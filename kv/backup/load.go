@@ -88,7 +88,7 @@ func readParts(r io.Reader, report *Report, ignore Ignore, to func(part) error, 
 	report.Head, scanned, err = Read(in, func(k keyspace.Stored) error {
 		return splitValue(k.DB, k.Name, k.ExpireAt, k.Value, emit)
 	})
-	report.Users = scanned.Users.Rules
+	report.Users, report.Etcd = scanned.Users.Rules, scanned.Etcd
 	for _, lib := range scanned.Functions.All() {
 		report.Libraries = append(report.Libraries, lib.Source)
 		if lib.Delegated {

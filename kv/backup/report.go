@@ -18,14 +18,15 @@ type Report struct {
 	RDB    rdb.Info // set for an RDB file
 
 	Bytes     int64
-	Keys      int               // keys that the store supports
-	Expired   int               // how many of Keys had expired when the file was read
-	Ignored   int               // keys that the caller has chosen to leave out; they are not counted in Keys
-	ByType    map[string]int    // number of keys for each data type
-	Databases int               // number of databases that have keys
-	Users     map[string]string // ACL rules by user name; see acl.User
-	Libraries []string          // source code of the function libraries
-	Delegated map[string]bool   // the Libraries that were loaded by an application rather than an administrator
+	Keys      int                  // keys that the store supports
+	Expired   int                  // how many of Keys had expired when the file was read
+	Ignored   int                  // keys that the caller has chosen to leave out; they are not counted in Keys
+	ByType    map[string]int       // number of keys for each data type
+	Databases int                  // number of databases that have keys
+	Users     map[string]string    // ACL rules by user name; see acl.User
+	Libraries []string             // source code of the function libraries
+	Delegated map[string]bool      // the Libraries that were loaded by an application rather than an administrator
+	Etcd      keyspace.EtcdSummary // zero if the file has no etcd keyspace
 
 	// Unsupported counts the keys that the store does not support, by reason.
 	Unsupported map[string]int
@@ -119,6 +120,9 @@ func (r *Report) Contents() string {
 	}
 	if n := len(r.Libraries); n > 0 {
 		s += ", and " + plural(n, "library") + " of functions"
+	}
+	if r.Etcd.Keys > 0 || r.Etcd.Leases > 0 {
+		s += fmt.Sprintf("; etcd: %s and %s at revision %d", plural(int(r.Etcd.Keys), "key"), plural(int(r.Etcd.Leases), "lease"), r.Etcd.Revision)
 	}
 	return s
 }

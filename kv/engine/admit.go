@@ -138,6 +138,9 @@ func (g *admissionCheck) decide(c *Command) decision {
 	if cmd == nil || !cmd.ArityOK(len(c.Args)) || !cmd.Writes() {
 		return admitted
 	}
+	if cmd == etcdCommand {
+		return g.decideEtcd(c.Args[1])
+	}
 	if g.engine.chargeReserve(c, g.disk.Policy != AllWrites /* limitRate */) {
 		return admitted
 	}

@@ -56,11 +56,13 @@ type reserve struct {
 	registries atomic.Pointer[registryList] // caches the prefixes under which backends register
 	used       atomic.Bool                  // a write was admitted since ResetReserve
 
-	mu       sync.Mutex // guards the fields below; taken after the store's lock
-	registry reservePool
-	state    reservePool
-	renewals map[string]int // writes to each registration in the current second
-	second   int64          // the current second, in log time
+	mu         sync.Mutex // guards the fields below; taken after the store's lock
+	registry   reservePool
+	state      reservePool
+	etcdKeys   reservePool // see decideEtcd
+	etcdLeases reservePool
+	renewals   map[string]int // writes to each registration in the current second
+	second     int64          // the current second, in log time
 }
 
 // reservePool is the account of one group of keys.
@@ -94,16 +96,16 @@ func storedFootprint(store *keyspace.Store, key []byte) int {
 	return footprint(key, value.Len(ent.Val))
 }
 
-// charge records that key is set to a string of the given length. It reports whether the growth
-// fits within limit.
-func (p *reservePool) charge(store *keyspace.Store, key []byte, length, limit int) bool {
-	stored := storedFootprint(store, key)
-	growth := footprint(key, length) - stored
+// charge records that the footprint of key becomes size at log time now. It reports whether the growth
+// fits within limit. sizeOf returns the current footprint of a key, or 0 if the key is absent.
+func (p *reservePool) charge(now int64, sizeOf func(key []byte) int, key []byte, size, limit int) bool {
+	stored := sizeOf(key)
+	growth := size - stored
 	if growth <= 0 {
 		return true
 	}
-	if p.total+growth > limit && p.recounted/1000 != store.Now/1000 { // at most once per second
-		p.recount(store)
+	if p.total+growth > limit && p.recounted/1000 != now/1000 { // at most once per second
+		p.recount(now, sizeOf)
 	}
 	if p.total+growth > limit {
 		return false
@@ -113,7 +115,7 @@ func (p *reservePool) charge(store *keyspace.Store, key []byte, length, limit in
 		c.before = stored
 	}
 	c.bytes += growth
-	c.at = store.Now
+	c.at = now
 	if p.charges == nil {
 		p.charges = map[string]charge{}
 	}
@@ -123,13 +125,13 @@ func (p *reservePool) charge(store *keyspace.Store, key []byte, length, limit in
 }
 
 // recount refunds the charges for keys that have disappeared or become smaller.
-func (p *reservePool) recount(store *keyspace.Store) {
-	p.recounted = store.Now
+func (p *reservePool) recount(now int64, sizeOf func(key []byte) int) {
+	p.recounted = now
 	for key, c := range p.charges {
-		if store.Now < c.at+chargeSettleTime {
+		if now < c.at+chargeSettleTime {
 			continue
 		}
-		remaining := min(c.bytes, max(0, storedFootprint(store, []byte(key))-c.before))
+		remaining := min(c.bytes, max(0, sizeOf([]byte(key))-c.before))
 		p.total -= c.bytes - remaining
 		c.bytes = remaining
 		if remaining == 0 {
@@ -188,13 +190,15 @@ func (e *Engine) chargeReserve(c *Command, limitRate bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.used.Store(true)
+	now := e.store.Now
+	stored := func(key []byte) int { return storedFootprint(e.store, key) }
 	for i := 0; i < len(pairs); i += 2 {
-		key, length := pairs[i], len(pairs[i+1])
+		key, size := pairs[i], footprint(pairs[i], len(pairs[i+1]))
 		var fits bool
 		if isStateKey(key) {
-			fits = r.state.charge(e.store, key, length, StateReserve)
+			fits = r.state.charge(now, stored, key, size, StateReserve)
 		} else {
-			fits = r.registry.charge(e.store, key, length, RegistryReserve) && (!limitRate || r.countRenewal(e.store.Now, key))
+			fits = r.registry.charge(now, stored, key, size, RegistryReserve) && (!limitRate || r.countRenewal(now, key))
 		}
 		if !fits {
 			return false // a recount refunds the earlier keys
@@ -252,4 +256,5 @@ func (e *Engine) ResetReserve() {
 	defer r.mu.Unlock()
 	r.used.Store(false)
 	r.registry, r.state, r.renewals = reservePool{}, reservePool{}, nil
+	r.etcdKeys, r.etcdLeases = reservePool{}, reservePool{}
 }

@@ -4,9 +4,10 @@ import "strings"
 
 // infoSections lists the sections of INFO in their order.
 var infoSections = []struct {
-	title string
-	extra bool // not a default section: shown only by name, or for "all" and "everything"
-	write func(d *infoData, b *strings.Builder)
+	title  string
+	extra  bool // not a default section: shown only by name, or for "all" and "everything"
+	write  func(d *infoData, b *strings.Builder)
+	exists func(d *infoData) bool // nil means always
 }{
 	{title: "Server", write: (*infoData).infoServer},
 	{title: "Clients", write: (*infoData).infoClients},
@@ -21,6 +22,7 @@ var infoSections = []struct {
 	{title: "Errorstats", write: (*infoData).infoErrors},
 	{title: "Cluster", write: func(_ *infoData, b *strings.Builder) { writeField(b, "cluster_enabled", 0) }},
 	{title: "Raft", write: (*infoData).infoRaft},
+	{title: "Etcd", write: (*infoData).infoEtcd, exists: (*infoData).hasEtcd},
 	{title: "Keyspace", write: (*infoData).infoKeyspace},
 }
 
@@ -36,7 +38,7 @@ func (d *infoData) render(sections [][]byte) string {
 	var b strings.Builder
 	for _, s := range infoSections {
 		selected := want[strings.ToLower(s.title)] || wantAll || (wantDefault && !s.extra)
-		if !selected {
+		if !selected || (s.exists != nil && !s.exists(d)) {
 			continue
 		}
 		if b.Len() > 0 {

@@ -206,3 +206,18 @@ func (d *infoData) infoKeyspace(b *strings.Builder) {
 		}
 	}
 }
+
+// hasEtcd reports whether the cluster has an etcd keyspace, whose revision is at least 1.
+func (d *infoData) hasEtcd() bool { return d.data.Etcd.Revision > 0 }
+
+func (d *infoData) infoEtcd(b *strings.Builder) {
+	st := d.data.Etcd
+	writeField(b, "etcd_revision", st.Revision)
+	writeField(b, "etcd_compacted_revision", st.Compacted)
+	writeField(b, "etcd_keys", st.Keys)
+	writeField(b, "etcd_bridged_keys", st.BridgedKeys)
+	writeField(b, "etcd_leases", st.Leases)
+	writeField(b, "etcd_data_bytes", st.Bytes)
+	writeField(b, "etcd_history_bytes", st.HistoryBytes)
+	writeField(b, "etcd_quota_bytes", st.Quota)
+}

@@ -40,6 +40,8 @@ type saveState struct {
 	lastAttempt time.Time     // when the latest save ended; the intervals of CONFIG SET save count from here
 
 	changes atomic.Int64 // number of changed keys since the latest save began
+
+	warnedOfEtcd atomic.Bool // the log has said that RDB files lack the etcd keyspace
 }
 
 func newSaveState() *saveState {
@@ -198,9 +200,12 @@ func (s *Server) writeRDB(ctx context.Context, w io.Writer, stale bool) error {
 		defer close(done)
 		to.CloseWithError(backup.Write(to, backupHeader(point), state))
 	}()
-	_, err = backup.ToRDB(w, contextReader{ctx, from}, nil)
+	converted, err := backup.ToRDB(w, contextReader{ctx, from}, nil)
 	_ = from.Close() // ends the goroutine; never fails
 	<-done
+	if converted.Etcd.Keys > 0 && !s.saves.warnedOfEtcd.Swap(true) {
+		s.log.Warn("RDB files do not contain the etcd keyspace; pingd backup saves it", "etcd_keys", converted.Etcd.Keys)
+	}
 	return err
 }
 
