@@ -220,7 +220,8 @@ func TestEveryCommandChargesForItsWork(t *testing.T) {
 		}
 	}
 	for _, cmd := range spec.All() {
-		if Runs(cmd) && !sampled[cmd] {
+		// The etcd commands refuse the savepoint of a sample. TestEtcdRequestsStayWithinTheBudget covers them.
+		if Runs(cmd) && !sampled[cmd] && etcdCommands[cmd.Name] == nil {
 			t.Errorf("%s has no sample in costSamples; if its work grows with the data, it must call charge or require", cmd.Name)
 		}
 	}

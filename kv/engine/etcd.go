@@ -89,11 +89,16 @@ func (c *Call) applyEtcd(req *mvcc.Request) (*mvcc.Response, error) {
 			}
 		}()
 	}
-	if req.Configure != nil {
+	switch {
+	case req.Configure != nil:
 		return c.configureEtcd(req)
+	case req.Load != nil:
+		return c.loadEtcd(req)
 	}
-	response, err := c.Store.Etcd.Keys.Apply(c.etcdEnv(), req)
-	c.copyToRedis()
+	keys := c.Store.Etcd.Keys
+	before := keys.Peek().Revision()
+	response, err := keys.Apply(c.etcdEnv(), req)
+	c.copyToRedis(before)
 	return response, err
 }
 
@@ -147,8 +152,14 @@ func (e *Engine) ForgetTerm() {
 // first copies to the etcd keyspace.
 func (c *Call) maintainEtcd() {
 	c.settleBridge()
-	c.Store.Etcd.Keys.Maintain(c.Now)
-	c.copyToRedis()
+	keys := c.Store.Etcd.Keys
+	if due, ok := keys.NextDue(); !ok || due > c.Now {
+		keys.Maintain(c.Now) // it may compact, but no lease is due
+		return
+	}
+	before := keys.View()
+	keys.Maintain(c.Now)
+	c.copyExpiriesToRedis(before)
 }
 
 // extendCommand returns the command that gives every etcd lease its full TTL from the time now.

@@ -19,10 +19,10 @@ import (
 // A prefix is never removed. When a prefix is added, the keys of both sides are merged, and the Redis
 // string wins if a key is on both sides, because the proxies are already using it.
 //
-// Package keyspace notes which bridged keys have changed. After each top-level command, and after the
-// expiry at the start of an entry, the engine copies those keys to the other side. So no reader sees
-// the sides differ, MSET, a transaction or a script is one revision, and a rollback leaves no trace.
-// These are the rules:
+// Package keyspace notes which bridged keys have changed in database 0, and the etcd keyspace has its
+// history. After each top-level command, and after the expiry at the start of an entry, the engine
+// copies the changed keys to the other side. So no reader sees the sides differ, MSET, a transaction or
+// a script is one revision, and a rollback leaves no trace. These are the rules:
 //
 //   - An etcd put acts like SET, and so removes the Redis TTL. A delete acts like DEL, and the end of a
 //     lease like an expiry.
@@ -70,7 +70,7 @@ func (c *Call) copyToEtcd() {
 // appendMirrorOp appends the operation that makes the etcd keyspace agree with ent, unless it agrees
 // already. ent is the Redis entry of the changed key, or nil.
 func (c *Call) appendMirrorOp(ops []mvcc.Op, change keyspace.RedisChange, ent *keyspace.Entry) []mvcc.Op {
-	current := c.Store.Etcd.Keys.Live().Get(change.Key)
+	current := c.Store.Etcd.Keys.Peek().Get(change.Key)
 	text := value.Bytes(valueOf(ent), nil)
 	switch {
 	case current != nil && text != nil && bytes.Equal(current.Value, text):
@@ -100,17 +100,74 @@ func isBridgeable(ent *keyspace.Entry) bool {
 func (c *Call) mirror(ops []mvcc.Op) {
 	if len(ops) > 0 {
 		c.Store.Etcd.Keys.Mirror(c.Now, ops)
-		c.Store.Etcd.TakeEtcdChanges() // they must not return to Redis, where they would remove the TTLs
 	}
 }
 
-// copyToRedis applies the pending changes of bridged etcd keys to database 0. Database 0 must have no
-// pending changes of its own.
-func (c *Call) copyToRedis() {
-	for _, kv := range c.Store.Etcd.TakeEtcdChanges() {
-		c.setFromEtcd(kv)
+// copyToRedis applies the changes of bridged etcd keys after a revision to database 0, which must have
+// no pending changes of its own. The history must be complete, as it always is for the newest revision.
+func (c *Call) copyToRedis(revision int64) {
+	etcd := c.Store.Etcd
+	view := etcd.Keys.Peek()
+	if view.Revision() == revision {
+		return
 	}
-	c.Store.Etcd.ForgetRedisChanges()
+	for kv := range view.Changes(revision + 1) {
+		if etcd.Bridges(kv.Key) {
+			c.setFromEtcd(kv)
+		}
+	}
+	etcd.ForgetRedisChanges()
+}
+
+// copyExpiriesToRedis removes the bridged keys whose leases have ended since the state before.
+func (c *Call) copyExpiriesToRedis(before *mvcc.View) {
+	etcd := c.Store.Etcd
+	view := etcd.Keys.Peek()
+	if view.Compacted() <= before.Revision()+1 {
+		c.copyToRedis(before.Revision())
+		return
+	}
+	// The history is kept so briefly that some of the deletions are compacted already.
+	for kv := range etcd.BridgedKeysOf(before) {
+		if view.Get(kv.Key) == nil {
+			c.setFromEtcd(&mvcc.KeyValue{Key: kv.Key, Cause: mvcc.Expired})
+		}
+	}
+	etcd.ForgetRedisChanges()
+}
+
+// loadEtcd applies a Load request, which leaves no history to copy from. Loaded keys reach database 0
+// like puts. Load.Clear removes the bridged keys that have a lease. The other bridged keys stay, like
+// the registrations of running processes in any restore.
+func (c *Call) loadEtcd(req *mvcc.Request) (*mvcc.Response, error) {
+	etcd := c.Store.Etcd
+	before := etcd.Keys.View()
+	response, err := etcd.Keys.Apply(c.etcdEnv(), req)
+	if err != nil {
+		return nil, err
+	}
+	for _, kv := range req.Load.KVs {
+		if etcd.Bridges(kv.Key) {
+			c.setFromEtcd(kv)
+		}
+	}
+	if req.Load.Clear {
+		var kept []mvcc.Op
+		for kv := range etcd.BridgedKeysOf(before) {
+			switch {
+			case etcd.Keys.Peek().Get(kv.Key) != nil: // loaded again
+			case kv.Lease != 0:
+				c.setFromEtcd(&mvcc.KeyValue{Key: kv.Key})
+			default:
+				kept = append(kept, mvcc.Op{Put: &mvcc.Put{Key: kv.Key, Value: kv.Value}})
+				c.charge((keyspace.BridgedKeyBytes + len(kv.Key) + len(kv.Value)) / copiedPerStep)
+			}
+		}
+		c.mirror(kept)
+	}
+	etcd.ForgetRedisChanges()
+	response.Revision = etcd.Keys.Peek().Revision()
+	return response, nil
 }
 
 // setFromEtcd sets or deletes the Redis string of an etcd key, and records the keyspace event. It uses
@@ -169,7 +226,7 @@ func (c *Call) newPrefixes(chosen, candidates []string) (_ []string, complete bo
 		return chosen, true
 	}
 	complete = true
-	bridged := c.Store.Etcd.Keys.Live().Settings().Bridged
+	bridged := c.Store.Etcd.Keys.Peek().Settings().Bridged
 	for _, candidate := range candidates {
 		c.charge(elementSteps + len(bridged) + len(chosen))
 		covers := func(prefix string) bool { return strings.HasPrefix(candidate, prefix) }
@@ -203,7 +260,7 @@ func (c *Call) addPrefixes(settings mvcc.Settings) (*mvcc.Response, error) {
 		c.setFromEtcd(kv)
 	}
 	etcd.ForgetRedisChanges()
-	response.Revision = etcd.Keys.Live().Revision()
+	response.Revision = etcd.Keys.Peek().Revision()
 	return response, nil
 }
 
@@ -238,7 +295,7 @@ func (c *Call) planMerge(prefixes []string) (fromRedis []mvcc.Op, fromEtcd []*mv
 		c.Store.EachSystemKey(func(ent *keyspace.Entry) { collect(ent) })
 	}
 	for i, prefix := range prefixes {
-		for kv := range etcd.Keys.Live().Keys(mvcc.Prefix([]byte(prefix)), 0 /* current revision */) {
+		for kv := range etcd.Keys.Peek().Keys(mvcc.Prefix([]byte(prefix)), 0 /* current revision */) {
 			if indexOf(kv.Key) == i && !isBridgeable(c.Store.Lookup(0, kv.Key)) {
 				fromEtcd = append(fromEtcd, kv)
 				size += keyspace.BridgedKeyBytes + len(kv.Key) + len(kv.Value)

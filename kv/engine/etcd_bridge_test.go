@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"pingd/integration/testkit"
 	"pingd/kv/engine/keyspace"
@@ -105,6 +106,18 @@ func TestRedisChangesBecomeRevisions(t *testing.T) {
 	f.wantRevision("web:a="+large[:20], func() { f.run(newCommand("SET", "web:a", large)) })
 	f.wantRevision("delete web:a", func() { f.redis("APPEND web:a y") })
 	wantReply(t, f.redis("EXISTS web:a"), ":1")
+}
+
+func TestLeaseExpiryReachesRedisWithoutHistory(t *testing.T) {
+	f := bridgedFixture(t)
+	f.etcd(&mvcc.Request{Configure: &mvcc.Settings{HistoryAge: time.Nanosecond}})
+	for id := int64(1); id <= 3; id++ {
+		f.etcd(grantRequest(id, 10))
+		f.etcd(putRequest(fmt.Sprint("web:", id), "1", id))
+	}
+	f.events = nil
+	f.advance(10_000)
+	f.wantEvents("expired web:1", "expired web:2", "expired web:3")
 }
 
 func TestLeaseAndTTLOnOneKey(t *testing.T) {
@@ -244,7 +257,8 @@ func (g bridgeGenerator) request() *mvcc.Request {
 	lease := int64(g.IntN(3))
 	switch g.IntN(16) {
 	case 0:
-		return &mvcc.Request{Configure: &mvcc.Settings{Bridged: []string{g.prefix()}, HistoryBytes: 1 + g.Int64N(4000)}}
+		age := []time.Duration{time.Nanosecond, time.Second, time.Hour}[g.IntN(3)]
+		return &mvcc.Request{Configure: &mvcc.Settings{Bridged: []string{g.prefix()}, HistoryAge: age, HistoryBytes: 1 + g.Int64N(4000)}}
 	case 1, 2:
 		return grantRequest(lease, 5)
 	case 3:
@@ -255,6 +269,9 @@ func (g bridgeGenerator) request() *mvcc.Request {
 		return &mvcc.Request{Op: mvcc.Op{Txn: &mvcc.Txn{Success: []mvcc.Op{deleteRequest(g.key()).Op, putRequest(g.key(), "txn", lease).Op}}}}
 	case 6:
 		return &mvcc.Request{Op: mvcc.Op{Put: &mvcc.Put{Key: []byte(g.key()), TTL: 3}}}
+	case 7:
+		kv := &mvcc.KeyValue{Key: []byte(g.key()), Value: []byte("load"), CreateRevision: 1, ModRevision: 2, Version: 2, Lease: lease}
+		return &mvcc.Request{Load: &mvcc.Load{Clear: g.IntN(4) == 0, KVs: []*mvcc.KeyValue{kv}}}
 	}
 	return putRequest(g.key(), g.choose("", "1", "etcd"), lease)
 }

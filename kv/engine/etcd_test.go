@@ -324,7 +324,8 @@ func TestFullStoreLetsPatroniKeepItsLock(t *testing.T) {
 			Success: []mvcc.Op{putRequest("/pg/leader", "db1", 1).Op},
 		}
 		for _, req := range []*mvcc.Request{
-			configureRequest(), grantRequest(1, 300), grantRequest(2, 300), {Op: mvcc.Op{Txn: create}},
+			configureRequest(), grantRequest(1, 300), grantRequest(2, 300),
+			{Op: mvcc.Op{Txn: create}},
 			putRequest("/pg/status", strings.Repeat("x", 2000), 0), putRequest("/app/servers/a", "10.0.0.1:80", 0),
 		} {
 			if !l.admitsEtcd(req) {
@@ -351,9 +352,14 @@ func TestFullStoreLetsPatroniKeepItsLock(t *testing.T) {
 		l.now += 10_000
 		read := &mvcc.Txn{Success: []mvcc.Op{{Range: &mvcc.Range{KeyRange: mvcc.Prefix([]byte("/pg/"))}}}}
 		for _, req := range []*mvcc.Request{
-			{Renew: &mvcc.Renew{IDs: []int64{1}}}, putRequest("/pg/leader", "db1", 1), putRequest("/pg/status", strings.Repeat("y", 2001), 0),
-			grantRequest(3, 30), {Op: mvcc.Op{Txn: read}}, deleteRequest("/pg/old"), {Compact: &mvcc.Compact{Revision: 3}},
-			{Revoke: &mvcc.Revoke{ID: 2}}, putRequest("refunded", strings.Repeat("x", size), 1),
+			{Renew: &mvcc.Renew{IDs: []int64{1}}},
+			putRequest("/pg/leader", "db1", 1), putRequest("/pg/status", strings.Repeat("y", 2001), 0),
+			grantRequest(3, 30),
+			{Op: mvcc.Op{Txn: read}},
+			deleteRequest("/pg/old"),
+			{Compact: &mvcc.Compact{Revision: 3}},
+			{Revoke: &mvcc.Revoke{ID: 2}},
+			putRequest("refunded", strings.Repeat("x", size), 1),
 		} {
 			if !l.admitsEtcd(req) {
 				t.Fatalf("after the flood, %.200v is refused", req)

@@ -103,7 +103,7 @@ func literalPrefix(pattern []byte) (prefix []byte) {
 func (e *Engine) LeaseExtensions(now int64) (cmds []Command) {
 	e.store.RLock()
 	defer e.store.RUnlock()
-	if etcd := e.store.Etcd; etcd != nil && etcd.Keys.Live().Stats().Leases > 0 {
+	if etcd := e.store.Etcd; etcd != nil && etcd.Keys.Peek().Stats().Leases > 0 {
 		cmds = append(cmds, extendCommand(now))
 	}
 	extend := func(ent *keyspace.Entry) {

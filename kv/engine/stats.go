@@ -59,7 +59,7 @@ func (e *Engine) Stats() Stats {
 		s.Fields[db] = e.store.FieldExpires(db)
 	}
 	if etcd := e.store.Etcd; etcd != nil {
-		s.Etcd.Stats = etcd.Keys.Live().Stats()
+		s.Etcd.Stats = etcd.Keys.Peek().Stats()
 		for range etcd.BridgedKeys() {
 			s.Etcd.BridgedKeys++
 		}

@@ -12,14 +12,14 @@ import (
 
 const (
 	// MaxBridgedSize is the largest Redis string, together with its key, that is copied to the etcd
-	// keyspace. It equals etcd's limit for a request.
-	MaxBridgedSize = 1536 << 10
+	// keyspace.
+	MaxBridgedSize = mvcc.MaxRequestBytes
 	// BridgedKeyBytes is what the copy of a key costs in a budget, in addition to its name and
 	// value. It is part of the log format.
 	BridgedKeyBytes = 256
 )
 
-// bridge notes the changes of bridged keys, which database 0 and the etcd keyspace share. Package
+// bridge notes the Redis changes of bridged keys, which database 0 and the etcd keyspace share. Package
 // engine takes the notes after each command and makes the two sides agree again.
 //
 // The notes are taken here, below the commands, because every change of a key passes through a few
@@ -33,13 +33,12 @@ type bridge struct {
 	// redisChanges holds the bridged keys and the declarations (see RegistriesPrefix) that may have
 	// changed in database 0. The value is true if the last change was the key's expiry.
 	redisChanges map[string]bool
-	etcdChanges  []*mvcc.KeyValue
 }
 
 // UpdatePrefixes must follow each change of mvcc.Settings.Bridged.
 func (e *Etcd) UpdatePrefixes() {
 	e.prefixes, e.watched = nil, [256]bool{}
-	for _, p := range slices.Sorted(slices.Values(e.Keys.Live().Settings().Bridged)) {
+	for _, p := range slices.Sorted(slices.Values(e.Keys.Peek().Settings().Bridged)) {
 		if prefix := []byte(p); p != "" && !e.covers(prefix) {
 			e.prefixes = append(e.prefixes, prefix)
 			e.watched[p[0]], e.watched[RegistriesPrefix[0]] = true, true
@@ -60,10 +59,13 @@ func (e *Etcd) Bridges(key []byte) bool {
 }
 
 // BridgedKeys iterates over the bridged keys of the etcd keyspace, which must not change meanwhile.
-func (e *Etcd) BridgedKeys() iter.Seq[*mvcc.KeyValue] {
+func (e *Etcd) BridgedKeys() iter.Seq[*mvcc.KeyValue] { return e.BridgedKeysOf(e.Keys.Peek()) }
+
+// BridgedKeysOf is like BridgedKeys for an earlier state of the etcd keyspace.
+func (e *Etcd) BridgedKeysOf(view *mvcc.View) iter.Seq[*mvcc.KeyValue] {
 	return func(yield func(*mvcc.KeyValue) bool) {
 		for _, prefix := range e.prefixes {
-			for kv := range e.Keys.Live().Keys(mvcc.Prefix(prefix), 0 /* current revision */) {
+			for kv := range view.Keys(mvcc.Prefix(prefix), 0 /* current revision */) {
 				if e.Bridges(kv.Key) && !yield(kv) {
 					return
 				}
@@ -125,12 +127,6 @@ func (b *bridge) noteRedisChange(key []byte, expired bool) {
 	b.redisChanges[string(key)] = expired
 }
 
-func (e *Etcd) noteEtcdChange(kv *mvcc.KeyValue) {
-	if e.Bridges(kv.Key) {
-		e.etcdChanges = append(e.etcdChanges, kv)
-	}
-}
-
 // RedisChange is a key of database 0 that may have changed. It is bridged or is a declaration.
 type RedisChange struct {
 	Key     []byte
@@ -152,11 +148,3 @@ func (e *Etcd) TakeRedisChanges() []RedisChange {
 
 // ForgetRedisChanges drops the notes about database 0.
 func (e *Etcd) ForgetRedisChanges() { e.redisChanges = nil }
-
-// TakeEtcdChanges returns the changes of bridged keys in the etcd keyspace, oldest first, and forgets
-// them.
-func (e *Etcd) TakeEtcdChanges() []*mvcc.KeyValue {
-	changes := e.etcdChanges
-	e.etcdChanges = nil
-	return changes
-}

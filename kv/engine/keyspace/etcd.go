@@ -24,7 +24,6 @@ type Etcd struct {
 func NewEtcd(keys *mvcc.Store, term uint64) *Etcd {
 	e := &Etcd{Keys: keys, Term: term}
 	e.UpdatePrefixes()
-	keys.Observe(e.noteEtcdChange)
 	return e
 }
 
@@ -34,7 +33,7 @@ func (e *Etcd) Bytes() int64 {
 	if e == nil {
 		return 0
 	}
-	stats := e.Keys.Live().Stats()
+	stats := e.Keys.Peek().Stats()
 	return stats.Bytes + stats.HistoryBytes
 }
 
@@ -60,7 +59,7 @@ func (e *Etcd) live() frozenEtcd {
 	if e == nil {
 		return frozenEtcd{}
 	}
-	return frozenEtcd{view: e.Keys.Live(), term: e.Term}
+	return frozenEtcd{view: e.Keys.Peek(), term: e.Term}
 }
 
 // eachRecord calls emit with each snapshot record. The slice is reused.
@@ -109,7 +108,7 @@ func finishEtcd(l *mvcc.Loader, want EtcdSummary) (*mvcc.Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: etcd keyspace: %w", ErrSnapshotCorrupt, err)
 	}
-	stats := keys.Live().Stats()
+	stats := keys.Peek().Stats()
 	if got := (EtcdSummary{Revision: stats.Revision, Keys: stats.Keys, Leases: stats.Leases}); got != want {
 		return nil, fmt.Errorf("%w: the etcd keyspace does not match its header", ErrSnapshotCorrupt)
 	}

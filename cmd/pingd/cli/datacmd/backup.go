@@ -47,7 +47,9 @@ func (b *Backup) Write(ctx context.Context, c *client.Client, std Streams) (err 
 	w := bufio.NewWriterSize(out, 256<<10)
 	keys := 0
 	if b.Format == FormatRDB {
-		keys, err = backup.ToRDB(w, meter.reader(stream), isProcessState)
+		var converted backup.Converted
+		converted, err = backup.ToRDB(w, meter.reader(stream), isProcessState)
+		keys = converted.Keys
 	} else {
 		// Verify the backup while it is written.
 		_, _, err = backup.Read(io.TeeReader(meter.reader(stream), w), func(k keyspace.Stored) error {
