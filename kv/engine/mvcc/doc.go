@@ -13,8 +13,8 @@
 // the current keys have a tree to themselves, and the history is in two others:
 //
 //   - live holds the current keys. Reads at the current revision use nothing else.
-//   - past holds the states that were overwritten or deleted, each with the revision at which that
-//     happened. A read at an old revision merges past with live.
+//   - past holds, by key, the deletions and the states that were overwritten or deleted. A read at an
+//     old revision merges past with live.
 //   - changes lists the puts and deletions in the order in which they happened. Watchers read it, and
 //     compaction works through it from the oldest end.
 //
@@ -23,12 +23,17 @@
 //
 // # Compaction
 //
-// A Compact request takes effect at once, but the memory is freed in bounded steps: by Maintain, and
-// by each put in proportion to its size. The same steps raise the compacted revision automatically
-// when the oldest change is older than Settings.HistoryAge, or when the history is larger than
-// Settings.HistoryBytes. The size limit spares the last five seconds, unless the puts in them exceed
-// twice the limit. The progress of this work is part of the state and of snapshots, so a replica that
-// was restored from a snapshot continues exactly like the others.
+// The history is discarded from its oldest end in bounded steps: by Maintain, and by each put in
+// proportion to its size. A revision is discarded when it is older than Settings.HistoryAge, when the
+// history is larger than Settings.HistoryBytes, or when a Compact request has asked for it.
+//
+// The last two reasons spare the newest five seconds, unless the puts in them exceed twice
+// HistoryBytes. Otherwise one large deletion, or a Compact at the current revision, would cut off every
+// watcher that is a moment behind. So there are two bounds: View.Compacted, below which reads fail and
+// which a Compact raises at once, and View.Oldest, from which running watchers can still continue.
+//
+// The progress of this work is part of the state and of snapshots, so a replica that was restored from
+// a snapshot continues exactly like the others.
 //
 // # Leases
 //
@@ -45,14 +50,14 @@
 // A number is the unsigned varint of its two's complement. A string or a list (written [x]) begins
 // with its length. Kinds, enumerations and flags (written {lowest bit, ...}) take one byte.
 //
-//	keyvalue  key value create mod version lease cause
+//	keyvalue  key value create mod version lease sub cause
 //	lease     id ttl deadline {private}
 //	settings  quota historyNanoseconds historyBytes [prefix]
 //	compare   key end target result number value
 //
 //	request   0 (empty)
 //	          1 key end limit revision minMod maxMod minCreate maxCreate order target {keysOnly, countOnly}
-//	          2 key value lease ttl cause {prevKV, ignoreValue, ignoreLease}
+//	          2 key value lease ttl cause {prevKV, ignoreValue, ignoreLease, sequential}
 //	          3 key end cause {prevKV}
 //	          4 [compare] [request] [request]        Txn, with requests of the kinds 0 to 4
 //	          5 revision                             Compact
@@ -70,7 +75,7 @@
 //	          3 revision deleted [keyvalue]
 //	          4 {succeeded} [result]
 //
-//	record    1 revision compacted extendedAt released settings
+//	record    1 revision compacted oldest extendedAt released settings
 //	          2 lease
 //	          3 keyvalue                             a key before the oldest change
 //	          4 millisecondsSincePrevious keyvalue   a change

@@ -160,6 +160,7 @@ func (s *Store) expireLeases(now int64) {
 		}
 		w := s.newWriter(Env{Now: now})
 		work += w.endLease(stored.ID, Expired)
+		w.finish()
 	}
 }
 

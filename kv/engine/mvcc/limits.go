@@ -34,7 +34,7 @@ const (
 const (
 	keyOverhead = 112 // a KeyValue and its place in a tree, without the key and the value
 	leaseBytes  = 64
-	changeBytes = 24 // an element of View.changes
+	changeBytes = 24 // an element of View.changes, with a share of the tree
 )
 
 // These are the costs of requests, in the steps of the engine's budget.
@@ -42,7 +42,7 @@ const (
 	seekSteps   = 40 // to find an item in a tree
 	scanSteps   = 3  // to visit the next item
 	putSteps    = 160
-	deleteSteps = 70
+	deleteSteps = 80
 	leaseSteps  = 120 // to grant, renew or remove a lease
 
 	bytesPerStep = 64 // that are copied or compared

@@ -17,9 +17,11 @@ func (w *writer) load(load *Load) error {
 	w.edit()
 	v := &w.state
 	if load.Clear {
-		*v = View{settings: v.settings}
+		if err := w.clear(); err != nil {
+			return err
+		}
 	}
-	v.revision, v.compacted = highest+1, highest+1
+	v.revision, v.compacted, v.oldest = highest+1, highest+1, highest+1
 	v.past, v.changes = tree[pastState]{}, tree[change]{}
 	v.released, v.historyBytes, v.recentPutBytes = 0, 0, 0
 
@@ -42,10 +44,36 @@ func (w *writer) load(load *Load) error {
 	return nil
 }
 
+// clear removes the keys and leases. It keeps the bridged keys, which also belong to Redis.
+func (w *writer) clear() error {
+	old := w.state
+	w.state = View{settings: old.settings, extendedAt: old.extendedAt}
+	for _, prefix := range old.settings.Bridged {
+		old.scan(&w.meter, Prefix([]byte(prefix)), 0, func(kv *KeyValue) bool {
+			pos, prev := w.state.findKey(kv.Key)
+			w.setLive(pos, prev, kv)
+			if _, lease := old.findLease(kv.Lease); lease != nil {
+				w.setLease(lease)
+			}
+			return w.meter.spend(putSteps+int64(len(kv.Key))/keyBytesPerStep, changeBytes)
+		})
+	}
+	return w.meter.settle()
+}
+
+// notifyLoaded passes the keys of a successful Load to the observer.
+func (s *Store) notifyLoaded(load *Load) {
+	if s.observer != nil {
+		for _, kv := range load.KVs {
+			s.observer(s.state.Get(kv.Key))
+		}
+	}
+}
+
 // clone returns a copy of kv that shares no memory with it.
 func (kv *KeyValue) clone() *KeyValue {
 	c := newKeyValue(kv.Key, kv.Value)
 	c.CreateRevision, c.ModRevision, c.Version = kv.CreateRevision, kv.ModRevision, kv.Version
-	c.Lease, c.Cause = kv.Lease, kv.Cause
+	c.Lease, c.Sub, c.Cause = kv.Lease, kv.Sub, kv.Cause
 	return c
 }

@@ -75,6 +75,10 @@ type Put struct {
 	// needs. The lease ends when the key is deleted or is set without IgnoreLease. Lease must be 0.
 	TTL   int64
 	Cause Cause
+
+	// Sequential appends the revision of the put to Key, as 20 decimal digits. The v2 API names the
+	// entries of a queue in this way.
+	Sequential bool
 }
 
 // Delete removes keys.
@@ -152,7 +156,7 @@ type Refresh struct {
 // Revision and above the revisions of all keys, and compacts the complete history, which makes
 // watchers read the keys again. A Load without keys does only that.
 type Load struct {
-	Clear    bool        // first remove all keys and leases
+	Clear    bool        // first remove all keys and leases, except the bridged keys and their leases
 	Leases   []Lease     // each starts with its full TTL, and replaces a lease with the same ID
 	KVs      []*KeyValue // each keeps its revisions, its version and its lease, which must exist
 	Revision int64

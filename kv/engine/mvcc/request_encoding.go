@@ -56,7 +56,7 @@ func appendOp(dst []byte, op *Op) []byte {
 		dst = appendBytes(append(dst, kindPut), p.Key)
 		dst = appendBytes(dst, p.Value)
 		dst = appendInts(dst, p.Lease, p.TTL)
-		return appendFlags(append(dst, byte(p.Cause)), p.PrevKV, p.IgnoreValue, p.IgnoreLease)
+		return appendFlags(append(dst, byte(p.Cause)), p.PrevKV, p.IgnoreValue, p.IgnoreLease, p.Sequential)
 	case op.Delete != nil:
 		dst = appendKeyRange(append(dst, kindDelete), op.Delete.KeyRange)
 		return appendFlags(append(dst, byte(op.Delete.Cause)), op.Delete.PrevKV)
@@ -130,7 +130,7 @@ func (d *decoder) op(kind byte, depth int) Op {
 		return Op{Range: r}
 	case kind == kindPut:
 		p := &Put{Key: d.bytes(), Value: d.bytes(), Lease: d.int(), TTL: d.int(), Cause: Cause(d.byte())}
-		d.flags(&p.PrevKV, &p.IgnoreValue, &p.IgnoreLease)
+		d.flags(&p.PrevKV, &p.IgnoreValue, &p.IgnoreLease, &p.Sequential)
 		return Op{Put: p}
 	case kind == kindDelete:
 		del := &Delete{KeyRange: d.keyRange(), Cause: Cause(d.byte())}

@@ -8,11 +8,12 @@ type KeyValue struct {
 	ModRevision    int64
 	Version        int64 // the number of puts since the key was created, or 0 if this is a deletion
 	Lease          int64
+	Sub            uint32 // the position of this change among the changes of ModRevision
 	Cause          Cause
 }
 
-// Deleted reports whether kv records the deletion of its key. Only Key, ModRevision and Cause are
-// set then.
+// Deleted reports whether kv records the deletion of its key. Only Key, ModRevision, Sub and Cause
+// are set then.
 func (kv *KeyValue) Deleted() bool { return kv.Version == 0 }
 
 // Cause says why a key changed. The v2 API reports it as the action of an event.
@@ -20,11 +21,14 @@ type Cause uint8
 
 // These are the causes. They are part of the log format.
 const (
-	Plain   Cause = iota // an ordinary put or delete
-	Expired              // the key's lease, or its Redis TTL, ran out
-	Created              // a v2 put with prevExist=false
-	Updated              // a v2 put with prevExist=true
-	Swapped              // a v2 put or delete with prevValue or prevIndex
+	Plain     Cause = iota // an ordinary put or delete
+	Expired                // the key's lease, or its Redis TTL, ran out
+	Created                // a v2 put with prevExist=false
+	Updated                // a v2 put with prevExist=true
+	Swapped                // a v2 put or delete with prevValue or prevIndex
+	Refreshed              // a v2 put that only restarts the TTL
+
+	lastCause = Refreshed
 )
 
 // Event is one change of a key.

@@ -32,7 +32,7 @@ func (v *View) Records(emit func(record []byte) error) error {
 		return err == nil
 	}
 
-	header := appendInts([]byte{recordHeader}, v.revision, v.compacted, v.extendedAt, int64(v.released))
+	header := appendInts([]byte{recordHeader}, v.revision, v.compacted, v.oldest, v.extendedAt, int64(v.released))
 	if !write(appendSettings(header, &v.settings)) {
 		return err
 	}
@@ -48,7 +48,7 @@ func (v *View) Records(emit func(record []byte) error) error {
 		}
 	}
 	for p := range v.past.all() {
-		if !inChanges(p.kv) && !write(appendKeyValue(append(buf, recordKey), p.kv, false)) {
+		if p.kv.ModRevision < p.until && !inChanges(p.kv) && !write(appendKeyValue(append(buf, recordKey), p.kv, false)) {
 			return err
 		}
 	}
@@ -69,16 +69,16 @@ func (v *View) changeFilter() func(*KeyValue) bool {
 	if v.changes.len == 0 {
 		return func(*KeyValue) bool { return false }
 	}
-	// Only the oldest revision can have been dropped in part.
-	oldest := v.changes.at(0).kv.ModRevision
+	// Only the first revision can have been dropped in part.
+	first := v.changes.at(0).kv.ModRevision
 	remaining := map[*KeyValue]bool{}
-	for c := range v.changes.between(0, v.findChange(oldest+1)) {
+	for c := range v.changes.between(0, v.findChange(first+1)) {
 		if !c.kv.Deleted() {
 			remaining[c.kv] = true
 		}
 	}
 	return func(kv *KeyValue) bool {
-		return kv.ModRevision > oldest || kv.ModRevision == oldest && remaining[kv]
+		return kv.ModRevision > first || kv.ModRevision == first && remaining[kv]
 	}
 }
 
@@ -129,10 +129,11 @@ func (l *Loader) addRecord(d *decoder) bool {
 func (l *Loader) addHeader(d *decoder) bool {
 	l.store = New()
 	v := &l.store.state
-	v.revision, v.compacted, v.extendedAt = d.int(), d.int(), d.int()
+	v.revision, v.compacted, v.oldest, v.extendedAt = d.int(), d.int(), d.int(), d.int()
 	l.released = d.int()
 	v.settings = d.settings()
-	validRevisions := v.revision >= 1 && v.revision <= 2*maxRevision && v.compacted >= neverCompacted && v.compacted <= v.revision
+	validRevisions := v.revision >= 1 && v.revision <= 2*maxRevision &&
+		v.compacted >= neverCompacted && v.compacted <= v.revision && v.oldest >= 0 && v.oldest <= v.Compacted()
 	validSettings := v.settings.Quota > 0 && v.settings.HistoryAge > 0 && v.settings.HistoryBytes > 0 && slices.IsSorted(v.settings.Bridged)
 	return d.finish() && validRevisions && validSettings
 }
@@ -178,8 +179,8 @@ func (l *Loader) addChange(d *decoder) bool {
 	l.lastTime, l.lastRevision = c.time, c.kv.ModRevision
 	pos, prev := v.findKey(c.kv.Key)
 	released := int64(v.released) < l.released
-	// Up to the compacted revision, the previous state may be gone.
-	if c.kv.ModRevision > v.compacted && (released || (prev == nil) != (c.kv.Version == 1)) {
+	// Up to the oldest revision, the previous state may be gone.
+	if c.kv.ModRevision > v.oldest && (released || (prev == nil) != (c.kv.Version == 1)) {
 		return false
 	}
 	s.setLive(pos, prev, c.kv)

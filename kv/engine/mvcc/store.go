@@ -22,6 +22,8 @@ type Store struct {
 	state  View
 	frozen *View  // a copy of state that View has returned, or nil if state has changed since
 	owner  *owner // of the tree nodes that were created since the last copy
+
+	observer func(*KeyValue)
 }
 
 // New returns an empty store. It has revision 1, as in etcd.
@@ -43,12 +45,14 @@ func (s *Store) View() *View {
 	return s.frozen
 }
 
-// Peek returns the current state for the goroutine that uses the store. The result is valid only
-// until the next change. Unlike View, Peek does not make the next change copy any tree nodes.
-func (s *Store) Peek() *View { return &s.state }
+// Live returns the current state for the goroutine that uses the store. The result is valid only
+// until the next change. Unlike View, Live does not make the next change copy any tree nodes.
+func (s *Store) Live() *View { return &s.state }
 
-// Reset returns the store to a state that View has returned, in constant time.
-func (s *Store) Reset(v *View) { s.state, s.frozen = *v, v }
+// Observe sets a function that is called with every put and deletion once its revision is complete,
+// and with every key of a Load. It is not called for the keys that Load.Clear removes. The function
+// must not change the store.
+func (s *Store) Observe(fn func(kv *KeyValue)) { s.observer = fn }
 
 // edit must precede every change of s.state. It returns the owner with which to change the trees.
 func (s *Store) edit() *owner {
@@ -70,7 +74,7 @@ func (s *Store) Apply(env Env, req *Request) (*Response, error) {
 	resp := &Response{}
 	switch {
 	case req.Compact != nil:
-		err = w.compact(req.Compact.Revision)
+		err = s.compact(req.Compact.Revision)
 	case req.Grant != nil:
 		resp.Leases, err = w.grant(req.Grant)
 	case req.Revoke != nil:
@@ -88,6 +92,9 @@ func (s *Store) Apply(env Env, req *Request) (*Response, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if req.Load != nil {
+		s.notifyLoaded(req.Load)
 	}
 	w.finish()
 	resp.Revision = s.state.revision
@@ -124,7 +131,7 @@ func (s *Store) Mirror(now int64, changes []Op) {
 // compaction.
 func (s *Store) Maintain(now int64) {
 	s.expireLeases(now)
-	s.trimHistory(now, maintainChanges)
+	s.trimHistory(now, maintainTrims)
 }
 
 // NextDue returns the log time at which Maintain has work that should not wait for the next write.

@@ -186,7 +186,7 @@ func (c *opChecker) checkOp(op *Op, maxOps int) error {
 		c.bytes += int64(len(op.Put.Key) + len(op.Put.Value))
 		return op.Put.validate()
 	case op.Delete != nil:
-		if op.Delete.Cause > Swapped {
+		if op.Delete.Cause > lastCause {
 			return ErrInvalid
 		}
 		return c.checkKeyRange(op.Delete.KeyRange)
@@ -212,7 +212,7 @@ func (p *Put) validate() error {
 		return ErrLeaseProvided
 	case p.TTL > MaxLeaseTTL:
 		return ErrLeaseTTLTooLarge
-	case p.Cause > Swapped:
+	case p.Cause > lastCause, p.Sequential && (p.IgnoreValue || p.IgnoreLease):
 		return ErrInvalid
 	}
 	return nil
@@ -268,7 +268,7 @@ func (c *opChecker) checkOverlaps(ops []Op, nested bool) ([]keyWrite, error) {
 		case op.Delete != nil:
 			writes = append(writes, keyWrite{KeyRange: op.Delete.KeyRange})
 		case op.Put != nil:
-			writes = append(writes, keyWrite{KeyRange: KeyRange{Key: op.Put.Key}, isPut: true, rank: len(ops) + 1 + i})
+			writes = append(writes, keyWrite{KeyRange: KeyRange{Key: op.Put.storedKey(0)}, isPut: true, rank: len(ops) + 1 + i})
 		case op.Txn != nil:
 			for _, branch := range op.Txn.branches() {
 				inner, err := c.checkOverlaps(branch, true)

@@ -11,14 +11,15 @@ import (
 type View struct {
 	revision  int64
 	compacted int64 // neverCompacted at first
+	oldest    int64 // changes is complete from this revision on
 	settings  Settings
 
 	live    tree[*KeyValue] // the current keys, by key
-	past    tree[pastState] // the states that were overwritten or deleted, by key and revision
+	past    tree[pastState] // the deletions and the replaced states, by key and then in the order of changes
 	changes tree[change]    // the puts and deletions, in the order in which they happened
 
-	// released is the number of changes, from the oldest on, whose previous state compaction has
-	// removed from past.
+	// released is the number of changes, from the oldest on, whose previous state has been
+	// removed from past. They all have the same revision.
 	released int
 
 	leases     tree[*Lease]    // by ID
@@ -34,7 +35,8 @@ type View struct {
 // neverCompacted is below 0 because etcd accepts one compaction at revision 0.
 const neverCompacted = -1
 
-// pastState is the state that a key had at the revisions [kv.ModRevision, until).
+// pastState is the state that a key had at the revisions [kv.ModRevision, until). That range
+// is empty for a deletion, and for a state that was replaced within its own revision.
 type pastState struct {
 	kv    *KeyValue
 	until int64
@@ -51,6 +53,11 @@ func (v *View) Revision() int64 { return v.revision }
 
 // Compacted returns the oldest revision that can be read, or 0 if nothing has been compacted.
 func (v *View) Compacted() int64 { return max(v.compacted, 0) }
+
+// Oldest returns the revision from which Changes and History are complete, or 0 if nothing has been
+// discarded. It is at most Compacted, and follows a Compact request within a few seconds. Only a
+// watcher that began before the compaction should read below Compacted.
+func (v *View) Oldest() int64 { return v.oldest }
 
 // Settings returns the settings, with defaults filled in. The caller must not modify Bridged.
 func (v *View) Settings() Settings { return v.settings }
@@ -125,31 +132,6 @@ func (v *View) Keys(r KeyRange, revision int64) iter.Seq[*KeyValue] {
 	return func(yield func(*KeyValue) bool) {
 		v.scan(&meter{}, r, revision, yield)
 	}
-}
-
-// Changes iterates over all changes with ModRevision >= from in the order in which etcd reports them.
-// The history is complete for from >= Compacted(), and begins there if from is lower.
-func (v *View) Changes(from int64) iter.Seq[*KeyValue] {
-	return func(yield func(*KeyValue) bool) {
-		for c := range v.changes.between(v.findChange(max(from, v.compacted)), v.changes.len) {
-			if !yield(c.kv) {
-				return
-			}
-		}
-	}
-}
-
-// Previous returns the state of kv's key in the revision before the change kv. It returns nil if the
-// change created the key, or if that revision has been compacted.
-func (v *View) Previous(kv *KeyValue) *KeyValue {
-	if kv.Version == 1 || kv.ModRevision <= v.compacted {
-		return nil
-	}
-	_, p := v.findPast(kv.Key, kv.ModRevision-1)
-	if p.until != kv.ModRevision || !bytes.Equal(p.kv.Key, kv.Key) {
-		return nil
-	}
-	return p.kv
 }
 
 // checkRevision returns an error unless revision can be read. 0 or less means the current revision.

@@ -45,7 +45,7 @@ func appendKeyValue(dst []byte, kv *KeyValue, omitValue bool) []byte {
 	} else {
 		dst = appendBytes(dst, kv.Value)
 	}
-	dst = appendInts(dst, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease)
+	dst = appendInts(dst, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease, int64(kv.Sub))
 	return append(dst, byte(kv.Cause))
 }
 
@@ -153,13 +153,13 @@ func (d *decoder) flags(flags ...*bool) {
 func (d *decoder) keyRange() KeyRange { return KeyRange{Key: d.bytes(), End: d.bytes()} }
 
 // minKeyValueBytes is the length of the shortest encoding of a KeyValue.
-const minKeyValueBytes = 7
+const minKeyValueBytes = 8
 
 func (d *decoder) keyValue() KeyValue {
 	return KeyValue{
 		Key: d.bytes(), Value: d.bytes(),
 		CreateRevision: d.int(), ModRevision: d.int(), Version: d.int(), Lease: d.int(),
-		Cause: Cause(d.byte()),
+		Sub: uint32(d.int()), Cause: Cause(d.byte()),
 	}
 }
 

@@ -1,5 +1,7 @@
 package mvcc
 
+import "fmt"
+
 // writer makes the changes of one revision.
 //
 // Each operation checks everything and settles its cost before its first change, so a request with
@@ -9,6 +11,7 @@ type writer struct {
 	env      Env
 	meter    meter
 	revision int64 // that the changes get
+	changes  int   // the number of puts and deletions so far
 	putBytes int64 // the size of the puts so far
 
 	// quotaDeferred is set within atomically, which checks the quota for the request as a whole.
@@ -24,9 +27,15 @@ func (s *Store) newWriter(env Env) writer {
 	}
 }
 
-// finish ends a successful request. A request that has added to the history also does a share of
-// compaction, so that compaction keeps up with any rate of writes.
+// finish follows the last change. After puts it also discards a share of the history, so that
+// compaction keeps up with any rate of writes.
 func (w *writer) finish() {
+	if w.observer != nil {
+		end := w.state.changes.len
+		for c := range w.state.changes.between(end-w.changes, end) {
+			w.observer(c.kv)
+		}
+	}
 	w.trimHistory(w.env.Now, int(w.putBytes/putBytesPerTrim))
 }
 
@@ -35,7 +44,7 @@ func (w *writer) atomically(change func() error) error {
 	before, committed := w.View(), false
 	defer func() {
 		if !committed {
-			w.Reset(before)
+			w.state, w.frozen = *before, before
 		}
 	}()
 	w.quotaDeferred = true
@@ -88,7 +97,8 @@ func (w *writer) runPlan(plan []plannedOp) (err error) {
 }
 
 func (w *writer) put(put *Put) (*PutResult, error) {
-	pos, prev := w.state.findKey(put.Key)
+	key := put.storedKey(w.revision)
+	pos, prev := w.state.findKey(key)
 	if err := w.state.checkPut(put, prev); err != nil {
 		return nil, err
 	}
@@ -103,7 +113,7 @@ func (w *writer) put(put *Put) (*PutResult, error) {
 		return nil, err
 	}
 
-	growth := keySize(put.Key, value) - prev.size()
+	growth := keySize(key, value) - prev.size()
 	if put.TTL > 0 {
 		growth += leaseBytes
 		w.meter.spend(leaseSteps, leaseBytes)
@@ -119,7 +129,7 @@ func (w *writer) put(put *Put) (*PutResult, error) {
 		result.Prev = prev
 		w.meter.spendResult(prev, false)
 	}
-	w.meter.spendPut(put.Key, value)
+	w.meter.spendPut(key, value)
 	if err := w.meter.settle(); err != nil {
 		return nil, err
 	}
@@ -128,10 +138,18 @@ func (w *writer) put(put *Put) (*PutResult, error) {
 		leaseID = w.unusedLeaseID()
 		w.startLease(Lease{ID: leaseID, TTL: put.TTL, Private: true}, w.env.Now)
 	}
-	kv := newKeyValue(put.Key, value)
+	kv := newKeyValue(key, value)
 	kv.Lease, kv.Cause = leaseID, put.Cause
 	w.writeKey(pos, prev, kv)
 	return result, nil
+}
+
+// storedKey returns the key that p sets if it gets the given revision.
+func (p *Put) storedKey(revision int64) []byte {
+	if p.Sequential {
+		return fmt.Appendf(nil, "%s%020d", p.Key, revision)
+	}
+	return p.Key
 }
 
 func (w *writer) deleteRange(del *Delete) (*DeleteResult, error) {
@@ -183,6 +201,8 @@ func (w *writer) writeKey(pos int, prev, kv *KeyValue) {
 
 // commit makes the put or deletion kv part of the writer's revision.
 func (w *writer) commit(pos int, prev, kv *KeyValue) {
+	kv.Sub = uint32(w.changes)
+	w.changes++
 	w.setLive(pos, prev, kv)
 	w.recordChange(prev, change{kv: kv, time: w.env.Now})
 	w.state.revision = w.revision
