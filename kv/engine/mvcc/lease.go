@@ -160,7 +160,6 @@ func (s *Store) expireLeases(now int64) {
 		}
 		w := s.newWriter(Env{Now: now})
 		work += w.endLease(stored.ID, Expired)
-		w.finish()
 	}
 }
 

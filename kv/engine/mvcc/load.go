@@ -17,9 +17,7 @@ func (w *writer) load(load *Load) error {
 	w.edit()
 	v := &w.state
 	if load.Clear {
-		if err := w.clear(); err != nil {
-			return err
-		}
+		*v = View{settings: v.settings}
 	}
 	v.revision, v.compacted, v.oldest = highest+1, highest+1, highest+1
 	v.past, v.changes = tree[pastState]{}, tree[change]{}
@@ -42,32 +40,6 @@ func (w *writer) load(load *Load) error {
 		}
 	}
 	return nil
-}
-
-// clear removes the keys and leases. It keeps the bridged keys, which also belong to Redis.
-func (w *writer) clear() error {
-	old := w.state
-	w.state = View{settings: old.settings, extendedAt: old.extendedAt}
-	for _, prefix := range old.settings.Bridged {
-		old.scan(&w.meter, Prefix([]byte(prefix)), 0, func(kv *KeyValue) bool {
-			pos, prev := w.state.findKey(kv.Key)
-			w.setLive(pos, prev, kv)
-			if _, lease := old.findLease(kv.Lease); lease != nil {
-				w.setLease(lease)
-			}
-			return w.meter.spend(putSteps+int64(len(kv.Key))/keyBytesPerStep, changeBytes)
-		})
-	}
-	return w.meter.settle()
-}
-
-// notifyLoaded passes the keys of a successful Load to the observer.
-func (s *Store) notifyLoaded(load *Load) {
-	if s.observer != nil {
-		for _, kv := range load.KVs {
-			s.observer(s.state.Get(kv.Key))
-		}
-	}
 }
 
 // clone returns a copy of kv that shares no memory with it.

@@ -156,7 +156,7 @@ type Refresh struct {
 // Revision and above the revisions of all keys, and compacts the complete history, which makes
 // watchers read the keys again. A Load without keys does only that.
 type Load struct {
-	Clear    bool        // first remove all keys and leases, except the bridged keys and their leases
+	Clear    bool        // first remove all keys and leases
 	Leases   []Lease     // each starts with its full TTL, and replaces a lease with the same ID
 	KVs      []*KeyValue // each keeps its revisions, its version and its lease, which must exist
 	Revision int64

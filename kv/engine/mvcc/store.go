@@ -22,8 +22,6 @@ type Store struct {
 	state  View
 	frozen *View  // a copy of state that View has returned, or nil if state has changed since
 	owner  *owner // of the tree nodes that were created since the last copy
-
-	observer func(*KeyValue)
 }
 
 // New returns an empty store. It has revision 1, as in etcd.
@@ -45,14 +43,9 @@ func (s *Store) View() *View {
 	return s.frozen
 }
 
-// Live returns the current state for the goroutine that uses the store. The result is valid only
-// until the next change. Unlike View, Live does not make the next change copy any tree nodes.
-func (s *Store) Live() *View { return &s.state }
-
-// Observe sets a function that is called with every put and deletion once its revision is complete,
-// and with every key of a Load. It is not called for the keys that Load.Clear removes. The function
-// must not change the store.
-func (s *Store) Observe(fn func(kv *KeyValue)) { s.observer = fn }
+// Peek returns the current state for the goroutine that uses the store. The result is valid only
+// until the next change. Unlike View, Peek does not make the next change copy any tree nodes.
+func (s *Store) Peek() *View { return &s.state }
 
 // edit must precede every change of s.state. It returns the owner with which to change the trees.
 func (s *Store) edit() *owner {
@@ -92,9 +85,6 @@ func (s *Store) Apply(env Env, req *Request) (*Response, error) {
 	}
 	if err != nil {
 		return nil, err
-	}
-	if req.Load != nil {
-		s.notifyLoaded(req.Load)
 	}
 	w.finish()
 	resp.Revision = s.state.revision

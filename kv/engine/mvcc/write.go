@@ -27,15 +27,9 @@ func (s *Store) newWriter(env Env) writer {
 	}
 }
 
-// finish follows the last change. After puts it also discards a share of the history, so that
-// compaction keeps up with any rate of writes.
+// finish follows the last change. After puts it discards a share of the history, so that compaction
+// keeps up with any rate of writes.
 func (w *writer) finish() {
-	if w.observer != nil {
-		end := w.state.changes.len
-		for c := range w.state.changes.between(end-w.changes, end) {
-			w.observer(c.kv)
-		}
-	}
 	w.trimHistory(w.env.Now, int(w.putBytes/putBytesPerTrim))
 }
 
