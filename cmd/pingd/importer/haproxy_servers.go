@@ -24,7 +24,7 @@ var serverTimes = map[string]string{
 var plainOptions = map[string]bool{
 	"check": false, "no-check": false, "non-stick": false, "enabled": false, "no-ssl": false, "no-backup": false, "check-ssl": false, "check-send-proxy": false,
 	"no-tls-tickets": false, "force-tlsv12": false, "force-tlsv13": false, "no-sslv3": false, "allow-0rtt": false, "tcp-ut": true, "no-verifyhost": false,
-	"cookie": true, "id": true, "resolvers": true, "resolve-prefer": true, "resolve-net": true, "resolve-opts": true, "init-addr": true, "on-marked-down": true,
+	"cookie": true, "id": true, "resolvers": true, "resolve-prefer": true, "resolve-net": true, "resolve-opts": true, "init-addr": true,
 	"on-marked-up": true, "observe": true, "error-limit": true, "on-error": true, "pool-max-conn": true, "pool-low-conn": true, "pool-purge-delay": true,
 	"maxqueue": true, "minconn": true, "max-reuse": true, "alpn": true, "ciphers": true, "ssl-min-ver": true, "ssl-max-ver": true, "check-alpn": true,
 	"check-sni": true, "check-proto": true, "log-proto": true,
@@ -112,6 +112,9 @@ func (h *haproxy) options(v *server, d directive, words []string, check []string
 			if t, ok := duration(next); ok {
 				add(serverTimes[w] + "=" + t)
 			}
+			i++
+		case w == "on-marked-down": // shutdown-sessions is its only value
+			add("on-down=close")
 			i++
 		case w == "backup":
 			add("backup")
