@@ -52,8 +52,8 @@ func checkDashboards(t *testing.T, exposition string) {
 	}
 	for _, text := range texts {
 		for _, name := range metricName.FindAllString(text, -1) {
-			// Exported only if there are containers, other nodes, certificates or alerts.
-			conditional := strings.HasPrefix(name, "container_") || strings.HasPrefix(name, "pingd_raft_peer_") ||
+			// Exported only if there are containers, other nodes, certificates, alerts or --etcd-addr.
+			conditional := strings.HasPrefix(name, "container_") || strings.HasPrefix(name, "pingd_etcd_") || strings.HasPrefix(name, "pingd_raft_peer_") ||
 				name == "pingd_alert" || name == "pingd_tls_certificate_end_seconds"
 			if !known[name] && !conditional {
 				t.Errorf("no process exports %s", name)
