@@ -13,6 +13,7 @@ import (
 	"pingd/cmd/pingd/config"
 	"pingd/cmd/pingd/node"
 	"pingd/kv/client"
+	"pingd/kv/etcd/remote"
 	"pingd/kv/replica"
 )
 
@@ -40,7 +41,7 @@ type restoreCmd struct{ datacmd.Restore }
 
 // Problems implements config.Checker.
 func (c *restoreCmd) Problems(o config.Options) []config.Problem {
-	if p := c.followProblem(o.JoinAddrs()); p.Where != "" {
+	if p := c.sourceProblem(o.JoinAddrs()); p.Where != "" {
 		return []config.Problem{p}
 	}
 	if !c.Replace || !c.Merge {
@@ -49,6 +50,29 @@ func (c *restoreCmd) Problems(o config.Options) []config.Problem {
 	return []config.Problem{{
 		Where: "--replace", Rule: "cannot be combined with --merge", Hint: "use one of them: --replace removes the cluster's keys first, --merge keeps them",
 	}}
+}
+
+// sourceProblem validates the flags that depend on the kind of source. It returns the zero Problem
+// if they are valid.
+func (c *restoreCmd) sourceProblem(join []string) (p config.Problem) {
+	const tlsExample = "pingd restore etcds://HOST:2379 --source-ca=ca.crt --source-cert=client.crt --source-key=client.key"
+	source, err := remote.ParseURL(c.File)
+	switch {
+	case remote.IsURL(c.File) && err != nil:
+		rule, hint, _ := strings.Cut(err.Error(), "\nhint: ")
+		return config.Problem{Where: datacmd.RedactURL(c.File), Rule: rule, Hint: hint}
+	case source.TLS == nil && c.SourceCA+c.SourceCert+c.SourceKey != "":
+		return config.Problem{Where: "--source-ca, --source-cert or --source-key", Rule: "needs the address of an etcd with TLS", Hint: tlsExample}
+	case (c.SourceCert == "") != (c.SourceKey == ""):
+		return config.Problem{Where: "--source-cert and --source-key", Rule: "must be given together", Hint: tlsExample}
+	case strings.HasPrefix(c.File, "http://") || strings.HasPrefix(c.File, "https://"):
+		return config.Problem{Where: datacmd.RedactURL(c.File), Rule: "is not a source that restore knows", Hint: "for etcd, write etcd://HOST:2379, or etcds://HOST:2379 for TLS"}
+	case !remote.IsURL(c.File):
+		return c.followProblem(join)
+	case c.Follow || c.Switch:
+		return config.Problem{Where: "--follow or --switch", Rule: "works only with Redis", Hint: "stop etcd's writers, then: pingd restore " + datacmd.RedactURL(c.File)}
+	}
+	return p
 }
 
 // followProblem validates the flags for copying from a running Redis server. It returns the zero

@@ -56,14 +56,19 @@ func TestCommandLines(t *testing.T) {
 // A subcommand's invalid arguments are refused with a message that begins as given.
 func TestCommandMistakes(t *testing.T) {
 	for line, want := range map[string]string{
-		"replace s3 s3":               "pingd replace s3 s3: names the same node twice\nhint: pingd replace OLD NEW",
-		"weight app1 1000":            "pingd weight app1 1000: the weight must be a number from 0 to 256",
-		"weight app1":                 "pingd weight: needs N\nhint: pingd weight app1 10 ",
-		"restore --replace --merge x": "--replace: cannot be combined with --merge\nhint: ",
-		"backup --format=json x":      "--format=json: must be one of pingd, rdb\nhint: --format=pingd",
-		"recover --confirm=n2":        "--confirm=n2: is not the name of this node, n1\nhint: pingd recover",
-		"health --wait=2h":            "--wait=2h0m0s: must be from 0s to 1h\nhint: --wait=30s",
-		"completion fihs":             "pingd completion fihs: must be one of bash, zsh, fish\nhint: pingd completion fish",
+		"replace s3 s3":                     "pingd replace s3 s3: names the same node twice\nhint: pingd replace OLD NEW",
+		"weight app1 1000":                  "pingd weight app1 1000: the weight must be a number from 0 to 256",
+		"weight app1":                       "pingd weight: needs N\nhint: pingd weight app1 10 ",
+		"restore etcd://root:hush@h1:x":     "etcd://h1:x: has a port that is not a number",
+		"restore etcd://h1 --follow":        "works only with Redis",
+		"restore etcd://h1 --source-ca=a":   "needs the address of an etcd with TLS",
+		"restore etcds://h1 --source-key=a": "must be given together",
+		"restore http://h1:2379":            "hint: for etcd, write etcd://",
+		"restore --replace --merge x":       "--replace: cannot be combined with --merge\nhint: ",
+		"backup --format=json x":            "--format=json: must be one of pingd, rdb\nhint: --format=pingd",
+		"recover --confirm=n2":              "--confirm=n2: is not the name of this node, n1\nhint: pingd recover",
+		"health --wait=2h":                  "--wait=2h0m0s: must be from 0s to 1h\nhint: --wait=30s",
+		"completion fihs":                   "pingd completion fihs: must be one of bash, zsh, fish\nhint: pingd completion fish",
 	} {
 		l := loadArgs(strings.Fields(line)...)
 		if len(l.Problems) != 1 || !strings.HasPrefix(l.Problems[0].Error(), want) {

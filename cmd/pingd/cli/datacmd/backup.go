@@ -46,18 +46,21 @@ func (b *Backup) Write(ctx context.Context, c *client.Client, std Streams) (err 
 	meter := newProgress(std.Err, "backup")
 	w := bufio.NewWriterSize(out, 256<<10)
 	keys := 0
+	var etcd keyspace.EtcdSummary
 	if b.Format == FormatRDB {
 		var converted backup.Converted
 		converted, err = backup.ToRDB(w, meter.reader(stream), isProcessState)
-		keys = converted.Keys
+		keys, etcd = converted.Keys, converted.Etcd
 	} else {
 		// Verify the backup while it is written.
-		_, _, err = backup.Read(io.TeeReader(meter.reader(stream), w), func(k keyspace.Stored) error {
+		var scanned keyspace.Scanned
+		_, scanned, err = backup.Read(io.TeeReader(meter.reader(stream), w), func(k keyspace.Stored) error {
 			if !isProcessState(k.DB, k.Name, k.ExpireAt) {
 				keys++
 			}
 			return nil
 		})
+		etcd = scanned.Etcd
 	}
 	if err == nil {
 		err = w.Flush()
@@ -68,7 +71,16 @@ func (b *Backup) Write(ctx context.Context, c *client.Client, std Streams) (err 
 	if err != nil {
 		return fmt.Errorf("write backup to %s: %w", b.File, errors.Join(err, ctx.Err()))
 	}
-	meter.done("%d keys", keys)
+	switch {
+	case etcd.Keys == 0 && etcd.Leases == 0:
+		meter.done("%d keys", keys)
+	case b.Format == FormatRDB:
+		meter.done("%d keys", keys)
+		fmt.Fprintf(std.Err, "pingd: warning: an RDB file has no place for the etcd keyspace (%s, %s); a backup without --format=rdb has it\n",
+			count(etcd.Keys, "key"), count(etcd.Leases, "lease"))
+	default:
+		meter.done("%d keys, %s and %s at revision %d", keys, count(etcd.Keys, "etcd key"), count(etcd.Leases, "lease"), etcd.Revision)
+	}
 	return nil
 }
 

@@ -72,6 +72,9 @@ func checkFile(path string, std Streams) error {
 		return fmt.Errorf("check %s: %w", path, err)
 	}
 	defer f.Close()
+	if isEtcdDatabase(f) {
+		return fmt.Errorf("check %s: %w", path, errEtcdDatabase)
+	}
 	meter := newProgress(std.Err, "check")
 	// isProcessState recognizes the keys that describe the processes that ran when the backup was
 	// taken, such as the registrations of backends.

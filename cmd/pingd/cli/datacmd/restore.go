@@ -20,6 +20,7 @@ import (
 	"pingd/kv/backup"
 	"pingd/kv/client"
 	"pingd/kv/engine/loadfmt"
+	"pingd/kv/etcd/remote"
 )
 
 const (
@@ -41,11 +42,18 @@ type Restore struct {
 	Switch          bool   `name:"switch" help:"End --follow: the old server refuses writes, and the cluster accepts writes once it has received the last one."`
 	Join            string `kong:"-"` // the user's --join, for hints
 	DryRun          bool   `name:"dry-run" help:"Check the file, print what a restore would do, and change nothing."`
+
+	SourceCA   string `name:"source-ca" placeholder:"FILE" complete:"file" help:"For etcds://: the CA certificates that sign etcd's certificate (default: those of the system)."`
+	SourceCert string `name:"source-cert" placeholder:"FILE" complete:"file" help:"For etcds://: a client certificate that etcd accepts."`
+	SourceKey  string `name:"source-key" placeholder:"FILE" complete:"file" help:"Private key of --source-cert."`
 }
 
 // Load loads the file into the cluster. It verifies the whole file first, so that a damaged file
 // changes nothing.
 func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error {
+	if remote.IsURL(r.File) {
+		return r.copyEtcd(ctx, c, std)
+	}
 	if IsServer(r.File) {
 		return r.follow(ctx, c, std)
 	}
@@ -59,7 +67,7 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 	if err := r.checkSupported(report, std.Out); err != nil {
 		return err
 	}
-	plan, err := r.plan(ctx, c)
+	plan, err := r.plan(ctx, c, report.Etcd.Revision > 0)
 	if err != nil {
 		return err
 	}
@@ -76,12 +84,11 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 	}
 	l := &loader{ctx: ctx, client: c, restoreID: rand.Text(), slots: make(chan struct{}, maxConcurrentParts)}
 	err = l.load(newProgress(std.Err, "restore"), in, plan, r.Replace)
+	incomplete := func(err error) error {
+		return fmt.Errorf("restore %s: %w\nhint: part of the file has been loaded; run the same command with %s again when the cluster is healthy", r.File, err, r.retryFlag(plan.empty))
+	}
 	if err != nil {
-		retryFlag := "--merge"
-		if r.Replace || plan.empty {
-			retryFlag = "--replace"
-		}
-		return fmt.Errorf("restore %s: %w\nhint: part of the file has been loaded; run the same command with %s again when the cluster is healthy", r.File, err, retryFlag)
+		return incomplete(err)
 	}
 	fmt.Fprintf(std.Out, "%d keys restored", l.totals.Set)
 	// Orphans are later parts of a large value whose key no longer existed when they arrived.
@@ -89,6 +96,11 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 		fmt.Fprintf(std.Out, ", %d left out because they had expired", expired)
 	}
 	fmt.Fprintln(std.Out)
+	if report.Etcd.Revision > 0 {
+		if err := r.restoreEtcd(ctx, c, in, std); err != nil {
+			return incomplete(err)
+		}
+	}
 	if l.maintenance {
 		fmt.Fprintln(std.Out, "the backup was taken during maintenance, so clients get 503; to end it: pingd maintenance off")
 	}
@@ -101,6 +113,14 @@ func (r *Restore) Load(ctx context.Context, c *client.Client, std Streams) error
 	return restoreUsers(ctx, c, report.Users, std.Out)
 }
 
+// retryFlag returns the flag with which an incomplete restore can be repeated.
+func (r *Restore) retryFlag(wasEmpty bool) string {
+	if r.Replace || wasEmpty {
+		return "--replace"
+	}
+	return "--merge"
+}
+
 // verify reads the whole file and prints what it contains. A Redis append-only file is first
 // converted to a backup, and in is then that backup. The caller must close in unless it is nil,
 // even after an error.
@@ -108,6 +128,9 @@ func (r *Restore) verify(std Streams) (in *os.File, report *backup.Report, err e
 	in, err = r.open(std)
 	if err != nil {
 		return nil, nil, err
+	}
+	if isEtcdDatabase(in) {
+		return in, nil, fmt.Errorf("read %s: %w", r.File, errEtcdDatabase)
 	}
 	read := func() (*backup.Report, error) {
 		return backup.Verify(newProgress(std.Err, "check").reader(in), isProcessState)
@@ -300,25 +323,38 @@ type restorePlan struct {
 	keep    map[string]bool // the system keys in the cluster, which a restore leaves as they are
 }
 
-func (r *Restore) plan(ctx context.Context, c *client.Client) (p restorePlan, err error) {
+// plan decides what to do with the cluster's keys. The cluster's etcd keys matter only if the file
+// has an etcd keyspace. A Redis dump, for example, never removes them.
+func (r *Restore) plan(ctx context.Context, c *client.Client, fileHasEtcd bool) (p restorePlan, err error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	keys, err := takeCensus(ctx, c)
 	if err != nil {
 		return p, err
 	}
-	userKeys := keys.userKeys
-	p.keep, p.empty = keys.systemKeys, userKeys == 0
+	etcd, err := takeEtcdCensus(ctx, c)
+	if err != nil {
+		return p, err
+	}
+	p.keep, p.empty = keys.systemKeys, keys.userKeys == 0
+	has := fmt.Sprintf("the cluster has %d keys", keys.userKeys)
+	if fileHasEtcd && etcd.keys > 0 {
+		p.empty = false
+		has += " and " + count(etcd.keys, "etcd key")
+	}
 	switch {
 	case p.empty:
 		p.text = "the cluster has no keys: the file's keys are added"
 	case r.Replace:
-		p.text = fmt.Sprintf("the cluster has %d keys: they are removed, then the file's keys are added", userKeys)
+		p.text = has + ": they are removed, then the file's keys are added"
 	case r.Merge:
-		p.text = fmt.Sprintf("the cluster has %d keys: they are kept, unless the file has a key with the same name", userKeys)
+		p.text = has + ": they are kept, unless the file has a key with the same name"
 	default:
-		p.text = fmt.Sprintf("the cluster has %d keys", userKeys)
+		p.text = has
 		p.refusal = fmt.Errorf("restore %s: the cluster is not empty; nothing was changed\nhint: --replace removes its keys first, --merge keeps those that the file does not have", r.File)
+	}
+	if !fileHasEtcd && etcd.keys > 0 {
+		p.text += "\nthe file has no etcd keyspace, so the cluster keeps its " + count(etcd.keys, "etcd key")
 	}
 	return p, nil
 }
