@@ -94,13 +94,17 @@ func countCommands(e *fsm.Entry) int {
 }
 
 // commandName returns the name of a command in upper case. For a command that only runs
-// another command, it returns the name of the other.
+// another command, it returns the name of the other. An etcd request is named with its kind.
 func commandName(c *engine.Command) string {
 	switch {
 	case c.Txn != nil:
 		return "MULTI"
 	case c.Args == nil:
 		return "(no effect)"
+	}
+	if req := etcdRequestOf(c.Args); req != nil {
+		kind, _, _ := strings.Cut(summarizeEtcdRequest(req), " ")
+		return etcdCommandName + " " + kind
 	}
 	cmd, _ := spec.Innermost(c.Resolve(), c.Args)
 	return specName(cmd)
@@ -142,6 +146,9 @@ func summarizeCommand(c *engine.Command) string {
 // summarizeArgs describes one command. It shows the keys and the script, and only the size of each
 // other argument.
 func summarizeArgs(args [][]byte) string {
+	if req := etcdRequestOf(args); req != nil {
+		return etcdCommandName + " " + summarizeEtcdRequest(req)
+	}
 	cmd, args := spec.Innermost(spec.Find(args), args)
 	name := specName(cmd)
 	if cmd == nil || !cmd.ArityOK(len(args)) {

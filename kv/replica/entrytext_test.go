@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pingd/kv/engine"
+	"pingd/kv/engine/mvcc"
 	"pingd/kv/replica/fsm"
 	"pingd/kv/spec"
 )
@@ -74,5 +75,28 @@ func TestSummaryShowsRareCommandOfLargeEntry(t *testing.T) {
 	got := summarizeEntry(&raft.Log{Data: encodeBatch(logEpoch, fsm.Group{Cmds: cmds})})
 	if want := []string{"1: INCR n", "701: FLUSHALL", "and 998 more commands"}; !slices.Equal(got.Lines, want) || !got.Time.Equal(logEpoch) {
 		t.Errorf("summary = %+v, want the lines %q", got, want)
+	}
+}
+
+func TestSummarizeEtcdRequest(t *testing.T) {
+	prefix := mvcc.Prefix([]byte("/app/"))
+	for want, req := range map[string]*mvcc.Request{
+		`PUT "a\x0a\x1b[m" <7 B>`:    {Op: etcdPutOp("a\n\x1b[m", "hunter2")},
+		`DELETE from /app/ to /app0`: {Op: mvcc.Op{Delete: &mvcc.Delete{KeyRange: prefix}}},
+		`TXN if 1 comparisons then [PUT a <7 B>, TXN] else [RANGE a]`: {Op: mvcc.Op{Txn: &mvcc.Txn{
+			Compare: []mvcc.Compare{{KeyRange: prefix, Target: mvcc.CompareValue, Value: []byte("hunter2")}},
+			Success: []mvcc.Op{etcdPutOp("a", "hunter2"), {Txn: &mvcc.Txn{}}},
+			Failure: []mvcc.Op{{Range: &mvcc.Range{KeyRange: mvcc.KeyRange{Key: []byte("a")}}}},
+		}}},
+		`REVOKE lease ff`: {Revoke: &mvcc.Revoke{ID: 255}},
+		`RENEW 2 leases`:  {Renew: &mvcc.Renew{IDs: []int64{1, 2}}},
+		`COMPACT 7`:       {Compact: &mvcc.Compact{Revision: 7}},
+		`LOAD 0 keys and 0 leases in place of all others`: {Load: &mvcc.Load{Clear: true}},
+	} {
+		c := engine.EtcdCommand(req)
+		kind, _, _ := strings.Cut(want, " ")
+		if name, got := commandName(&c), summarizeCommand(&c); got != "PINGD.ETCD "+want || name != "PINGD.ETCD "+kind {
+			t.Errorf("got %s named %s, want %s", got, name, want)
+		}
 	}
 }

@@ -47,7 +47,9 @@ func (r *Recovery) Replay(ctx context.Context, onStuck func(EntrySummary, StuckE
 	}
 	apply, stop := startApplying(ctx, watch)
 	r.failing = map[CommandRef]string{}
+	usesEtcd := false // clients may have seen revisions, even if all of them are dropped
 	err = r.eachEntry(from, func(l *raft.Log, e *fsm.Entry) error {
+		usesEtcd = usesEtcd || hasEtcdCommand(e)
 		kept := r.withoutDropped(l, e)
 		if kept == nil {
 			r.skipped = r.skipped || r.drop.Touches(l.Index)
@@ -76,6 +78,12 @@ func (r *Recovery) Replay(ctx context.Context, onStuck func(EntrySummary, StuckE
 	if err != nil {
 		return 0, err
 	}
+	if usesEtcd || data.Etcd().Revision() > 1 {
+		if err := skipEtcdRevisions(state, data); err != nil {
+			return 0, err
+		}
+	}
+	data.ForgetTerm() // the first leader of the new cluster extends the etcd leases
 	r.state, r.data = state, data
 	return countKeys(r.data), nil
 }
@@ -212,6 +220,10 @@ func (r *Recovery) noteFailures(l *raft.Log, e *fsm.Entry, outcomes []fsm.Outcom
 			// The rest of the message may quote a value.
 			code, _, _ := bytes.Cut(bytes.TrimSpace(reply[1:]), []byte(" "))
 			r.failing[c.Ref] = "error " + quoteBounded(code, maxShownKey)
+		case etcdRequestOf(c.cmd.Args) != nil:
+			if why := etcdFailure(reply); why != "" {
+				r.failing[c.Ref] = why
+			}
 		}
 	}
 }
