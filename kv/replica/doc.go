@@ -22,6 +22,10 @@
 // its commit index, confirms with a majority that it is still the leader, and reads from the engine
 // once that index is applied. All waiting reads share one confirmation (see readIndex).
 //
+// etcd's API reads the data of the node itself, after CatchUp has waited for the leader's commit
+// index. For its sake the leader sends that index to the followers at once when the etcd keyspace
+// has changed (see etcd.go).
+//
 // # Failover
 //
 // hashicorp/raft replaces a leader only after a fixed timeout. This package adds faster and more

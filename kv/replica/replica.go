@@ -137,6 +137,7 @@ func (r *Replica) assemble() (err error) {
 	r.incarnation = r.store.NewIncarnation()
 	r.engine = engine.New(cfg.Engine)
 	r.engine.SetCapacity(cfg.Memory)
+	r.announcedView = r.engine.Etcd()
 	r.fsm = fsm.New(fsm.Config{
 		Engine: r.engine, Logger: r.log, OnChange: r.notifyChange, OnFailure: r.fail,
 		Name: cfg.Name, Incarnation: r.incarnation,
@@ -144,7 +145,7 @@ func (r *Replica) assemble() (err error) {
 	})
 	r.bus = transport.New(transport.Config{
 		Listener: cfg.Listener, Secrets: cfg.Secrets, Self: r.identity,
-		Logger: r.log, Dial: cfg.Dial, Handler: r.handle,
+		Logger: r.log, Dial: cfg.Dial, Handler: r.handle, AppliesEarly: r.usesEtcd,
 		ObtainClearance: func(ctx context.Context, peer string) bool { return r.members.ObtainClearance(ctx, peer) },
 	})
 	r.control = r.bus.NewPool(transport.Control)
@@ -155,6 +156,7 @@ func (r *Replica) assemble() (err error) {
 		Now: r.now, Logger: r.log, Engine: r.engine, Bus: r.bus,
 		Route: r.route, Read: r.readEncoded, Spawn: r.spawn,
 		Apply: r.applyEntry, NewTerm: r.isNewTerm, NextExpiry: r.nextExpiry, Evict: r.evict, Level: r.fsm.Level, Budget: r.entryBudget,
+		OnIdle: r.sendCommitIfEtcdChanged,
 	})
 	r.readIndex = newReadIndex(r, cfg.Clock, cfg.leaseDuration())
 	r.leaderWatch = &leaderWatch{node: r, name: cfg.Name, log: r.log}

@@ -56,8 +56,8 @@ func translateRefusal(text string) error {
 		return fmt.Errorf("%w: %s", mvcc.ErrNoSpace, cause)
 	case strings.HasPrefix(text, replica.ErrLevel.Error()):
 		return fmt.Errorf("%w%s", ErrNotUpgraded, strings.TrimPrefix(text, replica.ErrLevel.Error()))
-	case code == "ERR": // the engine has aborted the command
-		return fmt.Errorf("%w: %s", mvcc.ErrTooMuchWork, cause)
+	case code == "CLUSTERDOWN":
+		return fmt.Errorf("%w: %s", ErrNoLeader, cause)
 	}
-	return fmt.Errorf("%w: %s", ErrNoLeader, strings.TrimPrefix(text, "CLUSTERDOWN "))
+	return fmt.Errorf("%w: %s", mvcc.ErrInvalid, text)
 }

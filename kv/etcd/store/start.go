@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"pingd/kv/backoff"
@@ -11,9 +12,13 @@ import (
 	"pingd/kv/replica/fsm"
 )
 
-// startInterval is the pause between two attempts to start while something lasting is in the way,
-// such as an older node or a full disk.
-const startInterval = 250 * time.Millisecond
+const (
+	// startInterval is the pause between two attempts to start while something lasting is in the
+	// way, such as an older node.
+	startInterval = 250 * time.Millisecond
+	// noSpaceInterval is the pause while space is short. An attempt may take an entry in the log.
+	noSpaceInterval = 5 * time.Second
+)
 
 // Ready waits until the node has caught up once since its start, and the settings are in effect.
 // Before that, Current and Header may be older than what an earlier process of the node returned.
@@ -41,44 +46,50 @@ func (s *Store) Ready(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+	if cause := s.startError.Load(); cause != nil && errors.Is(*cause, ErrNoLeader) {
+		return *cause // may name a member whose version is not known yet
+	}
 	return ErrNoLeader
 }
 
 // start takes the steps in the package comment. It tries until it succeeds or ctx is done.
 func (s *Store) start(ctx context.Context) {
-	logged := "" // the last lasting obstacle
+	var logged error // the last obstacle that was logged
+	warnOnce := func(kind, err error) {
+		if logged != kind {
+			logged = kind
+			s.log.Warn("cannot apply the settings of etcd's API yet", "err", err)
+		}
+	}
 	for {
 		err := s.tryStart(ctx)
-		if err == nil {
-			s.beginServing()
-			if logged != "" {
-				s.log.Info("etcd's API is available with the configured settings")
-			}
-			return
-		}
+		s.startError.Store(&err)
 		pause := retryInterval
-		if !errors.Is(err, ErrNoLeader) && !errors.Is(err, ErrUncertain) && ctx.Err() == nil {
-			pause = startInterval
-			if kind := obstacleKind(err); kind != logged && !errors.Is(err, ErrStopped) {
-				logged = kind
-				s.log.Warn("cannot apply the settings of etcd's API yet", "err", err)
-			}
-		}
-		if errors.Is(err, mvcc.ErrNoSpace) {
+		switch _, refused := errors.AsType[mvcc.Error](err); {
+		case err == nil:
+			s.beginServing()
+			return
+		case errors.Is(err, mvcc.ErrNoSpace):
+			warnOnce(mvcc.ErrNoSpace, err)
 			s.beginServing() // clients can read, and can delete keys to make room
+			pause = noSpaceInterval
+		case refused && len(s.settings.Bridged) > 0:
+			s.log.Error("cannot share these prefixes between Redis and etcd's API", "prefixes", s.settings.Bridged, "err", err)
+			s.settings.Bridged = nil
+		case refused: // a retry would be refused too
+			s.log.Error("cannot apply the settings of etcd's API: keeping the current settings", "err", err)
+			s.beginServing()
+			return
+		case errors.Is(err, ErrNotUpgraded):
+			warnOnce(ErrNotUpgraded, err)
+			pause = startInterval
+		case !errors.Is(err, ErrNoLeader):
+			pause = startInterval
 		}
 		if !backoff.Sleep(ctx, pause) {
 			return
 		}
 	}
-}
-
-// obstacleKind returns the text of err without its cause, which may contain changing numbers.
-func obstacleKind(err error) string {
-	if kind := errors.Unwrap(err); kind != nil {
-		return kind.Error()
-	}
-	return err.Error()
 }
 
 func (s *Store) tryStart(ctx context.Context) error {
@@ -106,9 +117,12 @@ func (s *Store) tryStart(ctx context.Context) error {
 // wouldChange reports whether configuring wanted has an effect on current.
 func wouldChange(current, wanted mvcc.Settings) bool {
 	differs := func(current, wanted int64) bool { return wanted != 0 && wanted != current }
+	isNew := func(prefix string) bool {
+		return !slices.ContainsFunc(current.Bridged, func(bridged string) bool { return strings.HasPrefix(prefix, bridged) })
+	}
 	neverConfigured := len(current.Bridged) == 0 // the first entry bridges the default registry
 	return neverConfigured || differs(current.Quota, wanted.Quota) ||
 		differs(int64(current.HistoryAge), int64(wanted.HistoryAge)) ||
 		differs(current.HistoryBytes, wanted.HistoryBytes) ||
-		slices.ContainsFunc(wanted.Bridged, func(prefix string) bool { return !slices.Contains(current.Bridged, prefix) })
+		slices.ContainsFunc(wanted.Bridged, isNew)
 }

@@ -48,10 +48,11 @@ type Store struct {
 	changed     atomic.Pointer[chan struct{}] // the result of Changed; nil if nobody waits
 	leaderLost  atomic.Pointer[chan struct{}] // the result of LeaderLost
 
-	serving      atomic.Bool   // started is closed
-	started      chan struct{} // closed when Run has taken its first steps
-	stopped      chan struct{} // closed when Run returns
-	beginServing func()        // closes started once
+	serving      atomic.Bool           // started is closed
+	startError   atomic.Pointer[error] // why the last attempt to start has failed
+	started      chan struct{}         // closed when Run has taken its first steps
+	stopped      chan struct{}         // closed when Run returns
+	beginServing func()                // closes started once
 }
 
 // New returns a Store. It serves requests once Run and the replica are running.

@@ -117,6 +117,8 @@ func (p *pipeline) send(args *raft.AppendEntriesRequest, resp *raft.AppendEntrie
 	if p.t.cfg.DiskHangs() {
 		return nil, ErrCannotLead
 	}
+	// Raft may have built the request before the last SendCommit.
+	args.LeaderCommitIndex = max(args.LeaderCommitIndex, p.wantedCommit.Load())
 	if err := p.t.prepareRequest(p.id, args); err != nil {
 		return nil, err
 	}

@@ -163,7 +163,7 @@ func TestIdlePipelineIsQuiet(t *testing.T) {
 			before := inner.sent
 			for range times {
 				time.Sleep(10 * time.Millisecond)
-				req := &raft.AppendEntriesRequest{PrevLogEntry: commit, LeaderCommitIndex: commit, Entries: make([]*raft.Log, entries)}
+				req := entriesRequest(commit, entries, commit)
 				if _, err := p.AppendEntries(req, nil); err != nil {
 					t.Fatal(err)
 				}
