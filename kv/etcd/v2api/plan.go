@@ -121,7 +121,7 @@ func (p *plan) addDelete(r mvcc.KeyRange, prevKV bool) {
 
 // recordedCause returns the cause of a put in the history. Waiting clients do not see a refresh.
 func (p *plan) recordedCause() mvcc.Cause {
-	if p.req.refresh && p.existed {
+	if p.req.refresh && p.existed && p.previous.dir == p.dir {
 		return mvcc.Refreshed
 	}
 	return p.cause
@@ -203,8 +203,6 @@ func (p *plan) set() error {
 		p.putFile()
 		return nil
 	}
-	// Waiting clients must learn that the file is gone, so this is no mere refresh.
-	p.req.refresh = false
 	p.putDirectory(p.req.path)
 	p.addDelete(single(p.req.path), true)
 	return p.createParents(p.req.path)
