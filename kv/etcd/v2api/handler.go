@@ -109,6 +109,15 @@ func mayUse(permits func(mvcc.KeyRange) bool, p string) bool {
 	return permits(single(p)) || permits(below(p))
 }
 
+// concealError returns err only to a client that may use the path, because the error reveals what
+// is there.
+func concealError(err error, permits func(mvcc.KeyRange) bool, p string) error {
+	if !mayUse(permits, p) {
+		return errUnauthorized
+	}
+	return err
+}
+
 func (h *handler) readTree(ctx context.Context, linearizable bool) (tree, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
@@ -131,9 +140,6 @@ func (h *handler) setHeaders(w http.ResponseWriter, revision int64) {
 }
 
 func (h *handler) serveGet(ctx context.Context, w http.ResponseWriter, client access.Client, req *keysRequest) error {
-	if !mayUse(client.MayRead, req.path) {
-		return errUnauthorized
-	}
 	t, err := h.readTree(ctx, req.quorum)
 	if err != nil {
 		return err
@@ -147,7 +153,7 @@ func (h *handler) serveGet(ctx context.Context, w http.ResponseWriter, client ac
 	// Backends that register through Redis create no marker. Their directory must outlast the last of
 	// them, or confd would keep that backend in its output.
 	if !found && !t.bridged(req.path) {
-		return t.notFound(req.path)
+		return concealError(t.notFound(req.path), client.MayRead, req.path)
 	}
 	if !client.MayRead(rangeOf(e.path, e.dir)) {
 		return errUnauthorized
@@ -160,9 +166,6 @@ func (h *handler) serveGet(ctx context.Context, w http.ResponseWriter, client ac
 }
 
 func (h *handler) serveWrite(ctx context.Context, w http.ResponseWriter, client access.Client, req *keysRequest) error {
-	if !mayUse(client.MayWrite, req.path) {
-		return errUnauthorized
-	}
 	// A failed comparison reveals the value.
 	if req.compares() && !client.MayRead(single(req.path)) {
 		return errUnauthorized
@@ -202,14 +205,14 @@ func (h *handler) commit(ctx context.Context, client access.Client, req *keysReq
 			return nil, nil, err
 		}
 		p, err := planWrite(t, req)
-		if err == nil && !p.permitted(client) {
-			err = errUnauthorized
-		}
-		if err != nil && linearizable {
-			return nil, nil, err
+		if err != nil && !linearizable {
+			continue
 		}
 		if err != nil {
-			continue
+			return nil, nil, concealError(err, client.MayWrite, req.path)
+		}
+		if !p.permitted(client) {
+			return nil, nil, errUnauthorized
 		}
 		response, err := h.store.Write(ctx, &mvcc.Request{Op: mvcc.Op{Txn: &p.txn}})
 		if err != nil || response.Txn.Succeeded {

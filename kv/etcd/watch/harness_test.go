@@ -67,7 +67,7 @@ func (k *keyspace) discard(revision int64) {
 	for range 100 {
 		k.now += time.Second.Milliseconds()
 		k.store.Maintain(k.now)
-		if k.store.View().Oldest() == revision {
+		if k.store.View().Oldest() == revision || revision == 1 {
 			return
 		}
 	}

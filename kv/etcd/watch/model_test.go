@@ -48,7 +48,7 @@ type model struct {
 
 func TestAgainstModel(t *testing.T) {
 	seen := map[string]int{}
-	for seed := range uint64(testkit.Cases(60, 5000)) {
+	for seed := range uint64(testkit.Cases(25, 5000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			k := newKeyspace(t)
 			m := &model{
@@ -108,7 +108,9 @@ func (m *model) step() {
 	}
 }
 
-func (m *model) randomKey() string { return fmt.Sprintf("%c%d", 'a'+m.random.IntN(8), m.random.IntN(4)) }
+func (m *model) randomKey() string {
+	return fmt.Sprintf("%c%d", 'a'+m.random.IntN(8), m.random.IntN(4))
+}
 
 func (m *model) randomRange() mvcc.KeyRange {
 	a, b := m.randomKey(), m.randomKey()

@@ -26,9 +26,9 @@ const firstSearchBudget = 64
 // keyspace, or in the order of keys, which is slow for a large range with few changes. The sizes are
 // not known in advance. So search alternates between both orders with a growing budget, and costs a
 // small multiple of the cheaper order.
-func search(view *mvcc.View, opts *Options, from, to int64) (events []mvcc.Event, through int64) {
-	c := collector{view: view, opts: opts, from: from, through: to}
-	if opts.singleKey() {
+func search(view *mvcc.View, w *watcher, from, to int64) (events []mvcc.Event, through int64) {
+	c := collector{view: view, watch: w, from: from, through: to}
+	if w.singleKey() {
 		c.readSingleKey()
 		return c.events, c.through
 	}
@@ -41,8 +41,8 @@ func search(view *mvcc.View, opts *Options, from, to int64) (events []mvcc.Event
 
 // collector builds one batch.
 type collector struct {
-	view *mvcc.View
-	opts *Options
+	view  *mvcc.View
+	watch *watcher
 	// from and through are the first and the last revision that remain to be searched.
 	from, through int64
 
@@ -56,7 +56,7 @@ func (c *collector) add(kv *mvcc.KeyValue) bool {
 	if kv.ModRevision > c.through {
 		return false
 	}
-	if !c.opts.accepts(kv) {
+	if !c.watch.accepts(kv) {
 		return true
 	}
 	if len(c.events) == 0 || c.events[len(c.events)-1].KV.ModRevision != kv.ModRevision {
@@ -68,7 +68,7 @@ func (c *collector) add(kv *mvcc.KeyValue) bool {
 	}
 	event := mvcc.Event{KV: kv}
 	c.bytes += eventSize(kv)
-	if c.opts.PrevKV {
+	if c.watch.PrevKV && kv.ModRevision > c.watch.compacted {
 		event.Prev = c.view.Previous(kv)
 		c.bytes += eventSize(event.Prev)
 	}
@@ -77,7 +77,7 @@ func (c *collector) add(kv *mvcc.KeyValue) bool {
 }
 
 func (c *collector) full() bool {
-	if c.opts.OneRevision {
+	if c.watch.OneRevision {
 		return c.revisions > 0
 	}
 	return c.bytes >= maxBatchBytes || c.revisions >= maxBatchRevisions
@@ -91,7 +91,7 @@ func eventSize(kv *mvcc.KeyValue) int {
 }
 
 func (c *collector) readSingleKey() {
-	for kv := range c.view.History(c.opts.Range, c.from) {
+	for kv := range c.view.History(c.watch.Range, c.from) {
 		if kv.ModRevision >= c.from && !c.add(kv) {
 			return
 		}
@@ -110,7 +110,7 @@ func (c *collector) readByRevision(budget int) (complete bool) {
 			c.from = kv.ModRevision
 			checkpoint = *c
 		}
-		if c.opts.Range.Contains(kv.Key) {
+		if c.watch.Range.Contains(kv.Key) {
 			if !c.add(kv) {
 				break
 			}
@@ -129,7 +129,7 @@ func (c *collector) readByRevision(budget int) (complete bool) {
 // budget records to examine.
 func (c *collector) readByKey(budget int) (complete bool) {
 	var changes []*mvcc.KeyValue
-	for kv := range c.view.History(c.opts.Range, c.from) {
+	for kv := range c.view.History(c.watch.Range, c.from) {
 		budget--
 		if budget < 0 {
 			return false

@@ -57,7 +57,7 @@ func (s *Stream) Add(id int64, opts Options) error {
 	opts.Start = max(opts.Start, 1)
 	h := s.hub
 	current := h.source.Current()
-	w := &watcher{id: id, stream: s, Options: opts, cursor: opts.Start, tooOld: opts.Start < current.Compacted()}
+	w := &watcher{id: id, stream: s, Options: opts, cursor: opts.Start, compacted: current.Compacted()}
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -72,7 +72,7 @@ func (s *Stream) Add(id int64, opts Options) error {
 	s.watchers[id] = w
 	h.watches++
 	h.keyBytes += w.keyBytes()
-	if w.tooOld || w.Start <= h.revision {
+	if w.startsTooEarly() || w.Start <= h.revision {
 		h.markBehind(w)
 	} else {
 		h.markSynced(w, w.Start)
@@ -181,10 +181,9 @@ func (s *Stream) Poll() (Batch, bool) {
 	if w == nil {
 		return Batch{}, false
 	}
-	if w.tooOld || w.cursor < h.view.Oldest() {
+	if w.startsTooEarly() || w.cursor < h.view.Oldest() {
 		s.remove(w)
-		// The source may be ahead of the hub, or it may have gone back since.
-		compacted := max(h.source.Current().Compacted(), h.view.Compacted(), w.cursor+1)
+		compacted := max(w.compacted, h.view.Compacted())
 		return Batch{ID: w.id, Revision: max(h.revision, compacted), Compacted: compacted}, true
 	}
 	return s.readEvents(w)
@@ -211,7 +210,7 @@ func (s *Stream) readEvents(w *watcher) (Batch, bool) {
 
 	view := h.view
 	h.mu.Unlock()
-	events, through := search(view, &w.Options, from, to)
+	events, through := search(view, w, from, to)
 	h.mu.Lock()
 
 	if w.state == ended {

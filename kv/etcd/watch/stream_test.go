@@ -104,7 +104,7 @@ func TestProgressRequestIsAnsweredDuringConstantWrites(t *testing.T) {
 		batch, _ := pollIfReady(s)
 		batches = append(batches, batch)
 	}
-	want := "0: a@2; 1: a@2 a@3; 0: a@3; -1: progress 3; 1: a@4 a@5 a@6; 0: a@4 a@5 a@6 a@7"
+	want := "0: a@2; 1: a@2 a@3; 0: a@3; -1: progress 3; 0: a@4 a@5 a@6; 1: a@4 a@5 a@6 a@7"
 	if got := summarize(batches...); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

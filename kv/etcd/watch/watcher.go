@@ -40,18 +40,19 @@ const (
 	ended
 )
 
-// watcher is one watch. id, stream and Options never change; Hub.mu protects the other fields.
+// watcher is one watch. The fields before state never change; Hub.mu protects the others.
 type watcher struct {
 	id     int64
 	stream *Stream
 	Options
+	// compacted is the compacted revision at the time when the watch was added. The keyspace keeps older
+	// history for a few seconds, but only for the watches that were already running.
+	compacted int64
 
 	state state
 	// cursor is the first revision that has not been reported. While the watch is synced, it is only
 	// a lower bound: the true cursor is at least the revision after Hub.revision.
 	cursor int64
-	// tooOld is set if Start had already been compacted when the watch was added.
-	tooOld bool
 	// sentEvents is set if the watch has reported events in the current progress interval.
 	sentEvents bool
 
@@ -61,6 +62,8 @@ type watcher struct {
 	queue          *queue // the queue that holds the watch, or nil
 	previous, next *watcher
 }
+
+func (w *watcher) startsTooEarly() bool { return w.Start < w.compacted }
 
 // queue is a first-in, first-out list of watches from which any watch can be removed in constant
 // time.
