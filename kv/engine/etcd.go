@@ -153,13 +153,9 @@ func (e *Engine) ForgetTerm() {
 func (c *Call) maintainEtcd() {
 	c.settleBridge()
 	keys := c.Store.Etcd.Keys
-	if due, ok := keys.NextDue(); !ok || due > c.Now {
-		keys.Maintain(c.Now) // it may compact, but no lease is due
-		return
-	}
-	before := keys.View()
+	before := keys.Peek().Revision()
 	keys.Maintain(c.Now)
-	c.copyExpiriesToRedis(before)
+	c.copyToRedis(before)
 }
 
 // extendCommand returns the command that gives every etcd lease its full TTL from the time now.

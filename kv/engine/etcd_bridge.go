@@ -32,7 +32,8 @@ import (
 //     changing the value. Whichever ends first removes the key on both sides.
 //   - A Redis value that is not a string, or is larger than keyspace.MaxBridgedSize, counts as absent.
 //     It stays in Redis until an etcd put replaces it.
-//   - Flushes, SWAPDB and eviction leave bridged keys alone, as they do system keys.
+//   - Flushes, SWAPDB and eviction leave bridged keys alone, as they do system keys. Only the
+//     flush within PINGD.LOAD, with which a restore replaces all data, removes them on both sides.
 
 // These limit the bridged prefixes. They are part of the log format.
 const (
@@ -104,7 +105,8 @@ func (c *Call) mirror(ops []mvcc.Op) {
 }
 
 // copyToRedis applies the changes of bridged etcd keys after a revision to database 0, which must have
-// no pending changes of its own. The history must be complete, as it always is for the newest revision.
+// no pending changes of its own. It relies on Apply and Maintain never compacting the changes that they
+// have just made.
 func (c *Call) copyToRedis(revision int64) {
 	etcd := c.Store.Etcd
 	view := etcd.Keys.Peek()
@@ -114,23 +116,6 @@ func (c *Call) copyToRedis(revision int64) {
 	for kv := range view.Changes(revision + 1) {
 		if etcd.Bridges(kv.Key) {
 			c.setFromEtcd(kv)
-		}
-	}
-	etcd.ForgetRedisChanges()
-}
-
-// copyExpiriesToRedis removes the bridged keys whose leases have ended since the state before.
-func (c *Call) copyExpiriesToRedis(before *mvcc.View) {
-	etcd := c.Store.Etcd
-	view := etcd.Keys.Peek()
-	if view.Compacted() <= before.Revision()+1 {
-		c.copyToRedis(before.Revision())
-		return
-	}
-	// The history is kept so briefly that some of the deletions are compacted already.
-	for kv := range etcd.BridgedKeysOf(before) {
-		if view.Get(kv.Key) == nil {
-			c.setFromEtcd(&mvcc.KeyValue{Key: kv.Key, Cause: mvcc.Expired})
 		}
 	}
 	etcd.ForgetRedisChanges()

@@ -61,6 +61,9 @@ func (c *conn) logIfSlow(cmd *command, args [][]byte, start time.Time, took time
 	if limit < 0 || took.Microseconds() < limit {
 		return
 	}
+	if cmd.Name == "pingd.etcd" { // its argument is binary, and holds keys and values that no ACL rule can filter
+		args = args[:1]
+	}
 	e := slowEntry{at: start, took: took, args: shortenArgs(session.Redact(cmd.Name, args)), addr: c.Addr, name: c.Name}
 	if more > 0 {
 		e.args = append(e.args, "... (with "+strconv.Itoa(more)+" more commands)")

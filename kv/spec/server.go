@@ -106,7 +106,7 @@ var serverCommands = []Command{
 		{Name: "status", Arity: 2, Flags: Admin | NoScript | Loading | Stale | NoMulti | Repeatable, Summary: "Return the state of this node"},
 		{Name: "transfer", Arity: -2, Flags: Admin | NoScript | Loading | Stale | NoMulti, Summary: "Transfer leadership to another node"},
 	}},
-	{Name: "pingd.etcd", Arity: 2, Flags: Write | Admin | NoScript | NoMulti | SkipSlowlog | Hidden | KeysInPayload | AllowWhileMigrating, Summary: "Apply an encoded request to the etcd keyspace", Level: 6},
+	{Name: "pingd.etcd", Arity: 2, Flags: Write | Admin | NoScript | NoMulti | Hidden | KeysInPayload | AllowWhileMigrating, Summary: "Apply an encoded request to the etcd keyspace", Level: 6},
 	{Name: "pingd.extend", Arity: 2, Flags: Write | Admin | NoScript | NoMulti | Hidden | AllowWhileMigrating, Summary: "Extend the etcd leases after a stall of the log", Level: 6},
 	{Name: "pingd.follow", Arity: -3, Flags: Write | DenyOOM | Admin | NoScript | Hidden | KeysInPayload | AllowWhileMigrating, Summary: "Apply commands from the Redis server that is being migrated", Level: 4},
 	{Name: "pingd.load", Arity: 2, Flags: Write | DenyOOM | Hidden | KeysInPayload, ACL: "keyspace dangerous", Summary: "Set many keys from an encoded payload"},
