@@ -2,6 +2,7 @@ package v2api
 
 import (
 	"context"
+	"maps"
 	"strings"
 	"testing"
 
@@ -32,7 +33,7 @@ func (u *users) set(t *testing.T, name, rules string) {
 	}
 	u.stored[name] = stored
 	u.version++
-	u.accounts.Update(u.version, u.stored)
+	u.accounts.Update(u.version, maps.Clone(u.stored))
 }
 
 func TestPermissions(t *testing.T) {

@@ -32,6 +32,9 @@ func planWrite(t tree, req *keysRequest) (*plan, error) {
 		p.cause = mvcc.Created
 		return p, p.appendInOrder()
 	}
+	if req.path == root && req.method == http.MethodDelete && req.compares() {
+		return nil, p.refuse(notAFile, "")
+	}
 	if req.path == root {
 		return nil, p.refuse(rootReadOnly, root)
 	}
