@@ -21,7 +21,7 @@ import (
 // successful write takes one index in both, so the indexes differ by a constant.
 func TestLikeEtcd(t *testing.T) {
 	testkit.Need(t, "etcd", "etcd-server")
-	etcd, err := thirdparty.StartEtcdProgram(testkit.Context(t), procs.ForTest(t), thirdparty.DebianEtcd, "etcd", 1, "--enable-v2")
+	etcd, err := thirdparty.StartEtcdProgram(testkit.Context(t), procs.ForTest(t), thirdparty.DebianEtcd, "etcd", 1, "--enable-v2", "--unsafe-no-fsync")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,8 +133,8 @@ func (c *conversation) exchange(request string) {
 		delete(previous, "expiration")
 	}
 	c.normalize(body)
-	c.transcript = append(c.transcript, fmt.Sprintf("%s: %d at %d, %s, Raft headers %v, %v", request, response.StatusCode,
-		max(index-c.base, 0), response.Header.Get("Content-Type"), response.Header.Get("X-Raft-Term") != "", body))
+	c.transcript = append(c.transcript, fmt.Sprintf("%s: %d at %d, %s, Raft headers %v, %q", request, response.StatusCode,
+		max(index-c.base, 0), response.Header.Get("Content-Type"), response.Header.Get("X-Raft-Term") != "", fmt.Sprint(body)))
 }
 
 // normalize removes from a JSON object what may differ between the servers.

@@ -182,7 +182,7 @@ func (h *handler) serveWrite(ctx context.Context, w http.ResponseWriter, client 
 	}
 	if e.PrevNode != nil && !client.MayRead(rangeOf(req.path, e.PrevNode.Dir)) {
 		e.PrevNode = nil
-		if e.Refresh {
+		if p.keepsValue() {
 			e.Node.Value = nil
 		}
 	}

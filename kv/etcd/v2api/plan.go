@@ -130,11 +130,14 @@ func (p *plan) recordedCause() mvcc.Cause {
 	return p.cause
 }
 
+// keepsValue reports whether the write is a refresh of a file.
+func (p *plan) keepsValue() bool { return p.req.refresh && p.existed && !p.dir }
+
 func (p *plan) putFile() {
 	p.addPut(mvcc.Put{
 		Key:         []byte(p.req.path),
 		Value:       []byte(p.req.value),
-		IgnoreValue: p.req.refresh && p.existed,
+		IgnoreValue: p.keepsValue(),
 		TTL:         p.req.ttl,
 		Cause:       p.recordedCause(),
 		PrevKV:      true,
@@ -288,7 +291,7 @@ func (p *plan) outcome(response *mvcc.Response, now int64) event {
 	if req.method == http.MethodPost {
 		n.Key = fmt.Sprintf("%s%020d", withSlash(req.path), revision)
 	}
-	e := event{Action: actionOf(p.cause, p.deletes), Node: n, Refresh: !p.deletes && p.recordedCause() == mvcc.Refreshed}
+	e := event{Action: actionOf(p.cause, p.deletes), Node: n}
 
 	// The entry may have changed since the plan was made, in ways that the plan does not depend on.
 	previous := p.previous
@@ -304,7 +307,7 @@ func (p *plan) outcome(response *mvcc.Response, now int64) event {
 	if p.deletes {
 		return e
 	}
-	if e.Refresh && !p.dir {
+	if p.keepsValue() {
 		n.Value = e.PrevNode.Value
 	} else if !p.dir {
 		n.Value = &req.value

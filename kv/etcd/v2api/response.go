@@ -17,7 +17,6 @@ type event struct {
 	Action   string `json:"action"`
 	Node     *node  `json:"node,omitempty"`
 	PrevNode *node  `json:"prevNode,omitempty"`
-	Refresh  bool   `json:"refresh,omitempty"`
 }
 
 // node describes a file or a directory. writeListing adds the field "nodes".
@@ -68,10 +67,11 @@ func (t tree) describe(e entry, now int64) *node {
 	if e.kv == nil {
 		return n
 	}
-	n.ModifiedIndex = e.kv.ModRevision
 	n.CreatedIndex = e.kv.CreateRevision
+	n.ModifiedIndex = n.CreatedIndex // in etcd, a new TTL does not modify a directory
 	leaseID := e.kv.Lease
 	if !e.dir {
+		n.ModifiedIndex = e.kv.ModRevision
 		n.Value = new(string(e.kv.Value))
 	} else if string(e.kv.Value) == hasTimer {
 		if timer := t.Get([]byte(timerPrefix + e.path)); timer != nil {

@@ -166,6 +166,7 @@ func (r *keysRequest) observes(p string) bool {
 // eventOf describes a change. previous.kv is nil if there was no entry, or if it has been compacted.
 func (t tree) eventOf(changed, previous entry, now int64) event {
 	e := event{Action: actionOf(changed.kv.Cause, changed.kv.Deleted()), Node: t.describe(changed, now)}
+	e.Node.ModifiedIndex = changed.kv.ModRevision
 	if previous.kv != nil {
 		e.PrevNode = t.describe(previous, now)
 	}
