@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -34,8 +33,8 @@ type Copied struct {
 }
 
 // CopyTo loads the snapshot into a cluster, and verifies the result. If replace is set, it first
-// removes the cluster's etcd keys and leases. It calls
-// progress with the size of each key and value, once to load it and once to verify it.
+// removes the cluster's etcd keys and leases. It calls progress with the size of each key and
+// value, once to load it and once to verify it.
 func (s *Snapshot) CopyTo(ctx context.Context, target Target, replace bool, progress func(bytes int)) (Copied, error) {
 	c := copier{snapshot: s, target: target, progress: progress, sourceRevision: max(s.Revision, s.v2Index)}
 	leases := slices.SortedFunc(maps.Values(s.leases), func(a, b mvcc.Lease) int { return cmp.Compare(a.ID, b.ID) })
@@ -45,10 +44,10 @@ func (s *Snapshot) CopyTo(ctx context.Context, target Target, replace bool, prog
 	if err := c.holdLeases(ctx, leases); err != nil {
 		return Copied{}, err
 	}
-	if err := c.loadKeys(ctx); err != nil {
+	if err := c.eachBatch(func(batch []*mvcc.KeyValue) error { return c.load(ctx, mvcc.Load{KVs: batch}) }); err != nil {
 		return Copied{}, err
 	}
-	if err := c.verifyKeys(ctx); err != nil {
+	if err := c.eachBatch(func(batch []*mvcc.KeyValue) error { return c.verifyBatch(ctx, batch) }); err != nil {
 		return Copied{}, fmt.Errorf("verify the keys: %w", err)
 	}
 	if err := c.startLeases(ctx, leases); err != nil {
@@ -127,74 +126,63 @@ func (c *copier) startLeases(ctx context.Context, leases []mvcc.Lease) error {
 	return nil
 }
 
-// liveKeys iterates over the keys of the snapshot whose lease has not ended.
-func (c *copier) liveKeys() iter.Seq2[*mvcc.KeyValue, error] {
-	return func(yield func(*mvcc.KeyValue, error) bool) {
-		for kv, err := range c.snapshot.keys.all() {
-			if err == nil && c.snapshot.hasEnded(kv.Lease) {
-				continue
-			}
-			c.progress(len(kv.Key) + len(kv.Value))
-			if !yield(kv, err) {
-				return
-			}
-		}
-	}
-}
-
-func (c *copier) loadKeys(ctx context.Context) error {
+// eachBatch calls do with the keys of the snapshot whose lease has not ended, in order and in
+// batches that suit one request.
+func (c *copier) eachBatch(do func(batch []*mvcc.KeyValue) error) error {
 	var batch []*mvcc.KeyValue
 	size := 0
-	for kv, err := range c.liveKeys() {
+	for kv, err := range c.snapshot.keys.all() {
 		if err != nil {
 			return err
 		}
+		if c.snapshot.hasEnded(kv.Lease) {
+			continue
+		}
 		kvSize := len(kv.Key) + len(kv.Value)
 		if len(batch) == batchItems || len(batch) > 0 && size+kvSize > batchBytes {
-			if err := c.load(ctx, mvcc.Load{KVs: batch}); err != nil {
+			if err := do(batch); err != nil {
 				return err
 			}
 			batch, size = nil, 0
 		}
 		batch = append(batch, kv)
 		size += kvSize
+		c.progress(kvSize)
 	}
-	return c.load(ctx, mvcc.Load{KVs: batch})
+	if len(batch) == 0 {
+		return nil
+	}
+	return do(batch)
 }
 
-// verifyKeys reads the keys of the cluster, and checks that they include all keys of the snapshot.
-func (c *copier) verifyKeys(ctx context.Context) error {
-	next, stop := iter.Pull2(allKeys(func(r mvcc.KeyRange, limit int64) (*mvcc.RangeResult, error) {
-		resp, err := c.target(ctx, &mvcc.Request{Op: mvcc.Op{Range: &mvcc.Range{KeyRange: r, Limit: limit}}})
+// verifyBatch reads the cluster's keys from the first to the last key of a batch, and checks that
+// they include the batch. One request suffices unless the cluster has other keys in between.
+func (c *copier) verifyBatch(ctx context.Context, batch []*mvcc.KeyValue) error {
+	end := append(slices.Clone(batch[len(batch)-1].Key), 0)
+	limit := int64(len(batch))
+	for len(batch) > 0 {
+		read := &mvcc.Range{KeyRange: mvcc.KeyRange{Key: batch[0].Key, End: end}, Limit: limit}
+		resp, err := c.target(ctx, &mvcc.Request{Op: mvcc.Op{Range: read}})
 		switch {
-		case errors.Is(err, mvcc.ErrTooMuchWork):
-			return nil, errPageTooLarge
-		case err != nil:
-			return nil, err
-		case resp.Range == nil:
-			return nil, errors.New("the cluster sent an unexpected response")
-		}
-		return resp.Range, nil
-	}))
-	defer stop()
-
-	for want, err := range c.liveKeys() {
-		if err != nil {
-			return err
-		}
-		got, err, ok := next()
-		for ok && err == nil && bytes.Compare(got.Key, want.Key) < 0 { // a key that only the cluster has
-			got, err, ok = next()
-		}
-		switch {
+		case errors.Is(err, mvcc.ErrTooMuchWork) && limit > 1: // the other keys are large
+			limit = max(1, limit/16)
+			continue
 		case err != nil:
 			return err
-		case !ok || !bytes.Equal(got.Key, want.Key):
-			return fmt.Errorf("key %.200q is missing in the cluster", want.Key)
-		case got.ModRevision > c.sourceRevision:
-			c.result.Overwritten++
-		case !sameState(got, want):
-			return fmt.Errorf("key %.200q differs between the source and the cluster", want.Key)
+		case resp.Range == nil || len(resp.Range.KVs) == 0 || !bytes.Equal(resp.Range.KVs[0].Key, batch[0].Key):
+			return fmt.Errorf("key %.200q is missing in the cluster", batch[0].Key)
+		}
+		// If a key is missing, no later key matches it, and the next request begins with it.
+		for _, got := range resp.Range.KVs {
+			if len(batch) == 0 || !bytes.Equal(got.Key, batch[0].Key) {
+				continue
+			}
+			if got.ModRevision > c.sourceRevision {
+				c.result.Overwritten++
+			} else if !sameState(got, batch[0]) {
+				return fmt.Errorf("key %.200q differs between the source and the cluster", got.Key)
+			}
+			batch = batch[1:]
 		}
 	}
 	return nil

@@ -24,7 +24,7 @@ var errPageTooLarge = errors.New("the response is too large")
 // rangeFunc returns the first keys of a range, at most limit.
 type rangeFunc func(r mvcc.KeyRange, limit int64) (*mvcc.RangeResult, error)
 
-// pager reads a whole keyspace in pages.
+// pager reads all keys of the source in pages.
 //
 // etcd limits a response by keys and not by bytes, so the pager starts with few keys and derives
 // each limit from the size of the previous page.
