@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -170,6 +172,19 @@ func TestCopyFromRealEtcd(t *testing.T) {
 	e.putV2("/late?value=1")
 	if changes, err := s.SourceChanges(ctx); changes != 1 || err != nil {
 		t.Errorf("%d changes of v2 keys, want 1: %v", changes, err)
+	}
+
+	// etcd 2 has only the v2 API, and reports its version as text.
+	paths := http.NewServeMux()
+	paths.HandleFunc("/version", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "etcd 2.0.10") })
+	paths.Handle("/v2/", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: e.source.Endpoints[0]}))
+	etcd2 := httptest.NewServer(paths)
+	defer etcd2.Close()
+	s, err = Read(ctx, Source{Endpoints: []string{etcd2.Listener.Addr().String()}}, ignoreProgress)
+	e.check(s, err)
+	defer s.Close()
+	if view := e.copy(s); s.Keys != 4 || string(view.Get([]byte("/both")).Value) != "v2" {
+		t.Errorf("from etcd 2: %+v", s.Summary)
 	}
 
 	// With authentication, only a user who may read everything can copy.

@@ -92,7 +92,10 @@ func (s *Snapshot) connect(ctx context.Context, source Source) (err error) {
 		client := newHTTPClient(source, endpoint)
 		v, err := client.version(ctx)
 		if err != nil {
-			failures = append(failures, endpoint+": "+err.Error())
+			if len(source.Endpoints) > 1 {
+				err = fmt.Errorf("%s: %w", endpoint, err)
+			}
+			failures = append(failures, err.Error())
 			continue
 		}
 		s.Version = v.text

@@ -83,7 +83,7 @@ var versionPattern = regexp.MustCompile(`(?:"etcdserver"\s*:\s*"|^etcd v?)((\d{1
 func (c *httpClient) version(ctx context.Context) (version, error) {
 	resp, body, err := c.get(ctx, versionPath, connectTimeout, 64<<10)
 	if err != nil {
-		return version{}, err
+		return version{}, fmt.Errorf("no response from etcd: %w", err)
 	}
 	m := versionPattern.FindSubmatch(body)
 	if resp.StatusCode != http.StatusOK || m == nil {

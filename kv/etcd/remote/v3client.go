@@ -111,7 +111,7 @@ func call[R response](ctx context.Context, c *v3Client, send func(context.Contex
 			return resp, explainStatus(err)
 		}
 	}
-	return resp, explainStatus(err)
+	return resp, fmt.Errorf("%w\nhint: use etcd's port for clients, not the port for peers. etcdctl endpoint health shows whether etcd has a leader", explainStatus(err))
 }
 
 // withToken runs a call with the client's token. If the source asks for a token, it logs in and
