@@ -153,9 +153,13 @@ func (e *Engine) ForgetTerm() {
 func (c *Call) maintainEtcd() {
 	c.settleBridge()
 	keys := c.Store.Etcd.Keys
-	before := keys.Peek().Revision()
+	if due, ok := keys.NextDue(); !ok || due > c.Now {
+		keys.Maintain(c.Now) // it may compact, but no lease is due
+		return
+	}
+	before := keys.View()
 	keys.Maintain(c.Now)
-	c.copyToRedis(before)
+	c.copyExpiriesToRedis(before)
 }
 
 // extendCommand returns the command that gives every etcd lease its full TTL from the time now.

@@ -105,8 +105,7 @@ func (c *Call) mirror(ops []mvcc.Op) {
 }
 
 // copyToRedis applies the changes of bridged etcd keys after a revision to database 0, which must have
-// no pending changes of its own. It relies on Apply and Maintain never compacting the changes that they
-// have just made.
+// no pending changes of its own. The history must be complete, as it always is for the newest revision.
 func (c *Call) copyToRedis(revision int64) {
 	etcd := c.Store.Etcd
 	view := etcd.Keys.Peek()
@@ -116,6 +115,23 @@ func (c *Call) copyToRedis(revision int64) {
 	for kv := range view.Changes(revision + 1) {
 		if etcd.Bridges(kv.Key) {
 			c.setFromEtcd(kv)
+		}
+	}
+	etcd.ForgetRedisChanges()
+}
+
+// copyExpiriesToRedis removes the bridged keys whose leases have ended since the state before.
+func (c *Call) copyExpiriesToRedis(before *mvcc.View) {
+	etcd := c.Store.Etcd
+	view := etcd.Keys.Peek()
+	if view.Compacted() <= before.Revision()+1 {
+		c.copyToRedis(before.Revision())
+		return
+	}
+	// The history is kept so briefly that some of the deletions are compacted already.
+	for kv := range etcd.BridgedKeysOf(before) {
+		if view.Get(kv.Key) == nil {
+			c.setFromEtcd(&mvcc.KeyValue{Key: kv.Key, Cause: mvcc.Expired})
 		}
 	}
 	etcd.ForgetRedisChanges()

@@ -108,6 +108,18 @@ func TestRedisChangesBecomeRevisions(t *testing.T) {
 	wantReply(t, f.redis("EXISTS web:a"), ":1")
 }
 
+func TestLeaseExpiryReachesRedisWithoutHistory(t *testing.T) {
+	f := bridgedFixture(t)
+	f.etcd(&mvcc.Request{Configure: &mvcc.Settings{HistoryAge: time.Nanosecond}})
+	for id := int64(1); id <= 3; id++ {
+		f.etcd(grantRequest(id, 10))
+		f.etcd(putRequest(fmt.Sprint("web:", id), "1", id))
+	}
+	f.events = nil
+	f.advance(10_000)
+	f.wantEvents("expired web:1", "expired web:2", "expired web:3")
+}
+
 func TestLeaseAndTTLOnOneKey(t *testing.T) {
 	f := bridgedFixture(t)
 	f.etcd(grantRequest(1, 10))
@@ -245,7 +257,7 @@ func (g bridgeGenerator) request() *mvcc.Request {
 	lease := int64(g.IntN(3))
 	switch g.IntN(16) {
 	case 0:
-		age := []time.Duration{time.Second, time.Hour}[g.IntN(2)]
+		age := []time.Duration{time.Nanosecond, time.Second, time.Hour}[g.IntN(3)]
 		return &mvcc.Request{Configure: &mvcc.Settings{Bridged: []string{g.prefix()}, HistoryAge: age, HistoryBytes: 1 + g.Int64N(4000)}}
 	case 1, 2:
 		return grantRequest(lease, 5)
