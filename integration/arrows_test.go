@@ -60,7 +60,8 @@ var libraryUsers = map[string][]string{
 	"github.com/redis/go-redis":  {}, // only for tests, because it would add 8 MB to the binary
 	"github.com/tidwall/redcon":  {"kv/resp"},
 	"go.etcd.io/etcd/api":        {"kv/etcd", "integration"},
-	"go.etcd.io/etcd/client":     {"integration"}, // it would add its logging library to the binary
+	"go.etcd.io/etcd/client":     {"integration"},                      // it would add its logging library to the binary
+	"go.etcd.io/etcd/server":     {"kv/etcd/gateway", "kv/etcd/v3api"}, // only the generated messages of locks and elections
 	"google.golang.org/grpc":     {"kv/etcd", "integration"},
 	"math/rand":                  {"proxy", "kv/backoff", "kv/replica", "kv/client", "kv/server", "counter", "monitor", "sentinel", "cmd/pingd", "integration"},
 }
