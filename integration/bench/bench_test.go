@@ -40,6 +40,7 @@ func TestUsage(t *testing.T) {
 		{"store --only=oracle", 2, []string{"--only=oracle", "redis-wait"}},
 		{"store --shapes=many", 2, []string{"shape \"many\""}},
 		{"store --rounds=0", 2, []string{"--rounds=0"}},
+		{"etcd --only=lock --keys=0", 2, []string{"--only=lock", "watch", "must be positive"}},
 		{"idle --only=memcached --rounds=0", 2, []string{"--only=memcached", "stack,etcd", "--rounds=0"}},
 		{"commands --groups=streams --nodes=0", 2, []string{"--groups=streams", "sorted-sets", "--nodes=0"}},
 		{"commands --round=0s", 2, []string{"--round=0s"}},

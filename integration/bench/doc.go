@@ -7,6 +7,7 @@
 //	go run ./integration/bench store                            write throughput, compared with etcd and Redis
 //	go run ./integration/bench commit                           syncs and bytes per write, in the same systems
 //	go run ./integration/bench idle                             CPU of an idle cluster, in the same systems
+//	go run ./integration/bench etcd                             etcd's API: puts, gets, watches and memory
 //	go run ./integration/bench commands                         CPU per command, compared with Redis
 //	go run ./integration/bench memory                           memory per key, compared with Redis
 //	go run ./integration/bench failover                         pause in writes, compared with Redis Sentinel

@@ -40,7 +40,7 @@ func TestCommandsInDocuments(t *testing.T) {
 	}
 	// command matches a call of bench up to the end of its line or code span, and captures the
 	// arguments.
-	command := regexp.MustCompile("[`/]bench ((?:load|store|idle|commands|memory|commit|failover|tutorial|soak|path|proxy|vip|direct|growth|monitor|conformance)[^`\n#]*)")
+	command := regexp.MustCompile("[`/]bench ((?:load|store|etcd|idle|commands|memory|commit|failover|tutorial|soak|path|proxy|vip|direct|growth|monitor|conformance)[^`\n#]*)")
 	names := []string{"README.md"}
 	for _, pattern := range []string{"docs/*.md", "docs/decisions/*.md"} {
 		matches, err := filepath.Glob("../../" + pattern)

@@ -20,6 +20,7 @@ type commandLine struct {
 
 	Load     loadCommand     `cmd:"" help:"Send HTTP visits and report acknowledged, lost and duplicate visits, errors and the longest gap. Exits with status 1 if a visit was lost."`
 	Store    storeCommand    `cmd:"" help:"Compare writes per second: pingd, etcd, Redis with WAIT, Redis alone."`
+	Etcd     etcdCommand     `cmd:"" help:"Compare puts, gets, watch latency and memory through etcd's API: pingd, etcd."`
 	Idle     idleCommand     `cmd:"" help:"Compare the CPU and context switches of idle systems: pingd, etcd, Redis."`
 	Commands commandsCommand `cmd:"" help:"Compare operations per second and CPU per operation for each group of commands: pingd, Redis."`
 	Memory   memoryCommand   `cmd:"" help:"Compare the memory per key for each data type: pingd, Redis."`

@@ -3,14 +3,9 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
-	"os/exec"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"pingd/integration/loadgen"
@@ -170,16 +165,7 @@ func startRedisAlone(ctx context.Context, _ *session, lab *procs.Lab) ([]storeSy
 	}}, nil
 }
 
-func startEtcd(ctx context.Context, env *session, lab *procs.Lab) ([]storeSystem, error) {
-	dir, err := lab.Dir("bin")
-	if err != nil {
-		return nil, err
-	}
-	env.Log.Info("building", "package", "integration/bench/etcdload")
-	load, err := procs.Build(ctx, dir, "integration/bench/etcdload")
-	if err != nil {
-		return nil, err
-	}
+func startEtcd(ctx context.Context, _ *session, lab *procs.Lab) ([]storeSystem, error) {
 	e, err := thirdparty.StartEtcd(ctx, lab, "etcd", 3)
 	if err != nil {
 		return nil, err
@@ -188,42 +174,13 @@ func startEtcd(ctx context.Context, env *session, lab *procs.Lab) ([]storeSystem
 		name: "etcd",
 		note: "3 members, blind Put of 8 bytes at the leader with etcd's Go client (an INCR would need a read and a compare); pipelining is replaced by the same number of concurrent puts",
 		round: func(ctx context.Context, sh storeShape, warm, duration time.Duration) (loadgen.Result, error) {
-			return etcdRound(ctx, load, e.Endpoints, sh, warm, duration)
+			endpoints, err := etcdLeaderFirst(ctx, e.Endpoints)
+			if err != nil {
+				return loadgen.Result{}, err
+			}
+			inFlight := sh.clients * sh.pipeline
+			return etcdRound(ctx, endpoints[:1], inFlight, newEtcdData(inFlight, 8).put, warm, duration)
 		},
 		nodes: storeNodes(e.Members...),
 	}}, nil
-}
-
-// etcdConns is the number of connections that share the puts. There is no measurable difference
-// between 1 and 16, but etcd is slower with one connection per client.
-const etcdConns = 8
-
-// etcdRound runs one round of etcdload, the separate load generator for etcd.
-func etcdRound(ctx context.Context, program string, endpoints []string, sh storeShape, warm, duration time.Duration) (loadgen.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, warm+duration+startTimeout)
-	defer cancel()
-	inFlight := sh.clients * sh.pipeline
-	cmd := exec.CommandContext(ctx, program, "-endpoints="+strings.Join(endpoints, ","),
-		"-clients="+strconv.Itoa(inFlight), "-conns="+strconv.Itoa(min(inFlight, etcdConns)),
-		"-warm="+warm.String(), "-for="+duration.String())
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return loadgen.Result{}, fmt.Errorf("run etcdload: %w: %s", err, stderr.Bytes())
-	}
-	// etcdload prints the latency of each put in nanoseconds, as a little-endian integer of 8
-	// bytes.
-	times := make([]time.Duration, len(out)/8)
-	if _, err := binary.Decode(out, binary.LittleEndian, times); err != nil {
-		return loadgen.Result{}, fmt.Errorf("read times of etcdload: %w", err)
-	}
-	var h loadgen.Histogram
-	for _, d := range times {
-		h.Record(d)
-	}
-	result := loadgen.NewResult(&h, duration)
-	// estimated, because etcdload does not report the warm-up
-	result.All = uint64(result.Ops * (warm + duration).Seconds())
-	return result, nil
 }
