@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,23 +26,43 @@ type etcdCensus struct {
 func takeEtcdCensus(ctx context.Context, c *client.Client) (etcdCensus, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	// INFO shows the data of one node. After a linearizable read, that node is up to date.
+	// INFO shows the data of one node, which may be behind. Sizes waits until there is a leader, and
+	// the newest of all replies is then up to date.
 	if _, err := c.Sizes(ctx); err != nil {
 		return etcdCensus{}, err
 	}
-	reply, err := c.Do(ctx, "INFO", "etcd")
+	replies, err := c.Each(ctx, "INFO", "etcd")
 	if err != nil {
 		return etcdCensus{}, err
 	}
-	text, _ := reply.(string)
-	fields := map[string]int64{"etcd_quota_bytes": mvcc.DefaultQuota} // the section is absent until the keyspace is used
-	for line := range strings.Lines(text) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		if n, err := strconv.ParseInt(value, 10, 64); err == nil {
-			fields[name] = n
+	replies = slices.DeleteFunc(replies, func(r client.NodeReply) bool { return r.Err != nil })
+	if len(replies) == 0 { // the members' own addresses are out of reach, as behind a tunnel
+		reply, err := c.Do(ctx, "INFO", "etcd")
+		if err != nil {
+			return etcdCensus{}, err
+		}
+		replies = []client.NodeReply{{Reply: reply}}
+	}
+	return newestEtcdCensus(replies), nil
+}
+
+// newestEtcdCensus parses the reply to INFO that has the highest revision.
+func newestEtcdCensus(replies []client.NodeReply) etcdCensus {
+	newest := map[string]int64{"etcd_quota_bytes": mvcc.DefaultQuota} // the section is absent until the keyspace is used
+	for _, r := range replies {
+		text, _ := r.Reply.(string)
+		fields := map[string]int64{}
+		for line := range strings.Lines(text) {
+			name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+			if n, err := strconv.ParseInt(value, 10, 64); err == nil {
+				fields[name] = n
+			}
+		}
+		if fields["etcd_revision"] > newest["etcd_revision"] {
+			newest = fields
 		}
 	}
-	return etcdCensus{keys: fields["etcd_keys"] - fields["etcd_bridged_keys"], quota: fields["etcd_quota_bytes"]}, nil
+	return etcdCensus{keys: newest["etcd_keys"] - newest["etcd_bridged_keys"], quota: newest["etcd_quota_bytes"]}
 }
 
 // uncertainRetryDelay is the pause before a request is sent again after a failover.

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"pingd/kv/client"
 )
 
 // A snapshot of etcd is recognized before the cluster is contacted.
@@ -36,5 +38,17 @@ func TestEtcdLoginFromEnvironment(t *testing.T) {
 		if got := source.User + " " + source.Password; err != nil || got != c.want {
 			t.Errorf("%+v: got %q, %v", c, got, err)
 		}
+	}
+}
+
+// A node that is catching up must not make the cluster look empty.
+func TestEtcdCensusIgnoresLaggingNodes(t *testing.T) {
+	got := newestEtcdCensus([]client.NodeReply{
+		{Reply: ""},
+		{Reply: "# Etcd\r\netcd_revision:9\r\netcd_keys:5\r\netcd_bridged_keys:2\r\netcd_quota_bytes:1000\r\n"},
+		{Reply: "# Etcd\r\netcd_revision:2\r\netcd_keys:0\r\n"},
+	})
+	if want := (etcdCensus{keys: 3, quota: 1000}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
