@@ -29,9 +29,6 @@ func (c Client) Check(req *mvcc.Request, view *mvcc.View) error {
 	case req.Renew != nil:
 		permitted = c.permitsCommand(putPermission.onKey[0]) &&
 			!slices.ContainsFunc(req.Renew.IDs, func(id int64) bool { return !c.permitsLease(&putPermission, view, id, 0 /* all keys */) })
-	case req.Refresh != nil:
-		key := mvcc.KeyRange{Key: req.Refresh.Key}
-		permitted = c.permits(&putPermission, key) && c.MayRead(key) // the response contains the value
 	case *req == mvcc.Request{}:
 		permitted = c.Valid() // the keyspace refuses the request
 	default:
@@ -57,6 +54,9 @@ func (c Client) permitsOp(op *mvcc.Op, view *mvcc.View) bool {
 		return c.MayRead(op.Range.KeyRange)
 	case op.Put != nil:
 		key := mvcc.KeyRange{Key: op.Put.Key}
+		if op.Put.Sequential {
+			key = mvcc.Prefix(op.Put.Key) // the rest of the key is not known yet
+		}
 		return c.permits(&putPermission, key) && (!op.Put.PrevKV || c.MayRead(key)) &&
 			(op.Put.Lease == 0 || c.permitsLease(&putPermission, view, op.Put.Lease, maxKeysCheckedByPut))
 	case op.Delete != nil:

@@ -78,7 +78,8 @@ func TestCheck(t *testing.T) {
 		"renew a foreign lease": {mvcc.Request{Renew: &mvcc.Renew{IDs: []int64{ownLease, foreignLease}}}, "app wide"},
 		"revoke":                {mvcc.Request{Revoke: &mvcc.Revoke{ID: ownLease}}, "app wide owner writer"},
 		"revoke a foreign one":  {mvcc.Request{Revoke: &mvcc.Revoke{ID: foreignLease}}, "app wide"},
-		"refresh":               {mvcc.Request{Refresh: &mvcc.Refresh{Key: own, TTL: 1}}, "app wide owner getset"},
+		"put in a queue":        {mvcc.Request{Op: put(mvcc.Put{Key: []byte("/a/q/"), Sequential: true})}, "app wide owner writer getset"},
+		"load":                  {mvcc.Request{Load: &mvcc.Load{}}, ""},
 		"compact":               {mvcc.Request{Compact: &mvcc.Compact{Revision: 1}}, "app wide"},
 		"configure":             {mvcc.Request{Configure: &mvcc.Settings{Quota: 1}}, ""},
 	} {
