@@ -157,6 +157,7 @@ func (w *world) check() {
 	w.checkQueues()
 	w.checkStreams()
 	w.checkLocalReads()
+	w.etcd.check()
 }
 
 // isCounter reports whether a key is a counter. Keys that start with r are registers, and keys that

@@ -16,6 +16,9 @@
 //	   checks: linearizable, nothing lost or applied twice, same data on all nodes,
 //	   progress after the faults, no goroutine left
 //
+// Two seeds in five also have clients of etcd's API, whose transactions, reads, watches and leases are
+// compared with a model (etcdcheck_test.go).
+//
 // One seed in twelve has faults that last minutes to hours (longfaults_test.go). Scripted tests use the same
 // world with a fixed sequence of faults. The network is testkit/simnet, and the disks are built on
 // testkit/simdisk.

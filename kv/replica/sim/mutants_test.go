@@ -137,6 +137,28 @@ var mutants = []mutant{
 		{"kv/replica/transport/pipeline.go", "	late := time.AfterFunc(pipelineWait, func() { _ = p.Close() })\n	defer late.Stop()\n", ""},
 		{"kv/replica/transport/pipeline.go", "p.stop = context.AfterFunc(t.cfg.Ctx, func() { _ = p.shutdown() })", "p.stop = context.AfterFunc(context.Background(), func() {})"},
 	}},
+	{"a follower serves etcd reads below a revision that it has returned", []edit{
+		{"kv/etcd/store/store.go", "view.Revision() >= floor &&", "view.Revision() >= 0*floor &&"},
+	}},
+	{"a node serves etcd reads while it replays its log", []edit{
+		{"kv/etcd/store/start.go", "if s.serving.Load() {", "if s.serving.Load() || ctx != nil {"},
+	}},
+	{"a new term does not extend etcd leases", []edit{
+		{"kv/replica/fsm/fsm.go", "e.Stamp.Term = l.Term", "e.Stamp.Term = 0"},
+	}},
+	{"linearizable etcd reads need no read index", []edit{
+		{"kv/etcd/store/store.go", "if err := s.replica.CatchUp(ctx); err != nil {", "if err := ctx.Err(); err != nil {"},
+	}},
+	{"a follower does not wait for the entries up to its read index", []edit{
+		{"kv/replica/catchup.go", "if r.fsm.Reached(point.index, point.term) {", "if r.fsm.Reached(0, point.term) {"},
+	}},
+	{"a read joins a round whose request is on its way", []edit{
+		{"kv/replica/catchup.go", "		case err == nil:\n			r.finishWhenApplied(waiting, point)", "		case err == nil:\n			waiting = r.catchUps.takeNext(waiting)\n			r.finishWhenApplied(waiting, point)"},
+	}},
+	{"an uncertain etcd write is sent again", []edit{
+		{"kv/etcd/store/errors.go", "		return fmt.Errorf(\"%w: %w\", ErrUncertain, ctx.Err())", "		return ErrNoLeader"},
+		{"kv/etcd/store/errors.go", "		return ErrUncertain\n", "		return ErrNoLeader\n"},
+	}},
 }
 
 // aheadMutants each break one of the rules that make it safe for a leader to send entries before it

@@ -15,6 +15,8 @@ import (
 	"pingd/integration/testkit/simnet"
 	"pingd/kv/blocking"
 	"pingd/kv/engine"
+	"pingd/kv/etcd/store"
+	"pingd/kv/etcd/watch"
 	"pingd/kv/replica"
 	"pingd/kv/replica/fsm"
 )
@@ -39,6 +41,8 @@ type process struct {
 	mount    *mount       // its view of the disk
 	replica  *replica.Replica
 	waiters  *blocking.Manager // clients that wait for elements
+	etcd     *store.Store      // nil unless the plan has clients of etcd's API
+	watches  *watch.Hub        // the same
 	stop     context.CancelFunc
 	stopping bool          // a graceful stop has begun
 	gone     chan struct{} // closed when the process can no longer affect anything else
@@ -75,6 +79,10 @@ func (n *node) start() {
 	p.replica, p.waiters = r, blocking.NewManager(r, nil)
 	r.Engine().OnEvents(p.waiters.KeysChanged)
 	r.Engine().OnRestore(p.waiters.Restored)
+	if w.plan.etcdClients > 0 {
+		p.etcd = store.New(store.Config{Replica: r})
+		p.watches = watch.NewHub(p.etcd)
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	p.stop = stop
 	n.proc = p
@@ -88,6 +96,10 @@ func (n *node) start() {
 				p.waiters.LeaderChanged()
 			}
 		})
+		if p.etcd != nil {
+			group.Go(func() { _ = p.etcd.Run(waitersCtx) })
+			group.Go(func() { _ = p.watches.Run(waitersCtx) })
+		}
 		p.err = r.Run(ctx)
 		stopWaiters()
 		group.Wait()
@@ -133,6 +145,9 @@ func (n *node) config(p *process, ln net.Listener) replica.Config {
 		Storage: p.mount.open,
 		Observe: w.watch.observe(p),
 		Logger:  slog.New(slog.DiscardHandler),
+	}
+	if w.plan.etcdClients > 0 {
+		cfg.Self.Etcd = "http://etcd-" + n.name
 	}
 	if w.log != nil {
 		cfg.Logger = w.log.With("at", n.name)

@@ -80,6 +80,7 @@ func planOfFlags(t *testing.T, seed uint64) plan {
 		return planOf(seed)
 	}
 	p := makePlan(randomStream(seed, "plan", 0))
+	p.addEtcdClients(seed)
 	if *flagFaults != "" {
 		p.faults = faultsNamed(t, *flagFaults)
 	}

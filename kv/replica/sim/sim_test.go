@@ -60,6 +60,7 @@ func runSeeds(t *testing.T, first, count uint64) {
 // planOf returns the plan that a seed decides.
 func planOf(seed uint64) plan {
 	p := makePlan(randomStream(seed, "plan", 0))
+	p.addEtcdClients(seed)
 	if seed%longPlanEvery == 0 {
 		p.lengthen(randomStream(seed, "long plan", 0))
 	}

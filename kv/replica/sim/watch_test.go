@@ -70,7 +70,9 @@ func (o *observedFSM) Apply(l *raft.Log) any {
 		o.watcher.checkEntry(o.process, &raft.Log{Index: index}, 0)
 	}
 	before := o.process.replica.Engine().Now()
+	revision := o.process.replica.Engine().Etcd().Revision()
 	res := o.StateMachine.Apply(l)
+	o.watcher.world.etcd.recordEntry(o.process, l.Term, revision)
 	if now := o.process.replica.Engine().Now(); now < before {
 		o.watcher.world.fail("%s: log time goes back from %d to %d with entry %d", o.process.node.name, before, now, l.Index)
 	}

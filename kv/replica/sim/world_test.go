@@ -24,6 +24,7 @@ import (
 type plan struct {
 	nodes, spare int // nodes that form the cluster, and nodes that join later
 	clients      int
+	etcdClients  int           // clients that send transactions to etcd's API; 0 leaves the API off
 	length       time.Duration // how long faults are injected
 	logStore     string        // the kind of log store
 	// This and the next seven fields go into each node's replica.Config.
@@ -82,6 +83,7 @@ type world struct {
 	net   *simnet.Network
 	watch *watcher     // checks every entry that a node applies
 	hist  *history     // the operations of the clients
+	etcd  *etcdHistory // the operations of the clients of etcd's API
 	log   *slog.Logger // nil unless PINGD_TEST_LOG is set
 	start time.Time
 
@@ -126,6 +128,7 @@ func newWorld(seed uint64, p plan) *world {
 	}
 	w.net = simnet.New(simnet.Config{Rand: randomStream(seed, "network", 0), Latency: w.plan.latency, Jitter: w.plan.jitter})
 	w.watch, w.hist = newWatcher(w), &history{w: w}
+	w.etcd = newEtcdHistory(w)
 	for i := range w.plan.nodes + w.plan.spare {
 		n := &node{w: w, name: fmt.Sprintf("n%d", i+1), port: 1}
 		n.host = n.name
@@ -262,6 +265,7 @@ func (w *world) run() {
 		c := &client{w: w, id: i, rng: randomStream(w.seed, "client", i)}
 		clients.Go(func() { c.run(clientsCtx) })
 	}
+	w.startEtcdClients(clientsCtx, &clients)
 	nemesis.Go(func() {
 		if w.plan.script != nil {
 			w.plan.script(w)
@@ -276,6 +280,7 @@ func (w *world) run() {
 	w.awaitRecovery()
 	stopClients()
 	clients.Wait()
+	w.finishEtcd()
 	w.readFinalState()
 	stopRestarts()
 	restarter.Wait()
@@ -294,8 +299,8 @@ func (p plan) String() string {
 	if p.quiet != nil {
 		names = append(names, fmt.Sprint("long faults with quiet phases of ", p.quiet))
 	}
-	return fmt.Sprintf("%d+%d nodes, %d clients, log %s, election %s, commit %s, stale %s, disk slow %s stall %s, lease %t, snapshot %d trailing %d, network %s+%s, sync %s..%s, skew %s, a fault each %s of: %s",
-		p.nodes, p.spare, p.clients, p.logStore, p.electionTimeout, p.commitTimeout, p.staleBound, p.diskSlow, p.diskStall, p.leaseReads, p.snapshotBytes, p.minTrailing,
+	return fmt.Sprintf("%d+%d nodes, %d+%d clients, log %s, election %s, commit %s, stale %s, disk slow %s stall %s, lease %t, snapshot %d trailing %d, network %s+%s, sync %s..%s, skew %s, a fault each %s of: %s",
+		p.nodes, p.spare, p.clients, p.etcdClients, p.logStore, p.electionTimeout, p.commitTimeout, p.staleBound, p.diskSlow, p.diskStall, p.leaseReads, p.snapshotBytes, p.minTrailing,
 		p.latency, p.jitter, p.syncTime, p.slowSyncTime, p.skew, p.pace, strings.Join(names, ", "))
 }
 
