@@ -37,8 +37,6 @@ func summarizeEtcdRequest(req *mvcc.Request) string {
 		return fmt.Sprintf("RENEW lease %x", uint64(req.Renew.IDs[0]))
 	case req.Renew != nil:
 		return fmt.Sprintf("RENEW %d leases", len(req.Renew.IDs))
-	case req.Refresh != nil:
-		return fmt.Sprintf("REFRESH %s for %d s", quoteBounded(req.Refresh.Key, maxShownKey), req.Refresh.TTL)
 	case req.Configure != nil:
 		return "CONFIGURE"
 	case req.Load != nil && req.Load.Clear:
