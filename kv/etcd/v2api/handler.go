@@ -66,7 +66,8 @@ func (h *handler) serveKeys(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := readForm(w, r); err != nil {
+	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
+	if err := r.ParseForm(); err != nil {
 		return newError(invalidForm, err.Error(), 0)
 	}
 	req, err := parseKeysRequest(r)

@@ -186,7 +186,7 @@ func TestWait(t *testing.T) {
 
 		n.Write(&mvcc.Request{Compact: &mvcc.Compact{Revision: last}})
 		e.expect("GET /d?wait=true&waitIndex=2", "error 401 the requested history has been cleared [9/2]")
-		time.Sleep(time.Hour)
+		time.Sleep(10 * time.Second) // until the history is really gone
 		e.call("PUT /quiet value=1")
 		quiet("set /quiet=1", "")
 	})

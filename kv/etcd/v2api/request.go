@@ -7,7 +7,6 @@ import (
 	"path"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // These are the limits of a request.
@@ -18,8 +17,6 @@ const (
 	maxDepth = 60
 	// maxBodyBytes allows for a value of the largest size in which every byte is percent-encoded.
 	maxBodyBytes = 5 << 20
-	// bodyTimeout is how long a client may take to send the body.
-	bodyTimeout = 30 * time.Second
 )
 
 // existence is the value of the parameter prevExist.
@@ -48,21 +45,6 @@ type keysRequest struct {
 
 // compares reports whether the request is a compare-and-swap or a compare-and-delete.
 func (r *keysRequest) compares() bool { return r.prevValue != "" || r.prevIndex != 0 }
-
-// readForm reads the parameters from the URL and the body.
-func readForm(w http.ResponseWriter, r *http.Request) error {
-	if r.ContentLength != 0 {
-		// Not every ResponseWriter has deadlines. The size is bounded in any case.
-		controller := http.NewResponseController(w)
-		_ = controller.SetReadDeadline(time.Now().Add(bodyTimeout))
-		r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
-		if err := r.ParseForm(); err != nil {
-			return err
-		}
-		_ = controller.SetReadDeadline(time.Time{})
-	}
-	return r.ParseForm()
-}
 
 // parseKeysRequest interprets a request whose form has been read. If several parameters are wrong,
 // it reports the same one as etcd.

@@ -84,8 +84,8 @@ func (t tree) describe(e entry, now int64) *node {
 	return n
 }
 
-// listing writes the response to a GET. It encodes one node at a time from an immutable view, so a
-// large tree is never in memory as JSON.
+// listing writes the response to a GET. It encodes one node at a time from an immutable view, so its
+// memory does not depend on the size of the tree.
 type listing struct {
 	tree      tree
 	now       int64
@@ -107,25 +107,18 @@ func (l *listing) writeNode(e entry, withChildren bool) error {
 	if err != nil {
 		return err
 	}
-	var children []entry
-	if e.dir && withChildren {
-		children = l.tree.children(e.path)
-	}
-	if len(children) == 0 {
-		_, err = l.out.Write(object)
-		return err
-	}
-
 	l.out.Write(object[:len(object)-1]) // without the closing brace
-	separator := `,"nodes":[`
-	for _, child := range children {
-		l.out.WriteString(separator)
-		separator = ","
-		if err := l.writeNode(child, l.recursive); err != nil {
-			return err
+	separator, end := `,"nodes":[`, "}"
+	if e.dir && withChildren {
+		for child := range l.tree.children(e.path) {
+			l.out.WriteString(separator)
+			separator, end = ",", "]}"
+			if err := l.writeNode(child, l.recursive); err != nil {
+				return err
+			}
 		}
 	}
-	_, err = l.out.WriteString("]}")
+	_, err = l.out.WriteString(end)
 	return err
 }
 

@@ -1,8 +1,6 @@
 package v2api
 
 import (
-	"bytes"
-	"cmp"
 	"iter"
 	"path"
 	"slices"
@@ -110,54 +108,6 @@ func (t tree) first(r mvcc.KeyRange) *mvcc.KeyValue {
 		return kv
 	}
 	return nil
-}
-
-// children returns the entries of a directory that are not hidden, sorted by path.
-func (t tree) children(dir string) []entry {
-	var entries []entry
-	for name, kv := range t.names(dir) {
-		e := entry{path: withSlash(dir) + name, kv: kv}
-		if len(kv.Key) > len(e.path) {
-			e = entry{path: e.path, dir: true, impliedAt: kv.CreateRevision}
-			if t.Get([]byte(markerPrefix+e.path)) != nil {
-				continue // the next loop adds it
-			}
-		}
-		entries = append(entries, e)
-	}
-	for name, kv := range t.names(markerPrefix + dir) {
-		p := withSlash(dir) + name
-		if len(kv.Key) == len(markerPrefix)+len(p) {
-			entries = append(entries, entry{path: p, dir: true, kv: kv})
-		}
-	}
-	entries = slices.DeleteFunc(entries, func(e entry) bool { return !addressable(e.path) })
-	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.path, b.path) })
-	return entries
-}
-
-// names iterates over the names in a directory that are not hidden. It yields a file with its key
-// and a subdirectory with the first key in it, and skips the other keys of the subdirectory.
-func (t tree) names(dir string) iter.Seq2[string, *mvcc.KeyValue] {
-	return func(yield func(string, *mvcc.KeyValue) bool) {
-		remaining := below(dir)
-		prefixLength := len(remaining.Key)
-		for more := true; more; {
-			more = false
-			for kv := range t.Keys(remaining, 0) {
-				name, _, isDir := bytes.Cut(kv.Key[prefixLength:], []byte("/"))
-				visible := len(name) > 0 && len(name) < maxPathBytes && name[0] != '_'
-				if visible && !yield(string(name), kv) {
-					return
-				}
-				if isDir {
-					remaining.Key = mvcc.Prefix(kv.Key[:prefixLength+len(name)+1]).End
-					more = true
-					break
-				}
-			}
-		}
-	}
 }
 
 // bridged reports whether a directory is, or leads to, a prefix that is shared with the registry.

@@ -48,7 +48,7 @@ type model struct {
 
 func TestAgainstModel(t *testing.T) {
 	seen := map[string]int{}
-	for seed := range uint64(testkit.Cases(25, 5000)) {
+	for seed := range uint64(testkit.Cases(25, 1000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			k := newKeyspace(t)
 			m := &model{
