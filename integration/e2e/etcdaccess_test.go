@@ -160,7 +160,12 @@ func TestEtcdPortWithSecrets(t *testing.T) {
 	}
 	testkit.Await(t, func(ctx context.Context) error { return operator.ACLSetUser(ctx, "patroni", "resetkeys").Err() })
 	expectEtcdctl(t, root, "put /service/c v", "OK")
-	if last := <-watch; len(last.Events) > 0 || last.Err() == nil {
-		t.Errorf("after the user has lost its keys: %+v", last)
+	for last := range watch {
+		if len(last.Events) > 0 {
+			t.Fatalf("after the user has lost its keys: %+v", last)
+		}
+	}
+	if ctx.Err() != nil {
+		t.Error("the watch has not ended")
 	}
 }
