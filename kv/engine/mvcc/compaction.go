@@ -70,6 +70,9 @@ func (s *Store) releaseChange(c change) {
 	if !c.kv.Deleted() {
 		v.recentPutBytes -= c.kv.size()
 	}
+	if c.kv.Version == 1 {
+		return // the key was absent
+	}
 	if pos, p := v.findPast(c.kv.Key, 0); p.precedes(c.kv) {
 		v.past.remove(o, pos)
 		v.historyBytes -= p.kv.size()
@@ -84,6 +87,11 @@ func (s *Store) dropChange() {
 	v.changes.remove(o, 0)
 	v.released--
 	v.historyBytes -= changeBytes
+	// Within its own revision, a put can only have been replaced by a change that follows it.
+	endsRevision := v.changes.len == 0 || v.changes.at(0).kv.ModRevision > kv.ModRevision
+	if endsRevision && !kv.Deleted() {
+		return
+	}
 	if pos, p := v.findPast(kv.Key, 0); p.kv == kv && p.until == kv.ModRevision {
 		v.past.remove(o, pos)
 		v.historyBytes -= kv.size()

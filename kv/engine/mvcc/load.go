@@ -41,11 +41,3 @@ func (w *writer) load(load *Load) error {
 	}
 	return nil
 }
-
-// clone returns a copy of kv that shares no memory with it.
-func (kv *KeyValue) clone() *KeyValue {
-	c := newKeyValue(kv.Key, kv.Value)
-	c.CreateRevision, c.ModRevision, c.Version = kv.CreateRevision, kv.ModRevision, kv.Version
-	c.Lease, c.Sub, c.Cause = kv.Lease, kv.Sub, kv.Cause
-	return c
-}

@@ -93,7 +93,7 @@ func (s *Store) Apply(env Env, req *Request) (*Response, error) {
 
 // Mirror records a change that came from Redis: all puts and deletes share one revision. It skips
 // puts that do not change the value and deletes of absent keys, and ignores the quota. A put
-// detaches the key from its lease, unless it has IgnoreLease. Its other options are ignored.
+// detaches the key from its lease. All options except Cause are ignored.
 func (s *Store) Mirror(now int64, changes []Op) {
 	w := s.newWriter(Env{Now: now})
 	for _, op := range changes {
@@ -105,9 +105,6 @@ func (s *Store) Mirror(now int64, changes []Op) {
 			}
 			kv := newKeyValue(op.Put.Key, op.Put.Value)
 			kv.Cause = op.Put.Cause
-			if prev != nil && op.Put.IgnoreLease {
-				kv.Lease = prev.Lease
-			}
 			w.writeKey(pos, prev, kv)
 		case op.Delete != nil:
 			from, to := s.state.liveSpan(op.Delete.KeyRange)

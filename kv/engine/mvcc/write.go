@@ -176,7 +176,7 @@ func (w *writer) deleteSpan(from, to int, cause Cause) {
 
 // deleteKey deletes the key prev, which is at pos in live.
 func (w *writer) deleteKey(pos int, prev *KeyValue, cause Cause) {
-	// The key is copied, because it shares its memory with a value that compaction should free.
+	// The key is copied, because it would keep prev and its value in memory.
 	deletion := newKeyValue(prev.Key, nil)
 	deletion.ModRevision, deletion.Cause = w.revision, cause
 	w.commit(pos, prev, deletion)
@@ -203,15 +203,4 @@ func (w *writer) commit(pos int, prev, kv *KeyValue) {
 	if prev != nil && prev.Lease != kv.Lease {
 		w.removeIfOrphaned(prev.Lease)
 	}
-}
-
-// newKeyValue returns a KeyValue with copies of key and value, which share one allocation.
-func newKeyValue(key, value []byte) *KeyValue {
-	data := make([]byte, len(key)+len(value))
-	n := copy(data, key)
-	kv := &KeyValue{Key: data[:n:n]}
-	if copy(data[n:], value) > 0 {
-		kv.Value = data[n:]
-	}
-	return kv
 }
