@@ -63,38 +63,30 @@ func (v *View) canDrop() bool {
 	return v.released > 0 && v.changes.at(0).kv.ModRevision < v.oldest
 }
 
-// releaseChange removes the state that c replaced. c is the first change that is not released.
+// releaseChange lets go of the state that c replaced. c is the first change that is not released.
 func (s *Store) releaseChange(c change) {
 	o, v := s.edit(), &s.state
-	v.released++
+	v.historyBytes -= c.prev.size()
 	if !c.kv.Deleted() {
 		v.recentPutBytes -= c.kv.size()
 	}
-	if c.kv.Version == 1 {
-		return // the key was absent
+	// A state of the same revision is a change too, which History finds through this link.
+	if c.prev != nil && c.prev.ModRevision < c.kv.ModRevision {
+		c.prev = nil
+		v.changes.replace(o, v.released, c)
 	}
-	if pos, p := v.findPast(c.kv.Key, 0); p.precedes(c.kv) {
-		v.past.remove(o, pos)
-		v.historyBytes -= p.kv.size()
-	}
+	v.released++
 }
 
-// dropChange removes the first change. A state that outlasted the revision of the change stays until
-// the change that replaced it is released.
+// dropChange removes the first change, which is released.
 func (s *Store) dropChange() {
 	o, v := s.edit(), &s.state
-	kv := v.changes.at(0).kv
+	c := v.changes.at(0)
 	v.changes.remove(o, 0)
 	v.released--
-	v.historyBytes -= changeBytes
-	// Within its own revision, a put can only have been replaced by a change that follows it.
-	endsRevision := v.changes.len == 0 || v.changes.at(0).kv.ModRevision > kv.ModRevision
-	if endsRevision && !kv.Deleted() {
-		return
-	}
-	if pos, p := v.findPast(kv.Key, 0); p.kv == kv && p.until == kv.ModRevision {
-		v.past.remove(o, pos)
-		v.historyBytes -= kv.size()
+	v.historyBytes -= c.size()
+	if c.kv.isAnchor() {
+		v.anchors.remove(o, v.findAnchors(c.kv.Key))
 	}
 }
 

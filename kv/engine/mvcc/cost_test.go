@@ -39,11 +39,11 @@ func TestSmallResultsAreCheapInALargeKeyspace(t *testing.T) {
 		"last key":               {KeyRange: many, Limit: 1, SortOrder: Descending},
 		"page at a revision":     {KeyRange: many, Limit: 10, Revision: revision - 10},
 	} {
-		if steps, _ := f.cost(Op{Range: r}); steps > 500 {
+		if steps, _ := f.cost(Op{Range: r}); steps > 1000 {
 			t.Errorf("%s: %d steps", name, steps)
 		}
 	}
-	if states := len(slices.Collect(f.View().History(span("hot", ""), revision-9))); states > 12 {
+	if states := len(slices.Collect(f.View().History(span("hot", ""), revision-9))); states != 10 {
 		t.Errorf("History yields %d states for the last 10 changes of a key", states)
 	}
 

@@ -9,14 +9,17 @@
 // # Data
 //
 // The obvious structure is one tree of all states by key and revision. In such a tree, every read of
-// current keys has to step over old states and deletions, and counting a range means scanning it. So
-// the current keys have a tree to themselves, and the history is in two others:
+// current keys has to step over old states and deletions, counting a range means scanning it, and
+// compaction has to search for each state that it removes. So there are three trees:
 //
 //   - live holds the current keys. Reads at the current revision use nothing else.
-//   - past holds, by key, the deletions and the states that were overwritten or deleted. A read at an
-//     old revision merges past with live.
-//   - changes lists the puts and deletions in the order in which they happened. Watchers read it, and
-//     compaction works through it from the oldest end.
+//   - changes lists the puts and deletions in the order in which they happened, each with the state
+//     that it replaced. Watchers read it, and compaction works through it from the oldest end.
+//   - anchors holds, by key, the deletions and every eighth put of a key.
+//
+// To find the state of a key at an old revision, a read starts at the first anchor after that
+// revision, or at the current state if there is none, and walks back through changes. The anchors keep
+// this walk short for a key with many versions, while most puts need only one search, in live.
 //
 // The trees share one immutable KeyValue for each state. They are copy-on-write, so a View costs
 // nothing when it is taken, and the next changes copy the nodes that they touch.

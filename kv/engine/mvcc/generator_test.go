@@ -16,6 +16,9 @@ type generator struct {
 func (g generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 
 func (g generator) key() []byte {
+	if g.oneIn(5) {
+		return []byte("ab") // a key with many versions
+	}
 	key := make([]byte, 1+g.IntN(3))
 	for i := range key {
 		key[i] = "ab\x00\xff"[g.IntN(2+2*min(i, 1))]

@@ -146,7 +146,7 @@ func checkSameState(t testing.TB, got, want *View) {
 	if !slices.EqualFunc(recordsOf(t, got), recordsOf(t, want), bytes.Equal) {
 		t.Fatal("the records differ")
 	}
-	derived := func(v *View) [4]any { return [4]any{v.Stats(), v.past.len, v.leasedKeys.len, v.recentPutBytes} }
+	derived := func(v *View) [4]any { return [4]any{v.Stats(), v.anchors.len, v.leasedKeys.len, v.recentPutBytes} }
 	if derived(got) != derived(want) {
 		t.Fatalf("got %+v, want %+v", derived(got), derived(want))
 	}

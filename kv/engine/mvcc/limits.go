@@ -34,7 +34,7 @@ const (
 const (
 	keyOverhead = 112 // a KeyValue and its place in a tree, without the key and the value
 	leaseBytes  = 64
-	changeBytes = 24 // an element of View.changes, with a share of the tree
+	changeBytes = 32 // an element of View.changes, with a share of the tree
 )
 
 // These are the costs of requests, in the steps of the engine's budget.

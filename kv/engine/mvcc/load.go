@@ -20,7 +20,7 @@ func (w *writer) load(load *Load) error {
 		*v = View{settings: v.settings}
 	}
 	v.revision, v.compacted, v.oldest = highest+1, highest+1, highest+1
-	v.past, v.changes = tree[pastState]{}, tree[change]{}
+	v.changes, v.anchors = tree[change]{}, tree[*KeyValue]{}
 	v.released, v.historyBytes, v.recentPutBytes = 0, 0, 0
 
 	for _, lease := range load.Leases {

@@ -47,8 +47,8 @@ func (v *View) Records(emit func(record []byte) error) error {
 			return err
 		}
 	}
-	for p := range v.past.all() {
-		if p.kv.ModRevision < p.until && !inChanges(p.kv) && !write(appendKeyValue(append(buf, recordKey), p.kv, false)) {
+	for c := range v.changes.between(v.released, v.changes.len) {
+		if c.prev != nil && !inChanges(c.prev) && !write(appendKeyValue(append(buf, recordKey), c.prev, false)) {
 			return err
 		}
 	}
@@ -179,12 +179,13 @@ func (l *Loader) addChange(d *decoder) bool {
 	l.lastTime, l.lastRevision = c.time, c.kv.ModRevision
 	pos, prev := v.findKey(c.kv.Key)
 	released := int64(v.released) < l.released
-	// Up to the oldest revision, the previous state may be gone.
-	if c.kv.ModRevision > v.oldest && (released || (prev == nil) != (c.kv.Version == 1)) {
+	follows := prev == nil && c.kv.Version == 1 || prev != nil && (c.kv.Deleted() || c.kv.Version == prev.Version+1)
+	if released && c.kv.ModRevision > v.oldest || !released && !follows {
 		return false
 	}
 	s.setLive(pos, prev, c.kv)
-	s.recordChange(prev, c)
+	c.prev = prev
+	s.recordChange(c)
 	if released {
 		s.releaseChange(c)
 	}

@@ -167,3 +167,33 @@ func TestViewsAreReadWhileTheStoreChanges(t *testing.T) {
 	close(views)
 	readers.Wait()
 }
+
+func TestKeysOfAnyLengthAreCopied(t *testing.T) {
+	for n := 1; n < 100; n++ {
+		key := bytes.Repeat([]byte{'k'}, n)
+		kv := newKeyValue(key, key)
+		key[n-1] = 0
+		want := bytes.Repeat([]byte{'k'}, n)
+		if !bytes.Equal(kv.Key, want) || !bytes.Equal(kv.Value, want) || cap(kv.Key) != n || cap(kv.Value) != n {
+			t.Fatalf("length %d: got %q and %q, or room to append", n, kv.Key, kv.Value)
+		}
+	}
+}
+
+func TestEveryVersionOfAKeyCanBeRead(t *testing.T) {
+	f := newFixture(t, Settings{})
+	for i := range 100 {
+		if i%37 == 36 {
+			f.run(deleteOp("a", ""))
+		} else {
+			f.run(putOp("a", fmt.Sprint(i)))
+		}
+	}
+	v := f.View()
+	changes := slices.Collect(v.Changes(0))
+	for i, kv := range changes {
+		want := slices.DeleteFunc([]*KeyValue{kv}, (*KeyValue).Deleted)
+		checkKeyValues(t, "Keys", slices.Collect(v.Keys(span("a", "b"), kv.ModRevision)), want)
+		checkKeyValues(t, "History", slices.Collect(v.History(span("a", ""), kv.ModRevision)), changes[i:])
+	}
+}

@@ -15,11 +15,11 @@ type View struct {
 	settings  Settings
 
 	live    tree[*KeyValue] // the current keys, by key
-	past    tree[pastState] // the deletions and the replaced states, by key and then in the order of changes
 	changes tree[change]    // the puts and deletions, in the order in which they happened
+	anchors tree[*KeyValue] // the changes for which isAnchor is true, by key and then as in changes
 
-	// released is the number of changes, from the oldest on, whose previous state has been
-	// removed from past. They all have the same revision.
+	// released is the number of changes, from the first on, whose previous state is no longer kept.
+	// They all have the same revision.
 	released int
 
 	leases     tree[*Lease]    // by ID
@@ -28,25 +28,12 @@ type View struct {
 	extendedAt int64           // the log time of the last ExtendLeases
 
 	keyBytes       int64 // the size of the keys in live
-	historyBytes   int64 // the size of past and changes, without the keys that are still in live
+	historyBytes   int64 // the size of changes with their previous states, without the keys that are still in live
 	recentPutBytes int64 // the size of the puts in changes that are not released
 }
 
 // neverCompacted is below 0 because etcd accepts one compaction at revision 0.
 const neverCompacted = -1
-
-// pastState is the state that a key had at the revisions [kv.ModRevision, until). That range
-// is empty for a deletion, and for a state that was replaced within its own revision.
-type pastState struct {
-	kv    *KeyValue
-	until int64
-}
-
-// change is a put or a deletion, with its log time.
-type change struct {
-	kv   *KeyValue
-	time int64
-}
 
 // Revision returns the revision of the last change.
 func (v *View) Revision() int64 { return v.revision }
@@ -109,21 +96,6 @@ func (v *View) liveSpan(r KeyRange) (from, to int) {
 		return from, from + 1
 	}
 	return from, from
-}
-
-// findPast returns the first element of past that is a state of key and lasted beyond revision, or
-// else belongs to a later key.
-func (v *View) findPast(key []byte, revision int64) (int, pastState) {
-	return v.past.search(func(p pastState) bool {
-		order := bytes.Compare(p.kv.Key, key)
-		return order > 0 || order == 0 && p.until > revision
-	})
-}
-
-// findChange returns the position of the first change with a revision of at least from.
-func (v *View) findChange(from int64) int {
-	pos, _ := v.changes.search(func(c change) bool { return c.kv.ModRevision >= from })
-	return pos
 }
 
 // Keys iterates over the keys of r at a revision (0: current) in key order. The caller has checked

@@ -198,7 +198,7 @@ func (w *writer) commit(pos int, prev, kv *KeyValue) {
 	kv.Sub = uint32(w.changes)
 	w.changes++
 	w.setLive(pos, prev, kv)
-	w.recordChange(prev, change{kv: kv, time: w.env.Now})
+	w.recordChange(change{kv: kv, prev: prev, time: w.env.Now})
 	w.state.revision = w.revision
 	if prev != nil && prev.Lease != kv.Lease {
 		w.removeIfOrphaned(prev.Lease)
