@@ -95,7 +95,16 @@ var changesSinceDebianEtcd = []difference{
 }
 
 // pingdDifferences are the deliberate differences between pingd and etcd 3.7.4.
-var pingdDifferences = []difference{}
+var pingdDifferences = []difference{
+	// The response that ends a compacted watch has a revision in its header. etcd sends 0.
+	{erase: func(_ proto.Message, response object) {
+		eachObject(response, func(o object) {
+			if header, ok := o["header"].(object); ok && o["compact_revision"] != nil {
+				delete(header, "revision")
+			}
+		})
+	}},
+}
 
 // operationsIn returns the operations of type T within a request, including all branches of transactions.
 func operationsIn[T proto.Message](request proto.Message) (found []T) {

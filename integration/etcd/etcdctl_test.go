@@ -188,10 +188,11 @@ func testEtcdctlRegistry(t *testing.T, c *cluster, v2, v3 etcdctl) {
 
 	port := fmt.Sprint(testkit.Ports(t, 1))
 	supervisor, err := c.lab.Start(testkit.Context(t), procs.Spec{Name: "run", Path: pingdBinary, Workers: true, Args: []string{
-		"run", "--name=shop", "--join=" + v3.node.Redis, "--admin-addr=off", "--app-ports=" + port + "-" + port,
+		"run", "--name=shop", "--join=" + v3.node.Redis, "--admin-addr=off", "--app-ports=" + port,
 		"--", testkit.Need(t, "python3", "python3"), "-m", "http.server", "--bind=127.0.0.1", "$PORT",
 	}})
 	must(t, err)
+	must(t, supervisor.WaitReady(testkit.Context(t), procs.Listens("127.0.0.1:"+port)))
 	v3.await("get /app/servers/ --prefix", "/app/servers/shop-"+port+"\n127.0.0.1:"+port)
 	must(t, supervisor.Terminate(testkit.Context(t)))
 	v3.await("get /app/servers/ --prefix", "")

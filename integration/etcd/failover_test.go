@@ -170,31 +170,39 @@ func TestLeasesAreExtendedAfterAnOutage(t *testing.T) {
 	lease, err := client.Grant(testkit.Context(t), ttl)
 	must(t, err)
 
-	// awaitExtension requires that the lease's TTL began to run after the given time.
-	awaitExtension := func(notBefore time.Time) {
+	// expectExtension waits until the lease has aged, causes an outage, and requires that the TTL
+	// begins again no earlier than the time that outage returns.
+	expectExtension := func(outage func() time.Time) {
 		t.Helper()
+		testkit.Eventually(t, "the lease to age", func() bool {
+			response, err := client.TimeToLive(testkit.Context(t), lease.ID)
+			return err == nil && response.TTL <= ttl-4
+		})
+		begin := outage()
 		testkit.Await(t, func(ctx context.Context) error {
 			response, err := client.TimeToLive(ctx, lease.ID)
 			if err != nil {
 				return err
 			}
-			// The remaining time is rounded down.
-			if deadline := time.Now().Add(time.Duration(response.TTL+1) * time.Second); deadline.Before(notBefore.Add(ttl * time.Second)) {
-				return fmt.Errorf("the lease has %d s left, %v after the outage", response.TTL, time.Since(notBefore))
+			elapsed := time.Since(begin)
+			if response.TTL+1 < ttl-int64(elapsed.Seconds()) { // the remaining time is rounded down
+				return fmt.Errorf("the lease has %d s left, %v after the outage", response.TTL, elapsed)
 			}
 			return nil
 		})
 	}
-	// The election takes at least the timeout of procs.CalmElections, less the time since the last heartbeat.
-	killed := time.Now()
-	must(t, leader.Kill())
-	awaitExtension(killed.Add(2 * time.Second))
-
-	must(t, followers[1].Kill())
-	awaitNoLeader(t, followers[0])
-	repaired := time.Now()
-	must(t, followers[1].Restart(testkit.Context(t)))
-	awaitExtension(repaired)
+	expectExtension(func() time.Time {
+		killed := time.Now()
+		must(t, leader.Kill())
+		return killed
+	})
+	expectExtension(func() time.Time {
+		must(t, followers[1].Kill())
+		awaitNoLeader(t, followers[0])
+		repaired := time.Now()
+		must(t, followers[1].Restart(testkit.Context(t)))
+		return repaired
+	})
 }
 
 // awaitNoLeader waits until a node reports that it has no leader.
