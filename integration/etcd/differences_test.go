@@ -57,11 +57,7 @@ var changesSinceDebianEtcd = []difference{
 		})
 	}},
 	// The gateway of 3.4 repeats the message of an error in the field "error".
-	{erase: func(_ proto.Message, response object) {
-		if response["error"] == response["message"] {
-			delete(response, "error")
-		}
-	}},
+	{erase: eraseRepeatedError},
 	// The gateway of 3.4 reports a failed precondition with the status 412 instead of 400.
 	{erase: func(_ proto.Message, response object) {
 		if response["http_status"] == "412 Precondition Failed" {
@@ -87,7 +83,7 @@ var changesSinceDebianEtcd = []difference{
 	// If a request has several faults, 3.4 reports another one first.
 	{erase: func(request proto.Message, response object) {
 		faults := []any{rpctypes.ErrKeyNotFound.Error(), rpctypes.ErrLeaseNotFound.Error(), rpctypes.ErrCompacted.Error(), rpctypes.ErrFutureRev.Error()}
-		if countPossibleFaults(request) > 1 && slices.Contains(faults, response["message"]) {
+		if countPossibleFaults(request) > 1 && !hasEmptyOperation(request) && slices.Contains(faults, response["message"]) {
 			clear(response)
 			response["message"] = "one of several faults"
 		}
@@ -104,6 +100,28 @@ var pingdDifferences = []difference{
 			}
 		})
 	}},
+	// pingd keeps the field "error" of 3.4, which clients such as Patroni read.
+	{erase: eraseRepeatedError},
+	// If a transaction has an empty operation and another invalid part, pingd always reports the
+	// empty operation. The code is the same.
+	{erase: func(request proto.Message, response object) {
+		if hasEmptyOperation(request) && response["message"] != nil {
+			response["message"] = "invalid"
+		}
+	}},
+}
+
+func eraseRepeatedError(_ proto.Message, response object) {
+	if response["error"] == response["message"] {
+		delete(response, "error")
+	}
+}
+
+func hasEmptyOperation(request proto.Message) bool {
+	txn, _ := request.(*pb.TxnRequest)
+	return slices.ContainsFunc(slices.Concat(txn.GetSuccess(), txn.GetFailure()), func(op *pb.RequestOp) bool {
+		return op.Request == nil || hasEmptyOperation(op.GetRequestTxn())
+	})
 }
 
 // operationsIn returns the operations of type T within a request, including all branches of transactions.
