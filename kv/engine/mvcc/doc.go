@@ -67,9 +67,8 @@
 //	          6 id ttl                               Grant
 //	          7 id                                   Revoke
 //	          8 [id]                                 Renew
-//	          9 key ttl                              Refresh
-//	         10 settings                             Configure
-//	         11 {clear} revision [lease] [keyvalue]  Load
+//	          9 settings                             Configure
+//	         10 {clear} revision [lease] [keyvalue]  Load
 //
 //	response  0 revision result [lease], or one byte that is an Error
 //	result    0 (empty)

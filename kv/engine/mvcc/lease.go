@@ -240,21 +240,3 @@ func (w *writer) renew(ids []int64) ([]Lease, error) {
 	}
 	return leases, nil
 }
-
-func (w *writer) refresh(refresh *Refresh) (*RangeResult, error) {
-	kv := w.state.Get(refresh.Key)
-	switch {
-	case kv == nil:
-		return nil, ErrKeyNotFound
-	case !w.state.isPrivateLease(kv.Lease):
-		return nil, ErrLeaseNotFound
-	}
-	w.meter.spendSeek(refresh.Key)
-	w.meter.spend(leaseSteps, leaseBytes)
-	w.meter.spendResult(kv, false)
-	if err := w.meter.settle(); err != nil {
-		return nil, err
-	}
-	w.startLease(Lease{ID: kv.Lease, TTL: refresh.TTL, Private: true}, w.env.Now)
-	return &RangeResult{Revision: w.state.revision, KVs: []*KeyValue{kv}, Count: 1}, nil
-}

@@ -33,10 +33,8 @@ func (m *meter) spend(steps, bytes int64) bool {
 	return !m.exceeded
 }
 
-// spendSeek counts a search for key.
-func (m *meter) spendSeek(key []byte) bool {
-	return m.spend(seekSteps+int64(len(key))/keyBytesPerStep, 0)
-}
+// spendSeek counts the search for both ends of a range.
+func (m *meter) spendSeek(r KeyRange) { m.spend(seekSteps+r.boundBytes()/keyBytesPerStep, 0) }
 
 // spendResult counts a key in a response.
 func (m *meter) spendResult(kv *KeyValue, keysOnly bool) bool {

@@ -339,6 +339,9 @@ func (m *model) fails(c Compare) bool {
 
 func (m *model) checkPut(put *Put) error {
 	prev := m.keys[string(put.Key)]
+	if put.Sequential {
+		prev = nil
+	}
 	lease, exists := m.leases[put.Lease]
 	switch {
 	case put.Lease != 0 && (!exists || lease.Private && (prev == nil || prev.Lease != put.Lease)):

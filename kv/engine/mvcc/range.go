@@ -65,7 +65,7 @@ func (v *View) firstKeys(m *meter, r *Range, limit int) (kvs []*KeyValue) {
 
 // lastKeys returns the last limit+1 current keys that pass the filters of r, in descending order.
 func (v *View) lastKeys(m *meter, r *Range, limit int) (kvs []*KeyValue) {
-	m.spend(seekSteps+r.boundBytes()/keyBytesPerStep, 0)
+	m.spendSeek(r.KeyRange)
 	from, to := v.liveSpan(r.KeyRange)
 	for pos := to - 1; pos >= from && len(kvs) <= limit && m.spend(2*scanSteps, 0); pos-- {
 		if kv := v.live.at(pos); r.accepts(kv) {

@@ -14,7 +14,6 @@ type Request struct {
 	Grant     *Grant
 	Revoke    *Revoke
 	Renew     *Renew
-	Refresh   *Refresh
 	Configure *Settings
 	Load      *Load
 }
@@ -140,14 +139,6 @@ type Revoke struct{ ID int64 }
 
 // Renew restarts the TTL of leases. It creates no revision.
 type Renew struct{ IDs []int64 }
-
-// Refresh gives a key that has a private lease (see Put.TTL) a new TTL in seconds. It creates no
-// revision, so watchers are not notified. It fails with ErrKeyNotFound, or with ErrLeaseNotFound if
-// the key has no private lease.
-type Refresh struct {
-	Key []byte
-	TTL int64
-}
 
 // Load inserts keys and leases that were copied from another keyspace. A large copy takes several
 // requests.

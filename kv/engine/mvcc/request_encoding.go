@@ -11,7 +11,6 @@ const (
 	kindGrant
 	kindRevoke
 	kindRenew
-	kindRefresh
 	kindConfigure
 	kindLoad
 )
@@ -29,9 +28,6 @@ func AppendRequest(dst []byte, r *Request) []byte {
 	case r.Renew != nil:
 		dst = appendCount(append(dst, kindRenew), len(r.Renew.IDs))
 		return appendInts(dst, r.Renew.IDs...)
-	case r.Refresh != nil:
-		dst = appendBytes(append(dst, kindRefresh), r.Refresh.Key)
-		return appendInts(dst, r.Refresh.TTL)
 	case r.Configure != nil:
 		return appendSettings(append(dst, kindConfigure), r.Configure)
 	case r.Load != nil:
@@ -96,8 +92,6 @@ func DecodeRequest(b []byte) (*Request, error) {
 		r.Revoke = &Revoke{ID: d.int()}
 	case kindRenew:
 		r.Renew = &Renew{IDs: decodeList(d.count(MaxBatch), d.int)}
-	case kindRefresh:
-		r.Refresh = &Refresh{Key: d.bytes(), TTL: d.int()}
 	case kindConfigure:
 		r.Configure = new(d.settings())
 	case kindLoad:

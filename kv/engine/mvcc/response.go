@@ -41,7 +41,7 @@ type Event struct {
 type Response struct {
 	Revision int64 // of the keyspace after the request
 
-	Result // for Request.Op. Request.Refresh sets Range to the key
+	Result // for Request.Op
 
 	// Leases holds the new lease for Request.Grant, and one element for each ID of Request.Renew. A
 	// lease that does not exist has a TTL of 0.

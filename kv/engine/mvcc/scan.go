@@ -6,7 +6,7 @@ func (v *View) isCurrent(revision int64) bool { return revision <= 0 || revision
 // scan calls yield with the keys of r at a revision, in key order. It stops early if yield returns
 // false or the meter is exceeded.
 func (v *View) scan(m *meter, r KeyRange, revision int64, yield func(*KeyValue) bool) {
-	m.spend(seekSteps+r.boundBytes()/keyBytesPerStep, 0)
+	m.spendSeek(r)
 	switch {
 	case !v.isCurrent(revision):
 		for t := range v.trails(r) {
@@ -36,7 +36,7 @@ func (v *View) scan(m *meter, r KeyRange, revision int64, yield func(*KeyValue) 
 
 // count returns the number of keys that r had at a revision.
 func (v *View) count(m *meter, r KeyRange, revision int64) int64 {
-	m.spend(seekSteps+r.boundBytes()/keyBytesPerStep, 0)
+	m.spendSeek(r)
 	from, to := v.liveSpan(r)
 	count := int64(to - from)
 	if v.isCurrent(revision) {

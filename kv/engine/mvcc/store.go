@@ -74,8 +74,6 @@ func (s *Store) Apply(env Env, req *Request) (*Response, error) {
 		err = w.revoke(req.Revoke.ID)
 	case req.Renew != nil:
 		resp.Leases, err = w.renew(req.Renew.IDs)
-	case req.Refresh != nil:
-		resp.Range, err = w.refresh(req.Refresh)
 	case req.Configure != nil:
 		err = s.configure(req.Configure)
 	case req.Load != nil:

@@ -55,7 +55,7 @@ func (v *View) planOps(m *meter, op *Op, result *Result, plan []plannedOp) ([]pl
 		case r != nil:
 			err = v.checkRevision(r.Revision)
 		case put != nil && len(plan) > 1: // a single put checks itself before it changes anything
-			err = v.checkPut(put, v.Get(put.Key))
+			err = v.checkPut(put, v.Get(put.storedKey(v.revision+1)))
 		}
 		if err != nil {
 			return nil, err

@@ -50,7 +50,7 @@ func (r *Request) Validate() error {
 // validate is Validate, and also returns what the checks have cost.
 func (r *Request) validate() (steps int64, err error) {
 	isOp := r.Op != Op{}
-	if countTrue(isOp, r.Compact != nil, r.Grant != nil, r.Revoke != nil, r.Renew != nil, r.Refresh != nil, r.Configure != nil, r.Load != nil) != 1 {
+	if countTrue(isOp, r.Compact != nil, r.Grant != nil, r.Revoke != nil, r.Renew != nil, r.Configure != nil, r.Load != nil) != 1 {
 		return 0, ErrInvalid
 	}
 	switch {
@@ -60,8 +60,6 @@ func (r *Request) validate() (steps int64, err error) {
 		return 0, ErrLeaseTTLTooLarge
 	case r.Renew != nil && len(r.Renew.IDs) > MaxBatch:
 		return 0, ErrRequestTooLarge
-	case r.Refresh != nil:
-		return 0, r.Refresh.validate()
 	case r.Configure != nil:
 		return 0, r.Configure.validate()
 	case r.Load != nil:
@@ -77,18 +75,6 @@ func countTrue(conditions ...bool) (n int) {
 		}
 	}
 	return n
-}
-
-func (r *Refresh) validate() error {
-	switch {
-	case len(r.Key) == 0:
-		return ErrEmptyKey
-	case r.TTL <= 0:
-		return ErrInvalid
-	case r.TTL > MaxLeaseTTL:
-		return ErrLeaseTTLTooLarge
-	}
-	return nil
 }
 
 func (s *Settings) validate() error {

@@ -147,7 +147,7 @@ func (p *Put) storedKey(revision int64) []byte {
 }
 
 func (w *writer) deleteRange(del *Delete) (*DeleteResult, error) {
-	w.meter.spend(seekSteps+del.boundBytes()/keyBytesPerStep, 0)
+	w.meter.spendSeek(del.KeyRange)
 	from, to := w.state.liveSpan(del.KeyRange)
 	result := &DeleteResult{Deleted: int64(to - from)}
 	for kv := range w.state.live.between(from, to) {
