@@ -34,7 +34,7 @@ const (
 const (
 	keyOverhead = 112 // a KeyValue and its place in a tree, without the key and the value
 	leaseBytes  = 64
-	changeBytes = 32 // an element of View.changes, with a share of the tree
+	changeBytes = 32 // an element of View.changes
 )
 
 // These are the costs of requests, in the steps of the engine's budget.
@@ -43,6 +43,7 @@ const (
 	scanSteps   = 3  // to visit the next item
 	putSteps    = 160
 	deleteSteps = 80
+	detachSteps = 30  // to remove a deleted key from its lease
 	leaseSteps  = 120 // to grant, renew or remove a lease
 
 	bytesPerStep = 64 // that are copied or compared

@@ -55,7 +55,7 @@ func (m *meter) spendPut(key, value []byte) bool {
 func (m *meter) spendDelete(kv *KeyValue) bool {
 	steps := deleteSteps + int64(len(kv.Key))/keyBytesPerStep
 	if kv.Lease != 0 {
-		steps += seekSteps
+		steps += detachSteps
 	}
 	return m.spend(steps, keySize(kv.Key, nil)+changeBytes)
 }

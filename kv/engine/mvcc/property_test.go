@@ -53,6 +53,7 @@ func runAgainstModel(t *testing.T, seed uint64, steps int, outcomes map[error]in
 		}
 		if s.oneIn(8) {
 			checkSameState(t, s.replica.View(), v)
+			checkHistoryBytes(t, v)
 			s.replica = restore(t, v)
 		}
 		if s.oneIn(40) {
@@ -117,10 +118,18 @@ func (s *simulation) apply(req *Request) {
 	resp, err := m.apply(req)
 	s.outcomes[err]++
 	want := AppendResponse(nil, resp, err)
-	for _, store := range []*Store{s.store, s.replica} {
-		if got := run(store, nil); !bytes.Equal(got, want) {
+	var costs [2][]int64
+	for i, store := range []*Store{s.store, s.replica} {
+		got := run(store, func(steps, bytes int64) bool {
+			costs[i] = append(costs[i], steps, bytes)
+			return true
+		})
+		if !bytes.Equal(got, want) {
 			s.t.Fatalf("request %x:\n got %x\nwant %x", encoded, got, want)
 		}
+	}
+	if !slices.Equal(costs[0], costs[1]) {
+		s.t.Fatalf("request %x costs %d on the store and %d on the replica", encoded, costs[0], costs[1])
 	}
 	if got := AppendResponse(nil, &Response{Revision: m.revision, Result: readResult}, readErr); req.ReadOnly() && !bytes.Equal(got, want) {
 		s.t.Fatalf("Read %x:\n got %x\nwant %x", encoded, got, want)
@@ -214,5 +223,26 @@ func (s *simulation) checkHistory(v *View) {
 		if got := v.Previous(kv); !equalKeyValue(got, prev) {
 			s.t.Fatalf("Previous(%+v): got %+v, want %+v", kv, got, prev)
 		}
+	}
+}
+
+// checkHistoryBytes recomputes the size of the history, and checks that every anchor has its change.
+func checkHistoryBytes(t *testing.T, v *View) {
+	var size int64
+	anchors := 0
+	for i := range v.changes.len {
+		c := v.changes.at(i)
+		size += c.size()
+		if i >= v.released {
+			size += c.prev.size()
+		} else if c.prev != nil && c.prev.ModRevision < c.kv.ModRevision {
+			t.Fatalf("the released change %d still holds its previous state", i)
+		}
+		if c.kv.isAnchor() {
+			anchors++
+		}
+	}
+	if size != v.historyBytes || anchors != v.anchors.len {
+		t.Fatalf("the history has %d bytes and %d anchors, want %d and %d", v.historyBytes, v.anchors.len, size, anchors)
 	}
 }
