@@ -148,20 +148,26 @@ func (m *Manager) askForClearance(ctx context.Context, name string) bool {
 	s, ok := m.Server(name)
 	members := m.Others()
 	if !ok {
-		// Raft's configuration does not list the named node. That calls for a search only if an
-		// existing directory lists no members at all, and there are join addresses to search at.
-		mustDiscover := len(members) == 0 && !m.cfg.NewDirectory && len(m.cfg.Join) > 0
-		if !mustDiscover {
+		// Raft's configuration does not list the named node. It may have joined after an image of
+		// this directory was taken, and may be the only running node that knows what the image
+		// lacks. So it has to be found through the join addresses, if there are any.
+		if m.cfg.NewDirectory || len(m.cfg.Join) == 0 {
 			return true
 		}
 		ctx, cancel := context.WithTimeout(ctx, clearanceTimeout)
 		defer cancel()
-		members = m.discoverMembers(ctx)
-		if len(members) == 0 {
+		found := m.discoverMembers(ctx)
+		named := slices.IndexFunc(found, func(o raft.Server) bool { return string(o.ID) == name })
+		switch {
+		case len(members) > 0 && named < 0:
+			return true // a refusal could keep a majority from electing a leader
+		case len(found) == 0:
 			return false
+		case len(members) == 0:
+			members = found
 		}
 		// Wait for the named member if it was found, and otherwise for the first one.
-		s = members[max(0, slices.IndexFunc(members, func(o raft.Server) bool { return string(o.ID) == name }))]
+		s = found[max(0, named)]
 	}
 	todo := []raft.Server{s}
 	if !m.cfg.NewDirectory { // a new directory cannot be outdated, so the others need not be asked

@@ -90,6 +90,35 @@ func restoreImageWithoutMember(w *world) {
 	w.isolateOnly()
 }
 
+// The node that the image does not name asks for a vote, while the only member that the image names
+// is down. The candidate lacks writes too, but it knows that the image is outdated.
+func TestImageVotesForNoUnknownMember(t *testing.T) {
+	runImages(t, func(w *world) {
+		leader, restored, rejoined := w.awaitRoles()
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		w.trace("remove %s: %v", rejoined.name, w.process(leader).replica.Remove(ctx, rejoined.name))
+		for w.process(restored).replica.Status().Voters != 2 {
+			time.Sleep(time.Millisecond)
+		}
+		before := restored.disk.image()
+		w.awaitRoles()          // the removed node has joined again, with an empty disk
+		time.Sleep(time.Second) // it sees the progress of the node that will be restored
+		w.isolateOnly(rejoined)
+		for range 5 {
+			w.sendIncrement(restored)
+		}
+		w.locked(func() {
+			w.downUntil[leader], w.downUntil[restored] = time.Now().Add(3*time.Second), time.Now().Add(20*time.Millisecond)
+			leader.proc.cutPower("power cut")
+			restored.proc.cutPower("an old image of its disk is restored")
+			restored.disk.restore(before)
+		})
+		w.isolateOnly()
+		time.Sleep(3 * time.Second)
+	})
+}
+
 // A node with an old disk image has forgotten the current term. It must not confirm the leadership
 // of a former leader, whose reads would miss the latest writes.
 func TestImageConfirmsNoFormerLeader(t *testing.T) {
