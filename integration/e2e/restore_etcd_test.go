@@ -3,6 +3,8 @@
 package e2e
 
 import (
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,6 +36,26 @@ func etcdKeys(t *testing.T, addr, prefix string) string {
 	return keys
 }
 
+// sendV2 sends a request for a key to etcd's v2 API.
+func sendV2(t *testing.T, method, addr, keyAndQuery string) (status int, body string) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(testkit.Context(t), method, "http://"+addr+"/v2/keys"+keyAndQuery, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.StatusCode, string(text)
+}
+
 func expectOutput(t *testing.T, output string, wanted ...string) {
 	t.Helper()
 	for _, want := range wanted {
@@ -56,7 +78,7 @@ func expectRefusal(t *testing.T, want string, args ...string) {
 func TestRestoreFromEtcd(t *testing.T) {
 	t.Parallel()
 	lab, ctx, dir := procs.ForTest(t), testkit.Context(t), t.TempDir()
-	etcd, err := thirdparty.StartEtcd(ctx, lab, "etcd", 1)
+	etcd, err := thirdparty.StartEtcdProgram(ctx, lab, thirdparty.DebianEtcd, "etcd", 1, "--enable-v2")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,6 +155,14 @@ func TestRestoreFromEtcd(t *testing.T) {
 	expectOutput(t, warning, "no place for the etcd keyspace")
 	expectOutput(t, mustRun(t, "restore", dump, "--replace", join), "keeps its 2 etcd keys")
 	expectCopy(second.Etcd)
+
+	// Directories of the v2 API keep their TTL, even if they are empty.
+	if status, body := sendV2(t, http.MethodPut, old, "/session?dir=true&ttl=900"); status != http.StatusCreated {
+		t.Fatalf("status %d: %s", status, body)
+	}
+	mustRun(t, "restore", "etcd://"+old, "--merge", join)
+	_, directory := sendV2(t, http.MethodGet, second.Etcd, "/session")
+	expectOutput(t, directory, `"dir":true`, `"ttl":`)
 
 	etcdctl(t, old, "snapshot", "save", snapshot)
 	expectRefusal(t, "hint: copy from the running etcd: pingd restore etcd://", "restore", snapshot, join)

@@ -163,7 +163,7 @@ func TestCopyFromRealEtcd(t *testing.T) {
 	s = e.read(nil)
 	view = e.copy(s)
 	lease, _ := view.Lease(view.Get([]byte("/session/a")).Lease)
-	if s.V2Keys != 2 || len(s.V2Conflicts) != 1 || s.V2EmptyDirs != 1 || !lease.Private || lease.TTL > 500 {
+	if s.V2Keys != 2+5 /* directories and a timer */ || len(s.V2Conflicts) != 1 || !lease.Private || lease.TTL > 900 {
 		t.Errorf("with v2 keys: %+v, lease %+v", s.Summary, lease)
 	}
 	if string(view.Get([]byte("/both")).Value) != "v3" || string(view.Get([]byte("/app/servers/app1")).Value) != "h4:8000" {
@@ -183,7 +183,7 @@ func TestCopyFromRealEtcd(t *testing.T) {
 	s, err = Read(ctx, Source{Endpoints: []string{etcd2.Listener.Addr().String()}}, ignoreProgress)
 	e.check(s, err)
 	defer s.Close()
-	if view := e.copy(s); s.Keys != 4 || string(view.Get([]byte("/both")).Value) != "v2" {
+	if view := e.copy(s); s.Keys != 4+5 || string(view.Get([]byte("/both")).Value) != "v2" {
 		t.Errorf("from etcd 2: %+v", s.Summary)
 	}
 

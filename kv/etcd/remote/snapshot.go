@@ -31,9 +31,8 @@ type Summary struct {
 	Leases   int    // without those that stand for the TTL of a v2 key
 	LoggedIn bool   // the source has users, which are not copied
 
-	V2Keys      int64
+	V2Keys      int64    // including the keys that stand for directories
 	V2Conflicts []string // v2 keys that were left out because a v3 key has the same name
-	V2EmptyDirs int      // left out
 
 	Expired int64 // keys that were left out because their lease ended while they were read
 }
@@ -142,7 +141,7 @@ func (s *Snapshot) read(ctx context.Context, progress func(bytes int)) (err erro
 		if v2, err = s.v2.readV2(ctx, true /* recursive */); err != nil {
 			return err
 		}
-		s.v2Index, s.V2EmptyDirs = v2.index, v2.emptyDirs
+		s.v2Index = v2.index
 	}
 	if s.v3 == nil && s.v2Index == 0 {
 		return errors.New("the source serves neither the v2 nor the v3 API")

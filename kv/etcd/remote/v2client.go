@@ -114,9 +114,8 @@ type v2Key struct {
 
 // v2Store is the content of the v2 API.
 type v2Store struct {
-	index     int64   // increases with every change; 0 if the source does not serve the API
-	keys      []v2Key // sorted
-	emptyDirs int
+	index int64   // increases with every change; 0 if the source does not serve the API
+	keys  []v2Key // sorted
 }
 
 // readV2 reads the v2 keys. If recursive is false, only the index of the result is complete.
@@ -140,31 +139,43 @@ func (c *httpClient) readV2(ctx context.Context, recursive bool) (v2Store, error
 	if store.index, err = strconv.ParseInt(resp.Header.Get("X-Etcd-Index"), 10, 64); err != nil {
 		return store, errors.New("read the v2 keys: the response has no X-Etcd-Index")
 	}
-	store.addNodes(listing.Node.Nodes, 0 /* ttl */)
+	store.addNodes(listing.Node.Nodes)
 	slices.SortFunc(store.keys, func(a, b v2Key) int { return bytes.Compare(a.Key, b.Key) })
 	return store, nil
 }
 
-// addNodes adds the content of a directory. pingd has no directories, so a key inherits the TTL of
-// its directory if that ends first.
-func (s *v2Store) addNodes(nodes []v2Node, directoryTTL int64) {
+// These are the keys and the value with which package v2api represents a directory.
+const (
+	markerPrefix = "pingd:v2:dir:"
+	timerPrefix  = "pingd:v2:timer:"
+	hasTimer     = "ttl"
+)
+
+// addNodes adds the content of a directory, in the form in which package v2api stores it.
+func (s *v2Store) addNodes(nodes []v2Node) {
 	for _, n := range nodes {
-		ttl := directoryTTL
-		if own := max(n.TTL, 1); n.Expiration != "" && (ttl == 0 || own < ttl) {
-			ttl = own
+		var ttl int64
+		if n.Expiration != "" {
+			ttl = min(max(n.TTL, 1), mvcc.MaxLeaseTTL)
 		}
 		switch {
 		case !n.Dir:
-			kv := mvcc.KeyValue{Key: []byte(n.Key), Value: []byte(n.Value), CreateRevision: n.CreatedIndex, ModRevision: n.ModifiedIndex, Version: 1}
-			if n.ModifiedIndex > n.CreatedIndex {
-				kv.Version = 2 // v2 does not count the changes
-			}
-			s.keys = append(s.keys, v2Key{kv, ttl})
-			s.index = max(s.index, n.ModifiedIndex)
-		case len(n.Nodes) == 0:
-			s.emptyDirs++
+			s.addKey(n, n.Key, n.Value, ttl)
+		case ttl == 0:
+			s.addKey(n, markerPrefix+n.Key, "", 0 /* ttl */)
 		default:
-			s.addNodes(n.Nodes, ttl)
+			s.addKey(n, markerPrefix+n.Key, hasTimer, 0 /* ttl */)
+			s.addKey(n, timerPrefix+n.Key, "", ttl)
 		}
+		s.addNodes(n.Nodes)
 	}
+}
+
+func (s *v2Store) addKey(n v2Node, key, value string, ttl int64) {
+	kv := mvcc.KeyValue{Key: []byte(key), Value: []byte(value), CreateRevision: n.CreatedIndex, ModRevision: n.ModifiedIndex, Version: 1}
+	if n.ModifiedIndex > n.CreatedIndex {
+		kv.Version = 2 // v2 does not count the changes
+	}
+	s.keys = append(s.keys, v2Key{kv, ttl})
+	s.index = max(s.index, n.ModifiedIndex)
 }

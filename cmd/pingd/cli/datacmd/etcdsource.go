@@ -145,16 +145,13 @@ func describeEtcdSource(w io.Writer, address string, s remote.Summary) {
 	}
 	fmt.Fprintf(w, "\nit contains %s (%.1f MB) and %s\n", count(s.Keys, "key"), float64(s.Bytes)/1e6, count(int64(s.Leases), "lease"))
 	if s.V2Keys > 0 {
-		fmt.Fprintf(w, "keys of the v2 API among them: %d; etcd does not list v2 keys whose name begins with _, so any such keys are left out\n", s.V2Keys)
+		fmt.Fprintf(w, "keys and directories of the v2 API among them: %d; etcd does not list v2 keys whose name begins with _, so any such keys are left out\n", s.V2Keys)
 	}
 	if s.Version == "" {
 		fmt.Fprintln(w, "the address serves only gRPC, so any keys of the v2 API are left out")
 	}
 	if n := len(s.V2Conflicts); n > 0 {
 		fmt.Fprintf(w, "left out: %s with the name of a v3 key, such as %.200q\n", count(int64(n), "v2 key"), s.V2Conflicts[0])
-	}
-	if s.V2EmptyDirs > 0 {
-		fmt.Fprintf(w, "left out: empty directories of the v2 API: %d\n", s.V2EmptyDirs)
 	}
 	if s.Expired > 0 {
 		fmt.Fprintf(w, "left out: %s whose lease ended while the source was read\n", count(s.Expired, "key"))
