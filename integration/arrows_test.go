@@ -20,7 +20,7 @@ import (
 // arrows of the dependency graph. An entry covers a directory and all directories below it, except
 // the ones that have their own entry.
 var arrows = map[string][]string{
-	"cmd/pingd":               {"cmd/pingd", "proxy", "kv", "kv/acl", "kv/backup", "kv/engine", "kv/etcd", "kv/replica", "kv/client", "kv/resp", "kv/socket", "counter", "sentinel", "monitor", "monitor/clusterstatus"},
+	"cmd/pingd":               {"cmd/pingd", "proxy", "kv", "kv/acl", "kv/backup", "kv/engine", "kv/etcd", "kv/replica", "kv/client", "kv/resp", "kv/socket", "kv/spec", "counter", "sentinel", "monitor", "monitor/clusterstatus"},
 	"integration":             {"integration", "kv", "kv/client", "monitor"},
 	"proxy":                   {"proxy"},
 	"proxy/http1":             {},

@@ -66,3 +66,11 @@ func recordEtcd(r *series.Recorder, now *State) {
 	r.Put(float64(e.HistoryBytes), "etcd.history")
 	r.Put(e.QuotaShare(), "etcd.quota_share")
 }
+
+// describeEtcdQuota replaces the general statement that writes continue, which is not true of etcd
+// clients once the quota is used up.
+func (p *Problem) describeEtcdQuota() {
+	if p.ID != lostNodesID && p.Alerts[0].Rule == "etcd_quota" {
+		p.Works = "Puts and new leases of etcd clients fail when they exceed the quota; reads and deletes continue"
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"pingd/monitor/alert"
 	"pingd/monitor/series"
 )
 
@@ -26,5 +27,14 @@ func TestRecordEtcd(t *testing.T) {
 		if strings.HasPrefix(name, "etcd.") {
 			t.Errorf("%s is recorded while the API is off", name)
 		}
+	}
+}
+
+func TestEtcdQuotaProblem(t *testing.T) {
+	state := State{Time: t0, Leader: "s1", Stores: []Store{{Name: "s1", Alive: true, Voter: true}}}
+	alerts := []Alert{{Alert: alert.Alert{Rule: "etcd_quota", Severity: alert.Crit, Cluster: true}}}
+	problems := Problems(&state, alerts, VerdictOf(state, Responses{}))
+	if len(problems) != 1 || !strings.HasPrefix(problems[0].Works, "Puts and new leases") || !strings.Contains(problems[0].Do, "--etcd-quota") {
+		t.Errorf("problems: %+v", problems)
 	}
 }

@@ -89,6 +89,7 @@ func Problems(s *State, alerts []Alert, v Verdict) []Problem {
 	for i := range out {
 		out[i].describe(lost, service+rest)
 		out[i].describeRefusal(s)
+		out[i].describeEtcdQuota()
 	}
 	if p := v.findProblem(out); p != nil {
 		p.Headline, p.Rest = v.Headline, strings.TrimLeft(rest, ",; ")
