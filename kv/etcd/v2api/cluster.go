@@ -20,9 +20,9 @@ func (h *handler) serveCluster(w http.ResponseWriter, r *http.Request) {
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	var serve func(http.ResponseWriter)
 	switch {
-	// The status is not in the 500s, because clients would try the other nodes and drop the message.
+	// etcdctl shows the message only with these statuses. After a status in the 500s it tries other nodes.
 	case within(p, "/v2/members") && !reads:
-		writeMessage(w, http.StatusForbidden, membersRefusal)
+		writeMessage(w, http.StatusConflict, membersRefusal)
 		return
 	case within(p, "/v2/auth") && (p != "/v2/auth/enable" || !reads):
 		writeMessage(w, http.StatusForbidden, authRefusal)

@@ -30,7 +30,7 @@ func TestClusterPaths(t *testing.T) {
 			{leader, "GET /v2/stats/leader", 200, fmt.Sprintf(`"leader":%q`, leaderID)},
 			{leader, "GET /v2/auth/enable", 200, `{"enabled":false}`},
 			{leader, "PUT /v2/auth/users/alice", 403, "ACL SETUSER"},
-			{leader, "DELETE /v2/members/" + leaderID, 403, "pingd remove"},
+			{leader, "DELETE /v2/members/" + leaderID, 409, "pingd remove"},
 			{leader, "GET /v2/keysx", 404, "Not found"},
 		} {
 			response := tc.send(tc.request)

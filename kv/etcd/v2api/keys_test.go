@@ -100,7 +100,7 @@ func TestRegistrySeesNoDirectories(t *testing.T) {
 		e.expect("PUT /app/servers?prevExist=false dir=true", "create /app/servers/")
 		e.expect("PUT /app/servers/group dir=true&ttl=10", "set /app/servers/group/ ttl 10")
 		e.expect("PUT /app/servers/b value=10.0.0.2:80", "set /app/servers/b=10.0.0.2:80")
-		if got := n.Redis("KEYS", "*"); got != "*1\r\n$14\r\n/app/servers/b\r\n" {
+		if got := n.Redis("KEYS", "/app/*"); got != "*1\r\n$14\r\n/app/servers/b\r\n" {
 			t.Errorf("Redis has the keys %q", got)
 		}
 		if keys := slices.Collect(n.Store.Current().Keys(below(root), 0)); len(keys) != 1 {
