@@ -44,8 +44,8 @@ func (t tree) children(dir string) iter.Seq[entry] {
 // markedChildren iterates over the directories directly below prefix that have a marker.
 func (t tree) markedChildren(prefix string) iter.Seq[entry] {
 	return func(yield func(entry) bool) {
-		for name, kv := range t.names(markerPrefix + prefix) {
-			isMarker := len(kv.Key) == len(markerPrefix)+len(prefix)+len(name)
+		for name, kv := range t.names(MarkerPrefix + prefix) {
+			isMarker := len(kv.Key) == len(MarkerPrefix)+len(prefix)+len(name)
 			if isMarker && !yield(entry{path: prefix + name, dir: true, kv: kv}) {
 				return
 			}

@@ -23,7 +23,7 @@ func TestChildrenAreSortedByName(t *testing.T) {
 				name += string("aab-!_"[random.IntN(6)])
 			}
 			kind := random.IntN(3)
-			key := []string{"/d/" + name, "/d/" + name + "/x", markerPrefix + "/d/" + name}[kind]
+			key := []string{"/d/" + name, "/d/" + name + "/x", MarkerPrefix + "/d/" + name}[kind]
 			s.Mirror(0, []mvcc.Op{{Put: &mvcc.Put{Key: []byte(key)}}})
 			if !strings.HasPrefix(name, "_") {
 				want["/d/"+name+[]string{fileSuffix, dirSuffix, dirSuffix}[kind]] = true

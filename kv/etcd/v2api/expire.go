@@ -37,7 +37,7 @@ func followTimers(ctx context.Context, s *store.Store, hub *watch.Hub) {
 	}
 	stream := hub.NewStream()
 	defer stream.Close()
-	if stream.Add(0, watch.Options{Range: mvcc.Prefix([]byte(timerPrefix)), Start: start, NoPut: true}) != nil {
+	if stream.Add(0, watch.Options{Range: mvcc.Prefix([]byte(TimerPrefix)), Start: start, NoPut: true, Internal: true}) != nil {
 		return
 	}
 	for {
@@ -46,7 +46,7 @@ func followTimers(ctx context.Context, s *store.Store, hub *watch.Hub) {
 			return
 		}
 		for _, change := range batch.Events {
-			if expireIfOverdue(ctx, s, strings.TrimPrefix(string(change.KV.Key), timerPrefix)) != nil {
+			if expireIfOverdue(ctx, s, strings.TrimPrefix(string(change.KV.Key), TimerPrefix)) != nil {
 				return
 			}
 		}
@@ -56,11 +56,11 @@ func followTimers(ctx context.Context, s *store.Store, hub *watch.Hub) {
 // expireOverdue examines all directories, and returns the first revision that it has not seen.
 func expireOverdue(ctx context.Context, s *store.Store) (next int64, err error) {
 	view := s.Current()
-	for marker := range view.Keys(mvcc.Prefix([]byte(markerPrefix)), 0) {
-		if string(marker.Value) != hasTimer {
+	for marker := range view.Keys(mvcc.Prefix([]byte(MarkerPrefix)), 0) {
+		if string(marker.Value) != HasTimer {
 			continue
 		}
-		if err := expireIfOverdue(ctx, s, strings.TrimPrefix(string(marker.Key), markerPrefix)); err != nil {
+		if err := expireIfOverdue(ctx, s, strings.TrimPrefix(string(marker.Key), MarkerPrefix)); err != nil {
 			return 0, err
 		}
 	}
@@ -69,9 +69,9 @@ func expireOverdue(ctx context.Context, s *store.Store) (next int64, err error) 
 
 func expireIfOverdue(ctx context.Context, s *store.Store, dir string) error {
 	view := s.Current()
-	markerKey, timerKey := single(markerPrefix+dir), single(timerPrefix+dir)
+	markerKey, timerKey := single(MarkerPrefix+dir), single(TimerPrefix+dir)
 	marker := view.Get(markerKey.Key)
-	if marker == nil || string(marker.Value) != hasTimer || view.Get(timerKey.Key) != nil || !addressable(dir) {
+	if marker == nil || string(marker.Value) != HasTimer || view.Get(timerKey.Key) != nil || !addressable(dir) {
 		return nil
 	}
 	p := plan{cause: mvcc.Expired}

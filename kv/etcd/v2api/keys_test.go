@@ -156,7 +156,7 @@ func TestDirectoryThatExpiredWhileNoNodeServedTheAPI(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		n := storetest.Start(t, 1).Leader()
 		n.Put("/d/a", "1")
-		revision := n.Put(markerPrefix+"/d", hasTimer)
+		revision := n.Put(MarkerPrefix+"/d", HasTimer)
 		e := serve(t, n, access.Open())
 		e.wait(fmt.Sprintf("/d?wait=true&waitIndex=%d", revision+1))("expire /d/ was /d/")
 		e.expect("GET /d/a", "error 100 /d")
@@ -195,11 +195,10 @@ func TestWait(t *testing.T) {
 func TestAbandonedWaitEndsItsWatches(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		e, _ := serveOneNode(t)
-		const expiryWatches = 1
 		response := e.send("GET /a?wait=true")
-		testkit.Eventually(t, "the watches", func() bool { return e.hub.Count() == expiryWatches+len(watchedPrefixes) })
+		testkit.Eventually(t, "the watches", func() bool { return e.hub.Count() == 1 })
 		response.Body.Close()
-		testkit.Eventually(t, "the end of the watches", func() bool { return e.hub.Count() == expiryWatches })
+		testkit.Eventually(t, "the end of the watches", func() bool { return e.hub.Count() == 0 })
 	})
 }
 

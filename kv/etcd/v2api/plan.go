@@ -75,7 +75,7 @@ func (p *plan) requirePresent(r mvcc.KeyRange) {
 // requireDirectory makes the transaction depend on the path still being a directory.
 func (p *plan) requireDirectory() {
 	p.requireAbsent(single(p.req.path))
-	marker := single(markerPrefix + p.req.path)
+	marker := single(MarkerPrefix + p.req.path)
 	if p.previous.kv != nil {
 		p.requirePresent(marker)
 		return
@@ -87,7 +87,7 @@ func (p *plan) requireDirectory() {
 // requireEmpty makes the transaction depend on the path having no children.
 func (p *plan) requireEmpty() {
 	p.requireAbsent(below(p.req.path))
-	p.requireAbsent(below(markerPrefix + p.req.path))
+	p.requireAbsent(below(MarkerPrefix + p.req.path))
 }
 
 // requireMatchingFile checks the conditions prevValue and prevIndex, if there are any, and makes the
@@ -146,15 +146,15 @@ func (p *plan) putFile() {
 
 func (p *plan) putDirectory(dir string) {
 	p.dir = true
-	marker := mvcc.Put{Key: []byte(markerPrefix + dir), Cause: p.recordedCause(), PrevKV: true}
+	marker := mvcc.Put{Key: []byte(MarkerPrefix + dir), Cause: p.recordedCause(), PrevKV: true}
 	if p.req.ttl == 0 {
 		p.addPut(marker)
-		p.addDelete(single(timerPrefix+dir), false)
+		p.addDelete(single(TimerPrefix+dir), false)
 		return
 	}
-	marker.Value = []byte(hasTimer)
+	marker.Value = []byte(HasTimer)
 	p.addPut(marker)
-	p.addPut(mvcc.Put{Key: []byte(timerPrefix + dir), TTL: p.req.ttl})
+	p.addPut(mvcc.Put{Key: []byte(TimerPrefix + dir), TTL: p.req.ttl})
 }
 
 // createParents creates the missing markers of the directories above a path.
@@ -164,7 +164,7 @@ func (p *plan) createParents(child string) error {
 			return p.refuse(notADirectory, parent)
 		}
 		p.requireAbsent(single(parent))
-		marker := single(markerPrefix + parent)
+		marker := single(MarkerPrefix + parent)
 		if p.tree.Get(marker.Key) != nil {
 			p.requirePresent(marker)
 		} else {
@@ -184,7 +184,7 @@ func (p *plan) create() error {
 	if p.cause == mvcc.Created || p.req.dir {
 		p.requireAbsent(single(p.req.path))
 	}
-	p.requireAbsent(single(markerPrefix + p.req.path))
+	p.requireAbsent(single(MarkerPrefix + p.req.path))
 	p.requireEmpty()
 	if p.req.dir {
 		p.putDirectory(p.req.path)
@@ -238,13 +238,13 @@ func (p *plan) appendInOrder() error {
 		return p.createParents(prefix)
 	}
 	p.dir = true
-	marker := mvcc.Put{Key: []byte(markerPrefix + prefix), Sequential: true, Cause: p.cause}
+	marker := mvcc.Put{Key: []byte(MarkerPrefix + prefix), Sequential: true, Cause: p.cause}
 	if p.req.ttl == 0 {
 		p.addPut(marker)
 	} else {
-		marker.Value = []byte(hasTimer)
+		marker.Value = []byte(HasTimer)
 		p.addPut(marker)
-		p.addPut(mvcc.Put{Key: []byte(timerPrefix + prefix), Sequential: true, TTL: p.req.ttl})
+		p.addPut(mvcc.Put{Key: []byte(TimerPrefix + prefix), Sequential: true, TTL: p.req.ttl})
 	}
 	return p.createParents(prefix)
 }
@@ -264,7 +264,7 @@ func (p *plan) delete() error {
 	case req.compares() || !req.dir && !req.recursive:
 		return p.refuse(notAFile, req.path)
 	case !req.recursive:
-		if p.tree.first(below(req.path)) != nil || p.tree.first(below(markerPrefix+req.path)) != nil {
+		if p.tree.first(below(req.path)) != nil || p.tree.first(below(MarkerPrefix+req.path)) != nil {
 			return p.refuse(directoryNotEmpty, req.path)
 		}
 		p.requireEmpty()
@@ -277,11 +277,11 @@ func (p *plan) delete() error {
 // deleteDirectory removes a directory with everything in it.
 func (p *plan) deleteDirectory(dir string) {
 	p.dir = true
-	p.addDelete(single(markerPrefix+dir), true)
+	p.addDelete(single(MarkerPrefix+dir), true)
 	p.addDelete(below(dir), false)
-	p.addDelete(below(markerPrefix+dir), false)
-	p.addDelete(single(timerPrefix+dir), false)
-	p.addDelete(below(timerPrefix+dir), false)
+	p.addDelete(below(MarkerPrefix+dir), false)
+	p.addDelete(single(TimerPrefix+dir), false)
+	p.addDelete(below(TimerPrefix+dir), false)
 }
 
 // outcome returns the response to a write whose transaction has succeeded.

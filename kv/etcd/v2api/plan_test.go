@@ -24,7 +24,7 @@ func FuzzPlan(f *testing.F) {
 				continue
 			}
 			s := mvcc.New()
-			for _, key := range []string{"/file", "/implied/x", markerPrefix + "/marked", "/both", "/both/x"} {
+			for _, key := range []string{"/file", "/implied/x", MarkerPrefix + "/marked", "/both", "/both/x"} {
 				s.Mirror(0, []mvcc.Op{{Put: &mvcc.Put{Key: []byte(key), Value: []byte("v")}}})
 			}
 			view := s.View()

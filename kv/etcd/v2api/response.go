@@ -73,8 +73,8 @@ func (t tree) describe(e entry, now int64) *node {
 	if !e.dir {
 		n.ModifiedIndex = e.kv.ModRevision
 		n.Value = new(string(e.kv.Value))
-	} else if string(e.kv.Value) == hasTimer {
-		if timer := t.Get([]byte(timerPrefix + e.path)); timer != nil {
+	} else if string(e.kv.Value) == HasTimer {
+		if timer := t.Get([]byte(TimerPrefix + e.path)); timer != nil {
 			leaseID = timer.Lease
 		}
 	}

@@ -13,17 +13,17 @@ const root = "/"
 
 // These prefixes, followed by the path of a directory, name its marker and its timer.
 const (
-	markerPrefix = "pingd:v2:dir:"
-	timerPrefix  = "pingd:v2:timer:"
+	MarkerPrefix = "pingd:v2:dir:"
+	TimerPrefix  = "pingd:v2:timer:"
 )
 
-// hasTimer is the value of the marker of a directory with a TTL. Other markers are empty.
-const hasTimer = "ttl"
+// HasTimer is the value of the marker of a directory with a TTL. Other markers are empty.
+const HasTimer = "ttl"
 
 func single(key string) mvcc.KeyRange { return mvcc.KeyRange{Key: []byte(key)} }
 
-// below returns the range of the keys inside a directory. dir may begin with markerPrefix or
-// timerPrefix.
+// below returns the range of the keys inside a directory. dir may begin with MarkerPrefix or
+// TimerPrefix.
 func below(dir string) mvcc.KeyRange { return mvcc.Prefix([]byte(withSlash(dir))) }
 
 func withSlash(dir string) string { return strings.TrimSuffix(dir, "/") + "/" }
@@ -68,7 +68,7 @@ func (t tree) directory(p string) (entry, bool) {
 	if p == root {
 		return e, true
 	}
-	e.kv = t.Get([]byte(markerPrefix + p))
+	e.kv = t.Get([]byte(MarkerPrefix + p))
 	if e.kv != nil {
 		return e, true
 	}

@@ -70,7 +70,7 @@ func (h *handler) serveWait(ctx context.Context, w http.ResponseWriter, client a
 }
 
 // watchedPrefixes are the parts of the keyspace in which a wait has a watch: files and markers.
-var watchedPrefixes = [...]string{"", markerPrefix}
+var watchedPrefixes = [...]string{"", MarkerPrefix}
 
 // watchPath returns a stream that reports the changes of files and markers at a path. For a
 // recursive wait, it also reports some siblings, such as /a-b for /a.
@@ -81,8 +81,9 @@ func (h *handler) watchPath(req *keysRequest, from int64) (*watch.Stream, error)
 		if req.recursive {
 			r.End = below(prefix + req.path).End
 		}
-		err := stream.Add(int64(id), watch.Options{Range: r, Start: from, PrevKV: true, OneRevision: true})
-		if err != nil {
+		// A wait counts as one watch.
+		opts := watch.Options{Range: r, Start: from, PrevKV: true, OneRevision: true, Internal: prefix == MarkerPrefix}
+		if err := stream.Add(int64(id), opts); err != nil {
 			stream.Close()
 			return nil, err
 		}
@@ -118,7 +119,7 @@ func nextRevision(ctx context.Context, stream *watch.Stream) (earliest int64, ch
 // eventsOf translates the changes of one revision into the events that a wait reports.
 func (t tree) eventsOf(revision int64, changes []mvcc.Event, req *keysRequest, now int64) []event {
 	if subject := t.subjectOf(revision); subject != nil {
-		if dir, isMarker := strings.CutPrefix(string(subject.Key), markerPrefix); isMarker {
+		if dir, isMarker := strings.CutPrefix(string(subject.Key), MarkerPrefix); isMarker {
 			removesPath := subject.Deleted() && within(req.path, dir)
 			if subject.Cause == mvcc.Refreshed || !removesPath && !req.observes(dir) {
 				return nil

@@ -72,7 +72,7 @@ func (h *Hub) Run(ctx context.Context) error {
 	}
 }
 
-// Count returns the number of open watches.
+// Count returns the number of watches that clients have open.
 func (h *Hub) Count() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -66,12 +66,14 @@ func (s *Stream) Add(id int64, opts Options) error {
 		return ErrClosed
 	case s.watchers[id] != nil:
 		return ErrDuplicateID
-	case h.watches >= MaxWatches || h.keyBytes+w.keyBytes() > MaxKeyBytes:
+	case !w.Internal && (h.watches >= MaxWatches || h.keyBytes+w.keyBytes() > MaxKeyBytes):
 		return ErrTooManyWatches
 	}
 	s.watchers[id] = w
-	h.watches++
-	h.keyBytes += w.keyBytes()
+	if !w.Internal {
+		h.watches++
+		h.keyBytes += w.keyBytes()
+	}
 	if w.startsTooEarly() || w.Start <= h.revision {
 		h.markBehind(w)
 	} else {
@@ -123,8 +125,10 @@ func (s *Stream) remove(w *watcher) {
 	w.state = ended
 	w.dequeue()
 	h.index.remove(w)
-	h.watches--
-	h.keyBytes -= w.keyBytes()
+	if !w.Internal {
+		h.watches--
+		h.keyBytes -= w.keyBytes()
+	}
 	delete(s.watchers, w.id)
 	s.untrackProgress(w)
 }

@@ -13,6 +13,8 @@ type Options struct {
 	ProgressNotify  bool
 	// OneRevision limits each batch to one revision, for a caller that needs only the next change.
 	OneRevision bool
+	// Internal marks a watch that the node needs for itself. Hub.Count and the limits ignore it.
+	Internal bool
 }
 
 // accepts reports whether a change within the range passes the filters.
