@@ -28,6 +28,9 @@ func TestLikeEtcd(t *testing.T) {
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()
 	requests := testkit.Cases(1000, 10_000)
+	if testing.Short() {
+		requests = 200
+	}
 	want := converse(endpoint{t: t, url: "http://" + etcd.Endpoints[0], client: &http.Client{Transport: transport}}, requests)
 
 	testkit.Simulate(t, func(t *testing.T) {

@@ -48,7 +48,11 @@ type model struct {
 
 func TestAgainstModel(t *testing.T) {
 	seen := map[string]int{}
-	for seed := range uint64(testkit.Cases(25, 1000)) {
+	seeds := testkit.Cases(25, 1000)
+	if testing.Short() {
+		seeds = 4
+	}
+	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			k := newKeyspace(t)
 			m := &model{

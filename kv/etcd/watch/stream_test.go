@@ -194,6 +194,9 @@ func TestAddRefuses(t *testing.T) {
 func TestManyWatches(t *testing.T) {
 	const perRevision = 100
 	keys := testkit.Cases(25_000, 100_000)
+	if testing.Short() {
+		keys = 1000
+	}
 	k := newKeyspace(t)
 	hub := NewHub(k)
 	s := open(t, hub)
