@@ -93,8 +93,8 @@ func TestAuthentication(t *testing.T) {
 		checkText(t, s.request("POST", "/v3/kv/put", put, "Grpc-Metadata-Token", token), `200 {"header":{"revision":"5"}}`)
 
 		client := newClient(t, clientv3.Config{Username: "root", Password: "secret"}, s)
-		if events := (<-client.Watch(ctx, "a", clientv3.WithRev(5))).Events; len(events) != 1 {
-			t.Errorf("the Go client got the events %v", events)
+		if kvs := must(client.Get(ctx, "a"))(t).Kvs; len(kvs) != 1 {
+			t.Errorf("the Go client got the keys %v", kvs)
 		}
 	})
 }

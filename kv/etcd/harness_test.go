@@ -99,7 +99,8 @@ func (s *testServer) dial(options ...grpc.DialOption) *grpc.ClientConn {
 	return conn
 }
 
-// newClient returns etcd's Go client for the given servers.
+// newClient returns etcd's Go client for the given servers. Its Watch cannot be used, because it waits
+// for a global channel, which stops fake time.
 func newClient(t *testing.T, cfg clientv3.Config, servers ...*testServer) *clientv3.Client {
 	t.Helper()
 	for _, s := range servers {

@@ -149,13 +149,11 @@ func TestGoClientSurvivesRollingRestart(t *testing.T) {
 		client := newClient(t, clientv3.Config{}, slices.Collect(maps.Values(cluster.servers))...)
 		lease := must(client.Grant(ctx, 5))(t).ID
 		must(client.KeepAlive(ctx, lease))(t)
-		events := client.Watch(clientv3.WithRequireLeader(ctx), "k", clientv3.WithCreatedNotify())
-		<-events
 		for _, node := range cluster.Nodes {
 			node.Stop()
 			revision := cluster.leader().put("k", node.Name)
-			if r := <-events; len(r.Events) != 1 || r.Events[0].Kv.ModRevision != revision {
-				t.Fatalf("without %s: got %+v, want revision %d", node.Name, r, revision)
+			if r := must(client.Get(ctx, "k"))(t); r.Header.Revision != revision {
+				t.Fatalf("without %s: got %v, want revision %d", node.Name, r, revision)
 			}
 			node.Start()
 			cluster.AwaitReady()

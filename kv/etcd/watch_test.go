@@ -168,6 +168,19 @@ func TestWatchThatIsNotRead(t *testing.T) {
 	})
 }
 
+// A node that has restarted without a majority must not tell a patient client to give up its watches.
+func TestWatchOnNodeThatIsNotReady(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		cluster := startCluster(t, 3, nil)
+		for _, node := range cluster.Nodes {
+			node.Stop()
+		}
+		cluster.Nodes[0].Start()
+		s := cluster.servers[cluster.Nodes[0]]
+		checkStatus(t, errorOf(s.openWatches(t.Context(), s.dial()).Recv()), rpctypes.ErrGRPCTimeout)
+	})
+}
+
 func TestRequireLeader(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		cluster := startCluster(t, 3, nil)

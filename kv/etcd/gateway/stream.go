@@ -1,13 +1,12 @@
 package gateway
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"io"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,6 +14,10 @@ import (
 
 	"pingd/kv/etcd/v3api"
 )
+
+// maxBufferedBody is the length up to which the requests of a stream are read before the first
+// response. That is the usual case, and it leaves the connection usable for the next request.
+const maxBufferedBody = 64 << 10
 
 // stream presents an HTTP request as a gRPC stream. One goroutine may receive while another sends.
 type stream struct {
@@ -25,8 +28,7 @@ type stream struct {
 	controller *http.ResponseController
 	responded  bool
 
-	duplex   bool        // the client may send several requests
-	bodyRead atomic.Bool // the body has been read to its end
+	single bool // the method takes exactly one request
 
 	mu      sync.Mutex // held while the body is being read; protects the remaining fields
 	body    limitedReader
@@ -35,33 +37,43 @@ type stream struct {
 }
 
 func serveStream(ctx context.Context, w http.ResponseWriter, r *http.Request, method grpc.StreamDesc) {
-	s := &stream{ctx: ctx, writer: w, controller: http.NewResponseController(w), duplex: method.ClientStreams}
+	s := &stream{ctx: ctx, writer: w, controller: http.NewResponseController(w), single: !method.ClientStreams}
 	s.body.source = r.Body
 	s.decoder = json.NewDecoder(&s.body)
-	if s.duplex {
-		// These fail only if the connection is closed, which the first read reports too.
-		_ = s.controller.EnableFullDuplex()
-		_ = s.controller.SetReadDeadline(time.Time{})
-	}
-
-	err := method.Handler(nil, s)
-	if err != nil {
-		failure := status.Convert(err)
-		if !s.responded {
-			w.Header().Set("Connection", "close")
-			w.WriteHeader(httpStatus(failure.Code()))
+	switch {
+	case s.single:
+	case r.ContentLength >= 0 && r.ContentLength <= maxBufferedBody:
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			s.fail(requestError(err))
+			return
 		}
-		writeStreamError(w, failure)
+		s.body.source = bytes.NewReader(body)
+	default:
+		// The client may send further requests at any time. The connection cannot be reused, because
+		// the stream can end in the middle of the body.
+		w.Header().Set("Connection", "close")
+		_ = s.controller.EnableFullDuplex()
+		_ = s.controller.SetReadDeadline(time.Time{}) // if the connection is closed, the first read fails too
+		defer s.stopReceiving()
 	}
-	s.stopReceiving()
+	if err := method.Handler(nil, s); err != nil {
+		s.fail(err)
+	}
+}
+
+func (s *stream) fail(err error) {
+	failure := status.Convert(err)
+	if !s.responded {
+		s.writer.WriteHeader(httpStatus(failure.Code()))
+	}
+	writeStreamError(s.writer, failure)
 }
 
 // stopReceiving ends a RecvMsg that is still waiting, because the body must not be read after the
 // handler has returned.
 func (s *stream) stopReceiving() {
-	if s.duplex && !s.bodyRead.Load() {
-		_ = s.controller.SetReadDeadline(time.Unix(1, 0))
-	}
+	_ = s.controller.SetReadDeadline(time.Unix(1, 0))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
@@ -72,7 +84,7 @@ func (s *stream) Context() context.Context { return s.ctx }
 
 // RecvMsg decodes the next request of the body.
 func (s *stream) RecvMsg(request any) error {
-	if !s.duplex {
+	if s.single {
 		return readSingleRequest(s.ctx, s.body.source, request)
 	}
 	s.mu.Lock()
@@ -81,11 +93,7 @@ func (s *stream) RecvMsg(request any) error {
 		return context.Canceled
 	}
 	s.body.remaining = requestLimit(s.ctx)
-	err := decodeNext(s.decoder, request)
-	if errors.Is(err, io.EOF) {
-		s.bodyRead.Store(true)
-	}
-	return err
+	return decodeNext(s.decoder, request)
 }
 
 // SendMsg sends a *v3api.Response as one line.

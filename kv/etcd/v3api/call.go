@@ -121,7 +121,8 @@ func (a *API) finish(c *call, m *method, err *error) {
 }
 
 // endWithServer is for calls that may last indefinitely. It makes the context of the call end when
-// the server stops, and when the node loses a leader that the client requires.
+// the server stops, and when the node loses a leader that the client requires. It must be called
+// before the call is used as a context by another goroutine.
 func (a *API) endWithServer(c *call) {
 	ctx, cancel := context.WithCancelCause(c.Context)
 	unregister := context.AfterFunc(a.stopped, func() { cancel(rpctypes.ErrGRPCStopped) })

@@ -23,8 +23,8 @@ const (
 	// defaultLockTTL is the TTL, in seconds, of the lease for a request that names none.
 	defaultLockTTL = 60
 
-	// leaveTimeout limits the removal of a key whose call has failed. Its lease removes it otherwise.
-	leaveTimeout = 5 * time.Second
+	// detachedTimeout limits a write that continues after its call has ended.
+	detachedTimeout = 7 * time.Second
 )
 
 var errSessionExpired = status.Error(codes.Unknown, "mutex: session is expired")
@@ -62,6 +62,7 @@ func deleteIfCreatedAt(key []byte, revision int64) *mvcc.Request {
 // acquire adds a key to a queue, and waits until it is the first. It returns the key, and a revision
 // at which the key was the first.
 func (a *API) acquire(c *call, name []byte, lease int64, value []byte) (_ *mvcc.KeyValue, revision int64, err error) {
+	a.endWithServer(c)
 	queue := queueKeys(name)
 	if !c.client.MayRead(queue) {
 		return nil, 0, access.ErrPermissionDenied
@@ -78,15 +79,19 @@ func (a *API) acquire(c *call, name []byte, lease int64, value []byte) (_ *mvcc.
 		return nil, 0, err
 	}
 
-	a.endWithServer(c)
 	revision, err = a.awaitTurn(c, queue, own)
 	if err != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(c), leaveTimeout)
-		defer cancel()
-		_, _ = a.store.Write(ctx, deleteIfCreatedAt(own.Key, own.CreateRevision))
+		_, _ = a.writeDetached(c, deleteIfCreatedAt(own.Key, own.CreateRevision)) // or its lease removes the key
 		return nil, 0, err
 	}
 	return own, revision, nil
+}
+
+// writeDetached commits a request even if ctx is done.
+func (a *API) writeDetached(ctx context.Context, request *mvcc.Request) (*mvcc.Response, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), detachedTimeout)
+	defer cancel()
+	return a.store.Write(ctx, request)
 }
 
 // enqueue sets a key unless it already has the value, and returns its state. An existing key keeps
@@ -103,7 +108,7 @@ func (a *API) enqueue(c *call, put *mvcc.Put) (*mvcc.KeyValue, error) {
 	if err := a.admit(c, request); err != nil {
 		return nil, err
 	}
-	response, err := a.store.Write(context.WithoutCancel(c), request)
+	response, err := a.writeDetached(c, request)
 	if err != nil {
 		return nil, err
 	}

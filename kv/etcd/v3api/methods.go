@@ -208,10 +208,10 @@ func (a *API) streamHandler(m *method) grpc.StreamHandler {
 	return func(_ any, stream grpc.ServerStream) (err error) {
 		c := &call{Context: stream.Context(), stream: stream}
 		defer a.finish(c, m, &err)
+		a.endWithServer(c)
 		if err := a.begin(c, m); err != nil {
 			return err
 		}
-		a.endWithServer(c)
 		return m.stream(c)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"pingd/kv/engine/mvcc"
 	"pingd/kv/etcd/access"
 	"pingd/kv/etcd/inflight"
+	"pingd/kv/etcd/store"
 	"pingd/kv/etcd/watch"
 )
 
@@ -42,11 +43,21 @@ type sessionWatch struct {
 }
 
 func (a *API) serveWatches(c *call) error {
-	if err := a.store.Ready(c); err != nil {
-		return err
-	}
 	s := &watchSession{api: a, call: c, stream: a.hub.NewStream(), watches: map[int64]sessionWatch{}}
 	defer s.stream.Close()
+	err := s.run()
+	if errors.Is(err, store.ErrNoLeader) && !c.requiresLeader() {
+		// Clients give up their watches after "no leader", but resume them after a timeout.
+		return rpctypes.ErrGRPCTimeout
+	}
+	return err
+}
+
+func (s *watchSession) run() error {
+	c := s.call
+	if err := s.api.store.Ready(c); err != nil {
+		return err
+	}
 	incoming := receive[pb.WatchRequest](c, 1)
 	requests := incoming.requests
 	for {
