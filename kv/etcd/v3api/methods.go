@@ -42,7 +42,7 @@ const (
 	useRemove    = "use pingd remove NAME; pingd members lists the names"
 	useRestart   = "restart the node with its new address, or use pingd replace OLD NEW"
 	usePromotion = "a new node becomes a voter by itself once it has caught up; see pingd members"
-	useSecret    = "authentication is on if the store has a secret (--secret-file) or users (pingd redis-cli ACL SETUSER)"
+	useSecret    = "authentication is on exactly if the store has a secret (--secret-file)"
 	useSetUser   = "use pingd redis-cli ACL SETUSER NAME on '>PASSWORD' '~PREFIX*' +@all"
 	useGetUser   = "use pingd redis-cli ACL GETUSER NAME"
 	useListUsers = "use pingd redis-cli ACL LIST"
