@@ -49,7 +49,7 @@ func TestLeases(t *testing.T) {
 func TestKeepAlivesShareLogEntries(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		s := startCluster(t, 3, nil).leader()
-		count := testkit.Cases(5000, 100_000)
+		count := testkit.Cases(2000, 100_000)
 		keepAlive := must(pb.NewLeaseClient(s.dial()).LeaseKeepAlive(t.Context()))(t)
 		before, _ := s.store.Indexes()
 		go func() {

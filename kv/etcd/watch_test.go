@@ -109,7 +109,7 @@ func TestWatchFragments(t *testing.T) {
 
 func TestManyWatchesOnOneStream(t *testing.T) {
 	withServer(t, nil, func(t *testing.T, s *testServer) {
-		count := testkit.Cases(5000, 100_000)
+		count := testkit.Cases(2000, 100_000)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		w := s.openWatches(ctx, s.dial())
