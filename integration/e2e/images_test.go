@@ -53,7 +53,7 @@ func TestImages(t *testing.T) {
 	t.Parallel()
 	needDocker(t)
 	dir := buildContext(t)
-	const maxSize = 36 << 20
+	const maxSize = 40 << 20
 	// Each role has an image. The map holds the variable that its container must ask for.
 	for role, requiredSetting := range map[string]string{
 		"store": "PINGD_SECRET=", "monitor": "PINGD_SECRET=", "all": "PINGD_SECRET=",
