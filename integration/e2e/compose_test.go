@@ -104,6 +104,7 @@ func TestComposeStack(t *testing.T) {
 	}
 	awaitBothProxies()
 	stack.awaitHealthy(t, 3 /* stores */)
+	t.Run("etcd", func(t *testing.T) { checkEtcdClientInNetwork(t, stack) })
 	load := startComposeLoad(t, url, 20)
 
 	leader := stack.leader(t)
@@ -130,6 +131,30 @@ func TestComposeStack(t *testing.T) {
 		awaitBothProxies()
 	})
 	load.check()
+}
+
+// checkEtcdClientInNetwork runs the host's etcdctl in another container of the stack's network. It
+// uses the v2 API, as confd does, and shares the registry with pingd's own processes.
+func checkEtcdClientInNetwork(t *testing.T, stack *compose) {
+	program := testkit.Need(t, "/usr/bin/etcdctl", "etcd-client")
+	run := func(args ...string) string {
+		container := []string{"run", "--rm", "--no-healthcheck", "--network=" + stack.project + "_default", "--env=ETCDCTL_API=2", "--entrypoint=" + program}
+		// The image has only pingd, so the program and its libraries come from the host.
+		for _, dir := range []string{"/usr", "/lib", "/lib64"} {
+			if _, err := os.Stat(dir); err == nil {
+				container = append(container, "--volume="+dir+":"+dir+":ro")
+			}
+		}
+		return docker(t, slices.Concat(container, []string{"pingd-counter:" + imageTag(), "--endpoints=http://etcd:2379", "--timeout=1m", "--total-timeout=1m"}, args)...)
+	}
+	// This is a second name for the counters, so it serves visits like the other backends.
+	run("set", "/app/servers/app1", "counter:8000")
+	store := stack.container(t, "store")
+	expectOutput(t, docker(t, "exec", store, "/pingd", "redis-cli", "GET", "/app/servers/app1"), "counter:8000")
+	if keys := strings.Fields(run("ls", "/app/servers")); len(keys) < 2 {
+		t.Errorf("etcdctl lists %v, without the registrations of the counters", keys)
+	}
+	docker(t, "exec", store, "/pingd", "redis-cli", "DEL", "/app/servers/app1")
 }
 
 // awaitServed waits for a successful response. Each attempt has a short timeout, because a
