@@ -111,7 +111,7 @@ func TestEtcdPortFollowsTheConfiguration(t *testing.T) {
 					t.Fatal(message)
 				}
 			}
-			if status := n.Status().(Status).Etcd; (status != nil) != on || (on && status.Keys != 1) {
+			if status := n.Status().(Status).Etcd; (status != nil) != on || (on && (status.Keys != 1 || status.Watches != 0)) {
 				t.Errorf("on is %v, and the status %+v", on, status)
 			}
 			if err := stop(); err != nil {

@@ -61,7 +61,7 @@ func New(cfg Config) *Authority {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	a := &Authority{cfg: cfg}
+	a := &Authority{cfg: cfg, keys: tokenKeys{iterations: keyIterations}}
 	for _, secret := range slices.Concat(cfg.Passwords.Full, cfg.Passwords.Apps) {
 		a.secretHashes = append(a.secretHashes, acl.HashPassword([]byte(secret)))
 	}

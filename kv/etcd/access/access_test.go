@@ -52,7 +52,9 @@ func newAuthority(t *testing.T, passwords session.Passwords, lines ...string) (*
 	for _, line := range lines {
 		users.setUser(t, line)
 	}
-	return New(Config{Passwords: passwords, Users: users}), users
+	a := New(Config{Passwords: passwords, Users: users})
+	a.keys.iterations = 1
+	return a, users
 }
 
 func login(t *testing.T, a *Authority, user, password string) Credentials {
@@ -130,7 +132,8 @@ func TestTokenEndsWithItsPassword(t *testing.T) {
 }
 
 func TestTokenDuringRotationOfTheSecret(t *testing.T) {
-	credentials := login(t, New(Config{Passwords: session.Passwords{Full: []string{"old"}}}), "root", "old")
+	before, _ := newAuthority(t, session.Passwords{Full: []string{"old"}})
+	credentials := login(t, before, "root", "old")
 	for _, c := range []struct {
 		passwords session.Passwords
 		want      role
@@ -139,7 +142,8 @@ func TestTokenDuringRotationOfTheSecret(t *testing.T) {
 		{session.Passwords{Full: []string{"new"}, Apps: []string{"old"}}, application},
 		{session.Passwords{Full: []string{"new"}}, nobody},
 	} {
-		if client, err := New(Config{Passwords: c.passwords}).Identify(t.Context(), credentials); client.role != c.want {
+		a, _ := newAuthority(t, c.passwords)
+		if client, err := a.Identify(t.Context(), credentials); client.role != c.want {
 			t.Errorf("%+v: role %d, %v", c.passwords, client.role, err)
 		}
 	}
@@ -175,6 +179,7 @@ func TestTokenFormatIsStable(t *testing.T) {
 
 func FuzzToken(f *testing.F) {
 	a := New(Config{Passwords: secrets})
+	a.keys.iterations = 1
 	f.Add("cm9vdA." + strings.Repeat("A", 123))
 	f.Add(".")
 	f.Fuzz(func(t *testing.T, token string) {

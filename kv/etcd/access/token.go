@@ -62,8 +62,10 @@ func unsealPassword(key cipher.AEAD, sealed []byte) (password string, ok bool) {
 }
 
 // tokenKeys caches the keys of tokens. Keys are derived only for the passwords of existing users,
-// so clients cannot make the node repeat that work. The zero value is an empty cache.
+// so clients cannot make the node repeat that work.
 type tokenKeys struct {
+	iterations int // keyIterations, except in tests
+
 	mu   sync.Mutex
 	keys map[keySource]func() cipher.AEAD // each function derives its key once, without holding mu
 }
@@ -84,7 +86,7 @@ func (k *tokenKeys) get(user, passwordHash string) cipher.AEAD {
 		if k.keys == nil || len(k.keys) >= maxCachedKeys {
 			k.keys = map[keySource]func() cipher.AEAD{}
 		}
-		derive = sync.OnceValue(source.deriveKey)
+		derive = sync.OnceValue(func() cipher.AEAD { return source.deriveKey(k.iterations) })
 		k.keys[source] = derive
 	}
 	k.mu.Unlock()
@@ -92,9 +94,9 @@ func (k *tokenKeys) get(user, passwordHash string) cipher.AEAD {
 }
 
 // deriveKey panics on an error, because only invalid constants can cause one.
-func (s keySource) deriveKey() cipher.AEAD {
+func (s keySource) deriveKey(iterations int) cipher.AEAD {
 	const keySize = 32
-	key, err := pbkdf2.Key(sha256.New, s.passwordHash, []byte(keySalt+s.user), keyIterations, keySize)
+	key, err := pbkdf2.Key(sha256.New, s.passwordHash, []byte(keySalt+s.user), iterations, keySize)
 	if err != nil {
 		panic(err)
 	}
