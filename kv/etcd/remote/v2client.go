@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"pingd/kv/engine/mvcc"
+	"pingd/kv/etcd/v2api"
 )
 
 const (
@@ -144,13 +145,6 @@ func (c *httpClient) readV2(ctx context.Context, recursive bool) (v2Store, error
 	return store, nil
 }
 
-// These are the keys and the value with which package v2api represents a directory.
-const (
-	markerPrefix = "pingd:v2:dir:"
-	timerPrefix  = "pingd:v2:timer:"
-	hasTimer     = "ttl"
-)
-
 // addNodes adds the content of a directory, in the form in which package v2api stores it.
 func (s *v2Store) addNodes(nodes []v2Node) {
 	for _, n := range nodes {
@@ -162,10 +156,10 @@ func (s *v2Store) addNodes(nodes []v2Node) {
 		case !n.Dir:
 			s.addKey(n, n.Key, n.Value, ttl)
 		case ttl == 0:
-			s.addKey(n, markerPrefix+n.Key, "", 0 /* ttl */)
+			s.addKey(n, v2api.MarkerPrefix+n.Key, "", 0 /* ttl */)
 		default:
-			s.addKey(n, markerPrefix+n.Key, hasTimer, 0 /* ttl */)
-			s.addKey(n, timerPrefix+n.Key, "", ttl)
+			s.addKey(n, v2api.MarkerPrefix+n.Key, v2api.HasTimer, 0 /* ttl */)
+			s.addKey(n, v2api.TimerPrefix+n.Key, "", ttl)
 		}
 		s.addNodes(n.Nodes)
 	}
