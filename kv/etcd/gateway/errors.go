@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"encoding/json"
 	"net/http"
 
@@ -44,11 +45,12 @@ func writeError(w http.ResponseWriter, s *status.Status) {
 
 func writeErrorWithStatus(w http.ResponseWriter, httpCode int, s *status.Status) {
 	w.WriteHeader(httpCode)
-	writeJSON(w, struct {
+	line := encodeLine(struct {
 		Error   string     `json:"error"`
 		Code    codes.Code `json:"code"`
 		Message string     `json:"message"`
 	}{s.Message(), s.Code(), s.Message()})
+	_, _ = w.Write(bytes.TrimSuffix(line, []byte("\n"))) // the client may be gone
 }
 
 // writeStreamError writes the last line of a stream that has failed.
@@ -61,11 +63,14 @@ func writeStreamError(w http.ResponseWriter, s *status.Status) {
 		HTTPStatus string     `json:"http_status"`
 	}
 	httpCode := httpStatus(s.Code())
-	writeJSON(w, map[string]streamError{"error": {s.Code(), httpCode, s.Code(), s.Message(), http.StatusText(httpCode)}})
+	line := encodeLine(map[string]streamError{"error": {s.Code(), httpCode, s.Code(), s.Message(), http.StatusText(httpCode)}})
+	_, _ = w.Write(line)
 }
 
-func writeJSON(w http.ResponseWriter, value any) {
-	encoder := json.NewEncoder(w)
+func encodeLine(value any) []byte {
+	var line bytes.Buffer
+	encoder := json.NewEncoder(&line)
 	encoder.SetEscapeHTML(false) // the advice in refusals must be readable in a terminal
-	_ = encoder.Encode(value)    // the client may be gone
+	_ = encoder.Encode(value)    // strings and numbers can always be encoded
+	return line.Bytes()
 }
