@@ -14,6 +14,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"pingd/integration/testkit"
 	"pingd/integration/testkit/procs"
@@ -143,17 +145,24 @@ var largeValues = testkit.Cases(64, 800)
 
 // testUnreadWatches writes to keys that 100 clients watch without reading. A queue for each would
 // need 100 times the size of the values. When a client reads again, it gets events without a gap,
-// until it has all or learns that the rest was compacted.
+// until it has all or learns that the rest was compacted. The node may have disconnected it, to free
+// memory for others; the client then resumes its watch.
 func (o overload) testUnreadWatches(t *testing.T) {
+	ctx := testkit.Context(t)
+	watchFrom := func(revision int64) pb.Watch_WatchClient {
+		stream, err := pb.NewWatchClient(o.dialSlowReader(t)).Watch(ctx)
+		must(t, err)
+		must(t, stream.Send(createWatch(&pb.WatchCreateRequest{Key: []byte("/large/"), RangeEnd: []byte("/large0"), StartRevision: revision})))
+		_, err = stream.Recv()
+		must(t, err)
+		return stream
+	}
+	before, err := o.client.Get(testkit.Context(t), "any key")
+	must(t, err)
+	first := before.Header.Revision + 1
 	var stream pb.Watch_WatchClient
-	var created *pb.WatchResponse
 	for range 100 {
-		var err error
-		stream, err = pb.NewWatchClient(o.dialSlowReader(t)).Watch(testkit.Context(t))
-		must(t, err)
-		must(t, stream.Send(createWatch(&pb.WatchCreateRequest{Key: []byte("/large/"), RangeEnd: []byte("/large0")})))
-		created, err = stream.Recv()
-		must(t, err)
+		stream = watchFrom(first)
 	}
 	value := strings.Repeat("x", mebibyte/4)
 	for i := range largeValues {
@@ -162,8 +171,12 @@ func (o overload) testUnreadWatches(t *testing.T) {
 	}
 	o.expectUnaffected(t, 500)
 
-	for next := created.Header.Revision + 1; next <= created.Header.Revision+int64(largeValues); {
+	for next := first; next < first+int64(largeValues); {
 		response, err := stream.Recv()
+		if status.Code(err) == codes.Unavailable {
+			stream = watchFrom(next)
+			continue
+		}
 		must(t, err)
 		if response.Canceled && response.CompactRevision > next {
 			return
