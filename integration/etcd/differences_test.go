@@ -134,7 +134,9 @@ func operationsIn[T proto.Message](request proto.Message) (found []T) {
 	}
 	txn, _ := request.(*pb.TxnRequest)
 	for _, op := range slices.Concat(txn.GetSuccess(), txn.GetFailure()) {
-		found = slices.Concat(found, operationsIn[T](op.GetRequestRange()), operationsIn[T](op.GetRequestPut()), operationsIn[T](op.GetRequestTxn()))
+		for _, nested := range []proto.Message{op.GetRequestRange(), op.GetRequestPut(), op.GetRequestDeleteRange(), op.GetRequestTxn()} {
+			found = append(found, operationsIn[T](nested)...)
+		}
 	}
 	return found
 }

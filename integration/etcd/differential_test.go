@@ -63,7 +63,7 @@ type comparison struct {
 func compareServers(t *testing.T, reference, tested *endpoint, tolerated []difference) {
 	c := &comparison{
 		t: t, servers: [2]*endpoint{reference, tested}, differences: tolerated,
-		random: &generator{Rand: rand.New(rand.NewPCG(*requestSeed, 0)), revision: 1},
+		random: &generator{Rand: rand.New(rand.NewPCG(*requestSeed, 0)), revision: 1, mixedRevisions: map[int64]bool{}},
 	}
 	for c.requests < *requestCount {
 		for range requestsBetweenRounds {
@@ -114,16 +114,16 @@ func (c *comparison) compareCall(request proto.Message) {
 	}
 	revision := headerRevision(responses[0])
 	diverged := revision != headerRevision(responses[1]) && revision > c.random.revision
-	if responses[0]["code"] != nil {
-		c.refused++
-	} else if compaction, ok := request.(*pb.CompactionRequest); ok {
-		c.random.compacted = compaction.Revision
-	}
+	refused := responses[0]["code"] != nil
 	c.compareResponses(request, via, responses)
 	if diverged {
 		c.t.Fatal("the servers no longer have the same data")
 	}
-	c.random.revision = max(c.random.revision, revision)
+	if refused {
+		c.refused++
+	} else {
+		c.random.observe(request, revision)
+	}
 }
 
 func (c *comparison) compareResponses(request proto.Message, via transport, responses [2]object) {

@@ -25,6 +25,9 @@ type generator struct {
 	// A transaction contains either deletions or puts that keep a part of the key. If it deletes a
 	// key and then keeps its value, in a way that etcd's check for duplicates misses, etcd panics.
 	txnDeletes bool
+	// The same gap lets a transaction delete a key and put it again. etcd 3.7.4 crashes when it reads
+	// that key after a compaction at exactly that revision, so these revisions are not compacted.
+	mixedRevisions map[int64]bool
 }
 
 func oneOf[T any](g *generator, choices ...T) T { return choices[g.IntN(len(choices))] }
@@ -84,6 +87,17 @@ func (g *generator) someRevision() int64 {
 	}
 }
 
+// observe records the revision of the response to a request that has succeeded.
+func (g *generator) observe(request proto.Message, revision int64) {
+	if compaction, ok := request.(*pb.CompactionRequest); ok {
+		g.compacted = compaction.Revision
+	}
+	if revision > g.revision {
+		g.revision = revision
+		g.mixedRevisions[revision] = len(operationsIn[*pb.DeleteRangeRequest](request)) > 0 && len(operationsIn[*pb.PutRequest](request)) > 0
+	}
+}
+
 // request returns any request that has a single response.
 func (g *generator) request() proto.Message {
 	switch n := g.IntN(100); {
@@ -92,9 +106,13 @@ func (g *generator) request() proto.Message {
 	case n < 85:
 		return g.write()
 	case n < 86:
+		revision := g.someRevision()
+		for g.mixedRevisions[revision] {
+			revision--
+		}
 		// Physical makes etcd finish the compaction before it responds. Otherwise the next
 		// responses would depend on its progress.
-		return &pb.CompactionRequest{Revision: g.someRevision(), Physical: true}
+		return &pb.CompactionRequest{Revision: revision, Physical: true}
 	case n < 91:
 		// No lease expires during a test.
 		return &pb.LeaseGrantRequest{ID: g.lease(), TTL: oneOf[int64](g, 36_000, 100_000, 9_000_000_000, 9_000_000_001)}
