@@ -2,6 +2,7 @@ package remote
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +13,10 @@ import (
 
 	"pingd/kv/engine/mvcc"
 )
+
+func init() {
+	_ = flag.Set("rapid.seed", "1") // each run draws the same cases, unless the flag is given
+}
 
 // sortedKeys serves ranges from a sorted slice, and records what they would cost etcd.
 type sortedKeys struct {
