@@ -63,7 +63,7 @@ var libraryUsers = map[string][]string{
 	"go.etcd.io/etcd/client":     {"integration"},                      // it would add its logging library to the binary
 	"go.etcd.io/etcd/server":     {"kv/etcd/gateway", "kv/etcd/v3api"}, // only the generated messages of locks and elections
 	"google.golang.org/grpc":     {"kv/etcd", "integration"},
-	"math/rand":                  {"proxy", "kv/backoff", "kv/replica", "kv/client", "kv/server", "counter", "monitor", "sentinel", "cmd/pingd", "integration"},
+	"math/rand":                  {"proxy", "kv/backoff", "kv/replica", "kv/client", "kv/etcd/watch", "kv/server", "counter", "monitor", "sentinel", "cmd/pingd", "integration"},
 }
 
 // vagueNames are package names that do not say what a package does.

@@ -264,53 +264,55 @@ func TestRestartedNodeDoesNotGoBack(t *testing.T) {
 	})
 }
 
+const outageTTL = 3 * time.Second
+
 func TestLeaseSurvivesOutageAndThenExpires(t *testing.T) {
-	const ttl = 3 * time.Second
-	for name, outage := range map[string]func(*storetest.Cluster){
-		"failover": func(c *storetest.Cluster) {
-			time.Sleep(ttl - 100*time.Millisecond)
-			c.Leader().Isolate()
-		},
-		"loss of the majority": func(c *storetest.Cluster) {
-			c.Nodes[0].Isolate()
-			c.Nodes[1].Isolate()
-			time.Sleep(2 * ttl)
-			c.Nodes[0].Heal()
-			c.Nodes[1].Heal()
-		},
-		"restart of all nodes from snapshots": func(c *storetest.Cluster) {
-			for _, n := range c.Nodes {
-				n.Replica.ShortenLog()
+	testOutage(t, "failover", func(c *storetest.Cluster) {
+		time.Sleep(outageTTL - 100*time.Millisecond)
+		c.Leader().Isolate()
+	})
+	testOutage(t, "loss of the majority", func(c *storetest.Cluster) {
+		c.Nodes[0].Isolate()
+		c.Nodes[1].Isolate()
+		time.Sleep(2 * outageTTL)
+		c.Nodes[0].Heal()
+		c.Nodes[1].Heal()
+	})
+	testOutage(t, "restart of all nodes from snapshots", func(c *storetest.Cluster) {
+		for _, n := range c.Nodes {
+			n.Replica.ShortenLog()
+		}
+		time.Sleep(time.Second)
+		for _, n := range c.Nodes {
+			n.Kill()
+		}
+		time.Sleep(time.Hour)
+		for _, n := range c.Nodes {
+			n.Start()
+		}
+	})
+}
+
+// testOutage checks that a lease survives an outage, and expires one TTL after it.
+func testOutage(t *testing.T, name string, outage func(*storetest.Cluster)) {
+	t.Run(name, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
+			c := storetest.Start(t, 3)
+			c.Leader().Write(&mvcc.Request{Grant: &mvcc.Grant{ID: 7, TTL: int64(outageTTL.Seconds())}})
+			c.Leader().Write(putRequest("lock", "holder", 7))
+			outage(c)
+			ended := time.Now()
+			follower := c.Follower()
+			if mustView(t, follower.Store.Linearizable).Get([]byte("lock")) == nil {
+				t.Fatal("the lease has not survived")
 			}
-			time.Sleep(time.Second)
-			for _, n := range c.Nodes {
-				n.Kill()
+			serving := time.Now()
+			awaitView(follower.Store, func(v *mvcc.View) bool { return v.Get([]byte("lock")) == nil })
+			if time.Since(ended) < outageTTL || time.Since(serving) > outageTTL+50*time.Millisecond {
+				t.Errorf("the lease expired %s after the outage and %s after the first read", time.Since(ended), time.Since(serving))
 			}
-			time.Sleep(time.Hour)
-			for _, n := range c.Nodes {
-				n.Start()
-			}
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
-				c := storetest.Start(t, 3)
-				c.Leader().Write(&mvcc.Request{Grant: &mvcc.Grant{ID: 7, TTL: int64(ttl.Seconds())}})
-				c.Leader().Write(putRequest("lock", "holder", 7))
-				outage(c)
-				ended := time.Now()
-				follower := c.Follower()
-				if mustView(t, follower.Store.Linearizable).Get([]byte("lock")) == nil {
-					t.Fatal("the lease has not survived")
-				}
-				serving := time.Now()
-				awaitView(follower.Store, func(v *mvcc.View) bool { return v.Get([]byte("lock")) == nil })
-				if time.Since(ended) < ttl || time.Since(serving) > ttl+50*time.Millisecond {
-					t.Errorf("the lease expired %s after the outage and %s after the first read", time.Since(ended), time.Since(serving))
-				}
-			})
 		})
-	}
+	})
 }
 
 func TestSettingsTakeEffectBeforeRequests(t *testing.T) {
