@@ -50,6 +50,8 @@ func (s *Server) newGRPCServer() *grpc.Server {
 	server := grpc.NewServer(
 		grpc.Creds(connCredentials{}),
 		grpc.ForceServerCodecV2(newCodec()),
+		//lint:ignore SA1019 The replacement is global, and also compresses responses.
+		grpc.RPCDecompressor(gzipPassthrough{}),
 		grpc.ConnectionTimeout(greetingTimeout),
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
@@ -62,7 +64,11 @@ func (s *Server) newGRPCServer() *grpc.Server {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingInterval, Timeout: pingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
 	)
-	s.api.Register(server)
+	if s.auth.Enabled() {
+		s.api.Register(markingRegistrar{server})
+	} else {
+		s.api.Register(server) // every connection is admitted at once
+	}
 	return server
 }
 

@@ -17,6 +17,10 @@ const (
 	// maxAnonymousCalls limits the concurrent calls of such a connection.
 	maxAnonymousCalls = 100
 
+	// MaxAnonymousExpansion limits the size to which a compressed request of such a connection may
+	// expand, so that all its calls together stay within MaxAnonymousBytes.
+	MaxAnonymousExpansion = MaxAnonymousBytes / maxAnonymousCalls
+
 	// admissionTimeout is how long a connection above MaxAnonymousBytes waits for its handlers to
 	// check the credentials that they have already received.
 	admissionTimeout = 5 * time.Second
