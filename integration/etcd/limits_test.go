@@ -69,10 +69,14 @@ func (o overload) expectUnaffected(t *testing.T, allowedMiB int64) {
 // inParallel calls do for each number below count.
 func inParallel(t *testing.T, count int, do func(ctx context.Context, i int) error) {
 	t.Helper()
-	group, ctx := errgroup.WithContext(testkit.Context(t))
+	group, ctx := errgroup.WithContext(t.Context())
 	group.SetLimit(100)
 	for i := range count {
-		group.Go(func() error { return do(ctx, i) })
+		group.Go(func() error {
+			ctx, cancel := context.WithTimeout(ctx, testkit.Patience)
+			defer cancel()
+			return do(ctx, i)
+		})
 	}
 	must(t, group.Wait())
 }
