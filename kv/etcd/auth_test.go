@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"bufio"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -26,6 +27,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"pingd/integration/testkit"
 	"pingd/integration/testkit/simhttp"
 	"pingd/kv/acl"
 	"pingd/kv/etcd/access"
@@ -190,4 +192,31 @@ func selfSignedConfig(t *testing.T) *tls.Config {
 	cfg := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, RootCAs: x509.NewCertPool()}
 	cfg.RootCAs.AddCert(must(x509.ParseCertificate(der))(t))
 	return cfg
+}
+
+// A v2 client that has logged in keeps its connection, also if it only waits or finds no key.
+func TestV2ClientIsNotDisplaced(t *testing.T) {
+	tune := func(cfg *Config) {
+		withSecret(new(testUsers))(cfg)
+		cfg.MaxClients = 3
+	}
+	withServer(t, tune, func(t *testing.T, s *testServer) {
+		get := func(target, password string, wantStatus int) net.Conn {
+			conn := testkit.Dial(t, s.node.EtcdAddr())
+			request := must(http.NewRequest("GET", "http://n1"+target, nil))(t)
+			request.SetBasicAuth("root", password)
+			mustSucceed(t, request.Write(conn))
+			if got := must(http.ReadResponse(bufio.NewReader(conn), request))(t).StatusCode; got != wantStatus {
+				t.Fatalf("%s: status %d, want %d", target, got, wantStatus)
+			}
+			return conn
+		}
+		waiting, polling := get("/v2/keys/k?wait=true", "secret", 200), get("/v2/keys/k", "secret", 404)
+		refused := get("/v2/keys/k", "wrong", 401)
+		for range 3 {
+			testkit.Dial(t, s.node.EtcdAddr())
+		}
+		checkText(t, fmt.Sprint(isClosedByPeer(waiting), isClosedByPeer(polling), isClosedByPeer(refused)), "false false true")
+		checkText(t, fmt.Sprint(s.metric("pingd_etcd_requests_total", "200", "v2")), "1")
+	})
 }

@@ -83,10 +83,15 @@ func (s *Server) serveV2(stopping context.Context, v2 http.Handler, w http.Respo
 	needsCredentials := strings.HasPrefix(r.URL.Path, "/v2/keys")
 	v2.ServeHTTP(&statusObserver{ResponseWriter: w, observe: func(status int) {
 		s.v2Counts.add(status)
-		if needsCredentials && status < http.StatusMultipleChoices {
+		if needsCredentials && followsLogin(status) {
 			conn.Admit()
 		}
 	}}, r)
+}
+
+// followsLogin reports whether the keys API sends a status only to clients that it has identified.
+func followsLogin(status int) bool {
+	return status != http.StatusUnauthorized && status != http.StatusMethodNotAllowed && status < http.StatusInternalServerError
 }
 
 // statusObserver reports the status of a response as soon as it is known.
@@ -112,6 +117,12 @@ func (w *statusObserver) WriteHeader(status int) {
 func (w *statusObserver) Write(p []byte) (int, error) {
 	w.report(http.StatusOK)
 	return w.ResponseWriter.Write(p)
+}
+
+// FlushError sends the headers, which implies the status 200.
+func (w *statusObserver) FlushError() error {
+	w.report(http.StatusOK)
+	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 
 // Unwrap is for http.ResponseController.
