@@ -43,8 +43,14 @@ type testServer struct {
 // startCluster starts a cluster. tune, which may be nil, changes the configuration of each server.
 func startCluster(t *testing.T, nodes int, tune func(*Config)) *testCluster {
 	t.Helper()
+	return startClusterWith(t, storetest.Config{Nodes: nodes}, tune)
+}
+
+// startClusterWith is like startCluster, but takes the configuration of the replicas.
+func startClusterWith(t *testing.T, replicas storetest.Config, tune func(*Config)) *testCluster {
+	t.Helper()
 	c := &testCluster{t: t, servers: map[*storetest.Node]*testServer{}}
-	c.Cluster = storetest.StartWith(t, storetest.Config{Nodes: nodes, Attach: func(node *storetest.Node) func(context.Context) error {
+	replicas.Attach = func(node *storetest.Node) func(context.Context) error {
 		metrics := prometheus.NewRegistry()
 		cfg := Config{Listener: must(node.Host.Listen(node.EtcdAddr()))(t), Replica: node.Replica, Metrics: metrics}
 		if tune != nil {
@@ -53,7 +59,8 @@ func startCluster(t *testing.T, nodes int, tune func(*Config)) *testCluster {
 		server := must(New(cfg))(t)
 		c.servers[node] = &testServer{Server: server, t: t, node: node, metrics: metrics}
 		return server.Run
-	}})
+	}
+	c.Cluster = storetest.StartWith(t, replicas)
 	return c
 }
 

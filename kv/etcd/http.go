@@ -76,6 +76,7 @@ func (s *Server) serveV2(stopping context.Context, v2 http.Handler, w http.Respo
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(stopping, cancel)()
+		defer context.AfterFunc(s.store.Advancing(), cancel)()
 	}
 	r = r.WithContext(ctx)
 	r.TLS = conn.TLS

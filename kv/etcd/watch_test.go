@@ -3,6 +3,8 @@ package etcd
 import (
 	"context"
 	"fmt"
+	"io"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -11,8 +13,15 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"pingd/integration/testkit"
+	"pingd/kv/engine"
+	"pingd/kv/engine/mvcc"
+	"pingd/kv/etcd/store"
+	"pingd/kv/etcd/store/storetest"
+	"pingd/kv/replica"
 )
 
 // watchStream is a stream of the Watch service whose messages are in the text format of protobuf.
@@ -178,6 +187,33 @@ func TestWatchOnNodeThatIsNotReady(t *testing.T) {
 		cluster.Nodes[0].Start()
 		s := cluster.servers[cluster.Nodes[0]]
 		checkStatus(t, errorOf(s.openWatches(t.Context(), s.dial()).Recv()), rpctypes.ErrGRPCTimeout)
+	})
+}
+
+// A diverged node may have to wait long for its rebuild. Its watches must move to another node.
+func TestWatchesEndOnDivergedNode(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		cluster := startClusterWith(t, storetest.Config{Nodes: 3, Tune: func(_ *storetest.Node, cfg *replica.Config) {
+			cfg.CompareInterval = -1
+			mustSucceed(t, os.MkdirAll(cfg.Dir, 0o700)) // for the record of the divergence
+		}}, nil)
+		good, bad := cluster.leader(), cluster.follower()
+		defer bad.node.Kill()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		w := bad.openWatches(ctx, bad.dial()).send(`create_request{key:"/k"}`).expect(`header{revision:1} created:true`)
+		v2Wait := bad.open("GET", "/v2/keys/k?wait=true", nil)
+		defer v2Wait.Body.Close()
+
+		damage := engine.EtcdCommand(&mvcc.Request{Op: mvcc.Op{Put: &mvcc.Put{Key: []byte("other")}}})
+		bad.node.Replica.Engine().Apply(engine.Stamp{}, []engine.Command{damage}, &engine.Replies{})
+		must(good.node.Replica.Compare(ctx))(t)
+		testkit.Eventually(t, "the node to learn that it has diverged", bad.node.Replica.Diverged)
+		good.put("/k", "")
+		if _, err := w.Recv(); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), store.ErrDiverged.Error()) {
+			t.Fatalf("the watch ended with: %v", err)
+		}
+		checkText(t, string(must(io.ReadAll(v2Wait.Body))(t)), "")
 	})
 }
 

@@ -48,6 +48,9 @@ type Store struct {
 	changed     atomic.Pointer[chan struct{}] // the result of Changed; nil if nobody waits
 	leaderLost  atomic.Pointer[chan struct{}] // the result of LeaderLost
 
+	advancing context.Context // the result of Advancing
+	freeze    context.CancelFunc
+
 	serving      atomic.Bool           // started is closed
 	startError   atomic.Pointer[error] // why the last attempt to start has failed
 	started      chan struct{}         // closed when Run has taken its first steps
@@ -67,6 +70,7 @@ func New(cfg Config) *Store {
 		s.serving.Store(true)
 		close(s.started)
 	})
+	s.advancing, s.freeze = context.WithCancel(context.Background())
 	s.leaderLost.Store(new(make(chan struct{})))
 	s.lastTrusted.Store(s.engine.Etcd())
 	s.engine.OnEtcdChange(s.signalChange)
@@ -195,6 +199,10 @@ func (s *Store) Current() *mvcc.View {
 	return s.engine.Etcd()
 }
 
+// Advancing returns a context that ends when Current has missed a change because the node has
+// diverged. Watches must then continue on another node.
+func (s *Store) Advancing() context.Context { return s.advancing }
+
 // Changed returns a channel that is closed when Current changes next. Call it before Current.
 func (s *Store) Changed() <-chan struct{} {
 	for {
@@ -209,7 +217,9 @@ func (s *Store) Changed() <-chan struct{} {
 
 // signalChange is called by the engine after its view has changed.
 func (s *Store) signalChange() {
-	if !s.replica.Diverged() {
+	if s.replica.Diverged() {
+		s.freeze()
+	} else {
 		s.lastTrusted.Store(s.engine.Etcd())
 	}
 	if c := s.changed.Swap(nil); c != nil {

@@ -17,6 +17,7 @@ import (
 
 	"pingd/kv/etcd/access"
 	"pingd/kv/etcd/inflight"
+	"pingd/kv/etcd/store"
 )
 
 // Response is a message for a client. The transport reports its progress to Reservation, and
@@ -121,11 +122,12 @@ func (a *API) finish(c *call, m *method, err *error) {
 }
 
 // endWithServer is for calls that may last indefinitely. It makes the context of the call end when
-// the server stops, and when the node loses a leader that the client requires. It must be called
-// before the call is used as a context by another goroutine.
+// the server stops, when the node diverges, and when the node loses a leader that the client
+// requires. It must be called before the call is used as a context by another goroutine.
 func (a *API) endWithServer(c *call) {
 	ctx, cancel := context.WithCancelCause(c.Context)
 	unregister := context.AfterFunc(a.stopped, func() { cancel(rpctypes.ErrGRPCStopped) })
+	unregisterDivergence := context.AfterFunc(a.store.Advancing(), func() { cancel(store.ErrDiverged) })
 	if c.requiresLeader() {
 		lost := a.store.LeaderLost()
 		go func() {
@@ -139,6 +141,7 @@ func (a *API) endWithServer(c *call) {
 	c.Context = ctx
 	c.cancel = func() {
 		unregister()
+		unregisterDivergence()
 		cancel(nil)
 	}
 }
