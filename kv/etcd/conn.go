@@ -99,6 +99,13 @@ func (c *clientConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// Write writes to the connection, and tells the account that the client reads.
+func (c *clientConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	c.state.Account.RecordWrite(n)
+	return n, err
+}
+
 // CloseWrite lets net/http deliver an error response before it closes a connection with unread input.
 func (c *clientConn) CloseWrite() error {
 	if conn, ok := c.Conn.(interface{ CloseWrite() error }); ok {

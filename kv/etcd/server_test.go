@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -67,6 +68,81 @@ func TestLargeRangesThatAreNotRead(t *testing.T) {
 		if got := len(must(kv.Range(ctx, request))(t).Kvs); got != 1100 {
 			t.Errorf("got %d keys", got)
 		}
+	})
+}
+
+// slowConn receives 400 KiB a second.
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	time.Sleep(time.Duration(n) * time.Second / (400 << 10))
+	return n, err
+}
+
+// gRPC interleaves the responses on a connection, so none of them is complete for a long time.
+func TestSlowClientWithManyCalls(t *testing.T) {
+	withServer(t, func(cfg *Config) { cfg.MaxResponseBytes = 64 << 20 }, func(t *testing.T, s *testServer) {
+		s.putMany("k", 1, 200<<10)
+		dial := testkit.Dialer(t)
+		kv := pb.NewKVClient(s.dial(grpc.WithStaticConnWindowSize(64<<10), grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, addr)
+			return slowConn{conn}, err
+		})))
+		results := make(chan error, 24) // more than the connection's share of the pool
+		for range cap(results) {
+			go func() { results <- errorOf(kv.Range(t.Context(), prefixRequest("k"))) }()
+		}
+		for range cap(results) {
+			mustSucceed(t, <-results)
+		}
+	})
+}
+
+// countingConn counts the bytes that it sends.
+type countingConn struct {
+	net.Conn
+	sent *atomic.Int64
+}
+
+func (c countingConn) Write(p []byte) (int, error) {
+	c.sent.Add(int64(len(p)))
+	return c.Conn.Write(p)
+}
+
+// While writes cannot be committed, further large requests wait in the client.
+func TestManyLargeRequestsOnOneConnection(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		cluster := startCluster(t, 3, nil)
+		s, dial := cluster.follower(), testkit.Dialer(t)
+		var sent atomic.Int64
+		kv := pb.NewKVClient(s.dial(grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, addr)
+			return countingConn{conn, &sent}, err
+		})))
+		for _, node := range cluster.Nodes {
+			if node != s.node {
+				node.Isolate()
+			}
+		}
+		<-s.store.LeaderLost()
+
+		const calls, size = 96, 400 << 10
+		ctx, cancel := context.WithCancel(t.Context())
+		put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, size)}
+		results := make(chan error, calls)
+		for range calls {
+			go func() { results <- errorOf(kv.Put(ctx, put)) }()
+		}
+		time.Sleep(time.Second)
+		if got := sent.Load(); got > calls*size/2 {
+			t.Errorf("the server has accepted %d of %d bytes", got, calls*size)
+		}
+		cancel()
+		for range calls {
+			<-results
+		}
+		must(kv.Range(t.Context(), &pb.RangeRequest{Key: []byte("k"), Serializable: true}))(t)
 	})
 }
 

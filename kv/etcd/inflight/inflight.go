@@ -12,7 +12,8 @@
 //   - Each Class of responses has its own pool, so large ranges never delay watches.
 //   - A connection gets at most a quarter of a pool, except for a single larger response.
 //   - While a sender waits for a pool, connections that hold a part of the pool and have read
-//     nothing for StallTimeout are closed.
+//     nothing for StallTimeout are closed. A connection that reads, but not the responses in that
+//     pool, is closed after busyStallTimeout.
 package inflight
 
 import (
@@ -20,6 +21,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -48,6 +50,10 @@ const (
 
 	// StallTimeout is the time in which a connection must accept a chunk while others wait.
 	StallTimeout = 5 * time.Second
+
+	// busyStallTimeout replaces StallTimeout while the connection accepts other data. gRPC interleaves
+	// the responses of a connection, so a slow client with many calls completes no chunk for a long time.
+	busyStallTimeout = time.Minute
 
 	stallCheckInterval = time.Second
 	connectionShare    = 4 // a connection gets one in this many bytes of a pool
@@ -97,6 +103,9 @@ type Account struct {
 	drop     func()
 	holdings [classes]holding
 	closed   bool
+
+	written   atomic.Int64 // bytes that the connection has accepted
+	lastChunk time.Time    // when written last passed a multiple of ChunkSize
 }
 
 // holding is the part of one pool that an account has reserved.
@@ -115,6 +124,16 @@ func (l *Limiter) NewAccount(drop func()) *Account {
 		a.holdings[class].account = a
 	}
 	return a
+}
+
+// RecordWrite is called after the connection has accepted bytes, whatever response they belong to.
+func (a *Account) RecordWrite(bytes int) {
+	if total := a.written.Add(int64(bytes)); total%ChunkSize >= int64(bytes) {
+		return
+	}
+	a.limiter.mu.Lock()
+	defer a.limiter.mu.Unlock()
+	a.lastChunk = time.Now()
 }
 
 // Drop closes the connection and the account.
@@ -300,7 +319,11 @@ func (l *Limiter) dropStalled() {
 	stalled := map[*Account]struct{}{}
 	now := time.Now()
 	check := func(h *holding) {
-		if h.sending > 0 && now.Sub(h.lastProgress) >= StallTimeout {
+		timeout := StallTimeout
+		if now.Sub(h.account.lastChunk) < StallTimeout {
+			timeout = busyStallTimeout
+		}
+		if h.sending > 0 && now.Sub(h.lastProgress) >= timeout {
 			stalled[h.account] = struct{}{}
 		}
 	}

@@ -112,3 +112,21 @@ func TestWaitingForOwnShare(t *testing.T) {
 		}
 	})
 }
+
+// Other traffic delays the disconnection of a client that does not read a response, but does not prevent it.
+func TestBusyConnectionIsDroppedLater(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		l := NewLimiter(32 * mib)
+		busy := newConn(l)
+		busy.send(t, Ordinary, 32*mib)
+		result := newConn(l).wait(t.Context(), 10*mib)
+		began := time.Now()
+		for len(result) == 0 && time.Since(began) < 2*busyStallTimeout {
+			busy.RecordWrite(ChunkSize / 3)
+			time.Sleep(time.Second)
+		}
+		if took := time.Since(began); took < busyStallTimeout || !busy.dropped.Load() {
+			t.Errorf("after %v, the connection is dropped: %t", took, busy.dropped.Load())
+		}
+	})
+}

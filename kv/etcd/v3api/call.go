@@ -34,6 +34,7 @@ type call struct {
 	client access.Client // not set if the audience is everyone
 
 	anonymous bool // the call counts toward the limit of an anonymous connection
+	hasTurn   bool // the call counts toward maxLargeRequests
 
 	stream   grpc.ServerStream // nil in a unary call
 	response Response          // of a unary call; the handler may reserve its memory
@@ -97,6 +98,28 @@ func (a *API) begin(c *call, m *method) error {
 	return a.store.Ready(c)
 }
 
+// readRequest decodes the request of a unary call. A call with a large request keeps its turn.
+func (c *call) readRequest(decode func(any) error, request proto.Message) error {
+	if err := c.conn.takeRequestTurn(c); err != nil {
+		return err
+	}
+	c.hasTurn = true
+	if err := decode(request); err != nil {
+		return err
+	}
+	if proto.Size(request) <= largeRequestSize {
+		c.releaseTurn()
+	}
+	return nil
+}
+
+func (c *call) releaseTurn() {
+	if c.hasTurn {
+		c.hasTurn = false
+		c.conn.requestTurns.release()
+	}
+}
+
 // finish is deferred by every call. It recovers from a panic, replaces *err by its gRPC status, and
 // counts the call.
 func (a *API) finish(c *call, m *method, err *error) {
@@ -115,6 +138,7 @@ func (a *API) finish(c *call, m *method, err *error) {
 	if c.cancel != nil {
 		c.cancel()
 	}
+	c.releaseTurn()
 	if c.anonymous {
 		c.conn.endAnonymousCall()
 	}

@@ -1,6 +1,7 @@
 package v3api
 
 import (
+	"context"
 	"crypto/tls"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,12 @@ const (
 	// admissionTimeout is how long a connection above MaxAnonymousBytes waits for its handlers to
 	// check the credentials that they have already received.
 	admissionTimeout = 5 * time.Second
+
+	// maxLargeRequests limits the unary calls of a connection that are reading their request or have a
+	// request above largeRequestSize. The requests of further calls wait in the client, apart from the
+	// bytes that flow control lets through.
+	maxLargeRequests = 32
+	largeRequestSize = 64 << 10
 )
 
 // Conn is the state of a client's connection. A connection is anonymous until it is admitted, which
@@ -36,6 +43,9 @@ type Conn struct {
 	Slot    *socket.Slot
 
 	admitted atomic.Bool
+
+	requestTurns     turns // see maxLargeRequests
+	makeRequestTurns sync.Once
 
 	mu             sync.Mutex // protects the remaining fields
 	anonymousCalls int
@@ -59,6 +69,23 @@ func (c *Conn) Admit() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.forgetBytes()
+}
+
+// takeRequestTurn waits until a call may read its request. There is no timeout, because a call waits
+// only for the calls of the same client.
+func (c *Conn) takeRequestTurn(ctx context.Context) error {
+	c.makeRequestTurns.Do(func() { c.requestTurns = make(turns, maxLargeRequests) })
+	select {
+	case c.requestTurns <- struct{}{}:
+		return nil
+	default: // a select with one channel is cheaper
+	}
+	select {
+	case c.requestTurns <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // AllowInput is for a transport that cannot limit the size of each anonymous request. It counts

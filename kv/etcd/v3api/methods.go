@@ -126,7 +126,7 @@ func unary[Req any, Resp proto.Message](fullName string, who audience, handle fu
 	m := newMethod(fullName, who)
 	m.unary = func(c *call, decode func(any) error) (proto.Message, error) {
 		request := new(Req)
-		if err := decode(request); err != nil {
+		if err := c.readRequest(decode, any(request).(proto.Message)); err != nil {
 			return nil, err
 		}
 		return handle(c, request)
