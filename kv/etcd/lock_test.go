@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"pingd/integration/testkit"
+	"pingd/kv/etcd/store/storetest"
 )
 
 // startCall makes a call in the background, and gives it a second to reach the point where it waits.
@@ -61,6 +62,25 @@ func TestLockService(t *testing.T) {
 		checkText(t, string(again.Key), fmt.Sprintf("job/%x", firstLease))
 		must(locks.Unlock(ctx, &v3lockpb.UnlockRequest{Key: again.Key}))(t)
 		mustSucceed(t, <-second)
+	})
+}
+
+// A client repeats a call whose response it has lost. If that call fails, the client may still own the lock.
+func TestFailedCallOfOwnerKeepsLock(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		s, ctx := startCluster(t, 3, nil).follower(), t.Context()
+		locks := v3lockpb.NewLockClient(s.dial())
+		request := &v3lockpb.LockRequest{Name: []byte("job"), Lease: int64(must(s.client().Grant(ctx, 100))(t).ID)}
+		key := must(locks.Lock(ctx, request))(t).Key
+		for patience := storetest.Latency; patience < 20*storetest.Latency; patience += storetest.Latency {
+			impatient, cancel := context.WithTimeout(ctx, patience)
+			_, _ = locks.Lock(impatient, request) // either result is valid
+			cancel()
+			time.Sleep(100 * time.Millisecond)
+			if must(s.store.Linearizable(ctx))(t).Get(key) == nil {
+				t.Fatalf("a call with a timeout of %v has released the lock", patience)
+			}
+		}
 	})
 }
 

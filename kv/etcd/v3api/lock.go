@@ -74,17 +74,21 @@ func (a *API) acquire(c *call, name []byte, lease int64, value []byte) (_ *mvcc.
 		}
 		lease = granted.Leases[0].ID
 	}
-	own, err := a.enqueue(c, &mvcc.Put{Key: fmt.Appendf(nil, "%s/%x", name, lease), Value: value, Lease: lease})
+	own, created, err := a.enqueue(c, &mvcc.Put{Key: fmt.Appendf(nil, "%s/%x", name, lease), Value: value, Lease: lease})
 	if err != nil {
 		return nil, 0, err
 	}
 
-	revision, err = a.awaitTurn(c, queue, own)
-	if err != nil {
-		_, _ = a.writeDetached(c, deleteIfCreatedAt(own.Key, own.CreateRevision)) // or its lease removes the key
-		return nil, 0, err
+	c.releaseTurn() // the call that ends the wait may need it
+	revision, waited, err := a.awaitTurn(c, queue, own)
+	if err == nil {
+		return own, revision, nil
 	}
-	return own, revision, nil
+	// A key from an earlier call stays unless it was seen to wait, because its client may own the lock.
+	if created || waited {
+		_, _ = a.writeDetached(c, deleteIfCreatedAt(own.Key, own.CreateRevision)) // or its lease removes the key
+	}
+	return nil, 0, err
 }
 
 // writeDetached commits a request even if ctx is done.
@@ -97,7 +101,7 @@ func (a *API) writeDetached(ctx context.Context, request *mvcc.Request) (*mvcc.R
 // enqueue sets a key unless it already has the value, and returns its state. An existing key keeps
 // its place in the queue. The write continues if the client gives up, because the key could not be
 // removed again without its revision.
-func (a *API) enqueue(c *call, put *mvcc.Put) (*mvcc.KeyValue, error) {
+func (a *API) enqueue(c *call, put *mvcc.Put) (own *mvcc.KeyValue, created bool, err error) {
 	key := mvcc.KeyRange{Key: put.Key}
 	get := mvcc.Op{Range: &mvcc.Range{KeyRange: key}}
 	request := &mvcc.Request{Op: mvcc.Op{Txn: &mvcc.Txn{
@@ -106,19 +110,20 @@ func (a *API) enqueue(c *call, put *mvcc.Put) (*mvcc.KeyValue, error) {
 		Failure: []mvcc.Op{{Put: put}, get},
 	}}}
 	if err := a.admit(c, request); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	response, err := a.writeDetached(c, request)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	results := response.Txn.Results
-	return results[len(results)-1].Range.KVs[0], nil
+	own = results[len(results)-1].Range.KVs[0]
+	return own, !response.Txn.Succeeded && own.Version == 1, nil
 }
 
 // awaitTurn returns a revision at which own is the first key of the queue. It watches only the key
-// before own, so that an unlock wakes one waiter.
-func (a *API) awaitTurn(ctx context.Context, queue mvcc.KeyRange, own *mvcc.KeyValue) (revision int64, err error) {
+// before own, so that an unlock wakes one waiter. waited reports whether there was such a key.
+func (a *API) awaitTurn(ctx context.Context, queue mvcc.KeyRange, own *mvcc.KeyValue) (revision int64, waited bool, err error) {
 	findPrevious := &mvcc.Op{Range: &mvcc.Range{
 		KeyRange:          queue,
 		MaxCreateRevision: own.CreateRevision - 1,
@@ -129,20 +134,21 @@ func (a *API) awaitTurn(ctx context.Context, queue mvcc.KeyRange, own *mvcc.KeyV
 	for {
 		view, err := a.store.Linearizable(ctx)
 		if err != nil {
-			return 0, err
+			return 0, waited, err
 		}
 		if current := view.Get(own.Key); current == nil || current.CreateRevision != own.CreateRevision {
-			return 0, errSessionExpired
+			return 0, waited, errSessionExpired
 		}
 		previous, err := a.evaluate(ctx, view, findPrevious)
 		if err != nil {
-			return 0, err
+			return 0, waited, err
 		}
 		if len(previous.Range.KVs) == 0 {
-			return view.Revision(), nil
+			return view.Revision(), waited, nil
 		}
+		waited = true
 		if err := a.awaitDeletion(ctx, view.Revision()+1, own.Key, previous.Range.KVs[0].Key); err != nil {
-			return 0, err
+			return 0, waited, err
 		}
 	}
 }
