@@ -56,6 +56,14 @@ func commands(names ...string) (cmds []*spec.Command) {
 // allKeys selects every key, because a key cannot be empty.
 var allKeys = mvcc.KeyRange{Key: []byte{0}, End: []byte{0}}
 
+// V2Prefix begins the keys that record the directories of the v2 API and their TTLs. Whoever can
+// change these keys can make any directory expire, so that needs the permission for all keys.
+const V2Prefix = "pingd:v2:"
+
+var v2Keys = mvcc.Prefix([]byte(V2Prefix))
+
+func overlapsV2Keys(r mvcc.KeyRange) bool { return v2Keys.Contains(r.Key) || r.Contains(v2Keys.Key) }
+
 // Restricted reports whether the client may be refused some keys. Only then does Check use its view.
 func (c Client) Restricted() bool { return c.role != operator && c.role != application }
 
@@ -120,6 +128,9 @@ func (c Client) permits(p *permission, r mvcc.KeyRange) bool {
 func (c Client) hasPermission(p *permission, r mvcc.KeyRange) bool {
 	if !c.Restricted() {
 		return true
+	}
+	if p != &readPermission && overlapsV2Keys(r) {
+		r = allKeys
 	}
 	rules := c.currentRules()
 	switch {

@@ -103,3 +103,20 @@ func TestCheck(t *testing.T) {
 		t.Error("only a client with limited keys needs a view to revoke a lease")
 	}
 }
+
+// A forged marker or a deleted timer would make the node delete a directory of another user.
+func TestKeysOfV2DirectoriesNeedAllKeys(t *testing.T) {
+	a, stored := newAuthority(t, secrets)
+	for pattern, want := range map[string]bool{"~p*": false, "~pingd:*": false, "~*": true} {
+		stored.setUser(t, "user"+pattern+" on >pw +@all "+pattern)
+		client := identify(t, a, Credentials{User: "user" + pattern, Password: "pw"})
+		for _, r := range []mvcc.KeyRange{key("pingd:v2:dir:/b"), prefix("pingd:v2:timer:"), prefix("pingd:")} {
+			if got := client.MayWrite(r); got != want || !client.MayRead(r) {
+				t.Errorf("%s, %s: MayWrite = %t, MayRead = %t", pattern, r.Key, got, client.MayRead(r))
+			}
+		}
+		if !client.MayWrite(prefix("pingd:a")) || !client.MayWrite(prefix("pingd:w")) {
+			t.Errorf("%s: the neighboring keys are refused", pattern)
+		}
+	}
+}

@@ -7,14 +7,15 @@ import (
 	"strings"
 
 	"pingd/kv/engine/mvcc"
+	"pingd/kv/etcd/access"
 )
 
 const root = "/"
 
 // These prefixes, followed by the path of a directory, name its marker and its timer.
 const (
-	MarkerPrefix = "pingd:v2:dir:"
-	TimerPrefix  = "pingd:v2:timer:"
+	MarkerPrefix = access.V2Prefix + "dir:"
+	TimerPrefix  = access.V2Prefix + "timer:"
 )
 
 // HasTimer is the value of the marker of a directory with a TTL. Other markers are empty.
