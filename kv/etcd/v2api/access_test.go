@@ -74,3 +74,19 @@ func TestPermissions(t *testing.T) {
 		events("")
 	})
 }
+
+// A user who may read below a path may not read a file at the path itself.
+func TestWaitConcealsFileThatDirectoryReplaces(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		u := &users{stored: map[string]string{}}
+		u.set(t, "shop", "on >pw +@all ~/shop/*")
+		auth := access.New(access.Config{Passwords: session.Passwords{Full: []string{"secret"}}, Users: u})
+		admin := serve(t, storetest.Start(t, 1).Leader(), auth)
+		shop := admin
+		admin.user, admin.password = "root", "secret"
+		shop.user, shop.password = "shop", "pw"
+		admin.call("PUT /shop value=private")
+		admin.expect("PUT /shop dir=true", "set /shop/ was /shop=private")
+		shop.wait("/shop?wait=true&waitIndex=1")("set /shop/")
+	})
+}

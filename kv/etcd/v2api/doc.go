@@ -26,5 +26,6 @@
 //
 // One revision can change several keys, but version 2 has one event for each index. By convention,
 // the first change of a revision is its subject. If the subject is a marker, the revision is one
-// event about that directory. Otherwise its changes of markers are not reported.
+// event about that directory. Otherwise its changes of markers are not reported. A wait without
+// the parameter stream reports only one of the files that a revision changes.
 package v2api

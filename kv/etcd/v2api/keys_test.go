@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pingd/integration/testkit"
+	"pingd/kv/engine"
 	"pingd/kv/engine/mvcc"
 	"pingd/kv/etcd/access"
 	"pingd/kv/etcd/store/storetest"
@@ -160,6 +161,45 @@ func TestDirectoryThatExpiredWhileNoNodeServedTheAPI(t *testing.T) {
 		e := serve(t, n, access.Open())
 		e.wait(fmt.Sprintf("/d?wait=true&waitIndex=%d", revision+1))("expire /d/ was /d/")
 		e.expect("GET /d/a", "error 100 /d")
+	})
+}
+
+func TestDirectoryTooLargeForOneEntryExpires(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		e, n := serveOneNode(t)
+		e.expect("PUT /d dir=true&ttl=5", "set /d/ ttl 5")
+		e.call("PUT /d/sub/empty dir=true&ttl=100")
+		e.call("PUT /d-sibling value=1")
+		for i := range 100 {
+			var txn mvcc.Txn
+			for j := range mvcc.MaxTxnOps {
+				txn.Success = append(txn.Success, mvcc.Op{Put: &mvcc.Put{Key: fmt.Appendf(nil, "/d/%d-%d", i, j)}})
+			}
+			n.Write(&mvcc.Request{Op: mvcc.Op{Txn: &txn}})
+		}
+		n.Replica.Engine().SetLimit(engine.Limit{BudgetSteps: engine.MinSteps})
+		if r := e.call("DELETE /d?recursive=true"); r.ErrorCode != int(invalidField) {
+			t.Fatalf("the directory fits in one entry: %v", r)
+		}
+		expired := e.wait("/d?wait=true")
+		time.Sleep(10 * time.Second)
+		e.expect("GET /", "get /[/d-sibling=1]")
+		if stats := n.Store.Current().Stats(); stats.Keys != 1 {
+			t.Fatalf("keys remain: %+v", stats)
+		}
+		expired("expire /d/ was /d/")
+	})
+}
+
+// confd waits at the root, and ignores an event that is not about the keys of its template.
+func TestWaitPrefersChangeOfRegistry(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		e, n := serveOneNode(t)
+		lease := n.Write(&mvcc.Request{Grant: &mvcc.Grant{TTL: 5}}).Leases[0].ID
+		for _, key := range []string{"/app/meta/a", "/app/servers/a"} {
+			n.Write(&mvcc.Request{Op: mvcc.Op{Put: &mvcc.Put{Key: []byte(key), Value: []byte("1"), Lease: lease}}})
+		}
+		e.wait("/?wait=true&recursive=true")("expire /app/servers/a was /app/servers/a=1", "")
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"pingd/kv/engine/mvcc"
@@ -51,9 +52,17 @@ func (h *handler) serveWait(ctx context.Context, w http.ResponseWriter, client a
 		if revision == 0 || !permitted() {
 			break
 		}
-		for _, e := range (tree{h.store.Current()}).eventsOf(revision, changes, req, h.store.Now()) {
+		current := tree{h.store.Current()}
+		events := current.eventsOf(revision, changes, req, h.store.Now())
+		if !req.stream {
+			events = current.preferRegistry(events)
+		}
+		for _, e := range events {
 			if !e.Node.Dir && !client.MayRead(single(e.Node.Key)) {
 				continue
+			}
+			if e.PrevNode != nil && !e.PrevNode.Dir && !client.MayRead(single(e.PrevNode.Key)) {
+				e.PrevNode = nil // a file that a directory has replaced
 			}
 			if json.NewEncoder(out).Encode(e) != nil || !req.stream {
 				return nil
@@ -138,6 +147,20 @@ func (t tree) eventsOf(revision int64, changes []mvcc.Event, req *keysRequest, n
 		p := string(change.KV.Key)
 		if change.KV.Cause != mvcc.Refreshed && req.observes(p) {
 			events = append(events, t.eventOf(entry{path: p, kv: change.KV}, entry{path: p, kv: change.Prev}, now))
+		}
+	}
+	return events
+}
+
+// preferRegistry reorders the events of a revision for a wait that reports only one of them. confd
+// waits at the root and ignores events about other keys than its own, so it would keep a backend that
+// has ended together with another key.
+func (t tree) preferRegistry(events []event) []event {
+	prefixes := t.Settings().Bridged
+	for i, e := range events {
+		if slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(e.Node.Key, prefix) }) {
+			events[0], events[i] = e, events[0]
+			break
 		}
 	}
 	return events
