@@ -13,10 +13,11 @@ import (
 // Member is one node of the store in the reply to PINGD MEMBERS.
 type Member struct {
 	Name     string `json:"name"`
-	Raft     string `json:"raft"`     // advertised address of the cluster bus, host:port
-	Redis    string `json:"redis"`    // advertised Redis address, host:port
-	Sentinel string `json:"sentinel"` // advertised Sentinel address, host:port; empty if off
-	Admin    string `json:"admin"`    // advertised admin address, host:port
+	Raft     string `json:"raft"`           // advertised address of the cluster bus, host:port
+	Redis    string `json:"redis"`          // advertised Redis address, host:port
+	Sentinel string `json:"sentinel"`       // advertised Sentinel address, host:port; empty if off
+	Admin    string `json:"admin"`          // advertised admin address, host:port
+	Etcd     string `json:"etcd,omitempty"` // advertised URL of etcd's API; empty if off
 	Voter    bool   `json:"voter"`
 	Leader   bool   `json:"leader"`
 	Alive    bool   `json:"alive"`

@@ -275,6 +275,10 @@ func TestClusterCommands(t *testing.T) {
 		{name: "members", cluster: fakeCluster{members: members}, cmd: &membersCmd{}, want: []string{
 			"NAME   ROLE      STATE   REDIS     RAFT       SENTINEL   ADMIN\n", "s1     leader    alive   h1:6379   h1:16379   -          -\n", "s2     learner   dead",
 		}},
+		{
+			name: "members with etcd's API", cluster: fakeCluster{members: []client.Member{{Name: "s1", Redis: "h1:6379", Etcd: "http://h1:2379"}, {Name: "s2", Redis: "h2:6379"}}},
+			cmd: &membersCmd{}, want: []string{"REDIS     ETCD             RAFT", "h1:6379   http://h1:2379", "h2:6379   -"},
+		},
 		{name: "members as JSON", cluster: fakeCluster{members: members}, cmd: &membersCmd{jsonFlag{JSON: true}}, want: []string{`"name": "s2"`}},
 		{name: "members without a store", cluster: fakeCluster{err: client.ErrUnavailable}, cmd: &membersCmd{}, err: "no store node"},
 		{name: "remove", cmd: &removeCmd{"s3"}, want: []string{"s3 is no longer a member"}, did: "remove s3"},

@@ -65,7 +65,6 @@ func (e *env) warnIfTwoVoters(members []client.Member) {
 // memberStatus is a store node as seen by the node that was queried.
 type memberStatus struct {
 	client.Member
-	Etcd        string  `json:"etcd,omitempty"`       // the URL of etcd's API
 	Lag         uint64  `json:"lag_entries"`          // entries not applied yet
 	LastContact float64 `json:"last_contact_seconds"` // seconds since its last response; -1 means never
 }
@@ -325,19 +324,23 @@ func (st clusterStatus) writeTable(w io.Writer) error {
 		fmt.Fprintln(w, "etcd:", st.Etcd.Summary())
 	}
 	fmt.Fprintln(w)
-	// etcdCell returns a cell of the column ETCD, which exists only if a member serves that API.
-	etcdCell := func(text string) string {
-		if !st.servesEtcd() {
-			return ""
-		}
-		return text + "\t"
-	}
+	etcdCell := optionalColumn(st.servesEtcd())
 	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(t, "NAME\tROLE\tSTATE\tREDIS\t"+etcdCell("ETCD")+"LAG\tLAST CONTACT")
 	for _, m := range st.Members {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s%d\t%s\n", m.Name, memberRole(m.Member), memberState(m.Member), orDash(m.Redis), etcdCell(orDash(m.Etcd)), m.Lag, m.lastContactText())
 	}
 	return t.Flush()
+}
+
+// optionalColumn returns a function that formats a cell of a column, or omits the cell unless shown is set.
+func optionalColumn(shown bool) func(text string) string {
+	return func(text string) string {
+		if !shown {
+			return ""
+		}
+		return text + "\t"
+	}
 }
 
 // lastContactText returns the time since the member's last response.
@@ -369,9 +372,10 @@ func (c *membersCmd) runWith(ctx context.Context, e *env, cluster clusterAdmin) 
 		return e.writeJSON(members)
 	}
 	t := tabwriter.NewWriter(e.out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "NAME\tROLE\tSTATE\tREDIS\tRAFT\tSENTINEL\tADMIN")
+	etcdCell := optionalColumn(slices.ContainsFunc(members, func(m client.Member) bool { return m.Etcd != "" }))
+	fmt.Fprintln(t, "NAME\tROLE\tSTATE\tREDIS\t"+etcdCell("ETCD")+"RAFT\tSENTINEL\tADMIN")
 	for _, m := range members {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, memberRole(m), memberState(m), m.Redis, m.Raft, orDash(m.Sentinel), orDash(m.Admin))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s%s\t%s\t%s\n", m.Name, memberRole(m), memberState(m), m.Redis, etcdCell(orDash(m.Etcd)), m.Raft, orDash(m.Sentinel), orDash(m.Admin))
 	}
 	return t.Flush()
 }
