@@ -11,6 +11,7 @@ import (
 const (
 	membersRefusal = `pingd does not change members through etcd's API: start a node with --join, or use "pingd remove" or "pingd replace"`
 	authRefusal    = `pingd does not manage users through etcd's API: use "pingd redis-cli ACL SETUSER"`
+	statsRefusal   = `pingd has no counters of v2 operations: use "pingd status", or /metrics of --admin-addr`
 )
 
 // serveCluster serves the paths outside the keys API. As in etcd, reading them needs no credentials:
@@ -39,6 +40,9 @@ func (h *handler) serveCluster(w http.ResponseWriter, r *http.Request) {
 		serve = h.serveOwnStats
 	case p == "/v2/stats/leader":
 		serve = h.serveLeaderStats
+	case p == "/v2/stats/store":
+		writeMessage(w, http.StatusNotFound, statsRefusal)
+		return
 	default:
 		writeMessage(w, http.StatusNotFound, "Not found")
 		return

@@ -28,6 +28,7 @@ func TestClusterPaths(t *testing.T) {
 			{leader, "GET /v2/stats/self", 200, `"state":"StateLeader"`},
 			{follower, "GET /v2/stats/leader", 403, "not current leader"},
 			{leader, "GET /v2/stats/leader", 200, fmt.Sprintf(`"leader":%q`, leaderID)},
+			{leader, "GET /v2/stats/store", 404, "pingd status"},
 			{leader, "GET /v2/auth/enable", 200, `{"enabled":false}`},
 			{leader, "PUT /v2/auth/users/alice", 403, "ACL SETUSER"},
 			{leader, "DELETE /v2/members/" + leaderID, 409, "pingd remove"},
