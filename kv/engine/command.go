@@ -22,6 +22,14 @@ type Stamp struct {
 	Term uint64
 }
 
+// maxMemory returns the leader's limit for the data, or 0 if the entry has none.
+func (s *Stamp) maxMemory() int64 {
+	if s.level() < BudgetLevel {
+		return 0
+	}
+	return s.Budget.MaxMemory
+}
+
 func (s *Stamp) level() uint8 {
 	if s.Level == 0 {
 		return spec.Level

@@ -178,6 +178,7 @@ func (e *Engine) applyLocked(stamp Stamp, cmds []Command, out *Replies) {
 	}
 	removeExpired(c)
 	if e.store.Etcd != nil {
+		e.store.Etcd.Keys.SetMaxMemory(stamp.maxMemory())
 		c.extendLeasesForTerm(timeAdvanced)
 		c.maintainEtcd()
 	}

@@ -15,7 +15,29 @@ const (
 	// graceFactor ends the grace period early: once the puts since the oldest revision amount to
 	// this many times Settings.HistoryBytes.
 	graceFactor = 2
+
+	// The default size of the history is at most 1/memoryDivisor of the store's memory limit, but at
+	// least minDefaultHistory bytes.
+	memoryDivisor     = 16
+	minDefaultHistory = 1 << 20
 )
+
+// SetMaxMemory sets the memory limit of the store that holds the keyspace, or 0 for none. The limit
+// lowers Settings.HistoryBytes if that has its default value, so that old revisions do not displace
+// the data of a small store.
+//
+// The limit is not in snapshots. The caller must set it at the start of every log entry, to a value
+// from that entry.
+func (s *Store) SetMaxMemory(bytes int64) { s.maxMemory = bytes }
+
+// historyLimit returns the size above which the history is discarded.
+func (s *Store) historyLimit() int64 {
+	limit := s.state.settings.HistoryBytes
+	if limit != DefaultHistoryBytes || s.maxMemory <= 0 {
+		return limit
+	}
+	return min(limit, max(s.maxMemory/memoryDivisor, minDefaultHistory))
+}
 
 // compact runs a Compact request. trimHistory frees the memory later.
 func (s *Store) compact(revision int64) error {
@@ -49,7 +71,7 @@ func (s *Store) trimHistory(now int64, limit int) {
 		switch revision := next.kv.ModRevision; {
 		case revision <= v.oldest:
 			s.releaseChange(next)
-		case now >= v.discardTime(next):
+		case now >= s.discardTime(next):
 			s.edit()
 			v.oldest, v.compacted = revision, max(v.compacted, revision)
 		default:
@@ -95,10 +117,11 @@ func (s *Store) dropChange() {
 //
 // The grace period costs little after a deletion, which only moves keys into the history. Puts need
 // new memory, so too many of them end it.
-func (v *View) discardTime(next change) int64 {
+func (s *Store) discardTime(next change) int64 {
+	v, limit := &s.state, s.historyLimit()
 	age := v.settings.HistoryAge.Milliseconds()
-	tooLarge := v.historyBytes > v.settings.HistoryBytes
-	tooManyPuts := v.recentPutBytes/graceFactor > v.settings.HistoryBytes
+	tooLarge := v.historyBytes > limit
+	tooManyPuts := v.recentPutBytes/graceFactor > limit
 	switch revision := next.kv.ModRevision; {
 	case tooLarge && tooManyPuts && revision < v.revision:
 		return next.time
@@ -109,7 +132,8 @@ func (v *View) discardTime(next change) int64 {
 }
 
 // historyDue returns the log time at which trimHistory should run if no write comes first.
-func (v *View) historyDue() (ms int64, ok bool) {
+func (s *Store) historyDue() (ms int64, ok bool) {
+	v := &s.state
 	if v.canDrop() {
 		return v.changes.at(0).time, true
 	}
@@ -122,6 +146,6 @@ func (v *View) historyDue() (ms int64, ok bool) {
 	}
 	// Waiting a tenth longer lets one log entry discard many revisions, so that a cluster without
 	// writes is woken about ten times.
-	due := v.discardTime(next)
+	due := s.discardTime(next)
 	return due + (due-next.time)/10, true
 }

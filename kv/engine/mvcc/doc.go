@@ -28,7 +28,8 @@
 //
 // The history is discarded from its oldest end in bounded steps: by Maintain, and by each put in
 // proportion to its size. A revision is discarded when it is older than Settings.HistoryAge, when the
-// history is larger than Settings.HistoryBytes, or when a Compact request has asked for it.
+// history is larger than Settings.HistoryBytes, or when a Compact request has asked for it. In a store
+// with a small memory limit, the default size is smaller (see Store.SetMaxMemory).
 //
 // The last two reasons spare the newest five seconds, unless the puts in them exceed twice
 // HistoryBytes. Otherwise one large deletion, or a Compact at the current revision, would cut off every

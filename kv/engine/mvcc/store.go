@@ -22,6 +22,8 @@ type Store struct {
 	state  View
 	frozen *View  // a copy of state that View has returned, or nil if state has changed since
 	owner  *owner // of the tree nodes that were created since the last copy
+
+	maxMemory int64 // see SetMaxMemory; not part of the state
 }
 
 // New returns an empty store. It has revision 1, as in etcd.
@@ -122,7 +124,7 @@ func (s *Store) Maintain(now int64) {
 // NextDue returns the log time at which Maintain has work that should not wait for the next write.
 // The time is in the past if Maintain has left work undone.
 func (s *Store) NextDue() (ms int64, ok bool) {
-	ms, ok = s.state.historyDue()
+	ms, ok = s.historyDue()
 	if s.state.deadlines.len > 0 {
 		if deadline := s.state.deadlines.at(0).Deadline; !ok || deadline < ms {
 			return deadline, true
