@@ -55,6 +55,9 @@ func (e *Engine) chargeEtcdReserve(req *mvcc.Request, limitRate bool) bool {
 	view, now := e.Etcd(), e.store.Now
 	puts := appendPuts(nil, &req.Op)
 	mayUseReserve := func(put *mvcc.Put) bool {
+		if put.Sequential {
+			return false // its key is not known yet, so a recount would refund it
+		}
 		return put.Lease != 0 || put.TTL > 0 || view.Get(put.Key) != nil || e.store.Etcd.Bridges(put.Key)
 	}
 	if slices.ContainsFunc(puts, func(put *mvcc.Put) bool { return !mayUseReserve(put) }) {
