@@ -48,10 +48,13 @@ func (c *Call) flush(db uint8) {
 	}
 }
 
-// chargeDatabase charges for flushing or swapping a database. That moves the system keys, and
-// records the removal of up to a few thousand other keys for WATCH.
+// chargeDatabase charges for flushing or swapping a database. That moves the system keys and the
+// bridged keys, and records the removal of up to a few thousand other keys for WATCH.
 func (c *Call) chargeDatabase(db uint8) {
 	c.charge(4*elementSteps*c.Store.SystemKeys(db) + 4*min(c.Store.Size(db), keyspace.RemovalSlots))
+	if db == 0 && c.Store.Etcd != nil {
+		c.charge(4 * elementSteps * c.Store.Etcd.CountBridgedKeys())
+	}
 }
 
 // cmdSelect implements SELECT within a transaction. It only validates its argument, because each

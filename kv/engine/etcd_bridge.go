@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -17,7 +18,9 @@ import (
 // The first Configure request switches the bridge on. From then on it covers /app/servers/, the
 // prefixes of every Configure request, and the prefixes that processes declare (see RegistriesPrefix).
 // A prefix is never removed. When a prefix is added, the keys of both sides are merged, and the Redis
-// string wins if a key is on both sides, because the proxies are already using it.
+// string wins if a key is on both sides, because the proxies are already using it. A prefix that covers
+// too much data to be a registry is not added (see mayMerge). If a process has declared it, the next
+// attempt follows a Configure request or a change of the declaration.
 //
 // Package keyspace notes which bridged keys have changed in database 0, and the etcd keyspace has its
 // history. After each top-level command, and after the expiry at the start of an entry, the engine
@@ -38,7 +41,8 @@ import (
 // These limit the bridged prefixes. They are part of the log format.
 const (
 	maxBridgedPrefixes = 64
-	maxBridgedPrefix   = 1024 // bytes
+	maxBridgedPrefix   = 1024    // bytes
+	smallMerge         = 4 << 20 // bytes; see mayMerge
 )
 
 // settleBridge copies the pending changes of database 0 to the etcd keyspace.
@@ -55,16 +59,28 @@ func (c *Call) copyToEtcd() {
 	var declared []string
 	for _, change := range c.Store.Etcd.TakeRedisChanges() {
 		ent := c.Store.Lookup(0, change.Key)
-		if isStateKey(change.Key) {
-			declared = appendDeclared(declared, ent)
-		} else {
+		switch {
+		case !isStateKey(change.Key):
 			ops = c.appendMirrorOp(ops, change, ent)
+		case string(value.Bytes(valueOf(ent), nil)) != change.Declared: // a renewal must not cost a pass over database 0
+			declared = appendDeclared(declared, ent)
 		}
 	}
 	c.mirror(ops)
-	if prefixes, _ := c.newPrefixes(nil, declared); len(prefixes) > 0 {
-		// If the merge exceeds the budget, the next renewal of the declaration tries again.
-		_, _ = c.addPrefixes(mvcc.Settings{Bridged: prefixes})
+	c.bridgeDeclared(declared)
+}
+
+// bridgeDeclared bridges those of the declared prefixes that are new and within the limits.
+func (c *Call) bridgeDeclared(declared []string) {
+	prefixes, _ := c.newPrefixes(nil, declared)
+	if len(prefixes) == 0 {
+		return
+	}
+	if _, err := c.addPrefixes(mvcc.Settings{Bridged: prefixes}); err == nil || len(prefixes) == 1 {
+		return
+	}
+	for _, prefix := range prefixes {
+		_, _ = c.addPrefixes(mvcc.Settings{Bridged: []string{prefix}}) // nobody waits for the result
 	}
 }
 
@@ -198,8 +214,8 @@ func (c *Call) setFromEtcd(kv *mvcc.KeyValue) {
 	}
 }
 
-// configureEtcd applies a Configure request, and adds the default prefix and the declared prefixes to
-// it.
+// configureEtcd applies a Configure request with the default prefix added, and then bridges the declared
+// prefixes, which cannot make the request fail.
 func (c *Call) configureEtcd(req *mvcc.Request) (*mvcc.Response, error) {
 	if err := req.Validate(); err != nil {
 		return nil, err
@@ -209,6 +225,11 @@ func (c *Call) configureEtcd(req *mvcc.Request) (*mvcc.Response, error) {
 	if !complete {
 		return nil, mvcc.ErrInvalid
 	}
+	settings.Bridged = prefixes
+	response, err := c.addPrefixes(settings)
+	if err != nil {
+		return nil, err
+	}
 	var declared []string
 	c.Store.EachSystemKey(func(ent *keyspace.Entry) {
 		if hasPrefix(ent.Name(), RegistriesPrefix) {
@@ -216,8 +237,9 @@ func (c *Call) configureEtcd(req *mvcc.Request) (*mvcc.Response, error) {
 		}
 	})
 	slices.Sort(declared) // EachSystemKey has no order
-	settings.Bridged, _ = c.newPrefixes(prefixes, declared)
-	return c.addPrefixes(settings)
+	c.bridgeDeclared(declared)
+	response.Revision = c.Store.Etcd.Keys.Peek().Revision()
+	return response, nil
 }
 
 // newPrefixes appends to chosen the candidates whose keys are not covered yet. complete is false if it
@@ -247,7 +269,7 @@ func (c *Call) newPrefixes(chosen, candidates []string) (_ []string, complete bo
 // prefixes. On an error nothing changes.
 func (c *Call) addPrefixes(settings mvcc.Settings) (*mvcc.Response, error) {
 	etcd := c.Store.Etcd
-	fromRedis, fromEtcd, ok := c.planMerge(settings.Bridged)
+	fromRedis, fromEtcd, ok := c.planMerge(settings)
 	if !ok {
 		return nil, mvcc.ErrTooMuchWork
 	}
@@ -265,14 +287,13 @@ func (c *Call) addPrefixes(settings mvcc.Settings) (*mvcc.Response, error) {
 	return response, nil
 }
 
-// planMerge returns the changes that make the two sides agree under prefixes that are about to be
-// bridged. ok is false if the copies exceed the budget.
+// planMerge returns the changes that make the two sides agree under the prefixes that settings
+// is about to add. ok is false if the copies are too large.
 //
 // Only the system keys have an index, so any other prefix needs a pass over database 0. The pass
-// happens once for each prefix. It is not charged, because a large store could otherwise never get a
-// bridge.
-func (c *Call) planMerge(prefixes []string) (fromRedis []mvcc.Op, fromEtcd []*mvcc.KeyValue, ok bool) {
-	etcd := c.Store.Etcd
+// is rare. It is not charged, because a large store could otherwise never get a bridge.
+func (c *Call) planMerge(settings mvcc.Settings) (fromRedis []mvcc.Op, fromEtcd []*mvcc.KeyValue, ok bool) {
+	etcd, prefixes := c.Store.Etcd, settings.Bridged
 	// indexOf returns the first of the prefixes that makes a key bridged, or -1.
 	indexOf := func(key []byte) int {
 		i := slices.IndexFunc(prefixes, func(prefix string) bool { return hasPrefix(key, prefix) })
@@ -290,7 +311,8 @@ func (c *Call) planMerge(prefixes []string) (fromRedis []mvcc.Op, fromEtcd []*mv
 		}
 		return true
 	}
-	if slices.ContainsFunc(prefixes, func(prefix string) bool { return !keyspace.IsSystemKey([]byte(prefix)) }) {
+	coversUserKeys := slices.ContainsFunc(prefixes, func(prefix string) bool { return !keyspace.IsSystemKey([]byte(prefix)) })
+	if coversUserKeys {
 		c.Store.Each(0, collect)
 	} else {
 		c.Store.EachSystemKey(func(ent *keyspace.Entry) { collect(ent) })
@@ -303,6 +325,9 @@ func (c *Call) planMerge(prefixes []string) (fromRedis []mvcc.Op, fromEtcd []*mv
 			}
 		}
 	}
+	if coversUserKeys && !c.mayMerge(int64(size), settings.Quota) {
+		return nil, nil, false
+	}
 	if !c.afford(int64(size/copiedPerStep), int64(size)) {
 		return nil, nil, false
 	}
@@ -311,4 +336,18 @@ func (c *Call) planMerge(prefixes []string) (fromRedis []mvcc.Op, fromEtcd []*mv
 		fromRedis = c.appendMirrorOp(fromRedis, keyspace.RedisChange{Key: ent.Name()}, ent)
 	}
 	return fromRedis, fromEtcd, true
+}
+
+// mayMerge reports whether there is room for size bytes of copies. A prefix such as "app:" may cover an
+// application's data, whose copy would fill the store or the quota. A small merge is always allowed,
+// because a cache is always full. newQuota is 0 unless the quota is about to change.
+func (c *Call) mayMerge(size, newQuota int64) bool {
+	m, stats := &c.meter, c.Store.Etcd.Keys.Peek().Stats()
+	room := cmp.Or(newQuota, stats.Quota) - stats.Bytes
+	if m.MaxMemory > 0 {
+		room = min(room, m.room()-c.growth())
+	}
+	// A merge that is refused here uses none of the budget, which leaves it for the next prefix.
+	withinBudget := !m.hasBudget() || size <= int64(m.remaining().Bytes)
+	return withinBudget && size <= max(room, smallMerge)
 }

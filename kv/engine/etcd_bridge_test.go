@@ -180,7 +180,7 @@ func TestBridgeHasLimits(t *testing.T) {
 	}
 	f.wantRevision("", func() { f.redis("SET " + RegistriesPrefix + "p1 big:") })
 	f.stamp.Budget = smallBudget
-	f.wantRevision("big:a="+strings.Repeat("x", 20), func() { f.redis("SET " + RegistriesPrefix + "p1 big:") })
+	f.wantRevision("big:a="+strings.Repeat("x", 20), func() { f.redis("SET " + RegistriesPrefix + "p2 big:") })
 
 	for i := range 2 * maxBridgedPrefixes {
 		f.redis(fmt.Sprintf("SET %sp1 p%d:", RegistriesPrefix, i))

@@ -60,9 +60,7 @@ func (e *Engine) Stats() Stats {
 	}
 	if etcd := e.store.Etcd; etcd != nil {
 		s.Etcd.Stats = etcd.Keys.Peek().Stats()
-		for range etcd.BridgedKeys() {
-			s.Etcd.BridgedKeys++
-		}
+		s.Etcd.BridgedKeys = int64(etcd.CountBridgedKeys())
 	}
 	return s
 }

@@ -31,8 +31,8 @@ type bridge struct {
 	watched [256]bool
 
 	// redisChanges holds the bridged keys and the declarations (see RegistriesPrefix) that may have
-	// changed in database 0. The value is true if the last change was the key's expiry.
-	redisChanges map[string]bool
+	// changed in database 0. The values have no Key.
+	redisChanges map[string]RedisChange
 }
 
 // UpdatePrefixes must follow each change of mvcc.Settings.Bridged.
@@ -74,6 +74,18 @@ func (e *Etcd) BridgedKeysOf(view *mvcc.View) iter.Seq[*mvcc.KeyValue] {
 	}
 }
 
+// CountBridgedKeys returns the number of keys that BridgedKeys yields, without visiting them.
+func (e *Etcd) CountBridgedKeys() (n int) {
+	view, state := e.Keys.Peek(), []byte(StatePrefix)
+	for _, prefix := range e.prefixes {
+		n += view.Count(mvcc.Prefix(prefix))
+	}
+	if e.covers(state) {
+		n -= view.Count(mvcc.Prefix(state))
+	}
+	return n
+}
+
 // bridgesUserKeys reports whether some bridged keys are not system keys. e may be nil.
 func (e *Etcd) bridgesUserKeys() bool {
 	return e != nil && slices.ContainsFunc(e.prefixes, func(prefix []byte) bool { return !IsSystemKey(prefix) })
@@ -85,27 +97,43 @@ func (s *Store) SwapScans(a, b uint8) bool {
 	return a != b && min(a, b) == 0 && s.Etcd.bridgesUserKeys()
 }
 
-// noteChange must accompany every creation, change and removal of a key.
+// noteCreation must accompany every creation of a key.
+func (s *Store) noteCreation(db uint8, ent *Entry) {
+	if s.Etcd != nil && db == 0 {
+		s.noteIfBridged(ent, false /* existed */)
+	}
+}
+
+// noteChange must accompany every change and removal of a key. For a string, it must come first.
 func (s *Store) noteChange(db uint8, ent *Entry) {
 	if s.Etcd != nil && db == 0 {
-		s.noteIfBridged(ent)
+		s.noteIfBridged(ent, true /* existed */)
 	}
 }
 
 // noteIfBridged notes the change of a key of database 0 if the bridge needs to know. The first change
 // of a key is charged for the copy that may follow.
-func (s *Store) noteIfBridged(ent *Entry) {
+func (s *Store) noteIfBridged(ent *Entry, existed bool) {
 	e, name := s.Etcd, ent.Name()
 	if len(name) == 0 || !e.watched[name[0]] {
 		return
 	}
-	if !e.Bridges(name) && !bytes.HasPrefix(name, []byte(RegistriesPrefix)) {
+	isDeclaration := bytes.HasPrefix(name, []byte(RegistriesPrefix))
+	if !isDeclaration && !e.Bridges(name) {
 		return
 	}
-	if _, noted := e.redisChanges[string(name)]; !noted {
+	change, noted := e.redisChanges[string(name)]
+	if !noted {
 		s.allocated += int64(BridgedKeyBytes + len(name) + min(value.Len(ent.Val), MaxBridgedSize))
+		if isDeclaration && existed && value.Len(ent.Val) <= MaxBridgedSize {
+			change.Declared = string(value.Bytes(ent.Val, nil))
+		}
 	}
-	e.noteRedisChange(name, ent.Expired(s.Now))
+	change.Expired = ent.Expired(s.Now)
+	if e.redisChanges == nil {
+		e.redisChanges = map[string]RedisChange{}
+	}
+	e.redisChanges[string(name)] = change
 }
 
 // noteFlush notes that a database is about to lose all its keys.
@@ -115,22 +143,18 @@ func (s *Store) noteFlush(db uint8) {
 	}
 	for kv := range s.Etcd.BridgedKeys() {
 		if ent := s.Lookup(0, kv.Key); ent != nil {
-			s.noteIfBridged(ent)
+			s.noteChange(0, ent)
 		}
 	}
-}
-
-func (b *bridge) noteRedisChange(key []byte, expired bool) {
-	if b.redisChanges == nil {
-		b.redisChanges = map[string]bool{}
-	}
-	b.redisChanges[string(key)] = expired
 }
 
 // RedisChange is a key of database 0 that may have changed. It is bridged or is a declaration.
 type RedisChange struct {
 	Key     []byte
 	Expired bool // if the key is absent now, it has expired
+
+	// Declared is the value that a declaration had before the change, or empty if it is new.
+	Declared string
 }
 
 // HasRedisChanges reports whether TakeRedisChanges would return any. e may be nil.
@@ -140,7 +164,9 @@ func (e *Etcd) HasRedisChanges() bool { return e != nil && e.redisChanges != nil
 func (e *Etcd) TakeRedisChanges() []RedisChange {
 	changes := make([]RedisChange, 0, len(e.redisChanges))
 	for _, key := range slices.Sorted(maps.Keys(e.redisChanges)) {
-		changes = append(changes, RedisChange{Key: []byte(key), Expired: e.redisChanges[key]})
+		change := e.redisChanges[key]
+		change.Key = []byte(key)
+		changes = append(changes, change)
 	}
 	e.redisChanges = nil
 	return changes

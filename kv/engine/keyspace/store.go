@@ -83,7 +83,7 @@ func (s *Store) insert(db uint8, ent *Entry) {
 	}
 	s.databases[db].insert(ent)
 	s.record(undoCreated, db, ent)
-	s.noteChange(db, ent)
+	s.noteCreation(db, ent)
 }
 
 // Touch must precede every change of an existing entry: it saves the entry for a running

@@ -106,6 +106,12 @@ func (v *View) Keys(r KeyRange, revision int64) iter.Seq[*KeyValue] {
 	}
 }
 
+// Count returns the number of current keys in r, without visiting them.
+func (v *View) Count(r KeyRange) int {
+	from, to := v.liveSpan(r)
+	return to - from
+}
+
 // checkRevision returns an error unless revision can be read. 0 or less means the current revision.
 func (v *View) checkRevision(revision int64) error {
 	switch {
