@@ -48,7 +48,7 @@ func translateError(ctx context.Context, err error) error {
 	return translateRefusal(err.Error())
 }
 
-// translateRefusal converts the text of a Redis error, which says why a command was not applied.
+// translateRefusal converts the text of a Redis error, which takes the place of a response.
 func translateRefusal(text string) error {
 	code, cause, _ := strings.Cut(text, " ")
 	switch {
@@ -56,6 +56,8 @@ func translateRefusal(text string) error {
 		return fmt.Errorf("%w: %s", mvcc.ErrNoSpace, cause)
 	case strings.HasPrefix(text, replica.ErrLevel.Error()):
 		return fmt.Errorf("%w%s", ErrNotUpgraded, strings.TrimPrefix(text, replica.ErrLevel.Error()))
+	case strings.HasPrefix(cause, "command applied, but"): // the reply was too large
+		return fmt.Errorf("%w: %s", ErrUncertain, cause)
 	case code == "CLUSTERDOWN":
 		return fmt.Errorf("%w: %s", ErrNoLeader, cause)
 	}
