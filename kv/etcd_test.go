@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -119,6 +120,34 @@ func TestEtcdPortFollowsTheConfiguration(t *testing.T) {
 			}
 			if on && listens(t, n.Addrs()["etcd"]) {
 				t.Error("the port is still open")
+			}
+		}
+	})
+}
+
+// These settings are rules of the Redis port.
+func TestEtcdWritesIgnoreTheRestrictionsOfRedisClients(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		nodes, _ := startCluster(t, 3, func(cfg *Config) {
+			enableEtcd(t, cfg)
+			cfg.FollowerWrites = "readonly"
+		})
+		for _, n := range nodes {
+			operator := dial(t, n)
+			if got := operator.ask("CONFIG SET min-replicas-to-write 5"); got != "+OK" {
+				t.Fatal(got)
+			}
+			if got := operator.ask("SET k v"); !strings.HasPrefix(got, "-READONLY") && !strings.HasPrefix(got, "-NOREPLICAS") {
+				t.Fatalf("SET: %s", got)
+			}
+			if got := operator.ask("CLIENT PAUSE 3600000 WRITE"); got != "+OK" {
+				t.Fatal(got)
+			}
+		}
+		began := time.Now()
+		for _, n := range nodes {
+			if message := putEtcd(t, n, "", "/app/servers/a"); message != "" || time.Since(began) > time.Minute {
+				t.Errorf("put: %q after %s", message, time.Since(began))
 			}
 		}
 	})

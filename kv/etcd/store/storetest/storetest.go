@@ -65,7 +65,8 @@ type Node struct {
 
 	cluster *Cluster
 	parts   logstore.Parts
-	stop    func() error // nil while the node is down
+	stop    func() error    // nil while the node is down
+	exited  <-chan struct{} // closed when Replica.Run has returned
 }
 
 // Start starts a cluster with the default settings, and waits until all nodes serve requests.
@@ -191,7 +192,13 @@ func (n *Node) Start() {
 		n.Store = store.New(store.Config{Replica: n.Replica, Settings: c.cfg.Settings, Logger: cfg.Logger})
 		run = n.Store.Run
 	}
-	stopReplica, stopStore := runInBackground(n.Replica.Run), runInBackground(run)
+	exited, runReplica := make(chan struct{}), n.Replica.Run
+	stopReplica := runInBackground(func(ctx context.Context) error {
+		defer close(exited)
+		return runReplica(ctx)
+	})
+	stopStore := runInBackground(run)
+	n.exited = exited
 	n.stop = func() error { return errors.Join(stopStore(), stopReplica()) }
 }
 
@@ -218,6 +225,14 @@ func (n *Node) Stop() {
 		n.cluster.t.Errorf("%s exited with: %v", n.Name, err)
 	}
 	n.stop = nil
+}
+
+// AwaitExit waits until the node stops by itself, and returns its error.
+func (n *Node) AwaitExit() error {
+	<-n.exited
+	err := n.stop()
+	n.stop = nil
+	return err
 }
 
 // Kill ends the node as kill -9 does: its connections are reset, and new ones are refused.
