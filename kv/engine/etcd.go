@@ -162,8 +162,8 @@ func (c *Call) maintainEtcd() {
 	c.copyExpiriesToRedis(before)
 }
 
-// extendCommand returns the command that gives every etcd lease its full TTL from the time now.
-func extendCommand(now int64) Command {
+// ExtendCommand returns the command that gives every etcd lease its full TTL from the time now.
+func ExtendCommand(now int64) Command {
 	return Command{Proto: 2, Args: [][]byte{[]byte("PINGD.EXTEND"), strconv.AppendInt(nil, now, 10)}}
 }
 

@@ -104,7 +104,7 @@ func (e *Engine) LeaseExtensions(now int64) (cmds []Command) {
 	e.store.RLock()
 	defer e.store.RUnlock()
 	if etcd := e.store.Etcd; etcd != nil && etcd.Keys.Peek().Stats().Leases > 0 {
-		cmds = append(cmds, extendCommand(now))
+		cmds = append(cmds, ExtendCommand(now))
 	}
 	extend := func(ent *keyspace.Entry) {
 		left := ent.ExpireAt - e.store.Now

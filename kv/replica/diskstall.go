@@ -26,7 +26,9 @@ type logStall struct {
 	stuckSince  time.Time // when entries were first seen waiting at that index; zero if none wait
 	lastApplied uint64
 
-	extensions uint64 // number of extension entries of this process; used only by applyEntry
+	// Used only by applyEntry.
+	extensions uint64 // number of extension entries of this process
+	wasSlow    bool   // the previous entry took stallAfter or longer
 }
 
 const (
@@ -80,7 +82,32 @@ func (r *Replica) applyEntry(data []byte) (any, error) {
 			return nil, err
 		}
 	}
-	return r.commitEntry(data)
+	began := time.Now()
+	response, err := r.commitEntry(data)
+	slow := time.Since(began) >= stallAfter
+	if slow && !r.stall.wasSlow && err == nil {
+		r.extendEtcdLeases()
+	}
+	r.stall.wasSlow = slow
+	return response, err
+}
+
+// extendEtcdLeases follows an entry that has held up the log, for example because the disks of the
+// followers hung. The term has not changed, but no etcd lease could be renewed, and a renewal in that
+// entry counts from before the delay. So if a lease is about to end, all get their full TTL again.
+//
+// Only the first of several slow entries has this effect, or no lease would ever end on slow disks.
+func (r *Replica) extendEtcdLeases() {
+	now := r.now()
+	deadline, ok := r.engine.Etcd().NextDeadline()
+	if !ok || deadline > now.Add(stallAfter).UnixMilli() || r.logStalled() {
+		return
+	}
+	stamp := engine.Stamp{UnixMilli: r.engine.Now()}
+	// An error means that the term is over, and the next term extends the leases.
+	if r.commitExtensions(stamp, []engine.Command{engine.ExtendCommand(now.UnixMilli())}) == nil {
+		r.log.Info("the log was held up: extended the etcd leases so that they can be renewed")
+	}
 }
 
 // extendLeases commits the entries that extend all leases, without advancing log time.
@@ -94,6 +121,17 @@ func (r *Replica) extendLeases() error {
 		stamp.UnixMilli = r.engine.Now()
 	}
 	cmds := r.engine.LeaseExtensions(r.now().UnixMilli())
+	if err := r.commitExtensions(stamp, cmds); err != nil {
+		return err
+	}
+	if len(cmds) > 0 {
+		r.log.Info("the log can be written again: extended registrations so that they can be renewed", "keys", len(cmds))
+	}
+	return nil
+}
+
+// commitExtensions commits cmds with the log time of stamp, outside the proposer's queue.
+func (r *Replica) commitExtensions(stamp engine.Stamp, cmds []engine.Command) error {
 	for part := range slices.Chunk(cmds, extensionsPerEntry) {
 		// The state machine detects repeated groups by incarnation and number. The proposer numbers
 		// the groups of r.incarnation, so these groups use its complement and their own numbers.
@@ -107,9 +145,6 @@ func (r *Replica) extendLeases() error {
 		if _, err := r.commitEntry(data); err != nil {
 			return err
 		}
-	}
-	if len(cmds) > 0 {
-		r.log.Info("the log can be written again: extended registrations so that they can be renewed", "keys", len(cmds))
 	}
 	return nil
 }

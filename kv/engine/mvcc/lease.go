@@ -40,6 +40,14 @@ func (v *View) LeaseKeys(id int64) iter.Seq[[]byte] {
 	}
 }
 
+// NextDeadline returns a log time before which no lease ends. ok is false if there are no leases.
+func (v *View) NextDeadline() (ms int64, ok bool) {
+	if v.deadlines.len == 0 {
+		return 0, false
+	}
+	return v.deadlines.at(0).Deadline, true
+}
+
 // extended returns a stored lease with the deadline that it has after the last ExtendLeases.
 func (v *View) extended(stored *Lease) Lease {
 	lease := *stored

@@ -125,10 +125,8 @@ func (s *Store) Maintain(now int64) {
 // The time is in the past if Maintain has left work undone.
 func (s *Store) NextDue() (ms int64, ok bool) {
 	ms, ok = s.historyDue()
-	if s.state.deadlines.len > 0 {
-		if deadline := s.state.deadlines.at(0).Deadline; !ok || deadline < ms {
-			return deadline, true
-		}
+	if deadline, has := s.state.NextDeadline(); has && (!ok || deadline < ms) {
+		return deadline, true
 	}
 	return ms, ok
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 
 	"pingd/integration/testkit"
 	"pingd/kv/engine"
@@ -49,6 +50,57 @@ func TestLeaseSurvivesFullDisks(t *testing.T) {
 				awaitView(n.Store, func(v *mvcc.View) bool { return v.Get([]byte("lock")) == nil })
 				if took := time.Since(ended); took < ttl || took > ttl+2*time.Second {
 					t.Errorf("the lease expired %s after the stall, want %s", took, ttl)
+				}
+			})
+		})
+	}
+}
+
+// slowLog is a log whose writes take as long as delay says.
+type slowLog struct {
+	raft.LogStore
+	delay *atomic.Int64
+}
+
+func (l slowLog) StoreLogs(entries []*raft.Log) error {
+	time.Sleep(time.Duration(l.delay.Load()))
+	return l.LogStore.StoreLogs(entries)
+}
+
+// The followers still respond to heartbeats, so no new term extends the lease.
+func TestLeaseSurvivesHangingDisksAndThenExpires(t *testing.T) {
+	const ttl, hang = 3 * time.Second, 4 * time.Second
+	for name, recovers := range map[string]bool{"one hang": true, "slow for good": false} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				delays := map[string]*atomic.Int64{}
+				c := storetest.StartWith(t, storetest.Config{Nodes: 3, Tune: func(n *storetest.Node, cfg *replica.Config) {
+					parts := logstore.MemoryParts()
+					delays[n.Name] = new(atomic.Int64)
+					parts.Logs = slowLog{LogStore: parts.Logs, delay: delays[n.Name]}
+					cfg.Storage = func(hclog.Logger) (*logstore.Store, error) { return logstore.NewStore(cfg.Dir, parts), nil }
+				}})
+				leader := c.Leader()
+				delayFollowers := func(d time.Duration) {
+					for name, delay := range delays {
+						if name != leader.Name {
+							delay.Store(int64(d))
+						}
+					}
+				}
+				defer delayFollowers(0)
+				leader.Write(&mvcc.Request{Grant: &mvcc.Grant{ID: 7, TTL: int64(ttl.Seconds())}})
+				leader.Write(putRequest("lock", "holder", 7))
+				delayFollowers(hang)
+				if recovers {
+					time.AfterFunc(time.Second, func() { delayFollowers(0) })
+				}
+				began := time.Now()
+				// The result may be unknown, because it takes too long.
+				_, _ = leader.Store.Write(t.Context(), &mvcc.Request{Renew: &mvcc.Renew{IDs: []int64{7}}})
+				awaitView(leader.Store, func(v *mvcc.View) bool { return v.Get([]byte("lock")) == nil })
+				if took := time.Since(began); took < hang+ttl-time.Millisecond || took > 5*hang {
+					t.Errorf("the lease expired %s after the renewal was sent", took)
 				}
 			})
 		})
