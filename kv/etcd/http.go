@@ -35,9 +35,7 @@ func (s *Server) newHTTPServer(stopping context.Context) *http.Server {
 	mux.HandleFunc("GET /version", serveVersion)
 	mux.HandleFunc("GET /health", s.serveHealth)
 	s.handleChecks(mux)
-	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, "pingd serves its metrics at /metrics of --admin-addr", http.StatusNotFound)
-	})
+	mux.HandleFunc("GET /metrics", s.refuseMetrics)
 
 	v2 := v2api.NewHandler(s.store, s.hub, s.auth)
 	route := func(w http.ResponseWriter, r *http.Request) {

@@ -1,10 +1,13 @@
 package etcd
 
 import (
+	"fmt"
+	"net/http"
 	"strconv"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
 	"google.golang.org/grpc/codes"
 )
 
@@ -71,3 +74,24 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 type statusCounts [600]atomic.Int64
 
 func (c *statusCounts) add(status int) { c[min(status, len(c)-1)].Add(1) }
+
+// residentMemoryMetric is the only metric that "etcdctl check datascale" reads.
+const residentMemoryMetric = "process_resident_memory_bytes"
+
+// refuseMetrics responds with 404 and says where the metrics are, so that a Prometheus that still
+// scrapes this port reports an error. etcdctl ignores the status, and finds its metric in the body.
+// It sends no credentials, so a cluster with a secret leaves the metric out.
+func (s *Server) refuseMetrics(w http.ResponseWriter, _ *http.Request) {
+	http.Error(w, "pingd serves its metrics at /metrics of --admin-addr", http.StatusNotFound)
+	if s.auth.Enabled() {
+		return
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	families, _ := registry.Gather() // after an error, the metric is missing
+	for _, family := range families {
+		if family.GetName() == residentMemoryMetric {
+			_, _ = fmt.Fprintf(w, "%s %.0f\n", residentMemoryMetric, family.GetMetric()[0].GetGauge().GetValue())
+		}
+	}
+}
