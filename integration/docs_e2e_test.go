@@ -118,17 +118,22 @@ func pingdFlags(t *testing.T) map[string]bool {
 
 // otherFlags lists flags of other programs. They are accepted on lines that contain the key.
 var otherFlags = map[string]string{
-	"aws ec2":     "--allow-reassignment --private-ip-addresses --network-interface-id",
-	"docker":      "--build --scale --target --volumes",
-	"docker run":  "--cap-add --cap-drop --network --user",
-	"docker.sock": "--group-add",
-	"CMD":         "--listen",
-	"COPY":        "--from",
-	"of Compose":  "--scale",
-	"redis-cli":   "--user --pass --rdb --tls --cacert --cert --key",
-	"systemctl":   "--now",
-	"sha256sum":   "--ignore-missing",
-	"useradd":     "--system --user-group --home-dir --no-create-home",
+	"aws ec2":        "--allow-reassignment --private-ip-addresses --network-interface-id",
+	"docker":         "--build --scale --target --volumes",
+	"docker run":     "--cap-add --cap-drop --network --user",
+	"docker.sock":    "--group-add",
+	"CMD":            "--listen",
+	"COPY":           "--from",
+	"of Compose":     "--scale",
+	"redis-cli":      "--user --pass --rdb --tls --cacert --cert --key",
+	"etcdctl":        "--endpoints --user --keys-only",
+	"patronictl":     "--force --wait",
+	"pg_dropcluster": "--stop",
+	"env_file":       "--config-file",
+	"--etcd-":        "--initial-cluster --quota-backend-bytes --auto-compaction-retention", // etcd's flags next to pingd's
+	"systemctl":      "--now",
+	"sha256sum":      "--ignore-missing",
+	"useradd":        "--system --user-group --home-dir --no-create-home",
 }
 
 // benchCommand matches commands of bench, which has its own test.
