@@ -124,7 +124,7 @@ _arguments() { print -rl -- "$@"; }; state=; _pingd; words=(backup); state=argum
 	for _, want := range []string{
 		"_pingd -C --help[", // registered and called
 		`--role=[Roles to start\: any of store, proxy, counter, sentinel, monitor, or all]:role:_values -s , role store proxy`,
-		"--insecure[Let Redis, Raft, Sentinel and admin listen beyond loopback without a secret or client certificates]",
+		"--insecure[Let Redis, Raft, Sentinel, etcd and admin listen beyond loopback without a secret or client certificates]",
 		`--backend=[A static backend, repeatable\: "host\:port \[weight=N\] \[check=/path\]"]:backend:`,
 		"--data=[Directory for all durable state, used by one process at a time]:data:_files -/",
 	} {
