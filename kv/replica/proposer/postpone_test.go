@@ -52,8 +52,13 @@ func TestClientsTakeTurnsWithSlowScripts(t *testing.T) {
 		}
 		close(gate)
 		pipeline.want(t, ":1") // its caller has to write the second script again
-		second.want(t, ":2")
-		forwarded.want(t, ":3")
+		// The follower's command is postponed too, and returns either before or after the next entry is built.
+		earlier, later := second, forwarded
+		if forwarded.reply() == ":2" {
+			earlier, later = forwarded, second
+		}
+		earlier.want(t, ":2")
+		later.want(t, ":3")
 		third.want(t, ":4")
 	})
 }
