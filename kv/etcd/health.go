@@ -58,21 +58,24 @@ type check struct {
 	run  func(context.Context) error
 }
 
-// handleChecks adds /livez and /readyz to mux, and a path below them for each of their checks.
+// handleChecks adds /livez, /readyz and the paths of their individual checks to mux.
+//
+// /livez reports only that the process responds. Its failure would get the process restarted, and a
+// restart does not fix the reasons why a read can fail, such as a lost majority.
 func (s *Server) handleChecks(mux *http.ServeMux) {
-	for path, checks := range map[string][]check{
-		"/livez": {{"serializable_read", s.checkAlive}},
-		"/readyz": {
-			{"data_corruption", s.checkData},
-			{"serializable_read", s.checkSerializableRead},
-			{"linearizable_read", s.checkLinearizableRead},
-			{"non_learner", s.checkVoter},
-		},
-	} {
-		mux.Handle("GET "+path, serveChecks(checks...))
-		for _, c := range checks {
-			mux.Handle("GET "+path+"/"+c.name, serveChecks(c))
-		}
+	serializableRead := check{"serializable_read", s.checkSerializableRead}
+	mux.Handle("GET /livez", serveChecks())
+	mux.Handle("GET /livez/"+serializableRead.name, serveChecks(serializableRead))
+
+	readiness := []check{
+		{"data_corruption", s.checkData},
+		serializableRead,
+		{"linearizable_read", s.checkLinearizableRead},
+		{"non_learner", s.checkVoter},
+	}
+	mux.Handle("GET /readyz", serveChecks(readiness...))
+	for _, c := range readiness {
+		mux.Handle("GET /readyz/"+c.name, serveChecks(c))
 	}
 }
 
@@ -105,10 +108,6 @@ func serveChecks(checks ...check) http.HandlerFunc {
 		_, _ = io.WriteString(w, "ok\n")
 	}
 }
-
-// checkAlive always passes. A failure would get the process restarted, and the reads of a node that
-// responds at all can fail only for reasons that a restart does not fix, such as a lost majority.
-func (s *Server) checkAlive(context.Context) error { return nil }
 
 func (s *Server) checkSerializableRead(ctx context.Context) error {
 	_, err := s.store.Serializable(ctx)

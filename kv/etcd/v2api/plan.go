@@ -230,7 +230,8 @@ func (p *plan) update() error {
 	return p.createParents(p.req.path)
 }
 
-// appendInOrder adds an entry whose name is the index of the write.
+// appendInOrder plans a POST, which creates an in-order key. The key is named after the revision of
+// the write, so the keys of a directory sort in the order of their creation.
 func (p *plan) appendInOrder() error {
 	prefix := withSlash(p.req.path)
 	if !p.req.dir {

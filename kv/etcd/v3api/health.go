@@ -1,37 +1,53 @@
 package v3api
 
 import (
+	"context"
+	"time"
+
 	"google.golang.org/grpc/codes"
 	health "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"pingd/kv/backoff"
 	"pingd/kv/etcd/inflight"
 )
 
-// As in etcd, gRPC's health service knows only the server as a whole, and does not depend on a
-// leader: a node without a leader still serves watches and serializable reads.
+// healthInterval is the timeout of one health check, and the pause between the checks of a watch.
+const healthInterval = time.Second
 
-func (a *API) healthOf(service string) health.HealthCheckResponse_ServingStatus {
-	switch {
-	case service != "":
+// healthOf returns SERVING if the node can serve a serializable read. As in etcd, the only known
+// service is the server as a whole, and it can be healthy without a leader.
+func (a *API) healthOf(ctx context.Context, service string) health.HealthCheckResponse_ServingStatus {
+	if service != "" {
 		return health.HealthCheckResponse_SERVICE_UNKNOWN
-	case a.stopped.Err() != nil:
+	}
+	ctx, cancel := context.WithTimeout(ctx, healthInterval)
+	defer cancel()
+	if _, err := a.store.Serializable(ctx); err != nil || a.stopped.Err() != nil {
 		return health.HealthCheckResponse_NOT_SERVING
 	}
 	return health.HealthCheckResponse_SERVING
 }
 
-func (a *API) checkHealth(_ *call, r *health.HealthCheckRequest) (*health.HealthCheckResponse, error) {
+func (a *API) checkHealth(c *call, r *health.HealthCheckRequest) (*health.HealthCheckResponse, error) {
 	if r.Service != "" {
 		return nil, status.Error(codes.NotFound, "unknown service")
 	}
-	return &health.HealthCheckResponse{Status: a.healthOf(r.Service)}, nil
+	return &health.HealthCheckResponse{Status: a.healthOf(c, r.Service)}, nil
 }
 
+// watchHealth sends the current status, and then each change of it.
 func (a *API) watchHealth(c *call, r *health.HealthCheckRequest) error {
-	if err := c.send(inflight.Ordinary, &health.HealthCheckResponse{Status: a.healthOf(r.Service)}); err != nil {
-		return err
+	sent := health.HealthCheckResponse_UNKNOWN
+	for {
+		if current := a.healthOf(c, r.Service); current != sent {
+			if err := c.send(inflight.Ordinary, &health.HealthCheckResponse{Status: current}); err != nil {
+				return err
+			}
+			sent = current
+		}
+		if !backoff.Sleep(c, healthInterval) {
+			return c.Err()
+		}
 	}
-	<-c.Done()
-	return c.Err()
 }

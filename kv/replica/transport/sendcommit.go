@@ -39,7 +39,8 @@ func (s *pipelineSet) remove(p *pipeline) {
 	}
 }
 
-// SendCommit tells all followers soon that the log is committed up to index. It does not block.
+// SendCommit tells all followers that the log is committed up to index. It returns at once, and the
+// messages are sent in the background.
 func (t *RaftTransport) SendCommit(index uint64) {
 	t.pipelines.mu.Lock()
 	defer t.pipelines.mu.Unlock()
