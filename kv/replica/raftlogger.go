@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // newRaftLogger returns a logger for hashicorp/raft and its log stores that writes to l. Raft logs
@@ -15,11 +16,8 @@ import (
 // Raft's messages therefore become debug messages, except for unusual errors, which become
 // warnings.
 func newRaftLogger(l *slog.Logger) hclog.Logger {
-	level := hclog.Debug
-	if !l.Enabled(context.TODO(), slog.LevelDebug) {
-		level = hclog.Error
-	}
-	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: level})
+	// The sink gets every message, whatever this level is. hclog itself formats none.
+	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
 	h.RegisterSink(raftLogSink{l.With("component", "raft")})
 	return h
 }
@@ -37,11 +35,14 @@ func (s raftLogSink) Accept(_ string, level hclog.Level, msg string, args ...any
 	if !s.log.Enabled(ctx, to) {
 		return
 	}
-	// An hclog.Format is a format string followed by its arguments, which slog would print as a
-	// list.
-	for i, a := range args {
-		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
-			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
+	for i, arg := range args {
+		switch arg := arg.(type) {
+		case hclog.Format: // a format string and its arguments, which slog would print as a list
+			if len(arg) > 0 {
+				args[i] = fmt.Sprintf(fmt.Sprint(arg[0]), arg[1:]...)
+			}
+		case raft.Server: // its address may be invalid: see storePeerAddress
+			args[i] = arg.ID
 		}
 	}
 	s.log.Log(ctx, to, msg, args...)

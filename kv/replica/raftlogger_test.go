@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // newBufferedLogger returns a logger that writes to a buffer, without times.
@@ -85,5 +86,33 @@ func TestRaftLogArguments(t *testing.T) {
 		if !strings.Contains(out.String(), "msg=message") {
 			t.Errorf("%v: %q", args, out)
 		}
+	}
+}
+
+// TestRaftLogNamesAFollowerByID: Raft may copy a follower's address while it changes (see
+// storePeerAddress), so the log must not read the address.
+func TestRaftLogNamesAFollowerByID(t *testing.T) {
+	l, out := newBufferedLogger(slog.LevelInfo)
+	l.Error("peer has newer term, stopping replication", "peer", raft.Server{ID: "s2", Address: "10.0.0.2:7000"})
+	if !strings.HasSuffix(out.String(), " peer=s2\n") {
+		t.Errorf("logged %q, want only the ID of the follower", out)
+	}
+}
+
+// formatCounter counts how often it is formatted.
+type formatCounter struct{ calls int }
+
+func (c *formatCounter) String() string {
+	c.calls++
+	return "counted"
+}
+
+// TestRaftLogFormatsOnlyInTheSink: no other code reads the arguments of a message.
+func TestRaftLogFormatsOnlyInTheSink(t *testing.T) {
+	l, _ := newBufferedLogger(slog.LevelInfo)
+	var peer formatCounter
+	l.Error("failed to pipeline appendEntries", "peer", &peer)
+	if peer.calls != 0 {
+		t.Errorf("an argument of a message that is not logged was formatted %d times", peer.calls)
 	}
 }
