@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"os/user"
@@ -122,7 +123,8 @@ func checkPorts(o config.Options, tryBind func(addr string) error) (errs []error
 		err := tryBind(l.Addr)
 		if errors.Is(err, syscall.EADDRINUSE) {
 			busy := busyPort{Listener: l, err: err}
-			if owner := findPortOwners("/proc", []int{busy.port()})[busy.port()]; owner.name != "pingd" {
+			addr := busy.address()
+			if owner := findPortOwners("/proc", []netip.AddrPort{addr})[addr]; owner.name != "pingd" {
 				errs = append(errs, inUseError(busy, owner))
 			}
 		} else if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -273,6 +274,22 @@ func (b busyPort) port() int {
 	return n
 }
 
+// address returns the address that could not be bound. It is invalid for a Unix socket.
+func (b busyPort) address() netip.AddrPort {
+	if _, isUnix := b.UnixPath(); isUnix {
+		return netip.AddrPort{}
+	}
+	resolved, err := net.ResolveTCPAddr("tcp", b.Addr)
+	if err != nil {
+		return netip.AddrPort{}
+	}
+	ip, ok := netip.AddrFromSlice(resolved.IP)
+	if !ok { // no host, as in ":80"
+		ip = netip.IPv6Unspecified()
+	}
+	return netip.AddrPortFrom(ip.Unmap(), uint16(resolved.Port))
+}
+
 // secondStoreCommand starts a store on a machine where the default ports are in use.
 const secondStoreCommand = "pingd --role=store --name=s2 --data=d2 --redis-addr=:7002 --raft-addr=:7102 --sentinel-addr=:7202 --admin-addr=:7302"
 
@@ -282,18 +299,18 @@ func busyPortErrors(busy []busyPort) (errs []error) {
 	if busy == nil {
 		return nil
 	}
-	var ports []int
+	var addrs []netip.AddrPort
 	for _, b := range busy {
-		ports = append(ports, b.port())
+		addrs = append(addrs, b.address())
 	}
-	owners := findPortOwners("/proc", ports)
-	first := owners[ports[0]]
+	owners := findPortOwners("/proc", addrs)
+	first := owners[addrs[0]]
 	// Is the owner another process with the same program name?
 	self, _ := os.ReadFile("/proc/self/comm")
 	alreadyRunning := first.name != "" && first.name == strings.TrimSpace(string(self)) && first.pid != os.Getpid()
-	for _, b := range busy {
-		alreadyRunning = alreadyRunning && owners[b.port()].pid == first.pid
-		errs = append(errs, inUseError(b, owners[b.port()]))
+	for i, b := range busy {
+		alreadyRunning = alreadyRunning && owners[addrs[i]].pid == first.pid
+		errs = append(errs, inUseError(b, owners[addrs[i]]))
 	}
 	if !alreadyRunning {
 		return errs

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -44,7 +45,7 @@ func TestPortsInUse(t *testing.T) {
 }
 
 // The test builds a fake /proc. In net/tcp, ports are hexadecimal (1F90 is 8080, 0050 is 80, 0051
-// is 81), state 0A means listening, and 501 to 504 are the inodes by which processes refer to the
+// is 81), state 0A means listening, and 501 to 506 are the inodes by which processes refer to the
 // sockets. Nothing listens on port 82.
 func TestFindPortOwners(t *testing.T) {
 	proc := t.TempDir()
@@ -65,6 +66,8 @@ func TestFindPortOwners(t *testing.T) {
    1: 0100007F:1F90 0100007F:A001 01 00000000:00000000 00:00000000 00000000     0        0 502 1 0000000000000000 100 0 0 10 0
    2: broken
    3: 0100007F:0051 00000000:0000 0A 00000000:00000000 00:00000000 00000000  `+strconv.Itoa(os.Getuid())+`   0 504 1
+   4: 0200007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 505 1
+   5: 00000000:0053 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 506 1
 `)
 	write("net/tcp6", "   0: 00000000000000000000000000000000:0050 00000000000000000000000000000000:0000 0A 0:0 0:0 0 0 0 503 1\n")
 	write("12/comm", "pingd\n")
@@ -76,14 +79,35 @@ func TestFindPortOwners(t *testing.T) {
 	link("14/fd/6", "socket:[503]")
 	write("15/comm", "pingd\n") // another user's process, whose descriptors cannot be read
 	write("15/cgroup", "0::/system.slice/pingd.service\n")
+	write("16/comm", "caddy\n") // has port 8080 at another address, and port 83 at all IPv4 addresses
+	link("16/fd/3", "socket:[505]")
+	link("16/fd/4", "socket:[506]")
 	// No readable descriptor has the socket of port 81 (0x51), so its owner is inferred from the
 	// socket's user ID: process 15. Nothing listens on port 82.
-	got := findPortOwners(proc, []int{8080, 80, 81, 82})
-	if len(got) != 3 || got[8080] != (portOwner{pid: 12, name: "pingd", data: "/srv/d1"}) || got[80] != (portOwner{pid: 14, name: "nginx"}) ||
-		got[81] != (portOwner{pid: 15, name: "pingd", service: "pingd"}) {
-		t.Errorf("got %+v", got)
+	want := map[string]portOwner{
+		"127.0.0.1:8080": {pid: 12, name: "pingd", data: "/srv/d1"},
+		"127.0.0.2:8080": {pid: 16, name: "caddy"},
+		"127.0.0.3:8080": {},
+		"127.0.0.1:80":   {pid: 14, name: "nginx"},
+		"[::1]:80":       {pid: 14, name: "nginx"},
+		":81":            {pid: 15, name: "pingd", service: "pingd"},
+		"0.0.0.0:81":     {pid: 15, name: "pingd", service: "pingd"},
+		":82":            {},
+		"127.0.0.1:83":   {pid: 16, name: "caddy"},
+		"[::1]:83":       {},
 	}
-	if got := findPortOwners("/no/such/proc", []int{80}); len(got) != 0 {
+	addressOf := func(text string) netip.AddrPort { return busyPort{Listener: config.Listener{Addr: text}}.address() }
+	var addrs []netip.AddrPort
+	for text := range want {
+		addrs = append(addrs, addressOf(text))
+	}
+	got := findPortOwners(proc, addrs)
+	for text, owner := range want {
+		if found := got[addressOf(text)]; found != owner {
+			t.Errorf("%s: got %+v, want %+v", text, found, owner)
+		}
+	}
+	if got := findPortOwners("/no/such/proc", addrs); len(got) != 0 {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -2,6 +2,9 @@ package node
 
 import (
 	"bytes"
+	"encoding/binary"
+	"encoding/hex"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -22,41 +25,40 @@ type portOwner struct {
 // systemdServicePattern finds the name of a systemd service in /proc/PID/cgroup.
 var systemdServicePattern = regexp.MustCompile(`(?m):/system\.slice/([^/]+)\.service$`)
 
-// findPortOwners returns the processes that listen on the given ports, for use in error messages.
-// proc is the mount point of /proc; without it the result is empty.
+// findPortOwners returns the processes that keep the given addresses from being bound, for use in
+// error messages. proc is the mount point of /proc; without it the result is empty.
 //
 // The file descriptors of other users' processes cannot be read, but the user who owns a socket is
 // known. If that user runs exactly one pingd process, that process is assumed to own the port.
-func findPortOwners(proc string, ports []int) map[int]portOwner {
-	sockets := map[string]int{}        // port by the target of a link in /proc/PID/fd
-	users := map[int]string{}          // user ID by port
-	hidden := map[string][]portOwner{} // pingd processes with unreadable descriptors, by user ID
+func findPortOwners(proc string, addrs []netip.AddrPort) map[netip.AddrPort]portOwner {
+	sockets := map[string][]netip.AddrPort{} // the addresses that a socket blocks, by the target of its link in /proc/PID/fd
+	users := map[netip.AddrPort]string{}     // user ID by address
+	hidden := map[string][]portOwner{}       // pingd processes with unreadable descriptors, by user ID
 	for _, table := range []string{"net/tcp", "net/tcp6"} {
 		text, _ := os.ReadFile(filepath.Join(proc, table))
 		for line := range bytes.Lines(text) {
-			port, inode, uid, ok := parseListeningSocket(string(line))
-			for _, p := range ports {
-				if ok && p == port {
-					sockets["socket:["+inode+"]"] = port
-					users[port] = uid
+			bound, inode, uid, ok := parseListeningSocket(string(line))
+			for _, addr := range addrs {
+				if ok && blocksAddress(bound, addr) {
+					link := "socket:[" + inode + "]"
+					sockets[link] = append(sockets[link], addr)
+					users[addr] = uid
 				}
 			}
 		}
 	}
-	owners := map[int]portOwner{}
+	owners := map[netip.AddrPort]portOwner{}
 	if len(sockets) == 0 {
 		return owners
 	}
 	dirs, _ := filepath.Glob(filepath.Join(proc, "[0-9]*"))
 	for _, dir := range dirs {
 		owner := portOwner{}
-		var held []int
+		var held []netip.AddrPort
 		files, readErr := os.ReadDir(filepath.Join(dir, "fd"))
 		for _, f := range files {
 			target, _ := os.Readlink(filepath.Join(dir, "fd", f.Name()))
-			if port, ok := sockets[target]; ok {
-				held = append(held, port)
-			}
+			held = append(held, sockets[target]...)
 			if filepath.Base(target) == "stable.db" { // a store keeps this file open in its data directory
 				owner.data = filepath.Dir(target)
 			}
@@ -79,20 +81,35 @@ func findPortOwners(proc string, ports []int) map[int]portOwner {
 				hidden[uid] = append(hidden[uid], owner)
 			}
 		}
-		for _, port := range held {
-			owners[port] = owner
+		for _, addr := range held {
+			owners[addr] = owner
 		}
 	}
-	for port, uid := range users {
-		if _, known := owners[port]; !known && len(hidden[uid]) == 1 {
-			owners[port] = hidden[uid][0]
+	for addr, uid := range users {
+		if _, known := owners[addr]; !known && len(hidden[uid]) == 1 {
+			owners[addr] = hidden[uid][0]
 		}
 	}
 	return owners
 }
 
+// blocksAddress reports whether a socket that listens at bound keeps pingd from listening at wanted.
+// When pingd listens on all addresses, it takes those of both IP versions.
+func blocksAddress(bound, wanted netip.AddrPort) bool {
+	switch {
+	case bound.Port() != wanted.Port():
+		return false
+	case wanted.Addr().IsUnspecified(), bound.Addr() == netip.IPv6Unspecified():
+		return true
+	case bound.Addr() == netip.IPv4Unspecified():
+		return wanted.Addr().Is4()
+	default:
+		return bound.Addr() == wanted.Addr()
+	}
+}
+
 // parseListeningSocket parses a line of /proc/net/tcp. ok is false unless the socket is listening.
-func parseListeningSocket(line string) (port int, inode, uid string, ok bool) {
+func parseListeningSocket(line string) (bound netip.AddrPort, inode, uid string, ok bool) {
 	const (
 		localAddrField = 1
 		stateField     = 3
@@ -102,9 +119,21 @@ func parseListeningSocket(line string) (port int, inode, uid string, ok bool) {
 	)
 	f := strings.Fields(line)
 	if len(f) <= inodeField || f[stateField] != stateListen {
-		return 0, "", "", false
+		return netip.AddrPort{}, "", "", false
 	}
-	_, hex, _ := strings.Cut(f[localAddrField], ":")
-	n, err := strconv.ParseUint(hex, 16, 16)
-	return int(n), f[inodeField], f[uidField], err == nil
+	bound, ok = parseSocketAddress(f[localAddrField])
+	return bound, f[inodeField], f[uidField], ok
+}
+
+// parseSocketAddress parses a hexadecimal address such as 0100007F:1F90. The kernel prints the IP
+// address as 32-bit words in the machine's byte order.
+func parseSocketAddress(text string) (netip.AddrPort, bool) {
+	ipText, portText, _ := strings.Cut(text, ":")
+	ip, ipErr := hex.DecodeString(ipText)
+	port, portErr := strconv.ParseUint(portText, 16, 16)
+	for word := ip; len(word) >= 4; word = word[4:] {
+		binary.NativeEndian.PutUint32(word, binary.BigEndian.Uint32(word))
+	}
+	addr, ok := netip.AddrFromSlice(ip)
+	return netip.AddrPortFrom(addr.Unmap(), uint16(port)), ok && ipErr == nil && portErr == nil
 }
