@@ -101,7 +101,7 @@ func TestBlockedClientLosesItsPermission(t *testing.T) {
 // message.
 func TestApplicationsDoNotSeeSystemKeys(t *testing.T) {
 	testkit.InBothTiers(t, func(t *testing.T) {
-		srv, login := startWithApplications(t)
+		_, login := startWithApplications(t)
 		operator, app := login("secret"), login("app")
 		operator.exchange("ACL SETUSER observer on nopass +@all ~shop:* allchannels", "+OK\r\n")
 		operator.exchange("CONFIG SET slowlog-log-slower-than 0 notify-keyspace-events AKE", "+OK\r\n")
@@ -129,7 +129,6 @@ func TestApplicationsDoNotSeeSystemKeys(t *testing.T) {
 				listeners = append(listeners, listener{testClient: client, call: call, user: user})
 			}
 		}
-		testkit.Eventually(t, "both clients of MONITOR", func() bool { return srv.monitors.count.Load() == 2 }) // they join after the reply
 		operator.exchange("SET /pingd/hidden 1", "+OK\r\n")
 		operator.exchange("SET /pingd/options/x 1", "+OK\r\n")
 		operator.exchange("SET last 1", "+OK\r\n")

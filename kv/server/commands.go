@@ -181,8 +181,7 @@ func (c *conn) publish(args [][]byte, shard bool) {
 
 // cmdMonitor implements MONITOR, after which the client receives all commands that this node runs.
 func (c *conn) cmdMonitor([][]byte) {
-	c.OK()
-	if c.writeOutput() != nil {
+	if c.writeOutput() != nil { // earlier replies go first, because join pushes the reply like a message
 		c.quit = true
 		return
 	}

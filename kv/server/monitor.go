@@ -25,7 +25,8 @@ type monitorClients struct {
 // active reports whether any client is monitoring.
 func (m *monitorClients) active() bool { return m.count.Load() > 0 }
 
-// join adds a client.
+// join adds a client and sends it the reply to MONITOR. The reply precedes all lines, and the client
+// sees every command that starts after it has received the reply.
 func (m *monitorClients) join(w monitorClient) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -34,6 +35,7 @@ func (m *monitorClients) join(w monitorClient) {
 	}
 	m.clients[w] = struct{}{}
 	m.count.Store(int64(len(m.clients)))
+	w.pushLine([]byte("+OK\r\n"))
 }
 
 // leave removes a client. It does nothing if the client is not in the set.

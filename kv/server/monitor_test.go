@@ -1,9 +1,12 @@
 package server
 
 import (
+	"net"
 	"strings"
 	"testing"
 	"time"
+
+	"pingd/integration/testkit"
 )
 
 // lineRecorder is a monitorClient that records its lines.
@@ -35,11 +38,11 @@ func TestMonitorClients(t *testing.T) {
 	clients.show(at, 9 /* database */, "127.0.0.1:5", args("set", "k", "v"))
 	clients.leave(b)
 	clients.show(at, 0, "h:1", args("get", "k"))
-	if want := "+1700000000.001234 [9 127.0.0.1:5] \"set\" \"k\" \"v\"\r\n|+1700000000.001234 [0 h:1] \"get\" \"k\"\r\n"; strings.Join(a.got, "|") != want {
+	if want := "+OK\r\n|+1700000000.001234 [9 127.0.0.1:5] \"set\" \"k\" \"v\"\r\n|+1700000000.001234 [0 h:1] \"get\" \"k\"\r\n"; strings.Join(a.got, "|") != want {
 		t.Errorf("got %q\nwant %q", a.got, want)
 	}
 	clients.leave(a)
-	if clients.active() || len(b.got) != 1 {
+	if clients.active() || len(b.got) != 3 { // two replies and one line
 		t.Errorf("active: %v; the client that left got %q", clients.active(), b.got)
 	}
 }
@@ -67,5 +70,29 @@ func FuzzAppendMonitorLine(f *testing.F) {
 		if strings.ContainsAny(string(line[:len(line)-2]), "\r\n") || !strings.HasSuffix(string(line), "\r\n") {
 			t.Errorf("%q breaks the protocol", line)
 		}
+	})
+}
+
+// A client must not miss a command that another client sends after the reply to MONITOR.
+func TestMonitorStartsBeforeItsReply(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		srv := startServer(t, nil)
+		near, far := net.Pipe() // has no buffer: the reply is being written until all of it is read
+		c := newConn(t.Context(), srv.Server, near)
+		returned := make(chan struct{})
+		go func() {
+			defer close(returned)
+			c.cmdMonitor(nil)
+		}()
+		first := make([]byte, 1)
+		if _, err := far.Read(first); err != nil || first[0] != '+' {
+			t.Errorf("the reply begins with %q, %v", first, err)
+		}
+		if !srv.monitors.active() {
+			t.Error("the reply was sent before the client received commands")
+		}
+		far.Close()
+		<-returned
+		c.close()
 	})
 }
