@@ -173,6 +173,8 @@ func TestGoRedisFollowsTheMaster(t *testing.T) {
 	if got := port(); got != portOf("a") {
 		t.Fatalf("connected to port %s, want the port of %s", got, addrs["a"])
 	}
+	// go-redis sends SUBSCRIBE without waiting for the reply, and would miss an earlier event.
+	testkit.Eventually(t, "the subscription of go-redis", func() bool { return s.hub.count() == 1 })
 	if _, err := respclient.Ask(ctx, addrs["b"], "REPLICAOF", "NO", "ONE"); err != nil {
 		t.Fatal(err)
 	}
