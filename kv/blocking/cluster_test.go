@@ -233,7 +233,7 @@ func (n *node) block(words string) *client {
 func (c *client) ID() int64 { return 0 }
 func (c *client) Wake()     { c.wake <- struct{}{} }
 
-func (c *client) Sleep(timeout time.Duration, _ func() bool) (disconnected bool, err error) {
+func (c *client) Sleep(timeout time.Duration, _ *Command) (disconnected bool, err error) {
 	var expired <-chan time.Time
 	if timeout > 0 {
 		expired = time.After(timeout)

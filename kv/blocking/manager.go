@@ -3,6 +3,7 @@ package blocking
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,14 +31,32 @@ type Store interface {
 // Client is the connection of a client that is blocked in one command.
 type Client interface {
 	// Sleep parks the client until Wake is called or the timeout passes; 0 means no timeout.
-	// It must call finished once a call of Wake can no longer be missed, and return at once if
-	// the result is true. A non-nil err becomes the reply unless the command has one already.
-	Sleep(timeout time.Duration, finished func() bool) (disconnected bool, err error)
+	// It must call command.Finished once a call of Wake can no longer be missed, and return at once
+	// if the result is true. A non-nil err becomes the reply unless the command has one already.
+	Sleep(timeout time.Duration, command *Command) (disconnected bool, err error)
 	// Wake ends Sleep and must not block. It may also be called before or after Sleep.
 	Wake()
 	// ID returns a number that is higher for newer connections.
 	ID() int64
 }
+
+// ErrUnblocked is the error of Client.Sleep that ends a wait with the null reply of a timeout. Unlike a
+// timeout, it does not check the keys once more, so it takes no element that is pushed afterwards.
+var ErrUnblocked = errors.New("unblocked by another client")
+
+// Command is a blocked command as its Client sees it. It is safe for concurrent use.
+type Command struct {
+	manager *Manager
+	waiter  *waiter
+	result  chan []byte // receives the reply once
+}
+
+// Finished reports whether the wait is over.
+func (c *Command) Finished() bool { return len(c.result) > 0 }
+
+// Leave takes the command out of its queues without waiting for Sleep to return. An attempt that is in
+// flight, also at the leader, may still produce a reply. Leave may call Wake, and may be repeated.
+func (c *Command) Leave(disconnected bool) { c.manager.leave(c.waiter, disconnected) }
 
 // A Manager holds the blocked commands of one node and, on the leader, the pops of all other nodes.
 // It is safe for concurrent use.
@@ -114,7 +133,6 @@ func (m *Manager) BlockedPops() int { return int(m.numPops.Load()) }
 // parked. The reply is nil if the client disconnected before there was one.
 func (m *Manager) Wait(ctx context.Context, cmd engine.Command, start time.Time, client Client) (reply []byte, waited time.Duration) {
 	result := make(chan []byte, 1)
-	finished := func() bool { return len(result) > 0 }
 	w := &waiter{since: start, clientID: client.ID(), deliver: func(reply []byte) {
 		result <- reply
 		client.Wake()
@@ -135,7 +153,7 @@ func (m *Manager) Wait(ctx context.Context, cmd engine.Command, start time.Time,
 		timeout = w.pop.timeout
 		confirmedEmpty = m.startPop(ctx, w)
 	}
-	if finished() {
+	if len(result) > 0 {
 		return <-result, 0
 	}
 
@@ -143,7 +161,7 @@ func (m *Manager) Wait(ctx context.Context, cmd engine.Command, start time.Time,
 		timeout = max(timeout-time.Since(start), time.Nanosecond)
 	}
 	parked := time.Now()
-	disconnected, err := client.Sleep(timeout, finished)
+	disconnected, err := client.Sleep(timeout, &Command{manager: m, waiter: w, result: result})
 	waited = time.Since(parked)
 	m.leave(w, disconnected)
 	reply = <-result
@@ -162,7 +180,7 @@ func (m *Manager) Wait(ctx context.Context, cmd engine.Command, start time.Time,
 	switch {
 	case reply != nil:
 		return reply, waited
-	case err != nil:
+	case err != nil && !errors.Is(err, ErrUnblocked):
 		return errorReply(err), waited
 	}
 	null := resp.Writer{Proto: cmd.Proto}

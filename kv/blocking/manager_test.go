@@ -37,7 +37,7 @@ func newPopWaiter(words string) *waiter {
 // patientClient is a Client that always sleeps until its timeout.
 type patientClient struct{}
 
-func (patientClient) Sleep(timeout time.Duration, _ func() bool) (bool, error) {
+func (patientClient) Sleep(timeout time.Duration, _ *Command) (bool, error) {
 	time.Sleep(timeout)
 	return false, nil
 }

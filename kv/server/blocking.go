@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"pingd/kv/blocking"
 	"pingd/kv/socket"
 )
 
@@ -48,9 +49,9 @@ func (b *blockedClient) Wake() {
 }
 
 // Sleep implements blocking.Client. It waits until Wake or CLIENT UNBLOCK is called, the timeout
-// expires (0 means never) or the client disconnects. finished reports whether the command has been
-// served already. err is the cause that Wake or CLIENT UNBLOCK gave.
-func (b *blockedClient) Sleep(timeout time.Duration, finished func() bool) (disconnected bool, err error) {
+// expires (0 means never) or the client disconnects. err is the cause that Wake or CLIENT UNBLOCK
+// gave.
+func (b *blockedClient) Sleep(timeout time.Duration, command *blocking.Command) (disconnected bool, err error) {
 	c := b.conn
 	if c.writeOutput() != nil { // the replies to earlier commands must not wait
 		c.quit = true
@@ -73,11 +74,11 @@ func (b *blockedClient) Sleep(timeout time.Duration, finished func() bool) (disc
 	}
 
 	c.waiting.Lock()
-	c.waiting.client = b
+	c.waiting.client, c.waiting.command = b, command
 	c.waiting.end = func(cause error) { // called by Wake and CLIENT UNBLOCK, with c.waiting locked
 		err = cause
 		deadlineChanged = true
-		c.waiting.client, c.waiting.end = nil, nil
+		c.waiting.client, c.waiting.command, c.waiting.end = nil, nil, nil
 		c.nc.SetReadDeadline(longAgo) //nolint:errcheck // fails only if the connection is closed
 	}
 	c.waiting.Unlock()
@@ -85,14 +86,15 @@ func (b *blockedClient) Sleep(timeout time.Duration, finished func() bool) (disc
 	c.srv.stats.blocked.Add(1)
 	// Check after c.waiting.end is set, because an earlier Wake had no effect. AwaitEnd returns
 	// false when the read deadline passes.
-	if !finished() && !c.closing.Load() {
+	if !command.Finished() && !c.closing.Load() {
 		disconnected = socket.AwaitEnd(socket.BelowTLS(c.nc))
 	}
-	c.srv.stats.blocked.Add(-1)
 
 	c.waiting.Lock()
-	c.waiting.client, c.waiting.end = nil, nil
+	c.waiting.client, c.waiting.command, c.waiting.end = nil, nil, nil
 	c.waiting.Unlock()
+	command.Leave(disconnected || c.closing.Load()) // before INFO stops counting the client as blocked
+	c.srv.stats.blocked.Add(-1)
 	if deadlineChanged {
 		c.setReadDeadline(time.Time{})
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pingd/integration/testkit"
@@ -259,6 +260,26 @@ func (srv *testServer) recordWrites(written func(cmds []engine.Command) error) {
 			return nil
 		}
 		return written(cmds)
+	}
+}
+
+// Once CLIENT UNBLOCK or CLIENT KILL has replied, the blocked client takes no element, even if its
+// goroutine has not run since.
+func TestInterruptedClientTakesNothing(t *testing.T) {
+	for _, interrupt := range []string{"CLIENT UNBLOCK %s", "CLIENT UNBLOCK %s ERROR", "CLIENT KILL ID %s"} {
+		t.Run(interrupt, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				srv := startServer(t, nil)
+				worker, operator := srv.dial(), srv.dial()
+				worker.send("CLIENT ID\r\nBLPOP jobs 0\r\n")
+				id := strings.Trim(worker.readUntil("\r\n"), ":\r\n")
+				srv.awaitBlocked(1)
+				operator.send(fmt.Sprintf(interrupt, id) + "\r\nRPUSH jobs a\r\n")
+				operator.want(":1\r\n:1\r\n")
+				synctest.Wait()
+				operator.exchange("LLEN jobs", ":1\r\n")
+			})
+		})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"pingd/kv/blocking"
 	"pingd/kv/resp"
 	"pingd/kv/socket"
 )
@@ -111,17 +112,21 @@ func (c *conn) beginWait(timeout time.Duration) (ctx context.Context, end func()
 	}
 }
 
-// endWait interrupts the blocked command, and returns false if there is none. It is safe for
+// endWait interrupts the blocked command, and returns false if there is none. The command leaves its
+// queues at once, so that it does not take an element that the caller pushes next. It is safe for
 // concurrent use.
 func (c *conn) endWait(cause error) bool {
 	c.waiting.Lock()
-	defer c.waiting.Unlock()
-	if c.waiting.end == nil {
-		return false
+	end, command := c.waiting.end, c.waiting.command
+	if end != nil {
+		end(cause)
+		c.waiting.end = nil
 	}
-	c.waiting.end(cause)
-	c.waiting.end = nil
-	return true
+	c.waiting.Unlock()
+	if command != nil { // after the unlock, because Leave may call Wake
+		command.Leave(cause == errClosing)
+	}
+	return end != nil
 }
 
 // Unblock implements CLIENT UNBLOCK for this connection. If fail is set, the blocked command gets
@@ -130,7 +135,7 @@ func (c *conn) Unblock(fail bool) bool {
 	if fail {
 		return c.endWait(errUnblocked)
 	}
-	return c.endWait(nil)
+	return c.endWait(blocking.ErrUnblocked)
 }
 
 // watchDisconnect calls onDisconnect if the client disconnects while a blocked command is not

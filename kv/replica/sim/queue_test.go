@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pingd/kv/blocking"
 )
 
 // push appends a unique value to a list.
@@ -69,7 +71,7 @@ func (s *blockedClient) Wake() { s.wake <- struct{}{} }
 func (s *blockedClient) ID() int64 { return 0 }
 
 // Sleep implements blocking.Client.
-func (s *blockedClient) Sleep(limit time.Duration, _ func() bool) (gone bool, err error) {
+func (s *blockedClient) Sleep(limit time.Duration, _ *blocking.Command) (gone bool, err error) {
 	t := time.NewTimer(limit)
 	defer t.Stop()
 	select {
