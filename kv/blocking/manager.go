@@ -40,11 +40,12 @@ type Client interface {
 	ID() int64
 }
 
-// ErrUnblocked is the error of Client.Sleep that ends a wait with the null reply of a timeout. Unlike a
-// timeout, it does not check the keys once more, so it takes no element that is pushed afterwards.
-var ErrUnblocked = errors.New("unblocked by another client")
+// ErrForcedTimeout is returned by Client.Sleep after CLIENT UNBLOCK ... TIMEOUT. The client gets a null
+// reply. After a real timeout, Wait checks the keys one last time. After this error it does not, because
+// the check could pop an element that was pushed after CLIENT UNBLOCK.
+var ErrForcedTimeout = errors.New("timeout forced by CLIENT UNBLOCK")
 
-// Command is a blocked command as its Client sees it. It is safe for concurrent use.
+// Command lets a Client inspect and cancel its blocked command. It is safe for concurrent use.
 type Command struct {
 	manager *Manager
 	waiter  *waiter
@@ -54,8 +55,9 @@ type Command struct {
 // Finished reports whether the wait is over.
 func (c *Command) Finished() bool { return len(c.result) > 0 }
 
-// Leave takes the command out of its queues without waiting for Sleep to return. An attempt that is in
-// flight, also at the leader, may still produce a reply. Leave may call Wake, and may be repeated.
+// Leave removes the command from its queues without waiting for Client.Sleep to return. The command can
+// still get a reply if the store is already running it, or if the leader serves it before the cancellation
+// arrives there. Leave may call Client.Wake. Calling Leave more than once is harmless.
 func (c *Command) Leave(disconnected bool) { c.manager.leave(c.waiter, disconnected) }
 
 // A Manager holds the blocked commands of one node and, on the leader, the pops of all other nodes.
@@ -169,8 +171,8 @@ func (m *Manager) Wait(ctx context.Context, cmd engine.Command, start time.Time,
 		return reply, waited
 	}
 
-	// The command timed out or was unblocked. A null reply claims that the keys were empty, so the
-	// store must have confirmed that, and no earlier attempt may have popped an element unnoticed.
+	// The command timed out or was unblocked. No earlier attempt may have popped an element unnoticed.
+	// The null reply of a real timeout also claims that the keys were empty, which the store must confirm.
 	if pop := w.pop; pop != nil {
 		unconfirmed := !confirmedEmpty || pop.token.mayHaveReply()
 		if pop.outcomeUnknown() || (err == nil && unconfirmed) {
@@ -180,7 +182,7 @@ func (m *Manager) Wait(ctx context.Context, cmd engine.Command, start time.Time,
 	switch {
 	case reply != nil:
 		return reply, waited
-	case err != nil && !errors.Is(err, ErrUnblocked):
+	case err != nil && !errors.Is(err, ErrForcedTimeout):
 		return errorReply(err), waited
 	}
 	null := resp.Writer{Proto: cmd.Proto}

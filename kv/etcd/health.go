@@ -60,8 +60,8 @@ type check struct {
 
 // handleChecks adds /livez, /readyz and the paths of their individual checks to mux.
 //
-// /livez reports only that the process responds. Its failure would get the process restarted, and a
-// restart does not fix the reasons why a read can fail, such as a lost majority.
+// /livez reports only that the process responds. Kubernetes restarts a process that fails this check,
+// and a restart does not help when reads fail because the cluster has lost its majority.
 func (s *Server) handleChecks(mux *http.ServeMux) {
 	serializableRead := check{"serializable_read", s.checkSerializableRead}
 	mux.Handle("GET /livez", serveChecks())

@@ -16,7 +16,7 @@ import (
 // Raft's messages therefore become debug messages, except for unusual errors, which become
 // warnings.
 func newRaftLogger(l *slog.Logger) hclog.Logger {
-	// The sink gets every message, whatever this level is. hclog itself formats none.
+	// The level Off stops hclog from formatting messages. The sink still receives all of them.
 	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
 	h.RegisterSink(raftLogSink{l.With("component", "raft")})
 	return h

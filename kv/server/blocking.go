@@ -16,7 +16,7 @@ func (c *conn) runBlocking(cmd *command, args [][]byte) {
 	c.flushBatch()
 	start := time.Now()
 	c.awaitPause(true /* write */)
-	reply, waited := c.srv.blocking.Wait(c.ctx, c.engineCommand(cmd, args), start, &blockedClient{c})
+	reply, waited := c.srv.blocking.Wait(c.ctx, c.engineCommand(cmd, args), start, &blockedClient{conn: c})
 	c.Out = append(c.Out, reply...)
 	took := time.Since(start) - waited
 	c.countReply(cmd, reply, took)
@@ -31,7 +31,10 @@ func (s *Server) BlockedPops() int { return s.blocking.BlockedPops() }
 // blockedClient implements blocking.Client for one command. The connection's goroutine waits on the
 // socket, and everything that ends the wait does so through the read deadline. A blocked client
 // therefore needs no timer and no extra goroutine.
-type blockedClient struct{ *conn }
+type blockedClient struct {
+	*conn
+	command *blocking.Command // set by Sleep, before it publishes the client in conn.waiting
+}
 
 // errServed ends the wait of a command whose reply is ready.
 var errServed = errors.New("the blocked command was served")
@@ -73,12 +76,13 @@ func (b *blockedClient) Sleep(timeout time.Duration, command *blocking.Command) 
 		c.setReadDeadline(deadline)
 	}
 
+	b.command = command
 	c.waiting.Lock()
-	c.waiting.client, c.waiting.command = b, command
+	c.waiting.client = b
 	c.waiting.end = func(cause error) { // called by Wake and CLIENT UNBLOCK, with c.waiting locked
 		err = cause
 		deadlineChanged = true
-		c.waiting.client, c.waiting.command, c.waiting.end = nil, nil, nil
+		c.waiting.client, c.waiting.end = nil, nil
 		c.nc.SetReadDeadline(longAgo) //nolint:errcheck // fails only if the connection is closed
 	}
 	c.waiting.Unlock()
@@ -91,7 +95,7 @@ func (b *blockedClient) Sleep(timeout time.Duration, command *blocking.Command) 
 	}
 
 	c.waiting.Lock()
-	c.waiting.client, c.waiting.command, c.waiting.end = nil, nil, nil
+	c.waiting.client, c.waiting.end = nil, nil
 	c.waiting.Unlock()
 	command.Leave(disconnected || c.closing.Load()) // before INFO stops counting the client as blocked
 	c.srv.stats.blocked.Add(-1)

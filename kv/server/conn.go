@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"pingd/kv/acl"
-	"pingd/kv/blocking"
 	"pingd/kv/resp"
 	"pingd/kv/resp/session"
 	"pingd/kv/server/pubsub"
@@ -90,9 +89,8 @@ type conn struct {
 	// waiting describes the command that is blocked, so that others can interrupt it.
 	waiting struct {
 		sync.Mutex
-		end     context.CancelCauseFunc // interrupts the command; nil if no command is blocked
-		client  *blockedClient          // nil for WAIT and WAITAOF
-		command *blocking.Command       // nil if client is nil
+		end    context.CancelCauseFunc // interrupts the command; nil if no command is blocked
+		client *blockedClient          // nil for WAIT and WAITAOF
 	}
 }
 

@@ -112,19 +112,19 @@ func (c *conn) beginWait(timeout time.Duration) (ctx context.Context, end func()
 	}
 }
 
-// endWait interrupts the blocked command, and returns false if there is none. The command leaves its
-// queues at once, so that it does not take an element that the caller pushes next. It is safe for
-// concurrent use.
+// endWait interrupts the blocked command, and returns false if there is none. It does not wait for
+// the connection's goroutine to cancel the command (see blocking.Command.Leave), because the caller may
+// push an element next. It is safe for concurrent use.
 func (c *conn) endWait(cause error) bool {
 	c.waiting.Lock()
-	end, command := c.waiting.end, c.waiting.command
+	end, client := c.waiting.end, c.waiting.client
 	if end != nil {
 		end(cause)
 		c.waiting.end = nil
 	}
 	c.waiting.Unlock()
-	if command != nil { // after the unlock, because Leave may call Wake
-		command.Leave(cause == errClosing)
+	if client != nil { // after the unlock, because Leave may call Wake
+		client.command.Leave(cause == errClosing)
 	}
 	return end != nil
 }
@@ -135,7 +135,7 @@ func (c *conn) Unblock(fail bool) bool {
 	if fail {
 		return c.endWait(errUnblocked)
 	}
-	return c.endWait(blocking.ErrUnblocked)
+	return c.endWait(blocking.ErrForcedTimeout)
 }
 
 // watchDisconnect calls onDisconnect if the client disconnects while a blocked command is not

@@ -274,7 +274,8 @@ func (b busyPort) port() int {
 	return n
 }
 
-// address returns the address that could not be bound. It is invalid for a Unix socket.
+// address returns the address that could not be bound, or the zero value for a Unix socket or a host
+// name that cannot be resolved.
 func (b busyPort) address() netip.AddrPort {
 	if _, isUnix := b.UnixPath(); isUnix {
 		return netip.AddrPort{}

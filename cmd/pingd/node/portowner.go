@@ -39,7 +39,7 @@ func findPortOwners(proc string, addrs []netip.AddrPort) map[netip.AddrPort]port
 		for line := range bytes.Lines(text) {
 			bound, inode, uid, ok := parseListeningSocket(string(line))
 			for _, addr := range addrs {
-				if ok && blocksAddress(bound, addr) {
+				if ok && addressesConflict(bound, addr) {
 					link := "socket:[" + inode + "]"
 					sockets[link] = append(sockets[link], addr)
 					users[addr] = uid
@@ -93,9 +93,9 @@ func findPortOwners(proc string, addrs []netip.AddrPort) map[netip.AddrPort]port
 	return owners
 }
 
-// blocksAddress reports whether a socket that listens at bound keeps pingd from listening at wanted.
-// When pingd listens on all addresses, it takes those of both IP versions.
-func blocksAddress(bound, wanted netip.AddrPort) bool {
+// addressesConflict reports whether an existing listener on the address bound prevents a new listener on
+// the address wanted. A wildcard in wanted covers both IPv4 and IPv6, as it does in net.Listen.
+func addressesConflict(bound, wanted netip.AddrPort) bool {
 	switch {
 	case bound.Port() != wanted.Port():
 		return false
